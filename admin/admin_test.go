@@ -180,6 +180,19 @@ func TestTheMessagesOfOtherConsumersAreNotSearched(t *testing.T) {
 	})
 }
 
+// crashedLater is a store that returns a crash after each error of a handler.
+type crashedLater struct{ *memstore.Store }
+
+func (c crashedLater) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	all, err := c.Store.GetMetadata(ctx, groups)
+	for _, m := range all {
+		if m.Name == report.MetaError {
+			all = append(all, store.Metadata{Group: m.Group, Name: report.MetaDead, Text: "crashed too often"})
+		}
+	}
+	return all, err
+}
+
 func TestSelectionsAndTheSurvey(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("old", 1, dedup.Permanent(errBug))
@@ -189,6 +202,7 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 		})
 		time.Sleep(6 * time.Minute)
 		s.deliver("new", 2, dedup.Permanent(errBug))
+		s.use(crashedLater{s.records.(*memstore.Store)}) // The class of a handler's error is shown in spite of a crash.
 		s.deliver("failed", 3, errors.New("secret"))
 		s.deliver("done", 4, nil)
 		single.Of(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
@@ -209,6 +223,11 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 		v, err := s.Survey(s.Context(), "", 5*time.Minute)
 		if err != nil || v.Running.Count != 1 || v.Retrying.Count != 0 || len(v.Dead) != 1 || v.Dead[0].Oldest[0].Key.ID != "old" {
 			s.Errorf("got %+v, %v, want one key that hangs and one group, the oldest first", v, err)
+		}
+		s.deliver("new", 2, nil)
+		saved, err := s.records.(store.Monitor).GetMetadata(s.Context(), []string{report.KeyGroup(key("new"))})
+		if err != nil || len(saved) != 1 {
+			s.Errorf("got %+v, %v, want only the error: another delivery of a dead letter is no crash", saved, err)
 		}
 	})
 }
@@ -318,6 +337,26 @@ func TestAChangeThatStopsBetweenTwoLayersCanBeFoundAndRepeated(t *testing.T) {
 		err = s.apply(forget, s.selected(done))
 		if got := s.deliver("1", 1, nil); err != nil || got != dedup.Ran {
 			s.Errorf("got %v and %v, want the second forget to let the message run", err, got)
+		}
+	})
+}
+
+func TestAForgottenKeyCountsAsCachedForTheLongestRetention(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		retention := time.Hour
+		for i := range 200 { // Reports are read in random order, so the one with the longest retention is seldom last.
+			state := report.State{Cache: store.Cache{Memory: fmt.Sprint(i), Retention: retention}}
+			node := store.Owner{byte(i), 1}
+			if err := report.NewWriter(s.records.(store.Monitor), "billing", node).Send(s.Context(), state); err != nil {
+				s.Fatal(err)
+			}
+			retention = time.Second
+		}
+		forgot := s.apply(admin.Change{Action: admin.Forget}, s.selected(everything))
+		time.Sleep(10 * time.Second)
+		if e, err := s.Get(s.Context(), key("1")); err != nil || e.Cached != admin.CachedInMemory {
+			s.Errorf("got %+v, %v after the forget returned %v, want a key that is cached in memory", e, err, forgot)
 		}
 	})
 }

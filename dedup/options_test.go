@@ -179,6 +179,28 @@ func TestObserversToldInOrderWithoutNils(t *testing.T) {
 	}
 }
 
+// tracer is a RunObserver that adds a value to the context of a run.
+type tracer struct{ dedup.ObserverFunc }
+
+type spanKey struct{}
+
+func (tracer) ObserveRun(ctx context.Context, _ dedup.Event) context.Context {
+	return context.WithValue(ctx, spanKey{}, "span")
+}
+
+func TestAnObserverGetsTheContextOfTheRunWithoutItsEnd(t *testing.T) {
+	var span any
+	var err error
+	g := guardWith(t, dedup.Options{Observer: tracer{func(ctx context.Context, _ dedup.Event) {
+		span = ctx.Value(spanKey{})
+		err = ctx.Err()
+	}}})
+	want(t, g.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, succeed), dedup.Ran, nil)
+	if span != "span" || err != nil {
+		t.Errorf("got the value %v and the error %v, want the span and no error", span, err)
+	}
+}
+
 func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var linger []time.Duration

@@ -81,6 +81,19 @@ func (s *Store) SaveTogether(ctx context.Context, claims []store.Claim, steps []
 	return errs
 }
 
+// FailAfterUpdates executes updates for a batch of two calls, fails the first call with err, and returns its error.
+func (s *Store) FailAfterUpdates(ctx context.Context, err error, updates ...string) error {
+	c := &call{op: opComplete}
+	for _, text := range updates {
+		if _, err := s.pool.update(ctx, newStatement(text), []*call{c, {}}); err != nil {
+			return err
+		}
+	}
+	c.setError(err)
+	c.shouldRetry()
+	return c.storeError()
+}
+
 // ExpireScopes has the same effect as a minute without calls.
 func (s *Store) ExpireScopes() {
 	cache := &s.inspector.scopes.(*hashedScopes).cache

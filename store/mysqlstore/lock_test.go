@@ -189,6 +189,13 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		}), store.MaybeApplied)
 		unlock()
 		completes(t, s, k, token, time.Hour, store.Completed)
+
+		update := "UPDATE " + s.Table() + " SET expire_time = expire_time + 1 WHERE "
+		oneRow := update + s.Where(k)
+		noRow := update + s.Where(newKey())
+		notSent := mysqlstore.NotSent(context.Canceled)
+		fails(t, "after no change", s.FailAfterUpdates(within(t, ample), notSent, noRow), store.NotApplied)
+		fails(t, "after a change", s.FailAfterUpdates(within(t, ample), notSent, oneRow, noRow), store.MaybeApplied)
 	})
 }
 

@@ -35,6 +35,12 @@ var claimCases = []Case{{
 	Why:  "after an outage a duplicate would run before the owner has recorded its success",
 	run: func(x *tester) {
 		k, owner := x.claimAndExpire("no take-over")
+		both := x.request(k, store.NewOwner())
+		both.NoTakeOver = true
+		both.SameMessageOnly = true
+		if v := x.wantState(both, store.Busy); v.OtherMessage {
+			x.failf("claim with SameMessageOnly too: got %+v, want no OtherMessage", v)
+		}
 		other := x.request(k, store.NewOwner())
 		other.NoTakeOver = true
 		if v := x.wantState(other, store.Busy); v.LeaseLeft != 0 {

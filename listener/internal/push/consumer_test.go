@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -28,6 +29,12 @@ func TestARebalanceGivesOnlyQueuesThatMayBeConsumed(t *testing.T) {
 	c.current.Store(c)
 	c.monitor.queues.move(*all[0], move{})
 	want("while an offset is being moved", all[1:])
+	released := time.Now().Add(-releaseTime)
+	c.monitor.queues.moves[*all[0]] = move{released: released}
+	want("at the next rebalance", all[1:])
+	if got := c.monitor.queues.pending()[*all[0]].released; !got.Equal(released) {
+		t.Errorf("got a release at %v, want %v: a move never ends if each rebalance restarts its wait", got, released)
+	}
 	c.monitor.queues.moved(*all[0])
 	want("afterwards", all)
 }

@@ -27,6 +27,21 @@ func TestAPanicThatAnInterceptorRecoversIsRetried(t *testing.T) {
 	}
 }
 
+func TestALaterCallOfTheCallbackDoesNotHideAFailure(t *testing.T) {
+	result := consumer.ConsumeRetryLater
+	got := interceptOne(t, func(ctx context.Context, request, reply any, next primitive.Invoker) error {
+		_ = next(ctx, request, reply) // The failure is in the reply.
+		result = consumer.ConsumeSuccess
+		return next(ctx, request, reply)
+	}, func(_ context.Context, _, reply any) error {
+		reply.(*consumer.ConsumeResultHolder).ConsumeResult = result
+		return nil
+	})
+	if got != consumer.ConsumeRetryLater {
+		t.Errorf("got the result %v, want a retry", got)
+	}
+}
+
 func TestAnInterceptorThatHasReturnedCannotCallTheCallback(t *testing.T) {
 	var late func() error
 	got := interceptOne(t, func(ctx context.Context, request, reply any, next primitive.Invoker) error {

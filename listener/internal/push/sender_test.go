@@ -21,9 +21,9 @@ var discard = slog.New(slog.DiscardHandler)
 func recordingSender(refusals int) (*Sender, *[]string) {
 	var sent []string
 	s := NewSender(rmq.Settings{Group: "billing", Log: discard}, 2, func(retries int32) int { return 3 + int(retries) })
-	s.Use(func(_ context.Context, m *primitive.Message, retries int32) error {
+	s.Use(func(ctx context.Context, m *primitive.Message, retries int32) error {
 		refusals--
-		if refusals >= 0 {
+		if refusals >= 0 || ctx.Err() != nil {
 			return errors.New("refused")
 		}
 		sent = append(sent, fmt.Sprintf("%s retries=%d level=%s republished=%s", m.Topic, retries,
@@ -46,7 +46,9 @@ func TestASenderCountsRetriesAsTheBrokerDoes(t *testing.T) {
 	s, sent := recordingSender(0)
 	republished := retryOf("orders", 1)
 	republished.WithProperty(rmq.RepublishedProperty, "1")
-	s.SendBack(t.Context(), retryOf("orders", 1), 0)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // A retry is sent even if the context of its delivery has ended.
+	s.SendBack(ended, retryOf("orders", 1), 0)
 	s.SendBack(t.Context(), retryOf("orders", 2), 7)
 	s.SendBack(t.Context(), retryOf("orders", 0), DeadLetterLevel)
 	s.SendBack(t.Context(), republished, 7)
