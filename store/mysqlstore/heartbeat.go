@@ -17,8 +17,18 @@ type heartbeats struct {
 	table *table
 }
 
-// send queries the values for the [store.HeartbeatReply] and writes the heartbeat, in one transaction.
-func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
+// send writes a heartbeat, and tries again after a deadlock. A heartbeat that reports a loss writes two rows, so it can
+// deadlock with a statement that locks the gap between them.
+func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (reply store.HeartbeatReply, err error) {
+	err = retryDeadlocks(ctx, func() (err error) {
+		reply, err = h.sendOnce(ctx, p)
+		return err
+	})
+	return reply, err
+}
+
+// sendOnce queries the values for the [store.HeartbeatReply] and writes the heartbeat, in one transaction.
+func (h *heartbeats) sendOnce(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
 	tx, err := h.pool.db.BeginTx(ctx, nil)
 	if err != nil {
 		return b, h.pool.noConn(err)

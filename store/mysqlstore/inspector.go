@@ -52,7 +52,7 @@ func (in *inspector) forget(ctx context.Context, k store.Key) error {
 	q := newStatement(in.table.statements.forget[0])
 	in.table.addKey(q, in.table.keyValues(&c))
 	q.add(in.table.statements.forget[1])
-	result, err := in.pool.db.ExecContext(ctx, q.String())
+	result, err := execute(ctx, in.pool.db, q.String())
 	if err != nil {
 		return in.pool.storeError("forget", err)
 	}

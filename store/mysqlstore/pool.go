@@ -169,10 +169,15 @@ func rowsAffected(result sql.Result, err error) (int64, error) {
 	return result.RowsAffected()
 }
 
+// execer is a [sql.DB] or a [sql.Conn].
+type execer interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
 // execute executes a statement and retries it after a deadlock.
-func execute(ctx context.Context, conn *sql.Conn, text string) (result sql.Result, err error) {
+func execute(ctx context.Context, on execer, text string) (result sql.Result, err error) {
 	err = retryDeadlocks(ctx, func() (err error) {
-		result, err = conn.ExecContext(ctx, text)
+		result, err = on.ExecContext(ctx, text)
 		return err
 	})
 	return result, err

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // lastOnes are statements that lock row 2 of a table, each in another way.
@@ -109,6 +111,51 @@ func (b *shop) newStock() string {
 	executes(b.t, b.db, "CREATE TABLE %s (id INT PRIMARY KEY, n INT NOT NULL) ENGINE=InnoDB", stock)
 	executes(b.t, b.db, "INSERT INTO %s VALUES (1, 0), (2, 0)", stock)
 	return stock
+}
+
+func TestWritesOutsideAHandlersTransactionAreRepeatedAfterADeadlock(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		ctx := within(t, ample)
+		db := pool(t, address, "")
+		s := migrated(t, db, mysqlstore.Options{})
+		db.SetMaxOpenConns(1) // The triggers count in a variable of the session.
+		for _, event := range []string{"INSERT", "UPDATE", "DELETE"} {
+			executes(t, db, "CREATE TRIGGER t%s BEFORE %s ON %s FOR EACH ROW IF @deadlocks > 0 THEN"+
+				" SET @deadlocks = @deadlocks - 1; SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213; END IF",
+				store.NewOwner(), event, s.Table())
+		}
+		k := store.Key{Application: "billing", Topic: "orders", ID: "1"}
+		owner := store.NewOwner()
+		for _, c := range []struct {
+			name  string
+			write func() error
+		}{
+			{"claim", func() error {
+				claims := []store.Claim{{Key: k, Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour}}
+				s.Claim(ctx, claims)
+				return claims[0].Err
+			}},
+			{"complete", func() error {
+				settlements := []store.Settlement{{Key: k, Owner: owner, End: store.Complete, Retention: time.Hour}}
+				s.Settle(ctx, settlements)
+				return settlements[0].Err
+			}},
+			{"forget", func() error { return s.Forget(ctx, k) }},
+			{"heartbeat", func() error {
+				_, err := s.Heartbeat(ctx, store.Heartbeat{Application: "billing", Node: owner, Number: 1, LossSuspected: true})
+				return err
+			}},
+			{"put metadata", func() error {
+				return s.PutMetadata(ctx, []store.Metadata{{Group: "group", Name: "name", Text: "text", Retention: time.Hour}})
+			}},
+		} {
+			executes(t, db, "SET @deadlocks = 2")
+			if err := c.write(); err != nil {
+				t.Errorf("%s: %v", c.name, err)
+			}
+		}
+	})
 }
 
 // deadlock has tx be the victim of a deadlock, which its last statement meets.

@@ -95,7 +95,7 @@ func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.Sweep
 
 // Heartbeat returns one reply for the server, or for the whole Galera cluster. Heartbeats are committed like
 // records, so a failover that loses records also loses heartbeats. A restart alone is not reported, because it
-// loses no committed records. Heartbeat does not retry.
+// loses no committed records. Heartbeat retries only after a deadlock.
 //
 // It uses one transaction, so that proxies send all of it to the primary.
 func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
@@ -112,7 +112,8 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 	return []store.HeartbeatReply{b}, nil
 }
 
-// PutMetadata saves the items as rows of the table of records, 64 in one statement. It does not retry.
+// PutMetadata saves the items as rows of the table of records, 64 in one statement. It retries only after a
+// deadlock.
 func (s *Store) PutMetadata(ctx context.Context, items []store.Metadata) error {
 	if err := rule.ValidateMetadata(items); err != nil {
 		return fmt.Errorf("mysqlstore: put metadata: %w", err)
