@@ -19,8 +19,11 @@ import (
 )
 
 // chaosWorkerEnv is the environment variable that makes the test binary a consumer of
-// a fleet: its sailorTask as JSON.
-const chaosWorkerEnv = "LISTENER_TEST_SAILOR"
+// a fleet: its chaosWorkerTask as JSON.
+const chaosWorkerEnv = "LISTENER_TEST_CHAOS_WORKER"
+
+// readyDescriptor is the file descriptor that the consumer closes when it has started.
+const readyDescriptor = 3
 
 type chaosWorkerTask struct {
 	Place  deployment
@@ -60,6 +63,9 @@ func (s *chaosWorker) serve() (err error) {
 	}
 	leave, err := join()
 	if err != nil {
+		return err
+	}
+	if err := os.NewFile(readyDescriptor, "ready").Close(); err != nil {
 		return err
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
@@ -157,7 +163,7 @@ func (s *chaosWorker) Observe(_ context.Context, e dedup.Event) {
 // loggingStore is a store that notes the claims it grants, and which keys it has recorded as done.
 type loggingStore struct {
 	store.Store
-	sailor *chaosWorker
+	worker *chaosWorker
 }
 
 func (w loggingStore) Unwrap() store.Store { return w.Store }
@@ -167,7 +173,7 @@ func (w loggingStore) Claim(ctx context.Context, claims []store.Claim) {
 	w.Store.Claim(ctx, claims)
 	for _, c := range claims {
 		if c.Err == nil && c.Result.State == store.Claimed {
-			w.sailor.diary.write(logEntry{kind: granted, process: w.sailor.Number, key: c.Key.ID, at: at})
+			w.worker.diary.write(logEntry{kind: granted, process: w.worker.Number, key: c.Key.ID, at: at})
 		}
 	}
 }
@@ -176,7 +182,7 @@ func (w loggingStore) Settle(ctx context.Context, settlements []store.Settlement
 	w.Store.Settle(ctx, settlements)
 	for _, s := range settlements {
 		if s.End == store.Complete && s.Err == nil {
-			w.sailor.note(recorded, 0, s.Key.ID)
+			w.worker.note(recorded, 0, s.Key.ID)
 		}
 	}
 }

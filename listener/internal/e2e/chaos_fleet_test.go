@@ -33,6 +33,7 @@ type process struct {
 	number int
 	asleep time.Time     // since when it has been frozen; zero when it is not
 	stdin  io.Closer     // its end tells the consumer to leave
+	ready  *os.File      // a pipe that ends when the consumer has started or exited
 	ended  chan struct{} // closed when it is gone
 	err    error         // how it ended, once it has
 
@@ -67,6 +68,14 @@ func (f *fleet) join() {
 	f.t.Helper()
 	f.started++
 	p := &process{Cmd: exec.Command(os.Args[0]), number: f.started, ended: make(chan struct{})}
+	ready, readyWriter, err := os.Pipe()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer readyWriter.Close() // The consumer has its own copy.
+	f.t.Cleanup(func() { ready.Close() })
+	p.ready = ready
+	p.ExtraFiles = []*os.File{readyWriter}
 	task, err := json.Marshal(chaosWorkerTask{f.place, f.path, p.number})
 	if err == nil {
 		p.Env = append(os.Environ(), chaosWorkerEnv+"="+string(task))
@@ -136,8 +145,12 @@ func (f *fleet) leave(p *process) {
 	})
 }
 
-// freeze stops p, and returns what lets it go on.
+// freeze stops p, and returns a function that lets it continue. It waits until p has started, because the RocketMQ
+// client fails to start if a pause outlasts the 6 seconds that it waits for the topic's route.
 func (f *fleet) freeze(p *process) (thaw func()) {
+	if _, err := io.Copy(io.Discard, p.ready); err != nil {
+		f.t.Errorf("wait for process %d: %v", p.number, err)
+	}
 	f.tell(frozen, p.number)
 	p.asleep = time.Now()
 	if err := testserver.Freeze(p.Process); err != nil {

@@ -43,7 +43,7 @@ func (tr *traffic) run(ctx context.Context, perSecond int) {
 		for due := int(time.Since(began).Seconds() * float64(perSecond)); sent < due; {
 			n := min(due-sent, 32)
 			sent += n
-			if !tr.send(n) {
+			if ctx.Err() != nil || !tr.send(n) {
 				return
 			}
 		}
