@@ -59,12 +59,17 @@ type shop struct {
 	down     error // of the broker
 }
 
+func newShop(t *testing.T) *shop {
+	s := &shop{T: t}
+	s.records, _ = memstore.New(memstore.Options{})
+	s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	s.use(s.records)
+	return s
+}
+
 func inShop(t *testing.T, test func(*shop)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &shop{T: t}
-		s.records, _ = memstore.New(memstore.Options{})
-		s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
-		s.use(s.records)
+		s := newShop(t)
 		go s.guard.Watch(t.Context(), "billing")
 		synctest.Wait()
 		test(s)
@@ -327,7 +332,6 @@ func TestAChangeThatStopsBetweenTwoLayersCanBeFoundAndRepeated(t *testing.T) {
 		if got := s.deliver("1", 1, nil); err != nil || len(s.sent) != 1 || got != dedup.Ran {
 			s.Errorf("got %v, %v and %v, want the message to be sent and run", err, s.sent, got)
 		}
-		forget := admin.Change{Action: admin.Forget}
 		done := admin.Selection{Status: admin.Done}
 		recent.down = errors.New("down")
 		if err := s.apply(forget, s.selected(done)); !errors.Is(err, recent.down) {

@@ -35,7 +35,7 @@ type replayWaiter struct {
 // passes each key's result to finish. It reports whether any handler has finished.
 func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChange, finish func(Result)) (ended bool) {
 	end := time.Now().Add(cmp.Or(c.Wait, settings.ReplayWait))
-	for len(sent) > 0 && c.Wait >= 0 && ctx.Err() == nil && time.Now().Before(end) {
+	for len(sent) > 0 && ctx.Err() == nil && time.Now().Before(end) {
 		sleep.For(ctx, min(pollInterval, time.Until(end)))
 		sent = slices.DeleteFunc(sent, func(s *keyChange) bool {
 			if ctx.Err() != nil || time.Since(end) > callTimeout || !w.pollRun(ctx, s) {
@@ -47,7 +47,7 @@ func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChan
 		})
 	}
 	for _, s := range sent {
-		if errors.Is(s.Err, ErrNotRun) && c.Wait >= 0 && w.failedSince(ctx, s) {
+		if c.Wait >= 0 && w.failedSince(ctx, s) {
 			s.Err = errRetried
 			ended = true
 		}

@@ -1,0 +1,338 @@
+//go:build go1.26
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+const day = 24 * time.Hour
+
+// claim lets a consumer hold the key "1" for an hour.
+func (s *shop) claim() {
+	c := store.Claim{Key: key("1"), Owner: store.NewOwner().For(7), Lease: time.Hour, AttemptRetention: time.Hour}
+	if got, err := single.Of(s.records).Claim(s.Context(), c); got.State != store.Claimed {
+		s.Errorf("got %v, %v, want a claim", got, err)
+	}
+}
+
+// results applies a change to all keys.
+func (s *shop) results(ctx context.Context, c admin.Change) (all []admin.Result) {
+	c.Who = "ann"
+	c.Reason = "fixed"
+	_ = s.Apply(ctx, c, s.selected(everything), func(r admin.Result) { all = append(all, r) }) // Results have errors.
+	return all
+}
+
+func TestAFailedChangeTellsWhatBecameOfTheKey(t *testing.T) {
+	for _, c := range []struct {
+		change admin.Change
+		before admin.Status
+		call   string
+		err    error
+		text   string
+	}{
+		{forget, admin.Done, "claim bookkeeping", errDown, "down"},
+		{forget, admin.Done, "get", errDown, "down"},
+		{forget, admin.Done, "forget bookkeeping", errDown, "down"},
+		{forget, admin.Done, "forget key", errDown, "down"},
+		{markDone, admin.Dead, "complete key", errDown, "down"},
+		{replay, admin.Done, "forget bookkeeping", errDown, "down"},
+		{replay, admin.Done, "forget key", errDown, "made done again: repeat the command"},
+		{replay, admin.Done, "forget key", store.ErrInFlight, "look at it again"},
+		{replay, admin.Done, "forget key", store.ErrNoRecord, "look at it again"},
+		{replay, admin.Done, "claim key", errDown, "down; the key was made done again: repeat the command"},
+		{replay, admin.Done, "release key", errDown, "made done again: repeat the command"},
+		{replay, admin.Dead, "claim key", errDown, "get it, and repeat the command with the whole key: down"},
+		{replay, admin.Retrying, "claim key", errDown, "down; repeat the command with the whole key"},
+	} {
+		inQuietShop(t, fmt.Sprintf("%s of a %s key cannot %s", c.change.Action, c.before, c.call), func(s *shop) {
+			s.reach(c.before)
+			cache := &oneKeyCache{remoteCache: remoteCache{s.failing(c.call, c.err), inRedis}, done: true}
+			s.use(cache)
+			r := s.results(s.Context(), c.change)[0]
+			if r.Changed || !strings.HasSuffix(fmt.Sprint(r.Err), c.text) {
+				s.Errorf("got %v and changed: %t, want no change and an error that ends in %q", r.Err, r.Changed, c.text)
+			}
+			if got := s.selected(everything)[0].Status; got != c.before || len(s.sent) > 0 || !cache.done {
+				s.Errorf("got %s, messages %v and cached: %t, want everything as before", got, s.sent, cache.done)
+			}
+			if log := s.audit.String(); log != "" && !strings.Contains(log, "the change failed") {
+				s.Errorf("got the audit log %q, want it to tell of the failure", log)
+			}
+		})
+	}
+}
+
+func TestAKeyIsRestoredAfterTheBrokerHasUsedUpTheTime(t *testing.T) {
+	for _, status := range []admin.Status{admin.Done, admin.Dead} {
+		inShop(t, func(s *shop) {
+			s.reach(status)
+			time.Sleep(time.Minute)
+			before := s.entry().Record
+			s.messages[0].Send = func(ctx context.Context) error {
+				time.Sleep(19 * time.Second)
+				if err := s.apply(forget, []admin.Entry{s.entry()}); !errors.Is(err, admin.ErrChanged) {
+					s.Errorf("got %v for a second operator, want a key that is still locked", err)
+				}
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			s.wantChange(replay, status, "unless the message has run")
+			got := s.entry().Record
+			if got.Owner.Message() != 1 || (status == admin.Done && got.ExpiresIn != before.ExpiresIn) {
+				s.Errorf("got %+v, want the message and the expiry of %+v", got, before)
+			}
+		})
+	}
+}
+
+func TestAReplayYieldsToAConsumerThatClaimsTheKeyFirst(t *testing.T) {
+	for _, status := range []admin.Status{admin.Done, admin.Retrying, admin.Dead} {
+		inShop(t, func(s *shop) {
+			s.reach(status)
+			s.use(faulty{s.memory(), func(_ context.Context, call string) error {
+				if call == "claim key" {
+					s.claim()
+				}
+				return nil
+			}})
+			err := s.apply(replay, s.selected(everything))
+			if got := s.entry().Status; !errors.Is(err, admin.ErrChanged) || got != admin.Running || len(s.sent) > 0 {
+				s.Fatalf("%s: got %v, %s and messages %v, want the consumer to keep the key", status, err, got, s.sent)
+			}
+			if strings.Contains(err.Error(), "done record is removed") != (status == admin.Done) {
+				s.Errorf("%s: got %v, want to hear of a removed record only for a done key", status, err)
+			}
+		})
+	}
+}
+
+func TestANewOwnerOrANewStatusAloneStopsAChange(t *testing.T) {
+	for name, meanwhile := range map[string]func(*shop){
+		"another run fails": func(s *shop) { s.deliver("1", 2, errBug) },
+		"the same owner succeeds late": func(s *shop) {
+			_, err := single.Of(s.records).Complete(s.Context(), key("1"), s.entry().Record.Owner, day)
+			s.check(err)
+		},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			s.claim()
+			time.Sleep(time.Hour + time.Second)
+			selected := s.selected(everything)
+			meanwhile(s)
+			if err := s.apply(forget, selected); !errors.Is(err, admin.ErrChanged) {
+				s.Errorf("got %v, want ErrChanged", err)
+			}
+		})
+	}
+}
+
+func TestAReleaseCountsAsARunAndMarkDoneKeepsTheMessage(t *testing.T) {
+	for retention, want := range map[time.Duration]time.Duration{0: day, time.Hour: time.Hour} {
+		inShop(t, func(s *shop) {
+			s.claim()
+			s.wantChange(admin.Change{Action: admin.Release}, admin.Retrying, "")
+			if got := s.entry().Record.Runs; got != 1 {
+				s.Errorf("got %d runs, want 1", got)
+			}
+			s.wantChange(admin.Change{Action: admin.MarkDone, Retention: retention}, admin.Done, "")
+			if got := s.entry().Record; got.ExpiresIn != want || got.Owner.Message() != 7 {
+				s.Errorf("got %+v, want message 7 for %v", got, want)
+			}
+		})
+	}
+}
+
+func TestTheLastChangeIsShownForADayOrAsLongAsItsRecord(t *testing.T) {
+	for name, c := range map[string]struct{ record, change, want time.Duration }{
+		"both records are short":   {time.Hour, time.Hour, day},
+		"the old record is longer": {3 * day, time.Hour, 3 * day},
+		"the new record is longer": {time.Hour, 2 * day, 2 * day},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Retention: c.record}}
+			s.guard.Deliver(s.Context(), d, returns(dedup.Permanent(errBug)))
+			changed := time.Now()
+			s.wantChange(admin.Change{Action: admin.MarkDone, Retention: c.change}, admin.Done, "")
+			line := `level=WARN msg="dedup: audit" action=mark-done key=` + d.Key.String() + " was=dead"
+			if !strings.Contains(s.audit.String(), line) {
+				s.Errorf("got %q, want %q", &s.audit, line)
+			}
+			time.Sleep(c.want - time.Second)
+			if e := s.entry(); e.Operator != "mark-done by ann: fixed" || !e.OperatorAt.Equal(changed) {
+				s.Errorf("got %q at %v, want the change at %v", e.Operator, e.OperatorAt, changed)
+			}
+			time.Sleep(2 * time.Second)
+			if got := s.entry().Operator; got != "" {
+				s.Errorf("got %q after %v, want nothing", got, c.want)
+			}
+		})
+	}
+}
+
+func TestAReplayLeavesTheKeyRetryingAndWarnsIfItWasDone(t *testing.T) {
+	for status, runs := range map[admin.Status]int{admin.Done: 0, admin.Retrying: 1, admin.Dead: 0} {
+		inShop(t, func(s *shop) {
+			s.reach(status)
+			r := s.results(s.Context(), admin.Change{Action: admin.Replay, Wait: -1})[0]
+			if !r.Changed || r.MessageID != "m1" || r.Err != admin.ErrNotRun || (r.Warning != "") != (status == admin.Done) {
+				s.Errorf("%s: got %+v, want m1 to be sent, with a warning only for a done key", status, r)
+			}
+			got := s.entry().Record
+			if got.Status != store.StatusRetrying || got.Owner.Message() != 1 || got.Runs != runs || got.ExpiresIn < day {
+				s.Errorf("%s: got %+v, want message 1 retrying for a day, after %d runs", status, got, runs)
+			}
+		})
+	}
+}
+
+func TestAReplayWaitsNoLongerThanItMust(t *testing.T) {
+	const ms = time.Millisecond
+	nothing := func(*shop) {}
+	runs := func(err error) func(*shop) {
+		return func(s *shop) { s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1"), Message: 1}, returns(err)) }
+	}
+	rollsBack := func(s *shop) { s.saveMetadata(report.MetaError, "bug") }
+	runsAgain := func(s *shop) {
+		rollsBack(s)
+		s.claim()
+	}
+	crashes := func(s *shop) {
+		rollsBack(s)
+		s.records.Claim(s.Context(), []store.Claim{
+			{Key: key("1"), Owner: store.NewOwner(), Lease: 500 * ms, AttemptRetention: day},
+		})
+	}
+	isChanged := func(s *shop) { s.saveMetadata(report.MetaOperator, "release") }
+	for name, c := range map[string]struct {
+		after100ms     func(*shop)
+		wait, deadline time.Duration
+		took           time.Duration
+		want           error
+	}{
+		"the run succeeds":        {runs(nil), 0, day, 250 * ms, nil},
+		"the run fails":           {runs(errBug), 0, day, 250 * ms, admin.ErrRunFailed},
+		"the default wait ends":   {nothing, 0, day, 45 * time.Second, admin.ErrNotRun},
+		"a short wait ends":       {nothing, 300 * ms, day, 300 * ms, admin.ErrNotRun},
+		"the last poll sees it":   {runs(nil), 200 * ms, day, 200 * ms, nil},
+		"the operator gives up":   {nothing, 0, 400 * ms, 400 * ms, admin.ErrNotRun},
+		"the run is rolled back":  {rollsBack, 0, day, 45 * time.Second, admin.ErrRunFailed},
+		"its retry is running":    {runsAgain, time.Second, day, time.Second, admin.ErrNotRun},
+		"its retry crashes":       {crashes, time.Second, day, time.Second, admin.ErrRunFailed},
+		"other metadata is saved": {isChanged, time.Second, day, time.Second, admin.ErrNotRun},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			s.reach(admin.Retrying)
+			ctx, cancel := context.WithTimeout(s.Context(), c.deadline)
+			defer cancel()
+			time.AfterFunc(100*ms, func() { c.after100ms(s) })
+			began := time.Now()
+			got := s.results(ctx, admin.Change{Action: admin.Replay, Wait: c.wait, Rate: 1e6})
+			if took := time.Since(began).Round(ms); len(got) != 1 || !errors.Is(got[0].Err, c.want) || took != c.took {
+				s.Errorf("got %+v after %v, want one result with %v after %v", got, took, c.want, c.took)
+			}
+		})
+	}
+}
+
+func TestAReplayDoesNotWaitForASilentStoreOncePerKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		for i := range uint64(5) {
+			s.deliver(fmt.Sprint(i), i+1, nil)
+		}
+		began := time.Now()
+		s.use(faulty{s.memory(), func(ctx context.Context, call string) error {
+			if call == "get" && time.Since(began) > 100*time.Millisecond {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second}, s.selected(everything))
+		if took := time.Since(began); !strings.Contains(fmt.Sprint(err), "as far as is known") || took > time.Minute {
+			s.Errorf("got %v after %v, want an unknown result within a minute", err, took)
+		}
+	})
+}
+
+func TestAReplayGoesOnWhenOneOfAThousandMessagesHasRun(t *testing.T) {
+	for name, run := range map[string]func(*shop){
+		"it succeeds":       func(s *shop) { s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1")}, returns(nil)) },
+		"it is rolled back": func(s *shop) { s.saveMetadata(report.MetaError, "bug") },
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			s.deliver("1", 1, nil)
+			s.deliver("2", 2, nil)
+			refused := slices.Repeat([]admin.Entry{{Key: key("3"), Status: admin.Running}}, 999)
+			time.AfterFunc(time.Second, func() { run(s) })
+			entries := slices.Concat(refused, s.selected(everything))
+			c := admin.Change{Action: admin.Replay, Who: "ann", Reason: "fixed"}
+			if err := s.Apply(s.Context(), c, entries, func(admin.Result) {}); err != nil || len(s.sent) != 2 {
+				s.Errorf("got %v and messages %v, want both to be sent", err, s.sent)
+			}
+		})
+	}
+}
+
+// edited is a store that shows records which a store in memory cannot have.
+type edited struct {
+	*memstore.Store
+	edit func(*store.Record)
+}
+
+func (e edited) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	r, err := e.Store.Get(ctx, k)
+	e.edit(&r)
+	return r, err
+}
+
+func TestACorruptRecordWithStepsCanBeForgottenButNotReplayed(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.pay(1, errBug)
+		s.use(edited{s.memory(), func(r *store.Record) { r.Status = store.StatusCorrupt }})
+		s.wantChange(replay, admin.Corrupt, "would lose its steps")
+		s.wantChange(forget, admin.Absent, "")
+	})
+}
+
+func TestARecordFromJavaCanBeRestoredButNotReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.use(edited{s.memory(), func(r *store.Record) { *r = store.Record{Status: r.Status} }})
+		s.claim()
+		s.wantChange(admin.Change{Action: admin.Release}, admin.Running, "a consumer in Java")
+		time.Sleep(2 * time.Hour)
+		s.reach(admin.Done)
+		s.down = errDown
+		s.wantChange(replay, admin.Done, "made done again")
+	})
+}
+
+func TestAChangeKeepsAFingerprintThatItsListLacks(t *testing.T) {
+	for change, failure := range map[admin.Change]error{markDone: errBug, replay: nil} {
+		inShop(t, func(s *shop) {
+			s.pay(7, failure)
+			s.down = errDown
+			listed := s.selected(everything)
+			listed[0].Record.Fingerprint = 0
+			err := s.apply(change, listed)
+			if got := s.entry().Record.Fingerprint; got != 7 {
+				s.Errorf("%s: got the fingerprint %d after %v, want 7", change.Action, got, err)
+			}
+		})
+	}
+}
