@@ -82,6 +82,32 @@ func TestTheLogLevelFitsTheEvent(t *testing.T) {
 			dedup.Result{Outcome: dedup.Ran, Unrecorded: true, Err: errBoom}, "ERROR ran unrecorded=true error=…",
 		},
 		"expiry restored": {dedup.Result{Outcome: dedup.Skipped, ExpiryRestored: true}, "ERROR skipped expiry_restored=true"},
+		"the store refuses for good": {
+			dedup.Result{Outcome: dedup.Deferred, Err: errRefused}, "ERROR deferred error=…",
+		},
+		"the handler's own store refuses": {
+			dedup.Result{Outcome: dedup.Failed, Err: errRefused}, "WARN failed error=…",
+		},
+		"dead conflict": {
+			dedup.Result{Outcome: dedup.Deferred, Conflict: true, Err: dedup.ErrConflict},
+			"ERROR deferred error=… conflict=true remedy=…",
+		},
+		"skipped conflict": {
+			dedup.Result{Outcome: dedup.Skipped, Conflict: true}, "WARN skipped conflict=true remedy=…",
+		},
+		"ran in shadow mode": {
+			dedup.Result{Outcome: dedup.Ran, Shadow: true, Unprotected: true}, "DEBUG ran unprotected=true shadow=true",
+		},
+		"failed in shadow mode": {
+			dedup.Result{Outcome: dedup.Failed, Shadow: true}, "WARN failed shadow=true",
+		},
+		"duplicate in shadow mode": {
+			dedup.Result{Outcome: dedup.Skipped, Shadow: true}, "INFO skipped shadow=true duplicate=true",
+		},
+		"unrecorded in shadow mode": {
+			dedup.Result{Outcome: dedup.Ran, Shadow: true, Unprotected: true, Unrecorded: true},
+			"WARN ran unprotected=true shadow=true unrecorded=true",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

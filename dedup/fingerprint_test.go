@@ -454,3 +454,31 @@ func TestAConflictThatAVerifierFindsLeavesTheKeyToTheFirstMessage(t *testing.T) 
 		})
 	}
 }
+
+func TestSavedStepsAreProtectedIfTheirRecordCannotBeRead(t *testing.T) {
+	for errGet, wantErr := range map[error]error{store.ErrNoRecord: dedup.ErrConflict, errRefused: errRefused} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScripted()
+			p := dedup.Policy{OnStoreDown: dedup.RetryLater}
+			s.guard.Deliver(t.Context(), payment("10", p), saveAStepAndFail)
+			s.on("get", key("1"), returning(errGet))
+			want(t, s.guard.Deliver(t.Context(), payment("99", p), mustNotRun(t)), dedup.Deferred, wantErr)
+		})
+	}
+}
+
+func TestARecordThatCannotBeRestoredAfterAConflictIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted()
+		s.guard.Deliver(t.Context(), payment("10", short()), fail)
+		second := payment("99", short())
+		second.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
+			s.on("claim", key("1"), hang)
+			return dedup.Unknown, dedup.ErrConflict
+		}
+		want(t, s.guard.Deliver(t.Context(), second, mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+		if !strings.Contains(s.log.String(), "could not be restored") {
+			t.Errorf("got the log %q, want a warning", &s.log)
+		}
+	})
+}

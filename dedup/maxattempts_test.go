@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -516,5 +517,51 @@ func TestACountIsGivenBackWhenAnotherConsumerHasFinished(t *testing.T) {
 		abandon(t, b.store, []dedup.Delivery{d}, false)
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrLeaseLost)
 		b.wantCounts(t, d, 0)
+	})
+}
+
+func TestASilentCounterIsAskedAgainAndAddsNoRunTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted()
+		d := dedup.Delivery{Key: key("1"), Policy: keptForAWeek}
+		d.Policy.MaxAttempts = 3
+		counter := d.Key.OfMessage(0)
+		s.guard.Deliver(t.Context(), d, fail)
+		s.on("claim", counter, func(ctx context.Context) error {
+			s.on("claim", counter, nil)
+			return hang(ctx)
+		})
+		want(t, s.guard.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
+		if strings.Contains(s.log.String(), "run_time") {
+			t.Errorf("got the log %q, want runs that took no time", &s.log)
+		}
+		if got := must(s.Get(t.Context(), counter)); got.Attempt != 2 || got.AttemptRetention != 3*time.Hour {
+			t.Errorf("got the counter %+v, want two attempts for three hours", got)
+		}
+	})
+}
+
+func TestASuspectIsUncountedEvenDuringAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted()
+		ds := limited(1, 5)
+		abandon(t, s.db, ds, true)
+		abandon(t, s.db, ds, true)
+		time.Sleep(time.Minute)
+		ctx, shutDown := context.WithCancel(t.Context())
+		defer shutDown()
+		counter := ds[0].Key.OfMessage(0)
+		s.on("release", counter, func(call context.Context) error {
+			shutDown()
+			if _, limited := call.Deadline(); !limited || call.Err() != nil {
+				t.Errorf("got %v and a deadline: %t, want a live context with a deadline", call.Err(), limited)
+			}
+			return nil
+		})
+		ds[0].MaxWait = time.Minute
+		want(t, s.guard.Deliver(ctx, ds[0], mustNotRun(t)), dedup.Deferred, context.Canceled)
+		if got := must(s.Get(t.Context(), counter)).Attempt; got != 2 {
+			t.Errorf("got %d attempts, want only the two crashes", got)
+		}
 	})
 }

@@ -282,3 +282,51 @@ func TestWithoutTransactionsNothingRunsInOne(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyItsOwnFailureUsesUpTheLastAttemptOfATransaction(t *testing.T) {
+	counter := key("1").OfMessage(7)
+	for name, c := range map[string]struct {
+		handler func(s *scripted, shutDown func()) error
+		outcome dedup.Outcome
+		dead    bool
+	}{
+		"it succeeds": {func(*scripted, func()) error { return nil }, dedup.Ran, false},
+		"its commit is refused": {func(s *scripted, _ func()) error {
+			s.db.commit = func() error { return errUnsent }
+			return nil
+		}, dedup.Failed, true},
+		"a shutdown interrupts it": {func(_ *scripted, shutDown func()) error {
+			shutDown()
+			return context.Canceled
+		}, dedup.Failed, false},
+		"a shutdown follows its failure": {func(s *scripted, shutDown func()) error {
+			s.on("claim", counter, func(ctx context.Context) error {
+				shutDown()
+				return ctx.Err()
+			})
+			return errBoom
+		}, dedup.Failed, true},
+		"the store is down": {func(s *scripted, _ func()) error {
+			s.on("claim", counter, hang)
+			return errBoom
+		}, dedup.Failed, false},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			s := newScripted()
+			ctx, shutDown := context.WithCancel(t.Context())
+			defer shutDown()
+			d := dedup.Delivery{Key: key("1"), Message: 7, Policy: keptForAWeek}
+			d.Policy.MaxAttempts = 1
+			d.Tx = func(context.Context, *sql.Tx) error { return c.handler(s, shutDown) }
+			if r := s.guard.Deliver(ctx, d, nil); r.Outcome != c.outcome || r.Dead() != c.dead {
+				t.Errorf("got %+v, want %v and dead: %t", r, c.outcome, c.dead)
+			}
+			if c.dead {
+				s.wantState(t, d.Key, "dead for 168h, message 7, marked")
+				if got := must(s.Get(t.Context(), counter)); got.AttemptRetention != d.Policy.AttemptRetention {
+					t.Errorf("got the counter %+v, want it to be kept for AttemptRetention", got)
+				}
+			}
+		})
+	}
+}
