@@ -145,7 +145,7 @@
 //	store.mysql.table            dedup_record  table of the records; t_rocketmq_dedup with java_compatible
 //	store.mysql.migrate          false         create or update the table at start
 //	store.mysql.java_compatible  false         share records with consumers that use the Java library
-//	store.mysql.skew             10s           how far the clocks of the Java consumers may be from the server, up to 1h
+//	store.mysql.skew             10s           allowed clock offset of Java consumers, up to 1h; needs java_compatible
 //
 //	store.sqlite.file          required      database file; created if it is missing
 //	store.sqlite.table         dedup_record  table of the records

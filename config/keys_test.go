@@ -104,6 +104,9 @@ func around(key, value string) map[string]any {
 		s["kafka.sasl.username"] = "u"
 		s["kafka.sasl.password"] = "p"
 	}
+	if key == "store.mysql.skew" {
+		s["store.mysql.java_compatible"] = true
+	}
 	if path, ok := strings.CutSuffix(key, ".insecure"); ok {
 		s[path+".enabled"] = true
 	}

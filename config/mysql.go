@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // MySQL is the section of a MySQL or MariaDB database. Set a DSN, or Address, Database,
@@ -50,6 +52,9 @@ func (c MySQL) check(r *report) {
 		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
 	}
 	r.within(path+".skew", c.Skew, time.Millisecond, time.Hour)
+	if !c.JavaCompatible && c.Skew != settings.MySQLSkew && r.valid(path+".java_compatible") {
+		r.wrong(path+".skew", "", "leave it out, or set store.mysql.java_compatible if Java consumers share the table")
+	}
 }
 
 func (c MySQL) checkFields(r *report) {

@@ -1,6 +1,8 @@
 package mysqlstore
 
 import (
+	"time"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -8,6 +10,8 @@ import (
 // format is the way in which a table stores keys and records: [nativeFormat] or [javaFormat]. The constructor of a
 // Store chooses one, together with its [schemaRules], and no other code asks which one it is.
 type format interface {
+	// validateSkew returns an error if the format cannot use this value of Options.Skew.
+	validateSkew(time.Duration) error
 	// layout returns the format's columns and SQL fragments.
 	layout() *layout
 	// newScopes returns the registry for the names of applications and topics that the rows do not contain.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
@@ -24,6 +25,13 @@ const maxJavaPart = 765
 // take the key over, is the end of the lease plus the allowed clock skew.
 type javaFormat struct {
 	skew int64 // Options.Skew in milliseconds
+}
+
+func (javaFormat) validateSkew(skew time.Duration) error {
+	if skew < 0 || skew > maxSkew {
+		return fmt.Errorf("Options.Skew is %v, want up to %v, or 0 for %v", skew, maxSkew, defaultSkew)
+	}
+	return nil
 }
 
 func (f javaFormat) layout() *layout {

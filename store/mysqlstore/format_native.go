@@ -1,12 +1,22 @@
 package mysqlstore
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // nativeFormat is the format of our own table, sql/native.sql, which Java consumers do not share.
 type nativeFormat struct{}
+
+func (nativeFormat) validateSkew(skew time.Duration) error {
+	if skew != 0 {
+		return fmt.Errorf("Options.Skew is %v: leave it out, or use NewJavaCompatible to share the table with Java", skew)
+	}
+	return nil
+}
 
 func (nativeFormat) layout() *layout {
 	return &layout{

@@ -19,7 +19,7 @@ type Options struct {
 
 	// Skew is how far the clocks of the Java consumers may differ from the server's.
 	// Our claims stay that much longer in the table, and theirs are taken over that
-	// much later. It is for NewJavaCompatible only. Default 10 s.
+	// much later. It is for NewJavaCompatible only; New refuses it. Default 10 s.
 	Skew time.Duration
 
 	retries int // how often a call is repeated after a temporary failure; only tests set it, to -1 for never
@@ -39,14 +39,10 @@ func (o Options) withDefaults(table string) Options {
 	return o
 }
 
-func (o Options) validate() error {
-	var errs []error
+func (o Options) validate(f format) error {
+	var errTable error
 	if len(o.Table) > 64 || !tablePattern.MatchString(o.Table) {
-		errs = append(errs, fmt.Errorf(
-			"Options.Table is %q, want 1 to 64 of letters, digits and _, not digits only", o.Table))
+		errTable = fmt.Errorf("Options.Table is %q, want 1 to 64 of letters, digits and _, not digits only", o.Table)
 	}
-	if o.Skew < 0 || o.Skew > maxSkew {
-		errs = append(errs, fmt.Errorf("Options.Skew is %v, want up to %v, or 0 for %v", o.Skew, maxSkew, defaultSkew))
-	}
-	return errors.Join(errs...)
+	return errors.Join(errTable, f.validateSkew(o.Skew))
 }

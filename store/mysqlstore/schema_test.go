@@ -326,6 +326,20 @@ func TestNewReportsEverythingThatIsWrongAtOnce(t *testing.T) {
 	}
 }
 
+func TestSkewIsOnlyForTheJavaFormatAndAtMostAnHour(t *testing.T) {
+	t.Parallel()
+	for skew, want := range map[time.Duration]struct{ native, java bool }{
+		-1: {}, 0: {native: true, java: true}, 10 * time.Second: {java: true}, time.Hour: {java: true}, time.Hour + 1: {},
+	} {
+		o := mysqlstore.Options{Skew: skew}
+		_, errNative := mysqlstore.New(new(sql.DB), o)
+		_, errJava := mysqlstore.NewJavaCompatible(new(sql.DB), o)
+		if (errNative == nil) != want.native || (errJava == nil) != want.java {
+			t.Errorf("%v: got %v and %v, want it accepted by %+v", skew, errNative, errJava, want)
+		}
+	}
+}
+
 func TestMigrateGivesUpWhenItsContextEnds(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {

@@ -73,7 +73,7 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 	if db == nil {
 		missing = errors.New("db is nil")
 	}
-	if err := errors.Join(missing, o.validate()); err != nil {
+	if err := errors.Join(missing, o.validate(f)); err != nil {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
 	p := &pool{db: db}
