@@ -144,7 +144,8 @@ type entry struct {
 	record  store.Record // without its key
 }
 
-// readEntries reads the rows that the SQL clauses after the table's name select. steps is SQL for the records' steps.
+// readEntries runs "SELECT …, <steps> FROM table <clauses>" and returns one entry for each row. Both arguments are SQL:
+// steps is the expression that fills Record.Steps, and clauses holds the index hint, WHERE, ORDER BY and LIMIT.
 func (in *inspector) readEntries(
 	ctx context.Context, conn *sql.Conn, steps, clauses string,
 ) (entries []entry, err error) {

@@ -51,14 +51,15 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 	return failure
 }
 
-// begin starts the transaction and calls first in it. If first fails, the transaction is rolled back.
-func (x *transaction) begin(ctx context.Context, first func(context.Context) error) error {
+// begin starts the transaction and calls setUp, which executes our own statements before the handler runs. If setUp
+// fails, begin rolls back. After a deadlock or an unsafe session setting it then tries again.
+func (x *transaction) begin(ctx context.Context, setUp func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
 		x.tx, err = txwatch.Begin(ctx, x.pool.db)
 		if err != nil {
 			return x.pool.noConn(err)
 		}
-		err = first(ctx)
+		err = setUp(ctx)
 		if err != nil {
 			disableChainingIfNeeded(ctx, x.tx.SQL, err)
 			x.rollback(ctx)
