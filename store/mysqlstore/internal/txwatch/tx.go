@@ -2,7 +2,7 @@
 // the handler ignores, refuses the handler's own Commit, and lets COMMIT and ROLLBACK time out.
 //
 // Open the pool with [Connector], and start a transaction with [Begin]. Begin also works on other pools, but then sees
-// no errors. The tests are in package mysqlstore, because they need real deadlocks on a server.
+// no errors. The tests here use a fake driver; those of package mysqlstore cause real deadlocks on a server.
 package txwatch
 
 import (
