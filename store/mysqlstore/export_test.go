@@ -114,3 +114,6 @@ func (o Options) WithRetries(n int) Options {
 	o.retries = n
 	return o
 }
+
+// ScopeOf returns the value of the column scope for a key.
+func ScopeOf(k store.Key) string { return scopeOf(k) }

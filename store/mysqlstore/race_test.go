@@ -4,6 +4,7 @@ package mysqlstore_test
 
 import (
 	"database/sql"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -115,4 +116,36 @@ func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 			t.Errorf("round %d: %d of %d claimers got the key, want 1", i, n, claimers)
 		}
 	}
+}
+
+func TestAChangeBetweenTheReadAndTheWriteIsKept(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		name := table(t, db)
+		direct := migrated(t, db, mysqlstore.Options{Table: name})
+		later := fmt.Sprint("expire_time = ", time.Now().Add(30*time.Minute).UnixMilli())
+		for _, c := range []struct{ write, change, want string }{
+			{"STRAIGHT_JOIN", "status = 'DEAD'", "status = 'DEAD'"},
+			{"STRAIGHT_JOIN", "owner = REPEAT('b', 16)", "owner = REPEAT('b', 16)"},
+			{"STRAIGHT_JOIN", later, later},
+			{"STRAIGHT_JOIN", "fencing_token = 9000000000000", "fencing_token = 9000000000001"},
+			{"STRAIGHT_JOIN", "data = '00000001a'", "data = '00000001a'"},
+			{"DELETE", later, later},
+		} {
+			held := request(newKey(), store.NewOwner())
+			claims(t, direct, held, 1)
+			set := func(what string) { executes(t, db, "UPDATE %s SET %s WHERE %s", name, what, direct.Where(held.Key)) }
+			s := over(t, poolOver(t, watched(t, address, c.write, sync.OnceFunc(func() { set(c.change) }))), name)
+			call := "fencing token"
+			if c.write == "DELETE" {
+				set("expire_time = 1")
+				call = "sweep"
+			}
+			err := operations(within(t, ample), s, held)[call]()
+			if number(t, db, "SELECT COUNT(*) FROM %s WHERE %s AND %s", name, s.Where(held.Key), c.want) != 1 {
+				t.Errorf("%s: got %v and no row with %s", call, err, c.want)
+			}
+		}
+	})
 }

@@ -1,0 +1,163 @@
+//go:build go1.26
+
+package mysqlstore_test
+
+import (
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func TestASweepCountsTheRowsOfAllItsStatements(t *testing.T) {
+	t.Parallel()
+	key := resultSet{{"a", "b", "c"}}
+	const next = "61.62.63"
+	for name, c := range map[string]struct {
+		last    resultSet
+		deletes []any
+		want    store.SweepResult
+		err     error
+	}{
+		"all succeed":     {key, []any{500, 499, 1}, store.SweepResult{Examined: 2000, Removed: 1000, Next: next}, nil},
+		"one deadlocks":   {key, []any{1, errDeadlock, 1, 1}, store.SweepResult{Examined: 2000, Removed: 3, Next: next}, nil},
+		"a row is locked": {key, []any{500, errLockWait}, store.SweepResult{Examined: 2000, Removed: 500, Next: next}, nil},
+		"one fails":       {key, []any{500, errDiskFull}, store.SweepResult{Examined: 2000, Removed: 500}, errDiskFull},
+
+		"another sweep empties the table": {nil, []any{0, 0, 0}, store.SweepResult{Examined: 1001}, nil},
+	} {
+		replies := script{
+			"OFFSET 1999": {c.last}, "LIMIT 2000": {slices.Repeat(key, 1001)}, "COUNT": {resultSet{{0}}}, "DELETE": c.deletes,
+		}
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
+			if got, err := f.s.Sweep(t.Context(), "", 2000); got != c.want || !errors.Is(err, c.err) {
+				t.Errorf("got %+v, %v, want %+v, %v", got, err, c.want, c.err)
+			}
+			f.wantSent("DELETE", len(c.deletes))
+		})
+	}
+}
+
+func TestForgetDeletesAClaimThatEndsDuringTheCall(t *testing.T) {
+	t.Parallel()
+	released := resultSet{{"a", "b", "c", "RELEASED", "", 1, 0, 1000, 1000, 0, 0, 2000, 1000, false, ""}}
+	onFake(t, "by a release", script{"DELETE": {0, 1}, "SELECT scope": {released}}, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.s.Forget(t.Context(), newKey()), failure{})
+		f.wantSent("DELETE", 2)
+	})
+}
+
+func TestAHeartbeatNamesItsServerOrItsGaleraCluster(t *testing.T) {
+	t.Parallel()
+	for cluster, run := range map[string]string{"": "7 db:3306", "0000-00": "7 db:3306", "0a1b-20": "0a1b-20"} {
+		replies := script{
+			"@@hostname": {resultSet{{1234, "7", "db", "3306", 41, -5}}}, // The clock has gone back since a loss.
+			"wsrep":      {resultSet{{"name", cluster}}},
+		}
+		onFake(t, "cluster "+cluster, replies, func(t *testing.T, f *fakeServer) {
+			got := sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 42})
+			want := store.HeartbeatReply{Server: "db:3306", Before: 41, Run: run, Time: time.UnixMicro(1234)}
+			if got != want {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		})
+	}
+}
+
+func TestMigrateWorksOnlyWithItsLockAndLeavesNoChangedSession(t *testing.T) {
+	t.Parallel()
+	granted := []any{resultSet{{1}}}
+	for name, c := range map[string]struct {
+		replies                   script
+		text                      string
+		creates, releases, closed int
+	}{
+		"it succeeds":        {script{"GET_LOCK": granted}, "<nil>", 1, 0, 1},
+		"the lock is taken":  {script{"GET_LOCK": {resultSet{{0}}}}, "still migrating", 0, 0, 0},
+		"strict mode fails":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}}, "1213", 0, 1, 0},
+		"the creation fails": {script{"GET_LOCK": granted, "CREATE": {errDeadlock}}, "in: CREATE TABLE", 1, 0, 1},
+		"the deadline comes": {script{"GET_LOCK": granted, "STRICT": {silence{}}}, "deadline", 0, 1, 3},
+		"the release hangs":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}, "DO ": {silence{}}}, "1213", 0, 1, 1},
+	} {
+		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
+			if err := f.s.Migrate(within(t, ample)); !strings.Contains(fmt.Sprint(err), c.text) {
+				t.Errorf("got %v, want %s", err, c.text)
+			}
+			f.wantSent("CREATE TABLE", c.creates)
+			f.wantSent("RELEASE_LOCK", c.releases)
+			f.wantSent("disconnect", c.closed)
+		})
+	}
+}
+
+func TestCheckAcceptsSettingsUpToTheirLimits(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		settings  resultSet
+		isolation string
+		want      []string
+	}{
+		"at the limits": {resultSet{{"shop", true, false, 5, 100_000}}, "READ-COMMITTED", []string{"table records"}},
+		"beyond them": {resultSet{{nil, false, true, 6, 99_999}}, "READ-UNCOMMITTED", []string{
+			"DSN", "autocommit", "completion_type", "innodb_lock_wait_timeout", "sql_select_limit", "tx_isolation",
+			"table records",
+		}},
+	} {
+		replies := script{"SELECT DATABASE()": {c.settings}, "SHOW VARIABLES": {resultSet{{"tx_isolation", c.isolation}}}}
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
+			var got []string
+			for _, p := range problems(f.s.Check(t.Context())) {
+				got = append(got, p.Field)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("got problems with %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// javaTable describes a table of the Java library whose columns all have one character set.
+func javaTable(charset string) script {
+	var columns resultSet
+	for _, name := range []string{"application_name", "TOPIC", "tag", "msg_uniq_key", "status", "expire_time"} {
+		columns = append(columns, []driver.Value{name, "varchar", 36, "varchar(9)", false, false, false, false, charset, 9})
+	}
+	return script{"GET_LOCK": {resultSet{{1}}}, ".TABLES": {resultSet{{"InnoDB", false}}}, ".COLUMNS": {columns}}
+}
+
+func TestAnUpgradeFirstConvertsTheKeysToUTF8(t *testing.T) {
+	t.Parallel()
+	for from, to := range map[string]string{
+		"": "", "utf8": "", "utf8mb3": "", "utf8mb4": "", "ascii": "", "binary": "", "gbk": "utf8",
+		"utf16": "utf8mb4", "utf16le": "utf8mb4", "utf32": "utf8mb4", "gb18030": "utf8mb4",
+	} {
+		onFake(t, "from "+from, javaTable(from), func(t *testing.T, f *fakeServer) {
+			wantFailure(t, openCompat(t, f.db, 0).Migrate(t.Context()), failure{})
+			if to == "" {
+				f.wantSent("ALTER TABLE", 1)
+				return
+			}
+			f.wantSent("ALTER TABLE", 2)
+			f.wantSent("topic VARCHAR(9) CHARACTER SET "+to+" NOT NULL", 1)
+		})
+	}
+}
+
+func TestAFailedUpgradeBlamesLongKeysOnlyForTheirErrors(t *testing.T) {
+	t.Parallel()
+	const remedy = "LENGTH(tag) > 766 OR LENGTH(msg_uniq_key) > 766"
+	for n, want := range map[uint16]string{1406: remedy, 1265: remedy, 1366: remedy, 1021: "in: ALTER TABLE"} {
+		replies := javaTable("utf8")
+		replies["ALTER"] = []any{&mysql.MySQLError{Number: n}}
+		onFake(t, fmt.Sprint("error ", n), replies, func(t *testing.T, f *fakeServer) {
+			wantMentions(t, openCompat(t, f.db, 0).Migrate(t.Context()), want)
+		})
+	}
+}

@@ -1,0 +1,141 @@
+//go:build go1.26
+
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// written and unwritten answer the query for the record of a transaction.
+var (
+	written   = resultSet{{1}}
+	unwritten = resultSet{}
+)
+
+func succeed(*sql.Tx) error { return nil }
+
+func TestATransactionBeginsAgainOnlyAfterADeadlockOrAnUnsafeSetting(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		replies []any
+		begins  int
+		want    failure
+	}{
+		"one deadlock":      {[]any{errDeadlock, 1}, 2, failure{}},
+		"an unsafe setting": {[]any{errAutocommit, 1}, 2, failure{}},
+		"endless deadlocks": {[]any{errDeadlock}, 9, notApplied(errDeadlock)},
+		"a killed insert":   {[]any{errKilled}, 1, notApplied(errKilled)},
+		"a missing table":   {[]any{errNoTable}, 1, notRetryable(errNoTable)},
+		"too many prepared": {[]any{&mysql.MySQLError{Number: 1461}, 1}, 1, failure{}},
+	} {
+		onFake(t, name, script{sqlInsert: c.replies, sqlWritten: {written}}, func(t *testing.T, f *fakeServer) {
+			wantFailure(t, f.transact(t.Context(), succeed), c.want)
+			f.wantSent("BEGIN", c.begins)
+		})
+	}
+}
+
+func TestTheRecordDecidesWhetherAFailedCommitHasHappened(t *testing.T) {
+	t.Parallel()
+	lost := mysql.ErrInvalidConn
+	for name, c := range map[string]struct {
+		commit        any
+		reads         []any
+		handler, step failure
+	}{
+		"the record is there":     {lost, []any{written}, failure{}, failure{}},
+		"the record is missing":   {lost, []any{unwritten}, notApplied(lost), maybeApplied(lost)},
+		"the second read works":   {lost, []any{errKilled, written}, failure{}, failure{}},
+		"no read works":           {lost, []any{errKilled}, maybeApplied(lost), maybeApplied(lost)},
+		"the read gets no reply":  {lost, []any{silence{}}, maybeApplied(lost), maybeApplied(lost)},
+		"the commit times out":    {silence{}, []any{written}, failure{}, failure{}},
+		"the server is read-only": {errReadOnly, []any{errReadOnly}, notApplied(errReadOnly), notApplied(errReadOnly)},
+	} {
+		replies := script{"FOR UPDATE": {written}, "COMMIT": {c.commit}, "SHARE MODE": c.reads}
+		onFake(t, name+" for a handler", replies, func(t *testing.T, f *fakeServer) {
+			wantFailure(t, f.transact(t.Context(), succeed), c.handler)
+			f.wantSent("COMMIT", 1)
+		})
+		onFake(t, name+" for a step", replies, func(t *testing.T, f *fakeServer) {
+			wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(store.NewSteps(1, "a"))), c.step)
+		})
+	}
+	onFake(t, "the step saves nothing", script{"COMMIT": {lost}}, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx("")), maybeApplied(lost))
+		f.wantSent(sqlWritten, 0)
+	})
+}
+
+func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		replies       script
+		handler, want error
+	}{
+		"in the handler":            {nil, errReadOnly, errReadOnly},
+		"after the handler's error": {script{sqlWritten: {errReadOnly}}, errHandler, errHandler},
+		"before the commit":         {script{sqlWritten: {errReadOnly}}, nil, errReadOnly},
+		"in the commit":             {script{sqlWritten: {written}, "COMMIT": {mysql.ErrInvalidConn}}, nil, nil},
+		"after the commit":          {script{sqlWritten: {written, errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
+	} {
+		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
+			err := f.transact(t.Context(), func(*sql.Tx) error { return c.handler })
+			if !errors.Is(err, c.want) || strings.Contains(fmt.Sprint(err), "the key is done") {
+				t.Errorf("got %v, want only %v", err, c.want)
+			}
+			f.wantSent("disconnect", 3)
+		})
+	}
+	onFake(t, "when it saves steps", script{sqlSave: {errReadOnly}}, func(t *testing.T, f *fakeServer) {
+		err := f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(store.NewSteps(1, "a")))
+		wantFailure(t, err, notApplied(errReadOnly))
+		f.wantSent("disconnect", 3)
+	})
+}
+
+func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
+	t.Parallel()
+	onFake(t, "the context has ended", script{sqlWritten: {written}}, func(t *testing.T, f *fakeServer) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		err := f.transact(ctx, func(*sql.Tx) error {
+			cancel()
+			return errHandler
+		})
+		wantMentions(t, err, errHandler.Error(), "the key is done")
+	})
+	onFake(t, "the server is silent", nil, func(t *testing.T, f *fakeServer) {
+		began := time.Now()
+		err := f.transact(t.Context(), func(*sql.Tx) error {
+			f.play(script{"": {silence{}}})
+			return errHandler
+		})
+		if took := time.Since(began); err != errHandler || took != 10*time.Second {
+			t.Errorf("got %v after %v, want %v after 5s each for the rollback and the read", err, took, errHandler)
+		}
+	})
+}
+
+func TestTheErrorOfATriggerShowsNoKey(t *testing.T) {
+	t.Parallel()
+	held := request(newKey(), store.NewOwner())
+	leak := &mysql.MySQLError{Number: 1644, Message: "refused " + held.Key.ID}
+	for _, name := range []string{"claim", "transact a busy key", "transact step"} {
+		onFake(t, name, script{sqlInsert: {leak}, sqlSave: {leak}}, func(t *testing.T, f *fakeServer) {
+			err := operations(t.Context(), f.s, held)[name]()
+			if !errors.Is(err, leak) || strings.Contains(err.Error(), held.Key.ID) {
+				t.Errorf("got %v, want error 1644 without the key", err)
+			}
+		})
+	}
+}
