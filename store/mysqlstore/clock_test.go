@@ -261,3 +261,17 @@ func TestTheDurationsOfAJavaConsumersRowComeFromItsExpiry(t *testing.T) {
 		}
 	})
 }
+
+func TestASweepCountsAllRowsAndRemovesTheExpiredOfEveryTag(t *testing.T) {
+	t.Parallel()
+	withStoppedClock(t, func(t *testing.T, c stoppedClock) {
+		keys := newKeys(4)
+		keys[0].Tag = "other"
+		wantFailure(t, finish(within(t, ample), c.s, keys, time.Second), failure{})
+		c.claimAged(time.Second)
+		want := store.SweepResult{Examined: int(number(t, c.db, "SELECT COUNT(*) FROM %s", c.s.Table())), Removed: 4}
+		if got, err := c.s.Sweep(within(t, ample), "", 100); err != nil || got != want {
+			t.Errorf("got %+v, %v, want %+v", got, err, want)
+		}
+	})
+}

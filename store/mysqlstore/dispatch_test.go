@@ -150,7 +150,7 @@ func TestClaimsReadFirstOnlyDuringAReplay(t *testing.T) {
 	t.Parallel()
 	onFake(t, "single claims", nil, func(t *testing.T, f *fakeServer) {
 		k := newKey()
-		done := resultSet{{mysqlstore.ScopeOf(k), k.Tag, k.ID, "CONSUMED", "", 1, 0, 0, 1000, 0, 0, 2000, 1000, false}}
+		done := doneRow(k, store.NewOwner(), 2000)
 		for _, inserts := range []int{1, 1, 0, 0} {
 			f.play(script{sqlInsert: {errDuplicate}, sqlRead: {done}})
 			answers(t, f.s, k, store.Done)
@@ -185,4 +185,53 @@ func TestTheNamesOfScopesAreReadOnceAMinute(t *testing.T) {
 		wantFailure(t, f.claim(t.Context(), 1), failure{})
 		f.wantSent(sqlScopes, 2)
 	})
+}
+
+// doneRow is the row of a done key at the time 1000, with a retention of 1000.
+func doneRow(k store.Key, owner store.Owner, expiry int64) resultSet {
+	return resultSet{{mysqlstore.ScopeOf(k), k.Tag, k.ID, "CONSUMED", owner[:], 1, 0, 0, 1000, 0, 0, expiry, 1000, false}}
+}
+
+func TestARetryThatSucceedsForgetsTheFirstError(t *testing.T) {
+	t.Parallel()
+	replies := script{"UPDATE `": {errKilled, 1, errKilled, 1}}
+	onFake(t, "with and without the batcher", replies, func(t *testing.T, f *fakeServer) {
+		completes(t, f.s, newKey(), store.NewOwner(), time.Hour, store.Completed)
+		wantFailure(t, single.Of(f.s).Renew(t.Context(), newKey(), store.NewOwner()), failure{})
+	})
+}
+
+func TestACompleteThatReadsAgainReportsWhoHasWritten(t *testing.T) {
+	t.Parallel()
+	k := newKey()
+	owner := store.NewOwner()
+	for want, writer := range map[store.CompleteResult]store.Owner{
+		store.Recreated: owner, store.CompletedByOther: store.NewOwner(),
+	} {
+		replies := script{sqlComplete: {0}, sqlInsert: {errKilled}, sqlRead: {resultSet{}, doneRow(k, writer, 2000)}}
+		onFake(t, want.String(), replies, func(t *testing.T, f *fakeServer) {
+			completes(t, f.s, k, owner, time.Hour, want)
+		})
+	}
+	replies := script{sqlComplete: {0}, sqlRead: {doneRow(k, owner, 2000)}}
+	onFake(t, "a result from an earlier use is ignored", replies, func(t *testing.T, f *fakeServer) {
+		ends := []store.Settlement{{Key: k, Owner: owner, End: store.Complete, Retention: time.Hour, Result: store.Late}}
+		if got := settleMany(t.Context(), f.s, ends)[0]; got.Result != store.Completed {
+			t.Errorf("got %v, %v, want Completed", got.Result, got.Err)
+		}
+	})
+}
+
+func TestOnlyTheUsualStatementsForOneRowArePrepared(t *testing.T) {
+	t.Parallel()
+	for keys, want := range map[int]int{1: 3, 2: 0} {
+		replies := script{sqlInsert: {errDuplicate, keys}, sqlComplete: {keys}}
+		onFake(t, fmt.Sprint(keys, " keys"), replies, func(t *testing.T, f *fakeServer) {
+			for range 2 {
+				wantFailure(t, finish(t.Context(), f.s, newKeys(keys), time.Hour), failure{})
+			}
+			f.wantSent("PREPARE", want)
+			f.wantSent("UNHEX(?)", 2*want)
+		})
+	}
 }

@@ -255,3 +255,12 @@ func TestAResultThatCannotBeReadIsNotTakenForAMissingRow(t *testing.T) {
 		})
 	}
 }
+
+func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
+	t.Parallel()
+	replies := script{sqlInsert: {errTooLong, errTooLong, errReadOnly, 1}}
+	onFake(t, "the second", replies, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.claim(t.Context(), 2), notRetryable(errTooLong))
+		f.wantSent("disconnect", 3)
+	})
+}

@@ -139,3 +139,69 @@ func TestTheErrorOfATriggerShowsNoKey(t *testing.T) {
 		})
 	}
 }
+
+func TestATransactionWhoseContextEndsInTheHandlerIsNotApplied(t *testing.T) {
+	t.Parallel()
+	onFake(t, "a handler and a step", nil, func(t *testing.T, f *fakeServer) {
+		slow := func(*sql.Tx) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		}
+		step := func(_ context.Context, tx *sql.Tx) (store.Steps, error) { return "", slow(tx) }
+		want := notApplied(context.DeadlineExceeded)
+		wantFailure(t, f.transact(within(t, time.Second), slow), want)
+		wantFailure(t, f.s.TransactStep(within(t, time.Second), newKey(), store.NewOwner(), step), want)
+		f.wantSent("COMMIT", 0)
+	})
+}
+
+func TestAStepThatFailsOrMisbehavesIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		replies script
+		do      func(*sql.Tx) error
+		steps   store.Steps
+		want    error
+	}{
+		"it fails":              {do: func(*sql.Tx) error { return errHandler }, want: errHandler},
+		"it rolls back":         {do: (*sql.Tx).Rollback, want: store.ErrInvalid},
+		"its steps are invalid": {do: succeed, steps: "no version", want: store.ErrInvalid},
+		"its savepoint is gone": {
+			replies: script{"RELEASE SAVEPOINT": {&mysql.MySQLError{Number: 1305}}}, do: succeed, want: store.ErrInvalid,
+		},
+	} {
+		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
+			step := func(_ context.Context, tx *sql.Tx) (store.Steps, error) { return c.steps, c.do(tx) }
+			err := f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), step)
+			if !errors.Is(err, c.want) || errors.As(err, new(*store.Error)) {
+				t.Errorf("got %v, want %v, and no error of the store", err, c.want)
+			}
+			f.wantSent("COMMIT", 0)
+			f.wantSent(sqlWritten, 0)
+		})
+	}
+}
+
+func TestAPanicReturnsTheConnectionOfItsTransaction(t *testing.T) {
+	t.Parallel()
+	onFake(t, "in a step", nil, func(t *testing.T, f *fakeServer) {
+		defer func() {
+			if got := recover(); got != errHandler || f.db.Stats().InUse != 0 {
+				t.Errorf("got the panic %v and %+v, want %v and no connection in use", got, f.db.Stats(), errHandler)
+			}
+		}()
+		step := func(context.Context, *sql.Tx) (store.Steps, error) { panic(errHandler) }
+		t.Errorf("got %v, want a panic", f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), step))
+	})
+}
+
+func TestATransactionDoesNotClaimToHaveRestoredAnExpiry(t *testing.T) {
+	t.Parallel()
+	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+	replies := script{sqlInsert: {errDuplicate}, sqlRead: {doneRow(r.Key, store.NewOwner(), 1<<40)}}
+	onFake(t, "of a done key", replies, func(t *testing.T, f *fakeServer) {
+		if got, err := f.s.Transact(t.Context(), r, nil); err != nil || got != (store.ClaimResult{State: store.Done}) {
+			t.Errorf("got %+v, %v, want only Done", got, err)
+		}
+	})
+}
