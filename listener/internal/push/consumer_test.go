@@ -1,40 +1,200 @@
+//go:build go1.26
+
 package push
 
 import (
-	"slices"
-	"sync/atomic"
+	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func TestARebalanceGivesOnlyQueuesThatMayBeConsumed(t *testing.T) {
-	c := &Consumer{
-		settings: &clientSettings{Strategy: consumer.AllocateByAveragely}, monitor: newMonitor(rmq.GroupClient{}),
-		log: discard, current: new(atomic.Pointer[Consumer]),
+func TestAFirstStartCommitsTheOffsetsThatTheUserAsksFor(t *testing.T) {
+	for from, want := range map[consumer.ConsumeFromWhere]int64{
+		consumer.ConsumeFromFirstOffset: 2, consumer.ConsumeFromLastOffset: 9,
+	} {
+		withMember(t, func(t *testing.T, m *member) {
+			m.setQueue(fakeQueue{oldest: 2, end: 9})
+			m.configure(consumer.WithConsumeFromWhere(from))
+			must(t, m.start())
+			m.wantOffset(want)
+			m.wantLog(t)
+			wantEqual(t, "where the client begins a new queue", m.applied.FromWhere, consumer.ConsumeFromFirstOffset)
+			wantEqual(t, "the retry topic's marker", m.broker.offset(retryTopic, markerID), time.Now().UnixMilli())
+		})
 	}
-	c.monitor.watch("orders", rmq.Prepared{})
-	all := []*primitive.MessageQueue{{Topic: "orders"}, {Topic: "orders", QueueId: 1}}
-	want := func(when string, queues []*primitive.MessageQueue) {
-		t.Helper()
-		if got := c.assign("billing", "me", all, []string{"me"}); !slices.Equal(got, queues) {
-			t.Errorf("%s: got %v, want %v", when, got, queues)
+}
+
+func TestAConsumerStartsOnlyOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(*member)
+		starts int
+	}{
+		"after a start":    {(*member).run, 1},
+		"after a shutdown": {func(m *member) { must(m.t, m.Shutdown(m.client)) }, 0},
+		"after the client has failed": {func(m *member) {
+			m.client.err = errBroken
+			wantEqual(m.t, "the client's error is wrapped", errors.Is(m.start(), errBroken), true)
+		}, 1},
+	} {
+		withMember(t, func(t *testing.T, m *member) {
+			c.before(m)
+			wantError(t, m.start(), "started or stopped before")
+			wantEqual(t, "starts "+name, m.client.starts, c.starts)
+			wantEqual(t, "shutdowns "+name, m.client.shutdowns, 0)
+		})
+	}
+}
+
+func TestTheClientDoesNotStartWithoutItsOffsets(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.broker.respondWith(remoting.UpdateOffset, remoting.NoPermission)
+		wantError(t, m.start(), "offsets of "+ordersTopic)
+		m.broker.put(ordersTopic, 0, fakeQueue{offset: 1, end: 1})
+		wantError(t, m.start(), "offsets of "+retryTopic)
+		m.broker.respondWith(remoting.UpdateOffset, remoting.Success)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		wantError(t, m.Start(ended, m.client, nil), "canceled")
+		wantEqual(t, "starts", m.client.starts, 0)
+		m.run()
+	})
+}
+
+func TestAConsumerStartsWithoutItsRetryTopic(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.broker.respondWith(remoting.SendBack, remoting.NoPermission)
+		m.run()
+		m.wantLog(t, "the retry topic could not be created")
+		m.wantRebalance(retryTopic, 0, 1)
+	})
+}
+
+func TestANewTopicOfARunningConsumerIsCheckedAndPrepared(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		must(t, m.CheckNewTopic("refunds", allTags))
+		m.run()
+		wantError(t, m.CheckNewTopic("refunds", allTags), "shop%refunds does not exist")
+		m.wantRebalance("shop%refunds")
+		m.wantLog(t, "shop%refunds does not exist")
+		m.broker.put("shop%refunds", 0, fakeQueue{end: 4})
+		m.client.subscribe("shop%refunds", `"paid"`)
+		m.wantRebalance("shop%refunds")
+		m.wantLog(t, "cannot send the tag")
+		filter := consumer.MessageSelector{Type: consumer.SQL92, Expression: "a > 1"}
+		wantError(t, m.CheckNewTopic("refunds", filter), "refuses the filter")
+		must(t, m.CheckNewTopic("refunds", allTags))
+		wantEqual(t, "the offset", m.broker.offset("shop%refunds", 0), 4)
+		m.wantRebalance("shop%refunds", 0, 1)
+	})
+}
+
+func TestANewTopicWithAChangedKeySettingIsRefused(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		protect := func(setting string) store.Store {
+			return m.brokers.Health.ProtectKeys(m.records, func(string) health.KeySetting {
+				return health.KeySetting{Name: setting}
+			})
 		}
+		claim := make([]store.Claim, 1)
+		claim[0].Key.Topic = "refunds"
+		protect("keys").Claim(t.Context(), claim)
+		protect("json:id")
+		m.run()
+		wantError(t, m.CheckNewTopic("refunds", allTags), "the key setting has changed")
+	})
+}
+
+func TestATopicIsPreparedAgainAfterItsSubscriptionHasEnded(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.client.subscriptions.Delete(ordersTopic)
+		m.setQueue(fakeQueue{offset: 5, oldest: 7, end: 9})
+		m.wantPoll()
+		m.client.subscribe(ordersTopic, "*")
+		m.wantRebalance(ordersTopic, 0, 1)
+		m.wantOffset(7)
+	})
+}
+
+func TestAConsumerWithUnknownSubscriptionsIsMonitoredAndStopped(t *testing.T) {
+	for name, ownStart := range map[string]bool{"the user starts it": true, "the user wraps it": false} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				wrapper := struct{ rocketmq.PushConsumer }{m.client}
+				if !ownStart {
+					must(t, m.Start(t.Context(), wrapper, map[string]consumer.MessageSelector{"orders": allTags}))
+				}
+				m.wantRebalance(ordersTopic, 0, 1)
+				m.wantPoll()
+				m.setQueue(fakeQueue{offset: 5, oldest: 7, end: 9})
+				m.wantPoll("from=5 to=7")
+				must(t, m.Shutdown(wrapper))
+				wantEqual(t, "shutdowns", m.client.shutdowns, 1)
+			})
+		})
 	}
-	want("while the listener serves another consumer", nil)
-	c.current.Store(c)
-	c.monitor.queues.move(*all[0], move{})
-	want("while an offset is being moved", all[1:])
-	released := time.Now().Add(-releaseTime)
-	c.monitor.queues.moves[*all[0]] = move{released: released}
-	want("at the next rebalance", all[1:])
-	if got := c.monitor.queues.pending()[*all[0]].released; !got.Equal(released) {
-		t.Errorf("got a release at %v, want %v: a move never ends if each rebalance restarts its wait", got, released)
+}
+
+func TestAConsumerThatMayNotRunGetsNoQueues(t *testing.T) {
+	for log, refuse := range map[string]func(*member){
+		"was shut down": func(m *member) { must(m.t, m.Shutdown(m.client)) },
+		"serves another consumer": func(m *member) {
+			m.run()
+			m.configure()
+		},
+		"broadcasting": func(m *member) {
+			m.configure(consumer.WithConsumerModel(consumer.BroadCasting))
+			wantError(m.t, m.CheckNewTopic("orders", allTags), "broadcasting")
+		},
+	} {
+		withMember(t, func(t *testing.T, m *member) {
+			refuse(m)
+			m.wantRebalance(ordersTopic)
+			m.wantLog(t, log)
+			wantEqual(t, "the client's model", m.applied.ConsumerModel, consumer.Clustering)
+		})
 	}
-	c.monitor.queues.moved(*all[0])
-	want("afterwards", all)
+}
+
+func TestTheUsersStrategySharesTheQueues(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.configure(consumer.WithStrategy(consumer.AllocateByConfig([]*primitive.MessageQueue{{QueueId: 1}})))
+		m.wantRebalance(ordersTopic, 1)
+		wantEqual(t, "the share of no queues", m.applied.Strategy("billing", "me", nil, nil), nil)
+	})
+}
+
+func TestShutdownCorrectsTheClientsLastCommit(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		truncated := fakeQueue{offset: 5, end: 3, storeTime: 100}
+		m.setQueue(truncated)
+		m.wantPoll("cause=truncated")
+		m.client.onShutdown = func() { m.setQueue(truncated) }
+		m.client.err = errBroken
+		wantError(t, m.Shutdown(m.client), "broken")
+		m.wantOffset(3)
+	})
+}
+
+func TestOnlyAMessageAtOffsetZeroDatesItsQueue(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		msg := &primitive.MessageExt{StoreTimestamp: 300}
+		msg.Queue = &primitive.MessageQueue{Topic: ordersTopic, BrokerName: "a", QueueId: 1}
+		m.Observe(t.Context(), msg)
+		msg.QueueOffset = 1
+		msg.StoreTimestamp = 400
+		m.Observe(t.Context(), msg)
+		m.Observe(t.Context(), new(primitive.MessageExt))
+		m.wantStoreTime(300)
+	})
 }

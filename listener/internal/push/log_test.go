@@ -118,9 +118,12 @@ func TestClientLoggerKeepsHarmlessFields(t *testing.T) {
 		{consumer.Clustering, "Clustering"}, {&counter, "5"},
 		{queue, "MessageQueue [topic=orders, brokerName=b, queueId=1]"},
 		{&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9}, "127.0.0.1:9"},
-		{[]byte("x"), "([]uint8)"},
+		{[]byte("x"), "([]uint8)"}, {1.5, "1.5"}, {named("text"), "text"}, {time.Time{}, "0001-01-01T00:00:00Z"},
+		{*queue, "{orders b 1}"}, {[]*primitive.MessageQueue{queue}, "[" + queue.String() + "]"},
+		{&primitive.Message{Topic: "orders"}, "map[count:1 topic:orders]"}, {[]*primitive.Message{{}, {}}, "map[count:2]"},
+		{secretMessage("U1"), "map[count:1 msgId:[U1] topic:orders]"}, {", body=" + secret, ", body=withheld"},
 	} {
-		line, _ := logged(t, func(l rlog.Logger) { l.Info("x", map[string]any{"field": c.value}) })
+		line, _ := logged(t, func(l rlog.Logger) { l.Info("", map[string]any{"field": c.value}) })
 		if got := fmt.Sprint(line["field"]); got != c.want {
 			t.Errorf("%T: got %s, want %s", c.value, got, c.want)
 		}
@@ -132,8 +135,8 @@ func TestClientLoggerKeepsLevelsAndNeverExits(t *testing.T) {
 	for want, log := range map[string]func(rlog.Logger){
 		"DEBUG":   func(l rlog.Logger) { l.Debug("x", nil) },
 		"INFO":    func(l rlog.Logger) { l.Info("x", nil) },
-		"WARN":    func(l rlog.Logger) { l.Warning("x", nil) },
-		"ERROR":   func(l rlog.Logger) { l.Error("x", nil) },
+		"WARN":    func(l rlog.Logger) { l.Warning(" x\n", nil) },
+		"ERROR":   func(l rlog.Logger) { l.Error("x", map[string]any{"message": new(primitive.Message)}) },
 		"ERROR+4": func(l rlog.Logger) { l.Fatal("x", nil) },
 	} {
 		if line, _ := logged(t, log); line["level"] != want || line["msg"] != "x" {
@@ -199,14 +202,26 @@ func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
 	}
 }
 
+func TestConsumerOptionsKeepALogLevelFromTheEnvironment(t *testing.T) {
+	out := outputOf(t, func() {
+		t.Setenv("ROCKETMQ_GO_LOG_LEVEL", "info")
+		new(push.Factory).Options(nil, nil)
+		rlog.Warning("wanted", nil)
+	})
+	if !strings.Contains(out, "wanted") {
+		t.Errorf("got the output %s, want the warning", out)
+	}
+}
+
 func TestLogTo(t *testing.T) {
 	out := outputOf(t, func() {
 		listener.LogTo(slog.New(slog.NewTextHandler(os.Stdout, nil)))
+		push.NewLogger(nil).Info("to the default logger", nil)
 		rlog.Fatal("still alive", nil)
 		rlog.Error("failed", map[string]any{"message": secretMessage("U1")})
 		new(push.Factory).Options(nil, nil)
 	})
-	for _, want := range []string{`level=ERROR+4 msg="still alive"`, "message.msgId=[U1]"} {
+	for _, want := range []string{`level=ERROR+4 msg="still alive"`, "message.msgId=[U1]", "to the default logger"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("got %s, want %q in it", out, want)
 		}

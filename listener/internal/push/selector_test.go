@@ -15,7 +15,8 @@ func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {
 		"": "*", " * ": "*", "paid || *": "*", "||": "*", "paid||created": "paid||created",
 		"paid ||\tcreated\n": "paid || created",
 		"已支付":                "已支付 || dedup-hash-25=K;DE", // both have the hash 23935227 in Java
-		`say "paid"`:         "", `a\b`: "", "\xff": "",
+		`say "paid"`:         "", `a\b`: "", "\xff": "", "a\tb": "", "a ||~": "a ||~",
+		"\U0001F600": "\U0001F600 || dedup-hash-24DK=LK", // two UTF-16 units, with the hash 1772899
 	} {
 		got, err := push.BrokerSelector(consumer.MessageSelector{Expression: given})
 		if want == "" {

@@ -1,3 +1,5 @@
+//go:build go1.26
+
 package push
 
 import (
@@ -7,10 +9,12 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -91,4 +95,52 @@ func TestABatchIsNotAcknowledgedIfOneRetryIsRefused(t *testing.T) {
 	if got := s.PrepareSendBack(t.Context(), batch, 0); got != consumer.ConsumeRetryLater {
 		t.Errorf("got the result %v, want a retry", got)
 	}
+}
+
+func TestTheSenderPublishesABatchWithARetryOfAnotherTopic(t *testing.T) {
+	s, sent := recordingSender(0)
+	batch := messageList{retryOf("orders", 0), retryOf("orders", 1)}
+	batch[1].Topic = "%DLQ%shipping"
+	wantEqual(t, "the result", s.PrepareSendBack(t.Context(), batch, 7), consumer.ConsumeSuccess)
+	want := []string{"%RETRY%billing retries=1 level=7 republished=", "%RETRY%billing retries=2 level=7 republished="}
+	wantEqual(t, "sent", *sent, want)
+}
+
+func TestARetryThatIsRefusedAgainBlocksItsQueueForAWhile(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.broker.respondWith(remoting.SendMessage, remoting.NoPermission)
+		for id := range 2 {
+			c := &primitive.ConsumeConcurrentlyContext{MQ: primitive.MessageQueue{QueueId: id}}
+			result := m.factory.Sender.SendBackAgain(t.Context(), c, messageList{retryOf(ordersTopic, 1)}, 7)
+			wantEqual(t, "the result", result, consumer.ConsumeRetryLater)
+			wantEqual(t, "the level", c.DelayLevelWhenNextConsume, 7)
+			m.wantLog(t, "topic="+retryTopic)
+		}
+		advance(14 * time.Second)
+		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "blocked_queues"), 2)
+		advance(time.Second)
+		wantEqual(t, "blocked queues later", gauge(m.brokers.Health, "blocked_queues"), 0)
+	})
+}
+
+func TestARetryCountsAsRefusedOnlyAtItsNextDelivery(t *testing.T) {
+	for retries, want := range []bool{false, false, true, false} {
+		m := retryOf("orders", 1)
+		new(Sender).PrepareSendBack(t.Context(), messageList{m}, 7)
+		m.ReconsumeTimes = int32(retries)
+		_, refused := RefusedLevel(m)
+		wantEqual(t, fmt.Sprint("refused at retry ", retries), refused, want)
+	}
+}
+
+func TestAForwardedMessageDoesNotInheritTheRepublishCount(t *testing.T) {
+	s, sent := recordingSender(0)
+	m := new(primitive.MessageExt)
+	m.WithProperty(rmq.RepublishedProperty, "5")
+	s.SendBack(t.Context(), m, 7)
+	wantEqual(t, "sent", *sent, []string{"%RETRY%billing retries=1 level=7 republished="})
+}
+
+func TestASenderWithoutAConsumerAcknowledgesNothing(t *testing.T) {
+	wantEqual(t, "sent", new(Sender).SendBack(t.Context(), retryOf("orders", 0), 7), false)
 }

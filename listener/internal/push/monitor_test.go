@@ -1,0 +1,281 @@
+//go:build go1.26
+
+package push
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+const recovered = "can get all its messages again"
+
+func TestAnOffsetIsCorrectedUntilTheClientCannotOverwriteIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		queue  fakeQueue
+		offset int64
+		log    string
+	}{
+		"truncated":           {fakeQueue{offset: 5, end: 3, storeTime: 100}, 3, "cause=truncated offsets=2 from=5 to=3"},
+		"recreated":           {fakeQueue{offset: 5, end: 9, storeTime: 200}, 0, "cause=recreated offsets=5 from=5 to=0"},
+		"recreated and empty": {fakeQueue{offset: 5}, 0, "cause=recreated offsets=5 from=5 to=0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.run()
+				m.setQueue(c.queue)
+				m.wantPoll(c.log)
+				m.wantOffset(c.offset)
+				m.wantRebalance(retryTopic, 0, 1)
+				advance(time.Minute) // The wait begins only with a rebalance of the queue's own topic.
+				for range 9 {
+					m.wantRebalance(ordersTopic, 0)
+					m.wantStoreTime(100)
+					m.setQueue(c.queue) // The client commits its cached offset.
+					m.wantPoll()
+					m.wantOffset(c.offset)
+				}
+				m.wantRebalance(ordersTopic, 0, 1)
+				m.wantStoreTime(c.queue.storeTime)
+				m.wantPoll()
+			})
+		})
+	}
+}
+
+func TestAQueueIsWithheldUntilTheBrokerTakesItsNewOffset(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.respondWith(remoting.UpdateOffset, remoting.SystemError)
+		m.setQueue(fakeQueue{offset: 5, end: 3, storeTime: 100})
+		m.wantPoll("cause=truncated")
+		m.wantRebalance(ordersTopic, 0)
+		m.setQueue(fakeQueue{offset: 5, end: 3, storeTime: 200})
+		m.wantPoll("cause=recreated")
+		advance(time.Minute)
+		m.wantRebalance(ordersTopic, 0)
+		m.broker.respondWith(remoting.UpdateOffset, remoting.Success)
+		m.wantPoll()
+		m.wantOffset(0)
+		m.wantRebalance(ordersTopic, 0, 1)
+	})
+}
+
+func TestACorrectionThatTheStartHasBegunIsCompleted(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.brokers.SaveHistory(t.Context(), ordersTopic, rmq.History{StoreTimes: map[string]int64{"a/1": 50}})
+		m.broker.respondWith(remoting.ConsumerIDs, hangUp) // So other members may be running.
+		must(t, m.start())
+		m.wantLog(t, "cause=recreated")
+		m.monitor.queues.assign([]*primitive.MessageQueue{{Topic: ordersTopic}}, nil)
+		m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 100})
+		advance(time.Minute)
+		m.wantOffset(0)
+		m.wantStoreTime(100)
+	})
+}
+
+func TestEachDeletedMessageIsReportedOnce(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.setQueue(fakeQueue{offset: 5, oldest: 7, end: 9})
+		m.wantPoll("from=5 to=7")
+		m.wantPoll()
+		m.setQueue(fakeQueue{offset: 5, oldest: 8, end: 9})
+		m.wantPoll("from=7 to=8")
+		m.wantRebalance(ordersTopic, 0, 1)
+
+		m.setQueue(fakeQueue{offset: 8, end: 3, storeTime: 200})
+		m.wantPoll("cause=recreated")
+		m.wantRebalance(ordersTopic, 0)
+		advance(time.Minute)
+		m.setQueue(fakeQueue{offset: 1, oldest: 2, end: 3})
+		m.wantPoll("from=1 to=2")
+	})
+}
+
+func TestTheFirstMessageOfAQueueIsRemembered(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.setQueue(fakeQueue{})
+		m.run()
+		m.wantPoll()
+		m.setQueue(fakeQueue{end: 1, storeTime: 300})
+		m.records.down.Store(true)
+		m.wantPoll("the store could not save")
+		m.records.down.Store(false)
+		m.wantPoll()
+		m.wantStoreTime(300)
+	})
+}
+
+func TestARecreationDuringAnOutageOfTheStoreIsFoundAfterwards(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.records.down.Store(true)
+		m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 200})
+		m.wantPoll()
+		m.records.down.Store(false)
+		m.wantPoll("cause=recreated")
+	})
+}
+
+func TestTheHistoryIsReadAgainOnlyForAQueueThatComesBack(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.wantPoll()
+		m.monitor.queues.assign([]*primitive.MessageQueue{{Topic: ordersTopic}}, nil)
+		m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 200})
+		m.wantPoll()
+		m.brokers.SaveHistory(t.Context(), ordersTopic, rmq.History{StoreTimes: map[string]int64{"a/1": 200}})
+		m.wantRebalance(ordersTopic, 0, 1)
+		m.wantPoll()
+
+		m.records.down.Store(true)
+		m.wantRebalance(ordersTopic, 0, 1)
+		m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 300})
+		m.wantPoll("cause=recreated", "the store could not save")
+	})
+}
+
+func TestOnlyTheReadableQueuesOfABrokerArePolled(t *testing.T) {
+	a := newAssignment()
+	own := []*primitive.MessageQueue{{BrokerName: "b"}, {BrokerName: "a", QueueId: 1}, {BrokerName: "a", QueueId: 2}}
+	a.assign(own, own)
+	wantEqual(t, "queues", a.on(rmq.QueueSet{Broker: "a", Read: 2, Write: 3}), []primitive.MessageQueue{*own[1]})
+}
+
+func TestAFailingRequestIsAProblemUntilItWorksAgain(t *testing.T) {
+	for name, faults := range map[string]map[int]int{
+		"the marker":     {remoting.QueryOffset: hangUp},
+		"the position":   {remoting.MaxOffset: hangUp},
+		"the store time": {remoting.OldestStoreTime: hangUp, remoting.PullMessage: hangUp},
+		"a new marker":   {remoting.UpdateOffset: hangUp},
+		"the route":      {remoting.GetRoute: remoting.TopicNotExist, remoting.PullMessage: hangUp},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.run()
+				m.client.subscriptions.Delete(retryTopic)
+				m.broker.put(ordersTopic, markerID, fakeQueue{})
+				for request, code := range faults {
+					m.broker.respondWith(request, code)
+				}
+				m.wantPoll("the master of a does not answer")
+				for request := range faults {
+					m.broker.respondWith(request, remoting.Success)
+				}
+				m.wantPoll(recovered)
+			})
+		})
+	}
+}
+
+func TestOnlyTheRetryTopicMayBeMissing(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.respondWith(remoting.GetRoute, remoting.NoPermission)
+		m.wantPoll("is refused", "is refused")
+		m.broker.respondWith(remoting.GetRoute, remoting.TopicNotExist)
+		m.wantPoll("the topic shop%orders does not exist")
+		wantEqual(t, "the saved masters", m.history().Masters, map[string]string{})
+		m.broker.respondWith(remoting.GetRoute, remoting.Success)
+		m.wantPoll(recovered)
+		m.broker.setMaster("")
+		m.wantPoll("no master", "no master")
+		wantEqual(t, "the saved masters", m.history().Masters, map[string]string{"a": m.broker.address})
+	})
+}
+
+func TestPermissionsAreCheckedEveryMinuteAndAfterAProblem(t *testing.T) {
+	const refused = "refuses to let"
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.client.subscriptions.Delete(retryTopic)
+		m.broker.respondWith(remoting.PullMessage, remoting.NoPermission)
+		for range 12 {
+			m.wantPoll()
+		}
+		m.wantPoll(refused)
+		m.broker.respondWith(remoting.PullMessage, remoting.Success)
+		m.wantPoll(recovered)
+
+		m.broker.respondWith(remoting.PullMessage, remoting.NoPermission)
+		m.broker.respondWith(remoting.QueryOffset, hangUp)
+		m.wantPoll("does not answer")
+		m.wantPoll(refused)
+	})
+}
+
+func TestUnreadableMessagesAreFoundAfterAChangeOfTheRoute(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.setMaster("")
+		m.wantPoll("no master", "no master")
+		m.broker.setMaster(m.broker.address)
+		m.broker.put(ordersTopic, 2, fakeQueue{offset: 1, end: 4})
+		m.setQueue(fakeQueue{offset: 5, oldest: 7, end: 9}) // The readable queues are still polled.
+		m.wantPoll("from=5 to=7", "3 messages of shop%orders are in queues that consumers may not read")
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		m.monitor.poll(ended)
+		m.wantLog(t) // A poll that a shutdown interrupts reports nothing.
+	})
+}
+
+func TestALostMarkerIsRestoredUnlessAnotherProcessIsStarting(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.put(ordersTopic, markerID, fakeQueue{offset: rmq.MarkerStarting})
+		m.wantPoll()
+		wantEqual(t, "the marker", m.broker.offset(ordersTopic, markerID), rmq.MarkerStarting)
+		m.broker.put(ordersTopic, markerID, fakeQueue{})
+		m.wantPoll()
+		wantEqual(t, "the marker", m.broker.offset(ordersTopic, markerID), time.Now().UnixMilli())
+	})
+}
+
+func TestBehindAProxyTheFirstMessageIsPulledOnlyOnSuspicion(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.respondWith(remoting.OldestStoreTime, remoting.NotSupported)
+		pulls := func() bool {
+			advance(monitorInterval)
+			return slices.Contains(m.broker.received(remoting.PullMessage, "queueId"), "1")
+		}
+		wantEqual(t, "a pull without a change", pulls(), false)
+		m.broker.put(ordersTopic, markerID, fakeQueue{offset: 77})
+		wantEqual(t, "a pull after a change of the marker", pulls(), true)
+		wantEqual(t, "a second pull", pulls(), false)
+		m.setQueue(fakeQueue{offset: 5, end: 3})
+		wantEqual(t, "a pull for an offset out of range", pulls(), true)
+	})
+}
+
+func TestAMarkerThatCannotBeReadIsNotOverwritten(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		must(t, m.start())
+		m.broker.put(ordersTopic, markerID, fakeQueue{offset: rmq.MarkerStarting})
+		m.broker.respondWith(remoting.QueryOffset, hangUp)
+		m.wantPoll("does not answer", "does not answer")
+		wantEqual(t, "the marker", m.broker.offset(ordersTopic, markerID), rmq.MarkerStarting)
+	})
+}
+
+func TestAMasterThatVanishesBeforeTheFirstPollIsReported(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.broker.put("shop%refunds", 0, fakeQueue{})
+		must(t, m.CheckNewTopic("refunds", allTags))
+		m.client.subscriptions.Clear()
+		m.client.subscribe("shop%refunds", "*")
+		m.broker.respondWith(remoting.GetRoute, remoting.TopicNotExist)
+		m.broker.respondWith(remoting.PullMessage, hangUp)
+		m.wantPoll("the master of a does not answer")
+	})
+}
