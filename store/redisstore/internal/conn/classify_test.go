@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // answer is an error that a server sent.
@@ -136,6 +138,7 @@ var failureRows = []struct {
 	{"pool exhausted", redis.ErrPoolExhausted, store.NotApplied, true},
 	{"client closed", redis.ErrClosed, store.NotRetryable, false},
 	{"deadline", context.DeadlineExceeded, store.MaybeApplied, false},
+	{"not sent", neterr.NotSent(context.Canceled), store.NotApplied, false},
 	{"cancelled", context.Canceled, store.MaybeApplied, false},
 	{"connection ended", io.EOF, store.MaybeApplied, true},
 	{"connection ended in a reply", io.ErrUnexpectedEOF, store.MaybeApplied, true},
@@ -150,6 +153,57 @@ func TestOtherFailuresAreClassified(t *testing.T) {
 	for _, r := range failureRows {
 		check(t, r.err, r.class, r.again)
 		check(t, fmt.Errorf("hook: %w", r.err), r.class, r.again)
+	}
+}
+
+func TestOnlySomeErrorsPointToBadConnections(t *testing.T) {
+	t.Parallel()
+	for want, errs := range map[bool][]error{
+		true: {
+			answer("READONLY"), answer("MASTERDOWN"), answer("LOADING"), answer("NOAUTH"), answer("ERR not the master"),
+			context.DeadlineExceeded, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded},
+		},
+		false: {
+			nil, answer("OOM"), io.EOF, context.Canceled, neterr.NotSent(context.DeadlineExceeded),
+			&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}, &net.OpError{Op: "read", Err: syscall.ECONNRESET},
+		},
+	} {
+		for _, err := range errs {
+			if got := IsBadConnection(err); got != want {
+				t.Errorf("%#v: got %v, want %v", err, got, want)
+			}
+		}
+	}
+}
+
+func TestAnErrorCodeIsFoundAfterAPrefixButNotInAKey(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[answer]string{
+		"ERR upstream said -OOM": "OOM",
+		"ERR Error running script (call to f_1): @user_script:1: @user_script: 1: -NEW code": "NEW",
+		"ERR running script (call to f_1): @user_script:1: NEW code":                         "NEW",
+		"ERR bad key 'a OOM b'":               "ERR",
+		`ERR bad key "a OOM b"`:               "ERR",
+		"ERR bad key `a OOM b`":               "ERR",
+		"ERR bad key dedup:{a OOM b}":         "ERR",
+		"ERR bad key MSGDEDUP:a OOM b":        "ERR",
+		"ERR bad key '@user_script:1: OOM b'": "ERR",
+	} {
+		if got := ErrorCode(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAStoreErrorHasItsClassAndNoArguments(t *testing.T) {
+	t.Parallel()
+	got := StoreError("scan", answer("ERR unknown command 'auth', with args beginning with: 'secret'"))
+	want := &store.Error{
+		Driver: "redisstore", Op: "scan", Class: store.NotRetryable,
+		Err: errors.New("ERR unknown command 'auth', with args […]"),
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
