@@ -58,15 +58,13 @@ func (f *plainFormat) hasDigests(ctx context.Context) (bool, error) {
 // forgetDigests always reads the marker from Redis, because a cached one may lack the layout of a recent digest.
 func (f *plainFormat) forgetDigests(ctx context.Context, c *call) (found bool, _ error) {
 	if read := f.markers.load(ctx, []*call{c}, func(*call) bool { return false })[c]; read != nil {
-		read.maybeApplied = true
-		_, err := read.result()
-		return false, err
+		return false, partlyApplied(read)
 	}
 	for l := range f.digests.layoutsOf(c.marker) {
 		forget, _ := bucketCall(f.prefix, c, forgetDigestScript, l)
 		answer, err := f.exec.run(ctx, forget)
 		if err != nil {
-			return false, err
+			return false, partlyApplied(forget)
 		}
 		found = found || answer[0] > 0 || forget.maybeApplied
 	}
@@ -84,4 +82,11 @@ func (f *plainFormat) inspect(ctx context.Context) ([]*store.Problem, error) {
 		Remedy: "use Redis 7.0 or later",
 		Advice: true,
 	}}, nil
+}
+
+// partlyApplied returns the error of a failed call in an operation whose earlier calls may have changed something.
+func partlyApplied(failed *call) error {
+	failed.maybeApplied = true
+	_, err := failed.result()
+	return err
 }
