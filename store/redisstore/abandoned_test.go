@@ -86,6 +86,34 @@ func TestAClaimIsNotRepeatedWhileItIsInFlight(t *testing.T) {
 	})
 }
 
+func TestAClaimThatTimedOutWaitingIsNeverSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newFakeServer()
+		s, _ := ready(t, p, redisstore.Options{})
+		k, a := abandonedClaim(t, p, s)
+		_, err := s.Claim(within(t, 50*time.Millisecond), request(k, a))
+		wantFailure(t, err, store.MaybeApplied, "deadline")
+		p.thaw()
+		if err := s.Wait(within(t, ample)); err != nil {
+			t.Fatal(err)
+		}
+		if got := commandsOn(p.took(), k); got != "set" {
+			t.Errorf("the server executed %q, want only the first claim", got)
+		}
+	})
+}
+
+func TestACompleteDoesNotWaitForItsClaimThatWasAbandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newFakeServer()
+		s, _ := ready(t, p, redisstore.Options{})
+		k, a := abandonedClaim(t, p, s)
+		if _, err := s.Complete(within(t, 50*time.Millisecond), k, a, time.Hour); err != nil {
+			t.Errorf("complete: %v", err)
+		}
+	})
+}
+
 func TestOtherOwnersDoNotWaitForAClaimThatWasAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeServer()

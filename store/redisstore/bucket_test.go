@@ -34,3 +34,36 @@ func TestOnlyADigestThatItsBucketOutlivesIsWrittenWithoutTheScript(t *testing.T)
 		}
 	}
 }
+
+func TestALayoutIsTheSmallestWithRoomForTheRecords(t *testing.T) {
+	t.Parallel()
+	for records, want := range map[int]layout{1: 0, 786_432: 0, 786_433: 1, 1_000_000_000: 11} {
+		if got := layoutFor(records); got != want {
+			t.Errorf("%d records: got layout %d, want %d", records, got, want)
+		}
+	}
+}
+
+func TestABucketNeverGetsTheHeaderOfAnother(t *testing.T) {
+	t.Parallel()
+	headers := new(headerCache)
+	headers.put(1, "\x00\x00\x00\x02\x00\x00\x00\x03")
+	for bucket, want := range map[uint32]header{1: {bucket: 1, swept: 2, ends: 3}, 1 + 1<<16: {}} {
+		if got := headers.get(bucket); got != want {
+			t.Errorf("bucket %d: got %+v, want %+v", bucket, got, want)
+		}
+	}
+}
+
+// Another name would hide the digests that an earlier version has written.
+func TestTheNameOfABucketNeverChanges(t *testing.T) {
+	t.Parallel()
+	const (
+		wantName   = "dedup:done:{13416}11"
+		wantNumber = 3*slotCount + 10462
+	)
+	c, number := bucketCall("dedup:", &call{name: "dedup:{app:orders:paid:1}"}, nil, 3)
+	if c.name != wantName || number != wantNumber {
+		t.Errorf("got %s with the number %d, want %s and %d", c.name, number, wantName, wantNumber)
+	}
+}

@@ -54,6 +54,17 @@ var (
 // ForgetSHA is the hash by which a forget calls its script.
 var ForgetSHA = forgetScript.sha
 
+// ScriptNames maps the hashes of scripts to short names.
+var ScriptNames = map[string]string{
+	claimScript.sha: "claim", completeScript.sha: "complete", restoreRetentionScript.sha: "restore_retention",
+	renewScript.sha: "renew", releaseScript.sha: "release", deadLetterScript.sha: "dead_letter",
+	saveStepsScript.sha: "save_steps", fencingTokenScript.sha: "fencing_token", getScript.sha: "get_record",
+	forgetScript.sha: "forget", slotScript.sha: "slot", dropClaimScript.sha: "drop_claim",
+	releaseScript.noFlags.sha: "release_without_flags",
+	markerScript.sha:          "write_marker", markerScript.noFlags.sha: "read_marker",
+	putDigestScript.sha: "put_digest", getDigestScript.sha: "get_digest", forgetDigestScript.sha: "forget_digest",
+}
+
 // plain returns the plainFormat that the Store uses, alone or as a part of its compactFormat.
 func (s *Store) plain() *plainFormat {
 	if f, ok := s.format.(*compactFormat); ok {

@@ -23,6 +23,9 @@ import (
 // time. It knows SET with NX and GET, takes every script for one that answers 1,
 // and forgets nothing.
 type fakeServer struct {
+	// override, if set, may answer a command first. It is called with mu held.
+	override func(args []string) (reply string, ok bool)
+
 	mu      sync.Mutex // guards what follows
 	values  map[string]string
 	log     []string // the commands on records that it has executed: "set name" or "script name"
@@ -154,6 +157,11 @@ func onRecord(args []string) bool { return args[0] == "set" || strings.HasPrefix
 func (p *fakeServer) answer(args []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.override != nil {
+		if reply, ok := p.override(args); ok {
+			return reply
+		}
+	}
 	switch args[0] {
 	case "hello":
 		return "-ERR unknown command\r\n"
