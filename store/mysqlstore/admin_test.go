@@ -3,6 +3,7 @@
 package mysqlstore_test
 
 import (
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 func TestASweepCountsTheRowsOfAllItsStatements(t *testing.T) {
@@ -160,4 +162,59 @@ func TestAFailedUpgradeBlamesLongKeysOnlyForTheirErrors(t *testing.T) {
 			wantMentions(t, openCompat(t, f.db, 0).Migrate(t.Context()), want)
 		})
 	}
+}
+
+func TestCheckSuggestsMigrateOnlyIfThatWouldAlterTheTable(t *testing.T) {
+	t.Parallel()
+	uniqueTag := resultSet{{"by_tag", true, false, "tag"}}
+	for name, c := range map[string]struct {
+		open    constructor
+		indexes resultSet
+		want    bool
+	}{
+		"our table with an obstacle":    {mysqlstore.New, uniqueTag, true},
+		"a Java table with an obstacle": {mysqlstore.NewJavaCompatible, uniqueTag, false},
+		"a Java table without one":      {mysqlstore.NewJavaCompatible, nil, true},
+	} {
+		replies := javaTable("utf8")
+		replies[".STATISTICS"] = []any{c.indexes}
+		replies["SELECT DATABASE()"] = []any{resultSet{{"shop", true, false, 1, 1_000_000}}}
+		replies["SHOW VARIABLES"] = []any{resultSet{{"tx_isolation", "READ-COMMITTED"}}}
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
+			s, err := c.open(f.db, mysqlstore.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := fmt.Sprint(s.Check(t.Context()))
+			if strings.Contains(got, "call Migrate") != c.want || strings.Contains(got, "by_tag") != (c.indexes != nil) {
+				t.Errorf("got %s, want any obstacle named, and Migrate suggested: %v", got, c.want)
+			}
+		})
+	}
+}
+
+// A change here would hide the rows that running consumers have written.
+func TestHeartbeatsAndMetadataAreStoredInScopeZero(t *testing.T) {
+	t.Parallel()
+	got := over(t, new(sql.DB), "records").Where(store.Key{Application: "a", ID: "b"})
+	if want := "scope=X'0000000000000000' AND tag=X'61' AND id=X'62'"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestAnInvalidArgumentIsNotAnErrorOfTheStore(t *testing.T) {
+	t.Parallel()
+	onFake(t, "and nothing is sent", nil, func(t *testing.T, f *fakeServer) {
+		all := operations(t.Context(), f.s, store.Claim{})
+		for _, err := range []error{
+			all["claim"](), all["look up"](), all["load steps"](), all["heartbeat"](),
+			f.s.PutMetadata(t.Context(), []store.Metadata{{}}),
+		} {
+			wantMentions(t, err, "mysqlstore: ")
+			if !errors.Is(err, store.ErrInvalid) || errors.As(err, new(*store.Error)) {
+				t.Errorf("got %v, want only ErrInvalid", err)
+			}
+		}
+		f.wantSent("", 0)
+	})
 }

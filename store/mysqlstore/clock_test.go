@@ -199,6 +199,9 @@ func TestEachCompleteOfABatchKeepsItsOwnValues(t *testing.T) {
 				Retention: time.Hour << i, Fingerprint: store.Fingerprint(i),
 			})
 		}
+		bystander := ends[3].Key
+		bystander.Tag = ends[0].Key.Tag
+		claims(t, c.s, request(bystander, owner), 1)
 		for _, end := range settleMany(within(t, ample), c.s, ends) {
 			if c.java {
 				end.Fingerprint = 0
@@ -208,6 +211,7 @@ func TestEachCompleteOfABatchKeepsItsOwnValues(t *testing.T) {
 				Retention: end.Retention, ExpiresIn: end.Retention, Fingerprint: end.Fingerprint,
 			})
 		}
+		answers(t, c.s, bystander, store.Busy)
 	})
 }
 

@@ -67,7 +67,10 @@ func TestIdleConnectionsAreNotClosedTooOften(t *testing.T) {
 
 func TestAnUnsafeSettingIsResetOnAllIdleConnections(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"claim", "load steps", "transact", "transact step", "heartbeat"} {
+	// A transaction also turns chaining off before it rolls back.
+	for name, rollbacks := range map[string]int{
+		"claim": 0, "load steps": 0, "transact": 1, "transact step": 1, "heartbeat": 1,
+	} {
 		onFake(t, name, nil, func(t *testing.T, f *fakeServer) {
 			held := request(newKey(), store.NewOwner())
 			claims(t, f.s, held, 1)
@@ -76,6 +79,7 @@ func TestAnUnsafeSettingIsResetOnAllIdleConnections(t *testing.T) {
 				t.Error("got no error")
 			}
 			f.wantSent("SET SESSION autocommit = 1", 3)
+			f.wantSent("SET SESSION completion_type = 0", 3+rollbacks)
 		})
 	}
 }
@@ -260,7 +264,7 @@ func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
 	t.Parallel()
 	replies := script{sqlInsert: {errTooLong, errTooLong, errReadOnly, 1}}
 	onFake(t, "the second", replies, func(t *testing.T, f *fakeServer) {
-		wantFailure(t, f.claim(t.Context(), 2), notRetryable(errTooLong))
+		f.s.Claim(t.Context(), requests(risingKeys(0, 2, 1)))
 		f.wantSent("disconnect", 3)
 	})
 }

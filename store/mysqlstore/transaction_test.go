@@ -13,7 +13,11 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // written and unwritten answer the query for the record of a transaction.
@@ -203,5 +207,47 @@ func TestATransactionDoesNotClaimToHaveRestoredAnExpiry(t *testing.T) {
 		if got, err := f.s.Transact(t.Context(), r, nil); err != nil || got != (store.ClaimResult{State: store.Done}) {
 			t.Errorf("got %+v, %v, want only Done", got, err)
 		}
+	})
+}
+
+func TestAHandlerDoesNotRunIfItsTransactionIsUnsafe(t *testing.T) {
+	t.Parallel()
+	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+	corrupt := doneRow(r.Key, store.NewOwner(), 2000)
+	corrupt[0][3] = "no status"
+	onFake(t, "its record is corrupt", script{sqlInsert: {0}, sqlRead: {corrupt}}, func(t *testing.T, f *fakeServer) {
+		got, err := f.s.Transact(t.Context(), r, nil)
+		want, errClaim := single.Of(f.s).Claim(t.Context(), request(r.Key, r.Owner))
+		if got != want || (err == nil) != (errClaim == nil) {
+			t.Errorf("got %+v, %v, want the answer to a claim: %+v, %v", got, err, want, errClaim)
+		}
+	})
+	onFake(t, "the session chains transactions", nil, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.claim(t.Context(), 1), failure{})
+		f.play(script{"@@completion_type": {errAutocommit}})
+		wantFailure(t, f.transact(t.Context(), succeed), notApplied(errAutocommit))
+	})
+}
+
+func TestAStepGivesUpWaitingForAnotherTransaction(t *testing.T) {
+	t.Parallel()
+	onFake(t, "two connections are reserved", script{sqlWritten: {written}}, func(t *testing.T, f *fakeServer) {
+		f.db.SetMaxOpenConns(3)
+		step := func() error { return f.s.TransactStep(within(t, time.Second), newKey(), store.NewOwner(), savesTx("")) }
+		err := f.transact(t.Context(), func(*sql.Tx) error { return step() })
+		wantFailure(t, err, notApplied(context.DeadlineExceeded))
+		wantFailure(t, step(), failure{})
+	})
+}
+
+func TestAConnectorRefusesTheCommitOfAStep(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		s := over(t, poolOver(t, mysqlstore.Connector(connectorTo(t, address, ""))), "unused")
+		step := func(_ context.Context, tx *sql.Tx) (store.Steps, error) {
+			_ = tx.Commit() // The step hides the error.
+			return "", nil
+		}
+		wantFailure(t, s.TransactStep(within(t, ample), newKey(), store.NewOwner(), step), notApplied(txwatch.ErrEnded))
 	})
 }
