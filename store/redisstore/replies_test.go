@@ -44,6 +44,14 @@ func TestAClaimThatTimesOutIsRepeatedAsAScript(t *testing.T) {
 	cases.run(t, impatientStore, (*mock).claim)
 }
 
+func TestAScriptThatFollowsSetIsSentOnceInEachTry(t *testing.T) {
+	granted := exchange{"claim", numbers(1, 1, 0)}
+	mockCases{
+		"it is refused at first": {firstAttempt, []exchange{setFindsClaim, {"claim", tryAgain}, granted, noMarker}},
+		"it times out at first":  {firstAttempt, []exchange{setFindsClaim, {"claim", noReply}, granted, noMarker}},
+	}.run(t, impatientStore, (*mock).claim)
+}
+
 func TestAClaimLingersForOtherCalls(t *testing.T) {
 	claim := func(m *mock) (any, error) {
 		r := request(mockKey, mockOwner)
