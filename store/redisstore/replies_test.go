@@ -49,6 +49,9 @@ func TestAScriptThatFollowsSetIsSentOnceInEachTry(t *testing.T) {
 	mockCases{
 		"it is refused at first": {firstAttempt, []exchange{setFindsClaim, {"claim", tryAgain}, granted, noMarker}},
 		"it times out at first":  {firstAttempt, []exchange{setFindsClaim, {"claim", noReply}, granted, noMarker}},
+		"it times out, and is then refused": {failure{"claim", store.MaybeApplied}, []exchange{
+			setFindsClaim, {"claim", noReply}, {"claim", busy},
+		}},
 	}.run(t, impatientStore, (*mock).claim)
 }
 
