@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -185,16 +184,12 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 	})
 }
 
-// A look costs a round trip, which what is no failure must not cause.
+// The check would cost a round trip.
 func TestATransactionWithoutAFailureIsNotCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
-		b := newShop(t, address, mysqlstore.Connector(lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
-			if strings.HasPrefix(statement, "SELECT 1 FROM `") {
-				looks.Add(1)
-			}
-		}}))
+		b := newShop(t, address, mysqlstore.Connector(watched(t, address, "SELECT 1 FROM `", func() { looks.Add(1) })))
 		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			// Arguments have the driver tell package sql to prepare it, and rows have an end.
