@@ -106,7 +106,8 @@ func inQuietShop(t *testing.T, name string, test func(*shop)) {
 }
 
 func TestADoneKeyIsNotReplayedWhileAnotherCacheWouldSkipIt(t *testing.T) {
-	const lacksRedis, needsRestart = "cache in Redis", "keep done keys in memory"
+	const lacksRedis = "cache in Redis"
+	const needsRestart = "keep done keys in memory"
 	// Reports are read in random order, so a single consumer is seldom the last among these.
 	stopped := slices.Repeat([]consumer{{cache: store.Cache{Retention: time.Second}, ended: true}}, 50)
 	among := func(some ...consumer) []consumer { return append(some, stopped...) }

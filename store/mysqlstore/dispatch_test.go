@@ -171,7 +171,7 @@ func TestTheNamesOfScopesAreReadOnceAMinute(t *testing.T) {
 		completes(t, f.s, newKey(), store.NewOwner(), time.Hour, store.Completed)
 		time.Sleep(time.Minute - 1)
 		wantFailure(t, f.claim(t.Context(), 1), failure{})
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		f.s.Renew(t.Context(), renewals(requests(newKeys(1))))
 		f.wantSent(sqlScopes, 1)
 

@@ -88,7 +88,7 @@ func TestAMarkerIsUsedForTenSecondsAfterItWasRequested(t *testing.T) {
 			setFindsNothing, exchange{"get", noReply}, exchange{"read_marker", numbers(0, 0, 0)})
 		time.Sleep(time.Until(expiry) - 1)
 		m.expect((*mock).claim, firstAttempt, setFindsNothing)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		m.expect((*mock).claim, firstAttempt, setFindsNothing, noMarker)
 		m.expect((*mock).forget, nil, exchange{"forget", numbers(1)}, noMarker) // Forget always reads it.
 	})
