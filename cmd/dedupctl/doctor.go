@@ -17,8 +17,10 @@ import (
 )
 
 func (t *tool) doctor() *cobra.Command {
-	c, _ := t.operate("doctor", "Check the configuration, the store, the broker and the consumers",
-		func(ctx context.Context, op *operator, _ []string) (verdict error) {
+	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers",
+		func(ctx context.Context, op *operator, _ []string) error {
+			var problem string
+			var unseen error
 			for _, check := range []func(context.Context) []dedup.Finding{op.checkFile, op.checkStore, op.checkBroker} {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 				findings := check(ctx)
@@ -27,14 +29,17 @@ func (t *tool) doctor() *cobra.Command {
 					if err := op.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
 						return err
 					}
-					if f.Level == diag.Problem {
-						verdict = errors.New("doctor: there are problems")
+					switch f.Level {
+					case diag.Problem:
+						problem = "doctor: there are problems"
+					case diag.Unknown:
+						unseen = errors.New(`see the lines that begin with "unknown"`)
 					}
 				}
 			}
-			return verdict
+			return verdict(problem, unseen)
 		})
-	c.Long = c.Short + ".\nIt exits with 1 if there is a problem, and with 0 if there are only warnings.\n" +
+	c.Long = c.Short + ".\nIt exits with 1 if there is a problem, else with 4 if something is unknown, else with 0.\n" +
 		"It writes test records, so it needs the account of a consumer."
 	return c
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var errNoRecord = errors.New("no record: a message with this key would run")
+const errNoRecord problemError = "no record: a message with this key would run"
 
 // getFlags are the flags of "dedupctl get".
 type getFlags struct {
@@ -31,7 +31,7 @@ type getFlags struct {
 
 func (t *tool) get() *cobra.Command {
 	var g getFlags
-	c, _ := t.operate("get [ID|KEY]", "Show what happened to an order: its record and its messages", g.run)
+	c, _ := t.inspect("get [ID|KEY]", "Show what happened to an order: its record and its messages", g.run)
 	c.Example = "  dedupctl get -c consumer.yaml A42\n  dedupctl get -c consumer.yaml billing:orders:paid:A42 --body"
 	g.keys.keyFlags(c)
 	g.keys.tagFlag(c)
@@ -154,7 +154,7 @@ func describeStep(s admin.Step) string {
 
 func (t *tool) ls() *cobra.Command {
 	var ks keySelector
-	c, _ := t.operate("ls", "List keys by status, topic, error or age",
+	c, _ := t.inspect("ls", "List keys by status, topic, error or age",
 		func(ctx context.Context, op *operator, _ []string) error { return op.list(ctx, ks.Selection) })
 	c.Example = "  dedupctl ls -c consumer.yaml --status dead --newer-than 3h"
 	ks.selectionFlags(c)

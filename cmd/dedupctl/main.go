@@ -21,11 +21,12 @@
 //
 //	0  done; after SIGTERM or SIGINT: drained
 //	1  failed: a server, a file, a topic; get: no record; test-key: no business key;
-//	   doctor: a problem; a change: not all keys were changed;
+//	   doctor, stuck: a problem; a change: not all keys were changed;
 //	   replay: a run failed, or had not ended within --wait;
 //	   demo: an order was lost or charged twice with dedup
 //	2  wrong usage or configuration; nothing was changed
 //	3  stopped, but commands were still running at the end of drain_timeout
+//	4  a command that only reads found no problem, but could not see everything
 //
 // # Trying a key out
 //

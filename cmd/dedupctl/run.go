@@ -23,14 +23,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The exit codes of dedupctl.
-const (
-	exitDone     = 0
-	exitFailed   = 1
-	exitUsage    = 2
-	exitDraining = 3
-)
-
 // tool holds the streams, the environment and the logger of one run of dedupctl.
 type tool struct {
 	stdin          io.Reader
@@ -56,7 +48,8 @@ func (t *tool) root() *cobra.Command {
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Long = root.Short +
-		".\n\nExit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 stopped while commands still ran."
+		".\n\nExit codes: 0 done or clean, 1 failed or found a problem, 2 wrong usage or configuration,\n" +
+		"3 stopped while commands still ran, 4 could not see everything."
 	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
 	root.SilenceErrors = true
 	root.SilenceUsage = true
@@ -196,8 +189,11 @@ func (t *tool) report(err error, secrets *strings.Replacer) int {
 	default:
 		fmt.Fprintln(t.stderr, text)
 	}
-	if errors.Is(err, dedup.ErrDraining) {
+	switch {
+	case errors.Is(err, dedup.ErrDraining):
 		return exitDraining
+	case errors.Is(err, errIncomplete) && !isProblem(err):
+		return exitIncomplete
 	}
 	return exitFailed
 }

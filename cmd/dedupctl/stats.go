@@ -13,7 +13,7 @@ import (
 
 func (t *tool) stats() *cobra.Command {
 	var records bool
-	c, _ := t.operate("stats", "Count today's duplicates and deliveries, or the records",
+	c, _ := t.inspect("stats", "Count today's duplicates and deliveries, or the records",
 		func(ctx context.Context, op *operator, _ []string) error {
 			a, err := op.admin(ctx)
 			if err != nil {

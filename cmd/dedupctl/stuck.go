@@ -15,7 +15,7 @@ import (
 func (t *tool) stuck() *cobra.Command {
 	var topic string
 	var olderThan time.Duration
-	c, _ := t.operate("stuck", "Show the keys that need a person, and the commands that help",
+	c, _ := t.inspect("stuck", "Show the keys that need a person, and the commands that help",
 		func(ctx context.Context, op *operator, _ []string) error {
 			a, err := op.admin(ctx)
 			if err != nil {

@@ -15,6 +15,7 @@ const (
 	Fine    = "ok"
 	Warning = "warning" // costs speed, or loses records if something else fails too
 	Problem = "problem" // somebody must act
+	Unknown = "unknown" // the check could not be made
 )
 
 // Passed returns a finding with the level [Fine].
@@ -38,9 +39,9 @@ func (o Observation) If(bad bool, level, why, fix string) dedup.Finding {
 	return dedup.Finding{Level: level, Check: o.check, What: o.what, Why: why, Fix: fix}
 }
 
-// Unchecked returns the warning that a check could not be made because of err.
+// Unchecked returns the finding that a check could not be made because of err.
 func Unchecked(check string, err error) dedup.Finding {
-	return Found(check, "not checked: %v", err).If(true, Warning, "a problem here would go unnoticed",
+	return Found(check, "not checked: %v", err).If(true, Unknown, "a problem here would go unnoticed",
 		"try again in a minute, with the addresses and accounts that consumers use")
 }
 

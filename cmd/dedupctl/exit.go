@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// The exit codes of dedupctl.
+const (
+	exitDone       = 0
+	exitFailed     = 1
+	exitUsage      = 2
+	exitDraining   = 3
+	exitIncomplete = 4
+)
+
+// errIncomplete makes dedupctl exit with code 4, unless a problem was found too.
+var errIncomplete = errors.New("could not see everything")
+
+// problemError says that a command has found something wrong. It makes dedupctl exit with code 1.
+type problemError string
+
+func (e problemError) Error() string { return string(e) }
+
+// verdict returns the result of a command that looks for problems. The argument problem is "" if it found none, and
+// unseen has an error for each source that it could not read. The result is nil only if there is neither.
+func verdict(problem string, unseen ...error) error {
+	err := errors.Join(unseen...)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", errIncomplete, err)
+	}
+	if problem != "" {
+		return errors.Join(problemError(problem), err)
+	}
+	return err
+}
+
+func isProblem(err error) bool {
+	return errors.As(err, new(problemError))
+}
+
+// inspect is operate for a command that only reads. If it fails, it exits with code 4, so that a script does not take
+// a server that is down for a finding such as "no record".
+func (t *tool) inspect(use, short string, run operation) (*cobra.Command, *operator) {
+	return t.operate(use, short, func(ctx context.Context, op *operator, args []string) error {
+		err := run(ctx, op, args)
+		if isProblem(err) || errors.Is(err, errIncomplete) || errors.Is(err, store.ErrInvalid) {
+			return err
+		}
+		return verdict("", err)
+	})
+}
