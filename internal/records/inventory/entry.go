@@ -1,0 +1,142 @@
+// Package inventory lists dead and retrying messages in the metadata of a store, so that tools find them without a
+// scan. Consumers use a [Writer], and tools begin with [Read]. No entry decides whether a message runs.
+//
+// Metadata has neither paging nor compare-and-set. So each writer fills its own pages of 500 entries, and names them
+// in an index for each day. The state of a message is a separate note, which any process may write.
+package inventory
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	// Retention is how long the entry of a dead letter lasts, and the least time for which its steps last.
+	Retention = 14 * day
+	// NoteRetention is how long the store remembers that a message was resolved or dismissed.
+	NoteRetention = 31 * day
+
+	day         = 24 * time.Hour
+	pageSize    = 500  // entries in one metadata group, and in one store call
+	maxIDBytes  = 2000 // a longer business key is saved as its digest
+	callTimeout = 20 * time.Second
+)
+
+// Entry describes a message that has failed or was deferred. It never has the body. Its times are by the clocks of the
+// consumers.
+type Entry struct {
+	Key         store.Key         `json:"-"`                    // its ID is "" if the message has no key
+	Number      uint64            `json:"number"`               // see Delivery.Message of package dedup
+	MessageID   string            `json:"message_id,omitempty"` // of a dead letter
+	Fingerprint store.Fingerprint `json:"fingerprint,omitempty"`
+
+	// Conflict says that the message may differ from others with its key. A done key then resolves it only if the
+	// fingerprints are equal.
+	Conflict bool `json:"conflict,omitempty"`
+
+	Error        string `json:"error,omitempty"`         // the class of the last error
+	ErrorText    string `json:"error_text,omitempty"`    // only if the consumer was told to save it
+	Process      string `json:"process,omitempty"`       // host name and process ID of the consumer
+	Steps        bool   `json:"steps,omitempty"`         // the key had saved steps when the message became a dead letter
+	StepsUnknown bool   `json:"steps_unknown,omitempty"` // the record could not be read at that time
+
+	FirstFailed time.Time `json:"first_failed,omitzero"`
+	LastFailed  time.Time `json:"last_failed,omitzero"`
+	Died        time.Time `json:"died,omitzero"` // zero for a retrying message
+
+	Note `json:"-"`
+}
+
+// ID identifies a message across its deliveries.
+type ID string
+
+// IDOf returns the ID of a message. It does not depend on the business key, which a corrected key function changes,
+// unless the message has no number.
+func IDOf(k store.Key, number uint64) ID {
+	if number != 0 {
+		k = store.Key{Application: k.Application, Topic: k.Topic}
+	}
+	return ID(fmt.Sprintf("%v %x", k, number))
+}
+
+// ID returns the ID of the entry's message.
+func (e *Entry) ID() ID { return IDOf(e.Key, e.Number) }
+
+// Dead reports whether the message has become a dead letter. That stays true while a replay of it is retried.
+func (e *Entry) Dead() bool { return !e.Died.IsZero() }
+
+// merge combines two entries of one message. The one that has failed last wins, or b if the times are equal.
+func merge(a, b Entry) Entry {
+	if a.LastFailed.After(b.LastFailed) {
+		a, b = b, a
+	}
+	if a.FirstFailed.Before(b.FirstFailed) {
+		b.FirstFailed = a.FirstFailed
+	}
+	if a.Died.After(b.Died) {
+		b.Died = a.Died
+	}
+	if b.Error == "" {
+		b.Error = a.Error
+		b.ErrorText = a.ErrorText
+	}
+	b.MessageID = cmp.Or(b.MessageID, a.MessageID)
+	b.Process = cmp.Or(b.Process, a.Process)
+	b.Steps = b.Steps || a.Steps
+	b.StepsUnknown = b.StepsUnknown || a.StepsUnknown
+	return b
+}
+
+// savedEntry is the JSON form of an entry. The business key has its own field, because it may be empty, and because a
+// store that shares its records with Java cannot find a long key by its digest.
+type savedEntry struct {
+	Entry
+	Name       string `json:"key"`
+	BusinessID []byte `json:"id,omitempty"`
+}
+
+// placeholderID stands for savedEntry.BusinessID in savedEntry.Name.
+const placeholderID = "-"
+
+func encode(e Entry) string {
+	saved := savedEntry{Entry: e}
+	saved.MessageID = fmt.Sprintf("%.300s", e.MessageID)
+	withoutID := e.Key
+	withoutID.ID = placeholderID
+	saved.Name = e.Key.String()
+	literal := store.Key{ID: e.Key.ID}.Bounded().ID == e.Key.Bounded().ID // false for a digest from store.ParseKey
+	if literal && len(e.Key.ID) <= maxIDBytes {
+		saved.Name = withoutID.String()
+		saved.BusinessID = []byte(e.Key.ID)
+	}
+	text, _ := json.Marshal(saved) // Only a year beyond 9999 fails, and Read reports the empty text as missing.
+	return string(text)
+}
+
+func decode(text string) (Entry, error) {
+	var saved savedEntry
+	if err := json.Unmarshal([]byte(text), &saved); err != nil {
+		return Entry{}, err
+	}
+	k, err := store.ParseKey(saved.Name)
+	if k.ID == placeholderID {
+		k.ID = string(saved.BusinessID)
+	}
+	saved.Key = k
+	return saved.Entry, err
+}
+
+// indexItem describes the page that has the item's name.
+type indexItem struct {
+	Application []byte `json:"application"`
+	Dead        bool   `json:"dead,omitempty"`
+	Dropped     int    `json:"dropped,omitempty"` // how many entries the writer had no space for
+}
+
+func indexGroup(t time.Time) string { return "inventory day " + t.UTC().Format(time.DateOnly) }
+func pageGroup(name string) string  { return "inventory page " + name }
+func noteGroup(id ID) string        { return "inventory message " + string(id) }

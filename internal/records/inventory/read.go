@@ -1,0 +1,139 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	maxRead      = 100_000 // messages in a List
+	pagesPerCall = 10
+)
+
+// List is the inventory of one application, or of all.
+type List struct {
+	Entries []Entry // one for each message, in any state, by the time of the first failure
+
+	// These count the entries that are left out, because they are damaged, or because a writer or the list was full. A
+	// message may be counted several times.
+	MissingDead, MissingRetrying int
+}
+
+// Read returns up to 100,000 messages of an application, or of all if it is "". It changes nothing in the store.
+func Read(ctx context.Context, s store.Store, application string) (List, error) {
+	monitor, err := monitorOf(s)
+	if err != nil {
+		return List{}, err
+	}
+	groups, pages, err := readIndex(ctx, monitor, application)
+	if err != nil {
+		return List{}, err
+	}
+	var list List
+	for _, page := range pages {
+		list.addMissing(page, page.Dropped)
+	}
+	positions := map[ID]int{}
+	for part := range slices.Chunk(groups, pagesPerCall) {
+		items, err := get(ctx, monitor, part...)
+		if err != nil {
+			return List{}, err
+		}
+		for _, item := range items {
+			if item.Text != removed && !list.add(item.Text, positions) {
+				list.addMissing(pages[item.Group], 1)
+			}
+		}
+	}
+	for i := range list.Entries {
+		list.Entries[i].Error = cmp.Or(list.Entries[i].Error, "unknown")
+	}
+	slices.SortFunc(list.Entries, func(a, b Entry) int {
+		return cmp.Or(a.FirstFailed.Compare(b.FirstFailed), cmp.Compare(a.Number, b.Number), cmp.Compare(a.Key.ID, b.Key.ID))
+	})
+	if err := FillStates(ctx, s, list.Entries); err != nil {
+		return List{}, err
+	}
+	return list, nil
+}
+
+// add adds a saved entry to the list, and reports whether it could. positions has the index of each listed message.
+func (l *List) add(text string, positions map[ID]int) bool {
+	e, err := decode(text)
+	if err != nil {
+		return false
+	}
+	if i, known := positions[e.ID()]; known {
+		l.Entries[i] = merge(l.Entries[i], e)
+		return true
+	}
+	if len(l.Entries) == maxRead {
+		return false
+	}
+	positions[e.ID()] = len(l.Entries)
+	l.Entries = append(l.Entries, e)
+	return true
+}
+
+func (l *List) addMissing(page indexItem, n int) {
+	if page.Dead {
+		l.MissingDead += n
+	} else {
+		l.MissingRetrying += n
+	}
+}
+
+// readIndex returns the metadata groups of an application's pages, the latest first, and the description of each.
+func readIndex(ctx context.Context, m store.Monitor, application string) ([]string, map[string]indexItem, error) {
+	var days []string
+	now := time.Now()
+	for ago := -day; ago <= Retention+day; ago += day { // The clock of a consumer may differ from ours.
+		days = append(days, indexGroup(now.Add(-ago)))
+	}
+	items, err := get(ctx, m, days...)
+	slices.SortFunc(items, func(a, b store.Metadata) int { return cmp.Compare(b.Age, a.Age) })
+	pages := map[string]indexItem{}
+	ages := map[string]time.Duration{}
+	for _, item := range items {
+		var page indexItem
+		if json.Unmarshal([]byte(item.Text), &page) == nil && (application == "" || application == string(page.Application)) {
+			pages[pageGroup(item.Name)] = page
+			ages[pageGroup(item.Name)] = item.Age
+		}
+	}
+	return slices.SortedFunc(maps.Keys(pages), func(a, b string) int { return cmp.Compare(ages[a], ages[b]) }), pages, err
+}
+
+func monitorOf(s store.Store) (store.Monitor, error) {
+	monitor, ok := store.As[store.Monitor](s)
+	if !ok {
+		return nil, fmt.Errorf("inventory: the store keeps no metadata: %w", errors.ErrUnsupported)
+	}
+	return monitor, nil
+}
+
+func get(ctx context.Context, m store.Monitor, groups ...string) ([]store.Metadata, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return m.GetMetadata(ctx, groups)
+}
+
+func put(ctx context.Context, m store.Monitor, items []store.Metadata) error {
+	for part := range slices.Chunk(items, pageSize) {
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := m.PutMetadata(call, part)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

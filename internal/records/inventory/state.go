@@ -1,0 +1,150 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// State says whether a message still needs attention.
+type State string
+
+// The states of a message.
+const (
+	Open      State = "open"
+	Resolved  State = "resolved"  // its key is or was done, without a conflict
+	Dismissed State = "dismissed" // an operator has decided that it need not run
+)
+
+// Note is the state of a message.
+type Note struct {
+	State  State
+	Reason string
+	At     time.Time // when the state was saved; zero if it is not saved
+}
+
+// SetState saves the state of messages. It holds until they fail again. The reason is cut after 1,000 characters.
+func SetState(ctx context.Context, m store.Monitor, state State, reason string, ids ...ID) error {
+	notes := make([]store.Metadata, len(ids))
+	for i, id := range ids {
+		notes[i] = noteOf(id, state, reason)
+	}
+	return put(ctx, m, notes)
+}
+
+func noteOf(id ID, state State, reason string) store.Metadata {
+	text := fmt.Sprintf("%s %.1000s", state, reason)
+	note := store.Metadata{Group: noteGroup(id), Name: "state", Text: text, Retention: NoteRetention}
+	if state == Open { // A message without a note is open, so this one only has to replace an earlier one.
+		note.Retention = limits.MinDuration
+	}
+	return note
+}
+
+// FillStates sets the Note of each entry from its saved state, or else from its key. It changes nothing in the store.
+func FillStates(ctx context.Context, s store.Store, entries []Entry) error {
+	monitor, err := monitorOf(s)
+	if err != nil {
+		return err
+	}
+	for part := range slices.Chunk(entries, pageSize) {
+		if err := readNotes(ctx, monitor, part); err != nil {
+			return err
+		}
+		if err := resolveDone(ctx, s, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readNotes(ctx context.Context, m store.Monitor, entries []Entry) error {
+	groups := make([]string, len(entries))
+	for i := range entries {
+		groups[i] = noteGroup(entries[i].ID())
+	}
+	items, err := get(ctx, m, groups...)
+	notes := map[string]Note{}
+	for _, item := range items {
+		state, reason, _ := strings.Cut(item.Text, " ")
+		notes[item.Group] = Note{State: State(state), Reason: reason, At: time.Now().Add(-item.Age)}
+	}
+	for i := range entries {
+		entries[i].Note = Note{State: Open}
+		if note := notes[groups[i]]; note.State == Resolved || note.State == Dismissed {
+			entries[i].Note = note
+		}
+	}
+	return err
+}
+
+// resolveDone sets the state Resolved in the open entries whose keys are done without a conflict.
+func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
+	var asked []*Entry
+	var queries []store.DoneQuery
+	for i := range entries {
+		if e := &entries[i]; e.State == Open && e.Key.Validate() == nil {
+			asked = append(asked, e)
+			queries = append(queries, store.DoneQuery{Key: e.Key})
+		}
+	}
+	inspector, ok := store.As[store.Inspector](s)
+	if !ok || len(queries) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	inspector.LookUp(ctx, queries)
+	for i, q := range queries {
+		if q.Err != nil && !errors.Is(q.Err, store.ErrInvalid) { // A key that the store refuses is not done.
+			return q.Err
+		}
+		e := asked[i]
+		differs := e.Fingerprint.ConflictsWith(q.Fingerprint) || (e.Conflict && e.Fingerprint != q.Fingerprint)
+		if q.Err == nil && q.ExpiresIn > 0 && !differs {
+			e.State = Resolved
+		}
+	}
+	return nil
+}
+
+// Resolve saves which messages are resolved, because their done records will expire, and returns the number of open
+// dead letters. The processes of an application share the result for a minute, or for 50 times as long as it took.
+func Resolve(ctx context.Context, s store.Store, application string) (open int, _ error) {
+	monitor, err := monitorOf(s)
+	if err != nil {
+		return 0, err
+	}
+	group := "inventory count " + application
+	shared, err := get(ctx, monitor, group)
+	if err != nil {
+		return 0, err
+	}
+	if len(shared) > 0 {
+		return strconv.Atoi(shared[0].Text)
+	}
+	began := time.Now()
+	list, err := Read(ctx, s, application)
+	if err != nil {
+		return 0, err
+	}
+	var items []store.Metadata
+	for _, e := range list.Entries {
+		switch {
+		case e.State == Open && e.Dead():
+			open++
+		case e.State == Resolved && e.At.IsZero():
+			items = append(items, noteOf(e.ID(), Resolved, ""))
+		}
+	}
+	validFor := max(time.Minute, 50*time.Since(began))
+	items = append(items, store.Metadata{Group: group, Name: "open", Text: strconv.Itoa(open), Retention: validFor})
+	return open, put(ctx, monitor, items)
+}

@@ -1,0 +1,272 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	// MaxEntries is how many dead letters a writer lists in a day, and how many retrying messages at one time.
+	MaxEntries = 10_000
+
+	removed    = "removed"        // the text that replaces an entry, because metadata cannot be deleted
+	checkEvery = 10 * time.Second // how often a writer asks whether the key of a retrying message is done
+)
+
+// Writer saves the entries of one process. It is safe for concurrent use. A nil Writer saves nothing.
+type Writer struct {
+	store   store.Store
+	monitor store.Monitor
+	sending chan struct{} // a lock that keeps an older text from overwriting a newer one
+
+	mu       sync.Mutex // guards the fields below, and what they point to
+	tables   map[tableKey]*table
+	retrying map[ID]*retryingEntry
+	unsent   map[[2]string]store.Metadata // by group and name
+}
+
+type tableKey struct {
+	application string
+	dead        bool
+}
+
+// table is a series of pages with numbered slots for entries.
+type table struct {
+	tableKey
+	name      string
+	created   time.Time
+	used      int   // slots that were ever taken
+	free      []int // slots to use again, because Redis keeps an expired item as long as its group
+	dropped   int
+	retention time.Duration // the longest of its entries
+}
+
+type retryingEntry struct {
+	Entry
+	table     *table
+	slot      int
+	retention time.Duration
+	checked   time.Time // when its key was last looked up; zero if it has failed since
+	saved     bool
+}
+
+// NewWriter returns a writer, or nil if the store keeps no metadata. It does no I/O.
+func NewWriter(s store.Store) *Writer {
+	monitor, ok := store.As[store.Monitor](s)
+	if !ok {
+		return nil
+	}
+	return &Writer{
+		store: s, monitor: monitor, sending: make(chan struct{}, 1),
+		tables: map[tableKey]*table{}, retrying: map[ID]*retryingEntry{}, unsent: map[[2]string]store.Metadata{},
+	}
+}
+
+// Save lists messages as open dead letters at once. Their keys and fingerprints replace those of earlier entries.
+func Save(ctx context.Context, m store.Monitor, entries ...Entry) error {
+	w := Writer{monitor: m, sending: make(chan struct{}, 1), unsent: map[[2]string]store.Metadata{}}
+	for part := range slices.Chunk(entries, MaxEntries) {
+		w.tables = map[tableKey]*table{}
+		for _, e := range part {
+			w.AddDead(e)
+		}
+		if err := w.Send(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AddDead queues the entry of a dead letter for the next Send. Times that are zero become the current time.
+func (w *Writer) AddDead(e Entry) {
+	if w == nil || e.Key.Application == "" || e.Key.Topic == "" {
+		return
+	}
+	now := time.Now()
+	e.Died = cmp.Or(e.Died, now)
+	e.FirstFailed = cmp.Or(e.FirstFailed, e.Died)
+	e.LastFailed = e.LastFailed.Add(time.Nanosecond) // It must win over the entry that it was read from.
+	if now.After(e.LastFailed) {
+		e.LastFailed = now
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if r := w.retrying[e.ID()]; r != nil {
+		e = merge(r.Entry, e)
+		w.remove(r)
+	}
+	t := w.table(tableKey{e.Key.Application, true})
+	if slot, ok := w.takeSlot(t, Retention); ok {
+		w.queueEntry(t, slot, e, Retention)
+	}
+}
+
+// AddRetrying notes that a delivery has not finished its message. The entry lasts until the key is done, or for
+// retention after the last failure.
+func (w *Writer) AddRetrying(e Entry, retention time.Duration) {
+	if w == nil || e.Key.Application == "" || e.Key.Topic == "" {
+		return
+	}
+	e.State = Open
+	e.FirstFailed = time.Now()
+	e.LastFailed = e.FirstFailed
+	retention = min(max(retention, limits.MinDuration), Retention)
+	id := e.ID()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if r := w.retrying[id]; r != nil {
+		r.Entry = merge(r.Entry, e)
+		r.checked = time.Time{}
+		return
+	}
+	t := w.table(tableKey{e.Key.Application, false})
+	if slot, ok := w.takeSlot(t, retention); ok {
+		w.retrying[id] = &retryingEntry{Entry: e, table: t, slot: slot, retention: retention}
+	}
+}
+
+// Update removes the retrying messages that are done, and saves all changes. Call it every second.
+func (w *Writer) Update(ctx context.Context) error {
+	if w == nil {
+		return nil
+	}
+	var err error
+	for part := range slices.Chunk(w.due(), pageSize) {
+		if err == nil { // After an error the messages are listed unchecked. Read checks them again.
+			err = resolveDone(ctx, w.store, part)
+		}
+		w.applyChecks(part)
+	}
+	return cmp.Or(w.Send(ctx), err)
+}
+
+// Send saves the queued changes. After an error, the next call saves the rest.
+func (w *Writer) Send(ctx context.Context) error {
+	if w == nil {
+		return nil
+	}
+	select {
+	case w.sending <- struct{}{}:
+		defer func() { <-w.sending }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	w.mu.Lock()
+	items := make([]store.Metadata, 0, len(w.unsent))
+	for _, item := range w.unsent {
+		items = append(items, item)
+	}
+	w.mu.Unlock()
+	// This order saves the index and the notes before the entries, so every saved entry is found and is open.
+	slices.SortFunc(items, func(a, b store.Metadata) int { return cmp.Compare(a.Group, b.Group) })
+	for part := range slices.Chunk(items, pageSize) {
+		if err := put(ctx, w.monitor, part); err != nil {
+			return err
+		}
+		w.mu.Lock()
+		for _, item := range part {
+			if name := [2]string{item.Group, item.Name}; w.unsent[name] == item {
+				delete(w.unsent, name)
+			}
+		}
+		w.mu.Unlock()
+	}
+	return nil
+}
+
+// due returns copies of the retrying entries whose keys must be looked up.
+func (w *Writer) due() (entries []Entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.retrying {
+		if time.Since(r.checked) >= checkEvery {
+			entries = append(entries, r.Entry)
+		}
+	}
+	return entries
+}
+
+// applyChecks removes the entries that are resolved or expired, and queues those that have changed.
+func (w *Writer) applyChecks(checked []Entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, e := range checked {
+		r := w.retrying[e.ID()]
+		if r == nil {
+			continue
+		}
+		done := e.State == Resolved && e.LastFailed.Equal(r.LastFailed)
+		if done || time.Since(r.LastFailed) > r.retention {
+			w.remove(r)
+		} else if r.checked.IsZero() {
+			w.queueEntry(r.table, r.slot, r.Entry, r.retention)
+			r.saved = true
+		}
+		r.checked = time.Now()
+	}
+}
+
+// table returns the table for new entries. Dead letters get a new one each day, unless the store has not taken the
+// entries of earlier days. The caller holds mu, as for all methods below.
+func (w *Writer) table(k tableKey) *table {
+	t := w.tables[k]
+	if t == nil || (k.dead && time.Since(t.created) >= day && len(w.unsent) < MaxEntries) {
+		t = &table{tableKey: k, name: store.NewOwner().String()[:16], created: time.Now()}
+		w.tables[k] = t
+	}
+	return t
+}
+
+// takeSlot returns an unused slot. If the table is full, it counts a dropped entry in the index instead.
+func (w *Writer) takeSlot(t *table, retention time.Duration) (slot int, ok bool) {
+	t.retention = max(t.retention, retention)
+	switch {
+	case len(t.free) > 0:
+		slot = t.free[0]
+		t.free = t.free[1:]
+		return slot, true
+	case t.used < MaxEntries:
+		t.used++
+		return t.used - 1, true
+	}
+	t.dropped++
+	w.queueIndex(t, t.name+"dropped", t.dropped)
+	return 0, false
+}
+
+func (w *Writer) remove(r *retryingEntry) {
+	delete(w.retrying, r.ID())
+	r.table.free = append(r.table.free, r.slot)
+	if r.saved {
+		w.queue(r.table.item(r.slot, removed, limits.MinDuration))
+	}
+}
+
+func (w *Writer) queueEntry(t *table, slot int, e Entry, retention time.Duration) {
+	w.queueIndex(t, t.page(slot), 0)
+	w.queue(t.item(slot, encode(e), retention))
+	if t.dead || len(w.unsent) < 4*MaxEntries { // Notes have no slots that would limit them while the store refuses writes.
+		w.queue(noteOf(e.ID(), Open, ""))
+	}
+}
+
+func (w *Writer) queueIndex(t *table, page string, dropped int) {
+	text, _ := json.Marshal(indexItem{[]byte(t.application), t.dead, dropped}) // These types always marshal.
+	w.queue(store.Metadata{Group: indexGroup(time.Now()), Name: page, Text: string(text), Retention: t.retention})
+}
+
+func (w *Writer) queue(item store.Metadata) { w.unsent[[2]string{item.Group, item.Name}] = item }
+
+func (t *table) page(slot int) string { return t.name + strconv.Itoa(slot/pageSize) }
+
+func (t *table) item(slot int, text string, retention time.Duration) store.Metadata {
+	return store.Metadata{Group: pageGroup(t.page(slot)), Name: strconv.Itoa(slot), Text: text, Retention: retention}
+}
