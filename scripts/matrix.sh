@@ -67,6 +67,15 @@ test_mysql() {
   return $code
 }
 
+# test_rocketmq runs the listener's scenarios, and then the tests of dedupctl that call onEveryBroker.
+test_rocketmq() {
+  local names code=0
+  go_test ./listener/internal/rocketmqtest || code=1
+  names=$(awk -F '[ (]' '/^func /{name=$2} /\tonEveryBroker\(/{print name}' cmd/dedupctl/*_test.go | paste -s -d '|')
+  go_test -run "^($names)\$" ./cmd/dedupctl || code=1
+  return $code
+}
+
 # run_tests PREFIX COMMAND... runs the tests of the current entry. It fails unless a test whose name begins with the
 # pattern PREFIX has passed, which shows that the tests have found the entry's server.
 run_tests() {
@@ -77,7 +86,7 @@ run_tests() {
 # test_entry starts the servers of the current entry, runs its tests and stops those servers again.
 test_entry() (
   case $entry in
-    mysql-* | lowest-drivers) use_servers || return 1 ;; # These tests need the usual servers, too.
+    mysql-* | lowest-drivers | rocketmq-4.* | proxy-*) use_servers || return 1 ;; # These tests need the usual servers, too.
   esac
   if [ "$entry" != lowest-drivers ]; then
     trap 'services down' EXIT
@@ -88,8 +97,8 @@ test_entry() (
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
-    rocketmq-4.*) run_tests TestScenarios/4.9 go_test ./listener/internal/rocketmqtest ;;
-    proxy-*) run_tests TestScenarios/proxy go_test ./listener/internal/rocketmqtest ;;
+    rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
+    proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
     rocketmq-*) run_tests TestScenarios/5 go_test ./listener/internal/rocketmqtest ;;
   esac
 )

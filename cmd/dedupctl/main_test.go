@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -160,6 +161,9 @@ func (b *buffer) String() string {
 // commands write to.
 type fixture struct {
 	dir, file, topic, prefix string
+
+	broker  string // set by onEveryBroker: "RocketMQ", "Kafka", "4.9" or "proxy"
+	address string // of the name server, the proxy or Kafka
 }
 
 // shortLease is a lease for tests that wait for its end, and what must be shorter.
@@ -174,17 +178,23 @@ func newFixture(t *testing.T, changes ...string) fixture {
 func newFixtureWithQueues(t *testing.T, queues int, changes ...string) fixture {
 	t.Helper()
 	namesrv := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
+	s := newFixtureWithoutTopic(t, namesrv, changes)
+	err := rmqadmin.CreateTopic(t.Context(), s.topic, queues, []string{namesrv}, rmqadmin.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func newFixtureWithoutTopic(t *testing.T, namesrv string, changes []string) fixture {
+	t.Helper()
 	own := "ctl-" + store.NewOwner().String()[:12]
-	s := fixture{dir: t.TempDir(), topic: own, prefix: own + ":"}
-	text := strings.NewReplacer(append(changes,
+	s := fixture{dir: t.TempDir(), topic: own, prefix: own + ":", address: namesrv}
+	text := strings.NewReplacer(append(slices.Clip(changes),
 		"NAMESRV", namesrv, "REDIS", testserver.Shared(t, "DEDUP_TEST_REDIS"), "OWN", own,
 		"READ", "1s", "LEASE", "15s",
 	)...).Replace(fixtureFile)
 	s.file = s.write(t, "consumer.yaml", text)
-	err := rmqadmin.CreateTopic(t.Context(), own, queues, []string{namesrv}, rmqadmin.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	t.Cleanup(func() { forget(t, s.prefix) })
 	return s
 }

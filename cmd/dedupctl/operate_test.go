@@ -35,6 +35,7 @@ func onKafka(t *testing.T, s fixture) fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.address = address
 	_, rest, _ := strings.Cut(s.read("consumer.yaml"), "store:")
 	s.write(t, "consumer.yaml", "kafka: {brokers: ['"+address+"'], group: "+s.topic+", consume_from: first}\nstore:"+rest)
 	return s
