@@ -156,7 +156,7 @@ func (a *Admin) candidateKeys(reports []report.Report, topic, id string) (keys [
 	for _, r := range reports {
 		for _, name := range slices.Sorted(maps.Keys(r.Topics)) {
 			add(r.Application, name)
-			complete = complete && !r.Tagged && name != report.OtherTopics
+			complete = false
 		}
 	}
 	return keys, complete

@@ -88,7 +88,7 @@ func TestOnlyTopicsThatTheApplicationReportsAreSearched(t *testing.T) {
 	inShop(t, func(s *shop) {
 		for application, topic := range map[string]string{"billing": report.OtherTopics, "shipping": "orders"} {
 			w := report.NewWriter(s.memory(), application, store.NewOwner())
-			w.Count(store.Key{Topic: topic}, report.Counts{Ran: 1})
+			w.Count(store.Key{Topic: topic}, report.Counts{Ran: 1}, 0)
 			s.check(w.Send(s.Context(), report.State{}))
 		}
 		a, _ := admin.New(s.records, admin.Options{Broker: s})

@@ -124,7 +124,7 @@ func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	if e.Prevented {
 		c.Prevented = 1
 	}
-	w.Count(e.Key, c)
+	w.Count(e.Key, c, retention)
 	switch {
 	case e.Conflict && e.Attempt > 0: // The key is unfinished, and keeps the error of the message that has run.
 	case retention > 0 && e.Conflict:

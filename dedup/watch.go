@@ -100,7 +100,7 @@ func (g *Guard) Healthy() error {
 // holds for all processes that watch the store for this application, also for later ones.
 //
 // A loss is found after a second, or a tenth of a second after an outage. Messages that come
-// before that run. A loss while no process watches is not found.
+// before that run. A loss while no process watches is not found; dedupctl only shows that it is possible.
 func (g *Guard) Watch(ctx context.Context, application string) error {
 	monitor, ok := store.As[store.Monitor](g.store)
 	switch {
@@ -115,6 +115,7 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	for ctx.Err() == nil {
 		wait := watchInterval
 		if err := g.checkForLoss(ctx, probe); err == nil {
+			g.saveCoverage(ctx, probe)
 			g.sendReport(ctx)
 		} else if ctx.Err() == nil {
 			class := store.ErrorClassOf(err)
@@ -150,6 +151,18 @@ func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) err
 			slog.Duration("ago", ago))
 	}
 	return err
+}
+
+// saveCoverage saves the time of the latest loss in the store, where it outlasts this process.
+func (g *Guard) saveCoverage(ctx context.Context, probe *lossdetector.Probe) {
+	var loss time.Time
+	if ago, suspected := g.losses.SinceSuspected(); suspected {
+		loss = time.Now().Add(-ago)
+	}
+	call, done := g.deadlines.Limit(ctx)
+	defer done()
+	// The next heartbeat tries again, and sendReport logs it if the store takes no metadata.
+	_ = g.reporter.reports.Load().SaveCoverage(call, loss, probe.Servers())
 }
 
 func (rp *reporter) reportLoss(ctx context.Context, l Loss) {

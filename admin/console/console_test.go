@@ -59,7 +59,7 @@ func newSite(t testing.TB, who string) *site {
 	s.Store, _ = memstore.New(memstore.Options{})
 	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", owner)
-	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204})
+	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204}, 0)
 	w.AddMetadata(dead, report.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4, "queue_blocked_seconds": 77}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})

@@ -109,3 +109,15 @@ func (p *Probe) Check(ctx context.Context) ([]Loss, error) {
 	}
 	return losses, err
 }
+
+// Servers returns the ID of the server process of each part of the store. It leaves out servers that are known only by
+// their address, because another consumer may use another address for the same server.
+func (p *Probe) Servers() map[string]string {
+	byPart := map[string]string{}
+	for part, latest := range p.history {
+		if latest.Run != latest.Server {
+			byPart[part] = latest.Run
+		}
+	}
+	return byPart
+}

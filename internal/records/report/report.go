@@ -39,7 +39,6 @@ type Report struct {
 	Topics     map[string]Counts `json:"topics"`      // by topic, for the whole hour
 	LastMinute map[string]Counts `json:"last_minute"` // by topic, of the latest 60 seconds
 	Minutes    [60][4]int64      `json:"minutes"`     // ran, prevented, deferred and failed in each minute of the hour
-	Tagged     bool              `json:"tagged"`      // the process has seen a key with a tag
 	State
 
 	Hour time.Time     `json:"-"` // the start of the hour, by the clock of the process

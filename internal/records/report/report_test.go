@@ -21,7 +21,7 @@ func Example() {
 	ctx := context.Background()
 	records, _ := memstore.New(memstore.Options{})
 	w := report.NewWriter(records, "billing", store.NewOwner())
-	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Prevented: 1})
+	w.Count(store.Key{Topic: "orders"}, report.Counts{Skipped: 1, Prevented: 1}, 0)
 	_ = w.Send(ctx, report.State{})
 
 	all, _ := report.Read(ctx, records)
@@ -74,7 +74,7 @@ func TestCountsSurviveLostCallsAcrossHours(t *testing.T) {
 			time.Sleep(25 * time.Minute)
 			s.request = fault[0]
 			s.reply = fault[1]
-			w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
+			w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1}, 0)
 			_ = w.Send(t.Context(), report.State{})
 		}
 		if c, latest := sum(t, s); c.Ran != 6 || latest.LastMinute["orders"].Ran != 1 || latest.Minutes[30][0] != 1 {
@@ -107,7 +107,7 @@ func TestNoTopicAndNoGaugeMakesAReportTooLong(t *testing.T) {
 		bubble(t, func(t *testing.T, s *unreliable, w *report.Writer) {
 			for range 60 {
 				for i := range 100 {
-					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Prevented: 1e6})
+					w.Count(store.Key{Topic: fmt.Sprint(name, i)}, report.Counts{Ran: 1e6, Skipped: 1e6, Deferred: 1e6, Failed: 1e6, Prevented: 1e6}, 0)
 				}
 				if err := w.Send(t.Context(), report.State{Gauges: map[string]float64{"x": math.NaN()}}); err != nil {
 					t.Fatal(err)
@@ -125,6 +125,6 @@ func BenchmarkCount(b *testing.B) {
 	w := report.NewWriter(nil, "billing", store.NewOwner())
 	b.ReportAllocs()
 	for b.Loop() {
-		w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1})
+		w.Count(store.Key{Topic: "orders"}, report.Counts{Ran: 1}, 0)
 	}
 }

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -66,7 +65,7 @@ const resetGroup = "offset resets"
 // replaces that entry.
 func (r Reset) Metadata() store.Metadata {
 	text, _ := json.Marshal(r) // strings and numbers always marshal
-	name := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q", r.Application, r.Group, r.Topic, r.Queue)))
+	name := metadataName(r.Application, r.Group, r.Topic, r.Queue)
 	return store.Metadata{Group: resetGroup, Name: name, Text: string(text), Retention: retention}
 }
 

@@ -30,8 +30,8 @@ type Writer struct {
 	store store.Monitor
 	name  string // the metadata name of this process's reports
 
-	mu          sync.Mutex                // guards tagged, counts, used and keyMetadata
-	tagged      bool                      // a key with a tag was counted
+	mu          sync.Mutex                // guards scopes, counts, used and keyMetadata
+	scopes      map[Scope]scopeState      // of the keys that were counted
 	counts      map[string]*Counts        // since the last Send
 	used        int                       // bytes of maxTopicBytes in use
 	keyMetadata map[string]store.Metadata // entries about keys that are not yet saved, by group and name
@@ -42,6 +42,9 @@ type Writer struct {
 	unsent  map[string]store.Metadata // reports that are not yet saved, by metadata group
 	latest  string                    // the JSON of the latest report
 	at      time.Time                 // when the latest report was made
+
+	refreshed time.Time // when SaveCoverage last wrote to the store
+	savedLoss time.Time // the latest loss that it knew then
 }
 
 // sample holds one topic's delivery counts between two calls of Send. Report.LastMinute sums the recent samples.
@@ -55,17 +58,17 @@ type sample struct {
 func NewWriter(s store.Monitor, application string, node store.Owner) *Writer {
 	host, _ := os.Hostname() // the process ID is useful without the host
 	return &Writer{
-		store: s, name: store.NewOwner().String(),
+		store: s, name: store.NewOwner().String(), scopes: map[Scope]scopeState{},
 		counts: map[string]*Counts{}, keyMetadata: map[string]store.Metadata{}, unsent: map[string]store.Metadata{},
 		report: Report{Application: application, Node: node.Node(), Process: fmt.Sprintf("%s/%d", host, os.Getpid())},
 	}
 }
 
-// Count adds c to the counts of the topic of k.
-func (w *Writer) Count(k store.Key, c Counts) {
+// Count adds c to the counts of the topic of k, whose records last for retention.
+func (w *Writer) Count(k store.Key, c Counts, retention time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.tagged = w.tagged || k.Tag != ""
+	w.addScope(k, retention)
 	sum := w.counts[k.Topic]
 	if sum == nil {
 		sum = w.addTopic(k.Topic)
@@ -115,6 +118,9 @@ func (w *Writer) Send(ctx context.Context, s State) error {
 		w.latest = text
 		w.at = now
 	}
+	if err := w.sendScopes(ctx, s.Longest); err != nil {
+		return err
+	}
 	if len(w.unsent) > 0 {
 		if err := w.store.PutMetadata(ctx, slices.Collect(maps.Values(w.unsent))); err != nil {
 			return err
@@ -135,7 +141,6 @@ func (w *Writer) collect(now time.Time) {
 	w.recent = slices.DeleteFunc(w.recent, func(t sample) bool { return now.Sub(t.at) >= time.Minute })
 	minute := &r.Minutes[now.UTC().Minute()]
 	w.mu.Lock()
-	r.Tagged = w.tagged
 	for topic, c := range w.counts {
 		if *c != (Counts{}) {
 			r.Topics[topic] = r.Topics[topic].Plus(*c)

@@ -1,0 +1,120 @@
+package report
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Coverage says from when on a store has all records of an application. It has the same fields as admin.Coverage,
+// which documents them.
+type Coverage struct {
+	Since time.Time
+	Loss  time.Time
+}
+
+// The metadata group coverageGroup has one entry of each kind for each application.
+const (
+	coverageGroup = "coverage"
+
+	kindSince   = "since"
+	kindLoss    = "loss"
+	kindServers = "servers"
+)
+
+// coverageEntry is the text of an entry in coverageGroup.
+type coverageEntry struct {
+	Application string            `json:"application"`
+	Kind        string            `json:"kind"`
+	Time        time.Time         `json:"time,omitzero"`
+	Servers     map[string]string `json:"servers,omitempty"` // see Writer.SaveCoverage
+}
+
+func (e coverageEntry) metadata(retention time.Duration) store.Metadata {
+	text, _ := json.Marshal(e) // strings and times of this era always marshal
+	name := metadataName(e.Application, e.Kind)
+	return store.Metadata{Group: coverageGroup, Name: name, Text: string(text), Retention: retention}
+}
+
+// ReadCoverage returns the coverage of an application. For "" it returns the latest times of all applications.
+func ReadCoverage(ctx context.Context, s store.Monitor, application string) (Coverage, error) {
+	byKind, err := readCoverage(ctx, s, application)
+	return Coverage{Since: byKind[kindSince].Time, Loss: byKind[kindLoss].Time}, err
+}
+
+func readCoverage(ctx context.Context, s store.Monitor, application string) (map[string]coverageEntry, error) {
+	entries, err := s.GetMetadata(ctx, []string{coverageGroup})
+	byKind := map[string]coverageEntry{}
+	for _, n := range entries {
+		var e coverageEntry
+		if json.Unmarshal([]byte(n.Text), &e) != nil { // skip a damaged entry
+			continue
+		}
+		if (application == "" || application == e.Application) && !e.Time.Before(byKind[e.Kind].Time) {
+			byKind[e.Kind] = e
+		}
+	}
+	return byKind, err
+}
+
+// refreshEvery is how often a running process saves its coverage and its scopes again, so that they do not expire.
+const refreshEvery = time.Hour
+
+// SaveCoverage keeps the application's [Coverage] up to date. Call it after each heartbeat, with the time of the latest
+// loss, if any, and with the ID of the server process of each part of the store. It calls the store only the first
+// time, after a loss, and once an hour.
+//
+// The first call also counts it as a loss if a server was restarted or replaced while no consumer was running.
+func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[string]string) error {
+	w.sending.Lock()
+	defer w.sending.Unlock()
+	now := time.Now()
+	if now.Sub(w.refreshed) < refreshEvery && !isLaterLoss(loss, w.savedLoss) {
+		return nil
+	}
+	application := w.report.Application
+	saved, err := readCoverage(ctx, w.store, application)
+	if err != nil {
+		return err
+	}
+	if w.refreshed.IsZero() && anyReplaced(saved[kindServers].Servers, servers) {
+		loss = now
+	}
+	var entries []store.Metadata
+	left := limits.SuspectedLossRetention - now.Sub(loss)
+	if left > time.Second && isLaterLoss(loss, saved[kindLoss].Time) {
+		entries = append(entries, coverageEntry{Application: application, Kind: kindLoss, Time: loss}.metadata(left))
+	}
+	since, found := saved[kindSince]
+	if !found {
+		since = coverageEntry{Application: application, Kind: kindSince, Time: now}
+	}
+	entries = append(entries, since.metadata(limits.SuspectedLossRetention))
+	list := coverageEntry{Application: application, Kind: kindServers, Servers: servers}
+	if n := list.metadata(limits.SuspectedLossRetention); len(n.Text) <= limits.MaxMetadata { // about 300 servers
+		entries = append(entries, n)
+	}
+	if err := w.store.PutMetadata(ctx, entries); err != nil {
+		return err
+	}
+	w.refreshed = now
+	w.savedLoss = loss
+	w.resaveScopes()
+	return nil
+}
+
+// isLaterLoss reports whether loss is a later one than known. The time of one loss varies a little, because each
+// heartbeat computes it again.
+func isLaterLoss(loss, known time.Time) bool { return loss.Sub(known) > 50*time.Millisecond }
+
+func anyReplaced(before, now map[string]string) bool {
+	for part, id := range now {
+		if was, known := before[part]; known && was != id {
+			return true
+		}
+	}
+	return false
+}
