@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -49,6 +50,7 @@ func Example() {
 type shop struct {
 	*testing.T
 	*admin.Admin
+	admin.Broker
 	records store.Store
 	guard   *dedup.Guard
 	audit   strings.Builder
@@ -60,7 +62,7 @@ type shop struct {
 }
 
 func newShop(t *testing.T) *shop {
-	s := &shop{T: t}
+	s := &shop{T: t, Broker: new(fakebroker.Broker)}
 	s.records, _ = memstore.New(memstore.Options{})
 	s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	s.use(s.records)
@@ -83,16 +85,13 @@ func (s *shop) use(records store.Store) {
 	})
 }
 
-func (s *shop) Search(_ context.Context, _ admin.Search, found func(admin.Message) bool) error {
-	for _, m := range s.messages {
-		if !found(m) {
-			break
-		}
-	}
-	return nil
+func (s *shop) Queues(ctx context.Context, topic string) ([]admin.Queue, error) {
+	return (&fakebroker.Broker{Messages: s.messages}).Queues(ctx, topic)
 }
 
-func (s *shop) CheckGroup(context.Context, string, bool) error { return nil }
+func (s *shop) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	return (&fakebroker.Broker{Messages: s.messages}).Read(ctx, ranges, visit)
+}
 
 // deliver delivers a message whose handler returns err, and waits for the next report.
 func (s *shop) deliver(id string, number uint64, err error) dedup.Outcome {

@@ -8,16 +8,33 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Broker finds the messages of a consumer group. For RocketMQ, get one from rmqadmin.NewBroker. For Kafka, call the
+// Broker reads the messages of a consumer group. For RocketMQ, get one from rmqadmin.NewBroker. For Kafka, call the
 // listener's method Broker.
+//
+// Reading moves no offset and creates nothing. A method that can read only some of the queues delivers those, and
+// returns an error that wraps [ErrIncomplete]. A topic is a name without its namespace, [RetryTopic] or
+// [DeadLetterTopic].
 type Broker interface {
-	// Search passes messages that may have the wanted keys to found, the likeliest first, until found
-	// returns false. It changes no offset of the group.
-	Search(ctx context.Context, s Search, found func(Message) (more bool)) error
+	// Queues returns the queues or partitions of a topic. A missing topic is an error, unless it is the group's retry
+	// topic or dead-letter queue.
+	Queues(ctx context.Context, topic string) ([]Queue, error)
+
+	// OffsetAt returns the offset of the first message that was stored at or after t, or q.End if there is none.
+	OffsetAt(ctx context.Context, q Queue, t time.Time) (int64, error)
+
+	// Read passes the messages in the ranges to visit, one at a time, until visit returns false. Give at most one range
+	// for each queue. The messages of a queue come in their order, mixed with those of the other queues. Read buffers
+	// only a few responses of the broker, but a Message that is kept with its Body or Send keeps a whole response.
+	Read(ctx context.Context, ranges []Range, visit func(Message) (more bool)) error
+
+	// LookUp passes the messages that the broker's index has for business keys or message IDs to visit, until visit
+	// returns false. It can miss messages without an error, and pass others.
+	LookUp(ctx context.Context, topic string, ids []string, visit func(Message) (more bool)) error
 
 	// CheckGroup returns an error if it is known that no member of the group would get a replayed message of
 	// topic. It returns nil if the broker does not tell. Unless dryRun is true it may create the retry topic.
@@ -45,26 +62,27 @@ func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyC
 	}
 }
 
-// Search says what a [Broker] looks for.
-type Search struct {
-	Keys      []store.Key
-	MessageID string // optional
-	Depth     int    // how many of the latest messages to read in each queue or partition
+// These names stand for the consumer group's own topics in the calls of a [Broker].
+const (
+	RetryTopic      = "%RETRY%"
+	DeadLetterTopic = "%DLQ%"
+)
 
-	// All asks for retries and dead letters as well as their originals. The search then reads the group's retry topic
-	// too, and reports with ErrIncomplete whatever it leaves out, such as the messages beyond Depth. A message
-	// whose key cannot be computed is passed on too, with an empty Key.ID.
-	All bool
+// Queue is a RocketMQ queue or a Kafka partition, with the position of the consumer group.
+type Queue struct {
+	Topic  string // as it was passed to Broker.Queues
+	Name   string // such as "broker-a/3" on RocketMQ, and "3" on Kafka
+	Oldest int64  // the offset of the oldest message that the broker still has
+	End    int64  // the offset that the next new message gets
+
+	Committed    int64 // the offset of the next message that the group reads; -1 if it has none or it is unknown
+	CommittedErr error // why Committed is unknown; the messages can still be read
 }
 
-// Topics returns the topics of the keys, each once.
-func (s Search) Topics() (topics []string) {
-	for _, k := range s.Keys {
-		if !slices.Contains(topics, k.Topic) {
-			topics = append(topics, k.Topic)
-		}
-	}
-	return topics
+// Range is the offsets of a queue from From up to, but not including, To.
+type Range struct {
+	Queue    Queue // only Topic and Name are needed
+	From, To int64
 }
 
 // Message is a message that a [Broker] has found.
@@ -72,7 +90,21 @@ type Message struct {
 	Key    store.Key // as consumers compute it
 	Number uint64    // identifies the sent message; see store.Owner.For
 	ID     string    // RocketMQ's message id, or partition@offset
-	Sent   time.Time
+	Tag    string
+
+	// A retry or dead letter has the Sent and Sequence of its original.
+	Sent     time.Time
+	Sequence int64 // rises with the offset among the messages that were sent to one queue
+
+	// These fields say where and when the broker stored this copy. Key.Topic is the topic of the original.
+	Topic, Queue string
+	Offset       int64
+	Stored       time.Time // on Kafka the record's timestamp, which its producer may have set
+
+	Policy   dedup.Policy // of its topic
+	Ordered  bool         // its consumer keeps the order of messages
+	Fallback bool         // it has no business key, so Key.ID is the default key
+	Err      error        // why its key or its fingerprint cannot be computed; without a key, Key.ID is ""
 
 	Retries int    // how often it has come again through the retry topic, or had when it became a dead letter
 	Dead    bool   // it is in the dead-letter queue, where it also stays after a replay
@@ -89,8 +121,8 @@ type Message struct {
 // ErrNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
 var ErrNoMessage = errors.New("its message was not found")
 
-// ErrIncomplete is wrapped by [Broker.Search] when it has searched only some of the servers or, with Search.All, only
-// some of the messages. The messages that it has found can be replayed.
+// ErrIncomplete is wrapped when only some of the servers, queues or messages could be read. The messages that were
+// found can be replayed.
 var ErrIncomplete = errors.New("not everything could be searched")
 
 // findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
@@ -100,7 +132,7 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 	if mf.broker == nil {
 		return errNoBroker
 	}
-	search := Search{MessageID: c.MessageID, Depth: cmp.Or(c.Depth, settings.ReplayDepth)}
+	search := query{messageID: c.MessageID, depth: cmp.Or(c.Depth, settings.ReplayDepth)}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
 	for i := range changes {
 		s := &changes[i]
@@ -108,14 +140,14 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
 		}
 		if s.Err == nil {
-			search.Keys = append(search.Keys, s.Entry.Key)
+			search.keys = append(search.keys, s.Entry.Key)
 			open[s.Entry.Key.Bounded()] = s
 		}
 	}
 	if len(open) == 0 {
 		return nil
 	}
-	err := mf.broker.Search(ctx, search, func(m Message) bool {
+	err := mf.scan(ctx, search, func(m Message) bool {
 		if s := open[m.Key.Bounded()]; s != nil && s.consider(m, c.MessageID) {
 			delete(open, m.Key.Bounded())
 		}
@@ -128,7 +160,7 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 			s.Err = fmt.Errorf("%w: %w", ErrNoMessage, err)
 		case s.message == nil:
 			s.Err = fmt.Errorf("%w among the latest %d of each queue: use dedupctl replay with --depth or --message-id",
-				ErrNoMessage, search.Depth)
+				ErrNoMessage, search.depth)
 		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
 			s.Err = fmt.Errorf("%w, only another one with this key: to send that, use dedupctl replay with --message-id %q",
 				ErrNoMessage, s.MessageID)

@@ -99,11 +99,11 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 	if err != nil {
 		return nil, 0, err
 	}
-	search := Search{Keys: keys, Depth: cmp.Or(depth, settings.ReplayDepth), All: true}
-	topics := search.Topics()
+	search := query{keys: keys, depth: cmp.Or(depth, settings.ReplayDepth), all: true}
+	topics := search.topics()
 	withoutKey := map[uint64]bool{}
 	var full, foreign bool
-	err = mf.broker.Search(ctx, search, func(m Message) bool {
+	err = mf.scan(ctx, search, func(m Message) bool {
 		switch {
 		case k.Application != "" && m.Key.Bounded().Application != k.Bounded().Application:
 			foreign = true // a Broker gives all keys the application of its consumer

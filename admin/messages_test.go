@@ -14,29 +14,39 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // recordingBroker has fixed messages, and remembers what it was asked.
 type recordingBroker struct {
+	fakebroker.Broker
 	messages  []admin.Message
 	errSearch error
 	errGroup  map[string]error // by topic
 
-	searches []admin.Search
+	searches []string
 	checks   []string
 	read     int
 }
 
-func (b *recordingBroker) Search(_ context.Context, s admin.Search, found func(admin.Message) bool) error {
-	b.searches = append(b.searches, s)
-	for _, m := range b.messages {
+func (b *recordingBroker) LookUp(_ context.Context, topic string, ids []string, _ func(admin.Message) bool) error {
+	b.searches = append(b.searches, fmt.Sprint(topic, ids))
+	return nil
+}
+
+func (b *recordingBroker) Queues(ctx context.Context, topic string) ([]admin.Queue, error) {
+	b.searches = append(b.searches, topic)
+	b.Messages = b.messages
+	return b.Broker.Queues(ctx, topic)
+}
+
+func (b *recordingBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	b.Err = b.errSearch
+	return b.Broker.Read(ctx, ranges, func(m admin.Message) bool {
 		b.read++
-		if !found(m) {
-			break
-		}
-	}
-	return b.errSearch
+		return visit(m)
+	})
 }
 
 func (b *recordingBroker) CheckGroup(_ context.Context, topic string, dryRun bool) error {
@@ -69,14 +79,11 @@ func TestTheBrokerIsToldWhatToSearch(t *testing.T) {
 			s.useBroker(b, "orders", "refunds")
 			_, err := s.Messages(s.Context(), store.Key{Topic: "refunds", Tag: "eu", ID: "1"}, depth)
 			s.check(err)
-			s.wantChange(admin.Change{Action: admin.Replay, Depth: depth, MessageID: "m"}, admin.Done, "among the latest")
+			s.wantChange(admin.Change{Action: admin.Replay, Depth: depth, MessageID: "m"}, admin.Done,
+				fmt.Sprintf("among the latest %d of", wantDepth))
 			s.useBroker(b, "refunds")
 			s.wantChange(replay, admin.Done, admin.ErrOtherConsumer.Error())
-			refund := store.Key{Application: "billing", Topic: "refunds", Tag: "eu", ID: "1"}
-			want := []admin.Search{
-				{Keys: []store.Key{refund}, Depth: wantDepth, All: true},
-				{Keys: []store.Key{key("1")}, Depth: wantDepth, MessageID: "m"},
-			}
+			want := []string{"refunds[1]", "%DLQ%", "refunds", "%RETRY%", "orders[m]", "%DLQ%", "orders"}
 			if !reflect.DeepEqual(b.searches, want) || len(b.checks) > 0 {
 				s.Errorf("got %+v and the checks %q, want only %+v", b.searches, b.checks, want)
 			}
@@ -120,9 +127,9 @@ func TestMessagesAreSortedAndThoseWithoutAKeyAreCounted(t *testing.T) {
 			{Key: key("1"), Number: 2, ID: "c", Sent: late, Retries: 3, Dead: true},
 		}}, "orders")
 		want := []admin.Message{
-			{Key: key("1"), Number: 2, ID: "c", Sent: early, Retries: 3, Dead: true},
-			{Key: tagged, Number: 1, ID: "a", Sent: late},
-			{Key: key("1"), Number: 1, ID: "b", Sent: late, Body: []byte("body"), Size: 4},
+			{Key: key("1"), Number: 2, ID: "c", Sent: early, Retries: 3, Dead: true, Topic: "%DLQ%", Queue: "0", Offset: 2},
+			{Key: tagged, Number: 1, ID: "a", Sent: late, Topic: "orders", Queue: "0", Offset: 4},
+			{Key: key("1"), Number: 1, ID: "b", Sent: late, Body: []byte("body"), Size: 4, Topic: "orders", Queue: "0", Offset: 3},
 		}
 		got, err := s.Messages(s.Context(), key("1"), 0)
 		if !reflect.DeepEqual(got, want) {
@@ -170,7 +177,7 @@ func TestAReplayNeedsAWorkingSearchAndAConsumer(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, nil)
 		s.deliver("2", 2, nil)
-		s.useBroker(&recordingBroker{messages: s.messages, errSearch: errDown})
+		s.useBroker(&recordingBroker{messages: s.messages[1:], errSearch: errDown})
 		s.wantChange(replay, admin.Done, "down")
 
 		s.messages[1].Number = 3 // Naming this other message would not help either.

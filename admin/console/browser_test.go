@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -110,11 +111,14 @@ for (const e of document.body.querySelectorAll('*')) {
 return faults;`
 
 // echoBroker has one dead letter for every key, with a long ID and body.
-type echoBroker struct{ admin.Broker }
+type echoBroker struct{ fakebroker.Broker }
 
-func (echoBroker) Search(_ context.Context, s admin.Search, found func(admin.Message) bool) error {
+func (echoBroker) LookUp(_ context.Context, topic string, ids []string, found func(admin.Message) bool) error {
 	long := strings.Repeat("W", 300)
-	found(admin.Message{Key: s.Keys[0], Number: 1, ID: long, Body: []byte(long), Dead: true})
+	for _, id := range ids {
+		k := store.Key{Application: "billing", Topic: topic, ID: id}
+		found(admin.Message{Key: k, Number: 1, ID: long, Body: []byte(long), Dead: true})
+	}
 	return nil
 }
 
@@ -127,7 +131,7 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
 	a, _ := admin.New(s, admin.Options{
-		Application: "billing", Broker: echoBroker{}, Topics: []string{long.Topic},
+		Application: "billing", Broker: &echoBroker{}, Topics: []string{long.Topic},
 		Retentions: map[string]time.Duration{long.Topic: time.Hour},
 	})
 	s.handler = console.New(a, console.Options{

@@ -24,6 +24,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -184,11 +185,11 @@ func TestStepsAreListedAndTheirResultsShownOnlyOnRequest(t *testing.T) {
 
 // silentBroker finds one message, and then does not answer.
 type silentBroker struct {
-	admin.Broker
+	fakebroker.Broker
 	looked chan struct{} // closed when the test has read the first part of the page
 }
 
-func (b silentBroker) Search(ctx context.Context, _ admin.Search, found func(admin.Message) bool) error {
+func (b silentBroker) LookUp(ctx context.Context, _ string, _ []string, found func(admin.Message) bool) error {
 	found(admin.Message{Key: dead, Number: 7, ID: hostile, Body: []byte(hostile)})
 	<-b.looked
 	<-ctx.Done()
@@ -198,7 +199,7 @@ func (b silentBroker) Search(ctx context.Context, _ admin.Search, found func(adm
 func TestTheRecordIsSentBeforeTheBrokerAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		looked := make(chan struct{})
-		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: silentBroker{looked: looked}})
+		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: &silentBroker{looked: looked}})
 		page := console.New(a, console.Options{ShowBodies: true})
 		w := httptest.NewRecorder()
 		done := make(chan struct{})
@@ -226,7 +227,7 @@ func TestASilentBrokerBlocksNoOtherPage(t *testing.T) {
 		looked := make(chan struct{})
 		close(looked)
 		s.scan = func(context.Context, store.Query) (store.Page, error) { return store.Page{}, errors.ErrUnsupported }
-		a, _ := admin.New(s, admin.Options{Broker: silentBroker{looked: looked}})
+		a, _ := admin.New(s, admin.Options{Broker: &silentBroker{looked: looked}})
 		s.handler = console.New(a, console.Options{})
 		var visitors sync.WaitGroup
 		defer visitors.Wait()

@@ -91,3 +91,6 @@ const SearchTimeout = 10 * time.Second
 
 // FilterAlarm is the filter_fill_ratio from which dedupctl doctor and the console warn of a nearly full filter.
 const FilterAlarm = 0.8
+
+// ToolsGroup is the consumer group with which RocketMQ's own tools read messages.
+const ToolsGroup = "TOOLS_CONSUMER"

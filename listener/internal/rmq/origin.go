@@ -31,6 +31,26 @@ func OriginOf(m *primitive.MessageExt) (string, error) {
 	return first + ":" + unique + ":" + strconv.FormatInt(m.BornTimestamp, 36), nil
 }
 
+// FirstStored returns the commit log offset and the birth time, in Unix milliseconds, that m had before any retry.
+func FirstStored(m *primitive.MessageExt) (offset, born int64) {
+	if !IsSentBack(m) {
+		return m.CommitLogOffset, m.BornTimestamp
+	}
+	origin, _ := OriginOf(m) // a missing origin fails to parse below
+	id, _, _ := strings.Cut(origin, ":")
+	offset, errOffset := commitLogOffset(id)
+	born, errBorn := strconv.ParseInt(origin[strings.LastIndex(origin, ":")+1:], 36, 64)
+	if errOffset != nil || errBorn != nil {
+		return m.CommitLogOffset, m.BornTimestamp
+	}
+	return offset, born
+}
+
+// commitLogOffset parses an offset ID, which ends with the offset in hex.
+func commitLogOffset(id string) (int64, error) {
+	return strconv.ParseInt(id[max(len(id)-16, 0):], 16, 64)
+}
+
 // DeadLetterSource returns the topic that m was first sent to if m is consumed from a dead-letter queue, and
 // otherwise "".
 func DeadLetterSource(m *primitive.MessageExt) string {

@@ -107,7 +107,7 @@ func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.Messag
 	if err != nil {
 		return err
 	}
-	offset, err := strconv.ParseInt(id[max(len(id)-16, 0):], 16, 64) // An offset ID ends with the offset in hex.
+	offset, err := commitLogOffset(id)
 	if err != nil {
 		return fmt.Errorf("the broker has not said where it stored the message: %w", err)
 	}

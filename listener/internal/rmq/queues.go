@@ -15,6 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -26,6 +27,7 @@ type GroupClient struct {
 	Orderly     bool
 	Health      *health.Reporter
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
+	toolRefused *atomic.Bool // Read had to use the listener's group; nil unless the client is Pooled
 }
 
 // requestTimeout is long enough for a busy broker to answer during a start or to accept a large message.
@@ -34,7 +36,21 @@ const requestTimeout = 10 * time.Second
 // NewGroupClient returns a client for the consumer group of a listener.
 func NewGroupClient(c Client, s Settings) GroupClient {
 	c.Timeout = requestTimeout
-	return GroupClient{c, s.QualifiedGroup(), s.Orderly, s.Health, new(atomic.Bool)}
+	return GroupClient{c, s.QualifiedGroup(), s.Orderly, s.Health, new(atomic.Bool), nil}
+}
+
+// Pooled returns a client for many reads in a row, which keeps its connections. Close its Pool afterwards.
+func (g GroupClient) Pooled() GroupClient {
+	g.Pool = new(remoting.Pool)
+	g.toolRefused = new(atomic.Bool)
+	return g
+}
+
+// AsTool returns a client for the consumer group that RocketMQ's own tools use. Every broker has that group, so a pull
+// does not create it.
+func (g GroupClient) AsTool() GroupClient {
+	g.Group = settings.ToolsGroup
+	return g
 }
 
 // QueueSet describes the queues of one topic on one broker. Their IDs count from 0.
@@ -135,28 +151,48 @@ func (g GroupClient) ExactPosition(ctx context.Context, s QueueSet, id int) (hea
 	if err != nil || p.Offset >= p.End {
 		return p, found, err
 	}
+	err = g.raiseOldest(ctx, s, id, &p, max(p.Offset, p.Oldest))
+	return p, found, unlessRefused(err)
+}
+
+// ReadablePosition is like ExactPosition, but the oldest offset is also exact if the group has passed it.
+func (g GroupClient) ReadablePosition(ctx context.Context, s QueueSet, id int) (health.Position, bool, error) {
+	p, found, err := g.Position(ctx, s, id)
+	if err != nil || p.Oldest >= p.End {
+		return p, found, err
+	}
+	err = g.raiseOldest(ctx, s, id, &p, p.Oldest)
+	return p, found, unlessRefused(err)
+}
+
+// raiseOldest corrects p.Oldest if the broker runs RocketMQ 4 and has deleted the message at the offset from.
+func (g GroupClient) raiseOldest(ctx context.Context, s QueueSet, id int, p *health.Position, from int64) error {
 	v4, err := g.isV4(ctx, s)
-	for from := max(p.Offset, p.Oldest); v4 && from < p.End; from = p.Oldest {
-		body, next, err := g.pull(ctx, s, id, from, 1, consumer.MessageSelector{})
+	for ; v4 && from < p.End; from = p.Oldest {
+		body, next, err := g.Read(ctx, s, id, from, 1)
 		if len(body) > 0 {
 			next-- // the offset of the message that came
 		}
 		if next <= from {
-			return p, found, unlessRefused(err)
+			return err
 		}
 		p.Oldest = min(next, p.End)
 	}
-	return p, found, unlessRefused(err)
+	return err
 }
 
-// Read pulls messages as the consumer group TOOLS_CONSUMER, which RocketMQ's own tools use. If the broker refuses
-// that, it pulls as the listener's group.
+// Read pulls messages as the consumer group of RocketMQ's own tools. If the broker refuses that, it pulls as the
+// listener's group, and a Pooled client goes on doing so.
 func (g GroupClient) Read(ctx context.Context, s QueueSet, id int, from, n int64) (body []byte, next int64, err error) {
-	tools := g
-	tools.Group = "TOOLS_CONSUMER"
-	body, next, err = tools.pull(ctx, s, id, from, n, consumer.MessageSelector{})
-	if IsRefused(err) {
-		return g.pull(ctx, s, id, from, n, consumer.MessageSelector{})
+	if g.toolRefused == nil || !g.toolRefused.Load() {
+		body, next, err = g.AsTool().pull(ctx, s, id, from, n, consumer.MessageSelector{})
+		if !IsRefused(err) {
+			return body, next, err
+		}
+	}
+	body, next, err = g.pull(ctx, s, id, from, n, consumer.MessageSelector{})
+	if g.toolRefused != nil {
+		g.toolRefused.Store(err == nil)
 	}
 	return body, next, err
 }

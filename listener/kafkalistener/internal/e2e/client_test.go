@@ -10,10 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 type recordPool struct{}
@@ -132,8 +130,7 @@ func TestAHookServesOneClientAtATime(t *testing.T) {
 		defer client.Close()
 		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
 		r.must(err)
-		search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 1}
-		err = l.Broker(client).Search(t.Context(), search, func(admin.Message) bool { return true })
+		_, err = r.readAll(l.Broker(client))
 		if err == nil || !strings.Contains(err.Error(), "a client without") {
 			t.Errorf("got %v, want a refusal of the hook", err)
 		}

@@ -468,16 +468,19 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	for i := range records {
 		records[i] = &kgo.Record{Topic: r.orders, Value: fmt.Append(nil, i)}
 	}
-	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: body})
+	var ids []string
+	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: func(m *key.Message) (string, error) {
+		if _, read := m.Source.(kafkalistener.Record); read {
+			ids = append(ids, "0@"+string(m.Body))
+		}
+		return body(m)
+	}})
 	if err = errors.Join(err, r.client.ProduceSync(t.Context(), records...).FirstErr()); err != nil {
 		t.Fatal(err)
 	}
-	var ids []string
-	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: depth, All: true}
-	err = l.Broker(r.client).Search(t.Context(), search, func(m admin.Message) bool {
-		ids = append(ids, m.ID)
-		return true
-	})
+	a, err := admin.New(r.store, admin.Options{Broker: l.Broker(r.client), Topics: []string{r.orders}})
+	r.must(err)
+	_, err = a.Messages(t.Context(), store.Key{ID: "none"}, depth)
 	if !errors.Is(err, admin.ErrIncomplete) || len(ids) != depth {
 		t.Fatalf("got %d records and %v, want %d and that the search is incomplete", len(ids), err, depth)
 	}
@@ -504,15 +507,20 @@ func TestASearchEndsAtATransactionMarkerAndSkipsAbortedRecords(t *testing.T) {
 	if err = errors.Join(err, errNew); err != nil {
 		t.Fatal(err)
 	}
-	var ids []string
-	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 10, All: true}
-	err = l.Broker(r.client).Search(t.Context(), search, func(m admin.Message) bool {
-		ids = append(ids, m.ID)
+	if got, err := r.readAll(l.Broker(r.client)); err != nil || len(got) != 1 || got[0].ID != "0@0" {
+		t.Errorf("got %v, %v; want only the committed record", got, err)
+	}
+}
+
+// readAll returns the records in the first partition of the orders.
+func (r *fixture) readAll(b admin.Broker) (all []admin.Message, _ error) {
+	queues, err := b.Queues(context.Background(), r.orders)
+	r.must(err)
+	err = b.Read(context.Background(), []admin.Range{{Queue: queues[0], To: queues[0].End}}, func(m admin.Message) bool {
+		all = append(all, m)
 		return true
 	})
-	if err != nil || !slices.Equal(ids, []string{"0@0"}) {
-		t.Errorf("got %v, %v; want only the committed record", ids, err)
-	}
+	return all, err
 }
 
 func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
@@ -523,11 +531,9 @@ func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var m admin.Message
-	search := admin.Search{Keys: []store.Key{{Topic: r.orders}}, Depth: 1}
-	if err := l.Broker(r.client).Search(t.Context(), search, func(found admin.Message) bool { m = found; return false }); err != nil {
-		t.Fatal(err)
-	}
+	found, err := r.readAll(l.Broker(r.client))
+	r.must(err)
+	m := found[0]
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {

@@ -1,0 +1,68 @@
+// Package fakebroker has an admin.Broker with fixed messages, for tests that run under fake time.
+package fakebroker
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+)
+
+// Broker has one queue for each topic, and no index. A message is in its Topic if that is set, or else in the
+// dead-letter queue if it is Dead, or else in the topic of its key.
+type Broker struct {
+	Messages  []admin.Message
+	Committed map[string]int64 // by topic
+	Err       error            // returned by Read after the messages
+}
+
+var _ admin.Broker = (*Broker)(nil)
+
+// Queues returns the only queue of a topic.
+func (b *Broker) Queues(_ context.Context, topic string) ([]admin.Queue, error) {
+	return []admin.Queue{{Topic: topic, Name: "0", End: int64(len(b.in(topic))), Committed: b.Committed[topic]}}, nil
+}
+
+// OffsetAt returns the offset of the first message that was stored at or after t.
+func (b *Broker) OffsetAt(_ context.Context, q admin.Queue, t time.Time) (int64, error) {
+	for _, m := range b.in(q.Topic) {
+		if !m.Stored.Before(t) {
+			return m.Offset, nil
+		}
+	}
+	return q.End, nil
+}
+
+// Read passes the messages of one range after another to visit.
+func (b *Broker) Read(_ context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	for _, r := range ranges {
+		for _, m := range b.in(r.Queue.Topic) {
+			if m.Offset >= r.From && m.Offset < r.To && !visit(m) {
+				return nil
+			}
+		}
+	}
+	return b.Err
+}
+
+// LookUp finds nothing.
+func (*Broker) LookUp(context.Context, string, []string, func(admin.Message) bool) error { return nil }
+
+// CheckGroup returns nil.
+func (*Broker) CheckGroup(context.Context, string, bool) error { return nil }
+
+func (b *Broker) in(topic string) (messages []admin.Message) {
+	for _, m := range b.Messages {
+		if m.Dead {
+			m.Topic = cmp.Or(m.Topic, admin.DeadLetterTopic)
+		}
+		m.Topic = cmp.Or(m.Topic, m.Key.Topic)
+		m.Queue = "0"
+		m.Offset = int64(len(messages))
+		if m.Topic == topic {
+			messages = append(messages, m)
+		}
+	}
+	return messages
+}

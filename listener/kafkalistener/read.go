@@ -1,0 +1,287 @@
+package kafkalistener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// Queues implements [admin.Broker]. A partition ends before its first open transaction.
+func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
+	name := b.topicName(topic)
+	topics, err := b.admin.ListTopics(ctx, name)
+	switch {
+	case err != nil:
+		return nil, unreadable(name, err)
+	case !topics.Has(name) && name != topic: // the group has not needed this topic of its own yet
+		return nil, nil
+	case topics[name].Err != nil:
+		return nil, unreadable(name, topics[name].Err)
+	}
+	committed, errCommitted := fetchOffsets(ctx, b.admin, b.listener.group) // read first, so that none is past the end
+	starts, errStarts := b.admin.ListStartOffsets(ctx, name)
+	ends, errEnds := b.admin.ListCommittedOffsets(ctx, name)
+	for _, p := range topics[name].Partitions.Sorted() {
+		start, hasStart := starts.Lookup(name, p.Partition)
+		end, hasEnd := ends.Lookup(name, p.Partition)
+		if !hasStart || !hasEnd || start.Err != nil || end.Err != nil {
+			cause := cmp.Or(start.Err, end.Err, errStarts, errEnds, error(kerr.LeaderNotAvailable))
+			err = leftOut(topicPartition{name, p.Partition}, cause)
+			continue
+		}
+		q := admin.Queue{
+			Topic: topic, Name: strconv.Itoa(int(p.Partition)), Oldest: start.Offset, End: end.Offset,
+			Committed: -1, CommittedErr: errCommitted,
+		}
+		if c, ok := committed.Lookup(name, p.Partition); ok {
+			q.Committed = c.At
+		}
+		all = append(all, q)
+	}
+	return all, err
+}
+
+// topicName returns the name under which Kafka knows a topic.
+func (b *Broker) topicName(topic string) string {
+	switch topic {
+	case admin.RetryTopic:
+		return b.listener.options.RetryTopic
+	case admin.DeadLetterTopic:
+		return b.listener.options.DeadLetterTopic
+	}
+	return topic
+}
+
+func (b *Broker) locate(q admin.Queue) (topicPartition, error) {
+	partition, err := strconv.ParseUint(q.Name, 10, 31)
+	if err != nil {
+		return topicPartition{}, fmt.Errorf("kafkalistener: the queue %q is not the number of a partition", q.Name)
+	}
+	return topicPartition{b.topicName(q.Topic), int32(partition)}, nil
+}
+
+// OffsetAt implements [admin.Broker]. If producers set the timestamps, older records can follow that offset.
+func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+	at, err := b.locate(q)
+	if err != nil {
+		return 0, err
+	}
+	partition := kmsg.NewListOffsetsRequestTopicPartition()
+	partition.Partition = at.partition
+	partition.Timestamp = max(t.UnixMilli(), 0) // negative values have other meanings
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = []kmsg.ListOffsetsRequestTopic{
+		{Topic: at.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}},
+	}
+	response, err := request.RequestWith(ctx, b.client)
+	if err != nil {
+		return 0, unreadable(at.topic, err)
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return 0, leftOut(at, err)
+			}
+			if p.Offset >= 0 {
+				return min(max(p.Offset, q.Oldest), q.End), nil
+			}
+		}
+	}
+	return q.End, nil
+}
+
+// LookUp implements [admin.Broker]. Kafka has no index, so it finds only IDs of the form partition@offset.
+func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+	more := true
+	for _, id := range ids {
+		partition, number, _ := strings.Cut(id, "@")
+		offset, err := strconv.ParseInt(number, 10, 64)
+		if err != nil {
+			continue
+		}
+		queues, err := b.Queues(ctx, topic)
+		i := slices.IndexFunc(queues, func(q admin.Queue) bool { return q.Name == partition })
+		if i >= 0 && offset >= queues[i].Oldest && offset < queues[i].End {
+			err = b.Read(ctx, []admin.Range{{Queue: queues[i], From: offset, To: offset + 1}}, func(m admin.Message) bool {
+				more = visit(m)
+				return more
+			})
+		}
+		if err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// These values limit the memory of a Read. Kafka counts compressed bytes, and always returns at least one batch.
+const (
+	readBytes       = 512 << 10
+	parallelFetches = 2
+	readWait        = 100 * time.Millisecond // a broker without new records must not hold up the other fetches
+)
+
+// Read implements [admin.Broker]. It joins no group, and skips the records of aborted transactions. Message.Send
+// publishes to the group's retry topic, and creates it if it is missing.
+func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) (err error) {
+	r := rangeReader{broker: b, open: map[topicPartition]*admin.Range{}, gaps: map[topicPartition]int64{}}
+	for _, wanted := range ranges {
+		at, err := b.locate(wanted.Queue)
+		if err != nil {
+			return err
+		}
+		if wanted.From < wanted.To {
+			r.open[at] = &wanted
+		}
+	}
+	if len(r.open) == 0 {
+		return nil
+	}
+	r.client, err = b.newClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords(), // the last offset may be a transaction marker
+		kgo.FetchMaxBytes(readBytes), kgo.MaxConcurrentFetches(parallelFetches), kgo.FetchMaxWait(readWait),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.ConsumePartitions(r.firstOffsets()))
+	if err != nil {
+		return fmt.Errorf("kafkalistener: %w", err)
+	}
+	defer r.client.Close()
+	return r.run(ctx, visit)
+}
+
+// rangeReader holds the state of one call of Broker.Read.
+type rangeReader struct {
+	broker *Broker
+	client *kgo.Client
+	open   map[topicPartition]*admin.Range // the offsets that are not read yet
+	gaps   map[topicPartition]int64        // the first offset for which no record came
+}
+
+func (r rangeReader) firstOffsets() offsets {
+	first := offsets{}
+	for at, wanted := range r.open {
+		if first[at.topic] == nil {
+			first[at.topic] = map[int32]kgo.Offset{}
+		}
+		first[at.topic][at.partition] = kgo.NewOffset().At(max(wanted.From, 0))
+	}
+	return first
+}
+
+func (r rangeReader) run(ctx context.Context, visit func(admin.Message) bool) error {
+	unseen := map[string]error{} // one reason for each topic
+	for len(r.open) > 0 {
+		poll, cancel := context.WithTimeout(ctx, requestTimeout)
+		fetches := r.client.PollFetches(poll)
+		cancel()
+		if ctx.Err() != nil {
+			return fmt.Errorf("kafkalistener: %w", ctx.Err())
+		}
+		for record := range fetches.RecordsAll() {
+			if q := r.advance(record); q != nil && !visit(r.broker.message(q, record)) {
+				return nil
+			}
+		}
+		for _, f := range fetches.Errors() {
+			for at := range r.open {
+				inTopic := f.Topic == "" || f.Topic == at.topic
+				if inTopic && (f.Partition < 0 || f.Partition == at.partition) {
+					unseen[at.topic] = leftOut(at, f.Err)
+					r.finish(at)
+				}
+			}
+		}
+	}
+	return errors.Join(append(slices.Collect(maps.Values(unseen)), r.checkGaps(ctx))...)
+}
+
+// advance notes that a record has come. It returns the record's queue if the caller wants the record, or else nil.
+func (r rangeReader) advance(record *kgo.Record) *admin.Queue {
+	at := topicPartition{record.Topic, record.Partition}
+	wanted := r.open[at]
+	if wanted == nil || record.Offset < wanted.From {
+		return nil
+	}
+	if _, noted := r.gaps[at]; !noted && record.Offset > wanted.From {
+		r.gaps[at] = wanted.From
+	}
+	wanted.From = record.Offset + 1
+	if wanted.From >= wanted.To {
+		r.finish(at)
+	}
+	if record.Offset >= wanted.To || record.Attrs.IsControl() {
+		return nil
+	}
+	return &wanted.Queue
+}
+
+func (r rangeReader) finish(at topicPartition) {
+	delete(r.open, at)
+	r.client.PauseFetchPartitions(map[string][]int32{at.topic: {at.partition}})
+}
+
+// checkGaps returns an error if retention has deleted wanted records. Other gaps in the offsets come from aborted
+// transactions and compaction.
+func (r rangeReader) checkGaps(ctx context.Context) error {
+	topics := map[string]bool{}
+	for at := range r.gaps {
+		topics[at.topic] = true
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	starts, err := r.broker.admin.ListStartOffsets(ctx, slices.Collect(maps.Keys(topics))...)
+	for at, gap := range r.gaps {
+		start, _ := starts.Lookup(at.topic, at.partition)
+		if err != nil || start.Err != nil || start.Offset > gap {
+			return leftOut(at, cmp.Or(err, start.Err, fmt.Errorf("it no longer has the offset %d", gap)))
+		}
+	}
+	return nil
+}
+
+// message converts a stored record, and computes its key as a consumer would.
+func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
+	r := stored
+	dead := q.Topic == admin.DeadLetterTopic
+	retries := 0
+	if dead || q.Topic == admin.RetryTopic { // restore the original position, from which the default key is made
+		_, added := splitHeaders(stored)
+		retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0
+		r = original(stored)
+	}
+	d, err := consumer.DeliveryOf(b.listener.consumer, &item{record: r})
+	id := strconv.Itoa(int(r.Partition)) + "@" + strconv.FormatInt(r.Offset, 10)
+	return admin.Message{
+		Key: d.Key, Number: d.Message, ID: id, Sent: r.Timestamp, Sequence: r.Offset,
+		Topic: q.Topic, Queue: q.Name, Offset: stored.Offset, Stored: stored.Timestamp,
+		Policy: d.Policy, Ordered: d.Ordered, Fallback: d.Fallback, Err: err,
+		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,
+		Send: func(ctx context.Context) error { return b.send(ctx, r) },
+	}
+}
+
+// unreadable explains a failed request. It wraps admin.ErrIncomplete if Kafka has answered with an error code, such as
+// that of a missing right, because other topics may still be readable.
+func unreadable(topic string, err error) error {
+	if _, refused := errors.AsType[*kerr.Error](err); refused {
+		return fmt.Errorf("%w: %s cannot be read: %w", admin.ErrIncomplete, topic, err)
+	}
+	return fmt.Errorf("kafkalistener: read %s: %w", topic, err)
+}
+
+func leftOut(at topicPartition, cause error) error {
+	return fmt.Errorf("%w: partition %d of %s cannot be read: %w", admin.ErrIncomplete, at.partition, at.topic, cause)
+}

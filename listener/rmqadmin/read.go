@@ -1,0 +1,197 @@
+package rmqadmin
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+const (
+	parallelPulls = 8   // limits the connections to each broker, and the responses that wait in memory
+	pullSize      = 256 // messages; a broker with default settings gives at most 32
+)
+
+// cursor is the state of one range during a Read. It belongs to one goroutine at a time.
+type cursor struct {
+	admin.Range // the offsets that are not pulled yet
+	set         rmq.QueueSet
+	id          int
+	body        []byte // the messages of the latest pull
+	err         error  // the first reason why messages of the range were left out
+}
+
+// Read implements [admin.Broker]. It pulls as the group TOOLS_CONSUMER or, if the broker refuses that, as the
+// listener's group. Message.Send publishes to the group's retry topic.
+func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	waiting, unseen := b.cursors(ctx, ranges)
+	open := len(waiting)
+	pulled := make(chan *cursor)
+	var workers backport.WaitGroup
+	defer workers.Wait()
+	defer close(waiting)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for range min(open, parallelPulls) {
+		workers.Go(func() { b.pullAll(ctx, waiting, pulled) })
+	}
+	for open > 0 {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("rmqadmin: %w", ctx.Err())
+		case c := <-pulled:
+			got := *c
+			c.body = nil
+			if c.From < c.To {
+				waiting <- c // its next pull runs while these messages are visited
+			} else {
+				open--
+				unseen = append(unseen, c.err)
+			}
+			for m := range decode(got.body) {
+				if m.QueueOffset < got.To && !visit(b.message(got.Queue.Topic, got.set, m)) {
+					return nil
+				}
+			}
+		}
+	}
+	return incomplete(ctx, unseen)
+}
+
+// cursors returns a channel with a cursor for each range that is not empty, and the errors of unknown queues.
+func (b *Broker) cursors(ctx context.Context, ranges []admin.Range) (_ chan *cursor, unseen []error) {
+	cursors := make(chan *cursor, len(ranges))
+	known := routes{}
+	for _, r := range ranges {
+		if r.From >= r.To {
+			continue
+		}
+		set, id, err := b.locate(ctx, r.Queue, known)
+		if err != nil {
+			unseen = append(unseen, err)
+			continue
+		}
+		cursors <- &cursor{Range: r, set: set, id: id}
+	}
+	return cursors, unseen
+}
+
+// pullAll pulls once for each cursor that it gets from waiting, and passes it on to pulled.
+func (b *Broker) pullAll(ctx context.Context, waiting <-chan *cursor, pulled chan<- *cursor) {
+	reader := b.servers.Pooled()
+	defer reader.Pool.Close()
+	for c := range waiting {
+		c.pull(ctx, reader)
+		select {
+		case pulled <- c:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// pull gets the next messages of the range. It goes on after deleted messages, and ends the range after an error.
+func (c *cursor) pull(ctx context.Context, reader rmq.GroupClient) {
+	body, next, err := reader.Read(ctx, c.set, c.id, c.From, min(c.To-c.From, pullSize))
+	switch {
+	case err != nil:
+		c.err = cmp.Or(c.err, unreadable(c.set, err))
+	case firstOffset(body) != c.From:
+		c.err = cmp.Or(c.err, missing(c.set, c.id, c.From))
+	}
+	if err != nil || next <= c.From {
+		next = c.To
+	}
+	c.body = body
+	c.From = next
+}
+
+// firstOffset returns the queue offset of the first message in a broker's response, or -1 if it has none.
+func firstOffset(body []byte) int64 {
+	const at = 20 // after the size, the magic code, the checksum, the queue ID and the flag
+	if len(body) < at+8 {
+		return -1
+	}
+	return int64(binary.BigEndian.Uint64(body[at:]))
+}
+
+// decode returns the messages in a broker's response one by one, so that only one is decompressed at a time.
+func decode(body []byte) iter.Seq[*primitive.MessageExt] {
+	return func(yield func(*primitive.MessageExt) bool) {
+		for len(body) >= 4 {
+			size := int(binary.BigEndian.Uint32(body)) // each message begins with its size
+			if size <= 0 || size > len(body) {
+				size = len(body)
+			}
+			for _, m := range primitive.DecodeMessage(body[:size]) {
+				if !yield(m) {
+					return
+				}
+			}
+			body = body[size:]
+		}
+	}
+}
+
+// LookUp implements [admin.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.
+func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+	reader := b.servers.Pooled()
+	defer reader.Pool.Close()
+	sets, err := reader.QueueSets(ctx, b.topicName(topic))
+	if err != nil && !rmq.IsRefused(err) {
+		return fmt.Errorf("rmqadmin: route of %s: %w", topic, err)
+	}
+	var unseen []error
+	for _, set := range sets {
+		for _, id := range ids {
+			answer, err := reader.Request(ctx, remoting.QueryMessage, set, 0, map[string]string{
+				"key": id, "maxNum": "32", "beginTimestamp": "0", "endTimestamp": strconv.FormatInt(math.MaxInt64, 10),
+			}, nil)
+			if rmq.IsRefused(err) { // the index does not have the key, or this is a proxy
+				continue
+			}
+			if err != nil {
+				unseen = append(unseen, unreadable(set, err))
+				break
+			}
+			for m := range decode(answer.Body) {
+				if m.Topic == set.Topic && !visit(b.message(topic, set, m)) { // the index compares only hashes
+					return nil
+				}
+			}
+		}
+	}
+	return incomplete(ctx, unseen)
+}
+
+// message converts a stored message, and computes its key as a consumer would.
+func (b *Broker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) admin.Message {
+	*m.Queue = set.Queue(m.Queue.QueueId)
+	dead := topic == admin.DeadLetterTopic
+	retries := int(m.ReconsumeTimes)
+	if dead { // the broker counts the move to the dead-letter queue as one more retry
+		m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
+		retries = max(retries-1, 0)
+	}
+	d, err := core.DeliveryOf(b.listener, m)
+	sequence, born := rmq.FirstStored(m)
+	return admin.Message{
+		Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(born), Sequence: sequence, Tag: m.GetTags(),
+		Topic: topic, Queue: rmq.QueueName(*m.Queue), Offset: m.QueueOffset, Stored: time.UnixMilli(m.StoreTimestamp),
+		Policy: d.Policy, Ordered: d.Ordered, Fallback: d.Fallback, Err: err,
+		Retries: retries, Dead: dead, Body: m.Body, Fingerprint: d.Fingerprint,
+		Send: func(ctx context.Context) error { return b.servers.Replay(ctx, set, m) },
+	}
+}
