@@ -64,6 +64,7 @@ type Entry struct {
 	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
 	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
 	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
+	ErrorText string // its text, if the consumer has set SaveErrorText
 	Operator  string // the last change by a person, with the reason
 
 	withResults bool
@@ -112,6 +113,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		Owner        string  `json:"owner,omitempty"`
 		OwnerGone    bool    `json:"owner_gone,omitempty"`
 		Error        string  `json:"error,omitempty"`
+		ErrorText    string  `json:"error_text,omitempty"`
 		Operator     string  `json:"operator,omitempty"`
 		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
 		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
@@ -123,7 +125,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		Expires    time.Time `json:"expires,omitzero"`
 		OperatorAt time.Time `json:"operator_at,omitzero"`
 	}{
-		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.Operator,
+		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.ErrorText, e.Operator,
 		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(), e.Steps(),
 		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt,
 	})

@@ -131,7 +131,7 @@ func (rd reader) annotate(
 	for _, n := range metadata {
 		switch e := byGroup[n.Group]; n.Name {
 		case report.MetaError:
-			e.Error = n.Text
+			e.Error, e.ErrorText = report.SplitError(n.Text)
 		case report.MetaDead:
 			e.Error = cmp.Or(e.Error, n.Text)
 		case report.MetaOperator:

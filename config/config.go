@@ -58,13 +58,14 @@ type RocketMQ struct {
 
 // Store is where records are kept.
 type Store struct {
-	Type    string  `yaml:"type"`    // redis, mysql, sqlite, layered or memory
-	Watch   bool    `yaml:"watch"`   // detect lost records, and save the counts for dedupctl
-	Layered Layered `yaml:"layered"` // a cache in front of a database
-	Redis   Redis   `yaml:"redis"`
-	MySQL   MySQL   `yaml:"mysql"`
-	SQLite  SQLite  `yaml:"sqlite"`
-	Sweep   Sweep   `yaml:"sweep"` // deletes expired records in mysql and sqlite
+	Type          string  `yaml:"type"`            // redis, mysql, sqlite, layered or memory
+	Watch         bool    `yaml:"watch"`           // detect lost records, and save the counts for dedupctl
+	SaveErrorText bool    `yaml:"save_error_text"` // save the text of errors for dedupctl; it may hold customer data
+	Layered       Layered `yaml:"layered"`         // a cache in front of a database
+	Redis         Redis   `yaml:"redis"`
+	MySQL         MySQL   `yaml:"mysql"`
+	SQLite        SQLite  `yaml:"sqlite"`
+	Sweep         Sweep   `yaml:"sweep"` // deletes expired records in mysql and sqlite
 }
 
 // Redis is the section of a Redis server, a cluster, or a master behind sentinels.

@@ -89,8 +89,9 @@
 //	kafka.sasl.password       none             its password; prefer the environment or a file
 //	kafka.sasl.password_file  none             file that holds the password
 //
-//	store.type   redis  redis, mysql, sqlite, layered or memory
-//	store.watch  true   detect lost records (not with sqlite), and save counts for dedupctl
+//	store.type             redis  redis, mysql, sqlite, layered or memory
+//	store.watch            true   detect lost records (not with sqlite), and save counts for dedupctl
+//	store.save_error_text  false  save the text of errors for dedupctl; it may hold customer data
 //
 //	store.layered.index        mysql  mysql or sqlite: the database that holds the records
 //	store.layered.recent       redis  the cache of done keys: redis, or memory if all duplicates reach the same process

@@ -185,6 +185,7 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 			*settlements = append(*settlements, s)
 		}
 	}
+	g.keepSteps(ctx, runs, *settlements)
 	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	g.store.Settle(call, *settlements)

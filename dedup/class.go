@@ -18,19 +18,23 @@ type classedError struct {
 func (e *classedError) Unwrap() error { return e.error }
 
 // WithClass gives the error of a handler a class, such as "currency is empty". dedupctl and the live
-// page group failed keys by it. The class is saved in the store, the text of err is not: use a fixed
+// page group failed keys by it. The class is always saved in the store, so use a fixed
 // text without data of the message. It is cut after 80 characters. WithClass of a nil err is nil.
 func WithClass(class string, err error) error {
 	if err == nil {
 		return nil
 	}
-	printable := func(r rune) rune {
+	return &classedError{err, printable(fmt.Sprintf("%.80s", class))}
+}
+
+// printable replaces line breaks and other control characters with spaces.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
 		}
 		return ' '
-	}
-	return &classedError{err, strings.Map(printable, fmt.Sprintf("%.80s", class))}
+	}, text)
 }
 
 // ClassOf returns the class that was given to [WithClass]. Without one, it returns the first of these that applies:

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,33 +22,76 @@ const markPause = 200 * time.Millisecond
 // same ID, such a claim is never refused as busy.
 var deadLetterOwner = store.Owner{1}
 
-// MarkDead makes dedupctl and the live page show the key of d as a dead letter, for Policy.Retention or until
-// the key is claimed again. Call it before you move a message to the dead-letter queue, with its last result.
+// MarkDead reports a dead letter: it logs an error, tells a [DeadLetterObserver], and lists the message for dedupctl
+// and the live page for 14 days. Call it once before you move a message to the dead-letter queue, with its last result.
 //
-// The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if the
-// delivery never claimed it, lost its lease or was a conflict, or if it is done or has another owner by now. MarkDead
-// takes up to [Options].ClaimTimeout, and only logs a failure.
+// It also marks the key as dead, for Policy.Retention or until the key is claimed again. Saved steps last at least 14
+// days. The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if
+// the message never claimed it or was a conflict, or if it is done or has another owner by now. MarkDead takes up to
+// [Options].ClaimTimeout, and only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
-	if err := g.RecordDead(ctx, d, r); err != nil {
-		g.logger.log(ctx, slog.LevelWarn, "dedup: a dead letter could not be marked, so dedupctl may not show it",
+	if r.Outcome.Finished() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	defer cancel()
+	record, err := g.writeDead(ctx, &d, &r)
+	if err != nil {
+		g.logger.log(ctx, slog.LevelWarn, "dedup: a dead letter could not be marked, so its key may show as retrying",
 			slog.String("key", d.Key.String()), slog.Any("error", err), replayRemedy(d.Key))
 	}
+	g.reporter.reportDead(ctx, &d, &r, record)
 }
 
-// RecordDead is [Guard.MarkDead], but returns the error of the store. It can be repeated.
+// RecordDead is like [Guard.MarkDead], but if the store does not take the mark, it reports nothing and returns the
+// error. Call it again until it succeeds.
 func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 	if r.Outcome.Finished() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
 	defer cancel()
-	owner := g.owners.next(d.Message).AsDead()
-	err := g.deadLetters.write(ctx, &d, &r, owner)
-	for err != nil && store.ErrorClassOf(err) != store.NotRetryable && ctx.Err() == nil {
-		sleep.For(ctx, markPause)
-		err = g.deadLetters.write(ctx, &d, &r, owner)
+	record, err := g.writeDead(ctx, &d, &r)
+	if err == nil {
+		g.reporter.reportDead(ctx, &d, &r, record)
 	}
 	return err
+}
+
+// writeDead writes the records of a dead letter, and retries until ctx ends.
+func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result) (deadRecord, error) {
+	owner := g.owners.next(d.Message).AsDead()
+	record := deadRecord{unknown: true}
+	for {
+		if record.unknown {
+			call, done := g.deadlines.Limit(ctx)
+			record = g.deadLetters.read(call, d)
+			done()
+		}
+		err := g.deadLetters.write(ctx, d, r, owner, record)
+		if err == nil || store.ErrorClassOf(err) == store.NotRetryable || ctx.Err() != nil {
+			return record, err
+		}
+		sleep.For(ctx, markPause)
+	}
+}
+
+// keepSteps lengthens the retention of the settlements that make a key with steps dead. The two slices have the same
+// order.
+func (g *Guard) keepSteps(ctx context.Context, runs []*run, settlements []store.Settlement) {
+	if !slices.ContainsFunc(runs, func(r *run) bool { return r.action.Kind == protocol.DeadLetter }) {
+		return
+	}
+	ctx, done := g.deadlines.Limit(ctx)
+	defer done()
+	for i, r := range runs {
+		r.mu.Lock()
+		mayHaveSteps := r.steps != nil || r.machine.Result.Attempt > 1
+		r.mu.Unlock()
+		if r.action.Kind == protocol.DeadLetter && mayHaveSteps {
+			settlements[i].Retention = g.deadLetters.retention(ctx, &r.attempt)
+		}
+	}
 }
 
 // IsDeadLetter reports whether an ordered message was recorded as a dead letter, and has not been replayed since. It
@@ -63,11 +108,49 @@ func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
 // deadLetters reads and writes the records that mark dead letters. Its callers must set a timeout.
 type deadLetters struct{ store store.Store }
 
+// deadRecord describes the record of a key at the time when its message becomes a dead letter.
+type deadRecord struct {
+	unknown  bool // it could not be read
+	hasSteps bool
+	own      bool // this message has left it retrying
+}
+
+// retention returns how long the key stays dead.
+func (r deadRecord) retention(p Policy) time.Duration {
+	p = p.WithDefaults()
+	if r.hasSteps || r.unknown {
+		return max(p.Retention, p.AttemptRetention, inventory.Retention)
+	}
+	return max(p.Retention, p.AttemptRetention)
+}
+
+func (dl deadLetters) read(ctx context.Context, d *Delivery) deadRecord {
+	inspector, ok := store.As[store.Inspector](dl.store)
+	if !ok || d.Key.Validate() != nil {
+		return deadRecord{}
+	}
+	r, err := inspector.Get(ctx, d.Key)
+	return deadRecord{
+		unknown:  err != nil && !errors.Is(err, store.ErrNoRecord),
+		hasSteps: r.Steps != "",
+		own:      r.Status == store.StatusRetrying && d.Message != 0 && r.Owner.Message() == d.Message,
+	}
+}
+
+// retention returns how long the key that an attempt owns stays dead. If the store does not answer, it assumes that the
+// key has steps.
+func (dl deadLetters) retention(ctx context.Context, a *attempt) time.Duration {
+	if saved, err := dl.store.LoadSteps(ctx, a.key, a.owner); saved == "" && err == nil {
+		return a.machine.Config.Retention
+	}
+	return max(a.machine.Config.Retention, inventory.Retention)
+}
+
 // write marks the business key, and then gives an ordered message a dead-letter record of its own.
-func (dl deadLetters) write(ctx context.Context, d *Delivery, r *Result, owner store.Owner) error {
-	p := d.Policy.WithDefaults()
-	retention := max(p.Retention, p.AttemptRetention)
-	if r.Attempt > 0 && !r.Conflict && !errors.Is(r.Err, ErrLeaseLost) {
+func (dl deadLetters) write(ctx context.Context, d *Delivery, r *Result, owner store.Owner, record deadRecord) error {
+	retention := record.retention(d.Policy)
+	held := r.Attempt > 0 && !errors.Is(r.Err, ErrLeaseLost)
+	if (held || record.own) && !r.Conflict {
 		err := dl.markKey(ctx, d.Key, owner, retention, d.Ordered)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) { // an earlier try has succeeded, or another message has it
 			return err
@@ -116,7 +199,7 @@ func (dl deadLetters) refuse(ctx context.Context, a *attempt, c *store.Claim) {
 	dead, err := dl.contains(ctx, a.key, a.message)
 	if dead {
 		c.Result = store.ClaimResult{State: store.DeadLettered}
-		err = single.Of(dl.store).DeadLetter(ctx, a.key, a.owner, a.machine.Config.Retention)
+		err = single.Of(dl.store).DeadLetter(ctx, a.key, a.owner, dl.retention(ctx, a))
 	}
 	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}

@@ -65,6 +65,14 @@ type StepObserver interface {
 	ObserveStep(ctx context.Context, name string) (_ context.Context, end func(ran bool, err error))
 }
 
+// DeadLetterObserver is an [Observer] that also gets dead letters. A delivery cannot tell whether it is the last one.
+type DeadLetterObserver interface {
+	Observer
+	// ObserveDeadLetter is called once by [Guard.MarkDead], with the result of the last delivery and without its
+	// durations. The rules of Observe apply.
+	ObserveDeadLetter(ctx context.Context, e Event)
+}
+
 // ObserverFunc is a function as an [Observer].
 type ObserverFunc func(ctx context.Context, e Event)
 
@@ -88,6 +96,14 @@ type observers []Observer
 func (l observers) Observe(ctx context.Context, e Event) {
 	for _, o := range l {
 		o.Observe(ctx, e)
+	}
+}
+
+func (l observers) ObserveDeadLetter(ctx context.Context, e Event) {
+	for _, o := range l {
+		if o, ok := o.(DeadLetterObserver); ok {
+			o.ObserveDeadLetter(ctx, e)
+		}
 	}
 }
 

@@ -48,6 +48,10 @@ func (g *Guard) Gauges() []store.Gauge {
 		{Name: "waiting", Help: "Messages that wait for their key.", Value: float64(s.Waiting)},
 		{Name: "pending_writes", Help: "Successes that are not recorded yet.", Value: float64(s.PendingWrites)},
 		{Name: "losses_total", Help: "Times the store may have lost records.", Value: float64(g.losses.Count())},
+		{
+			Name: "open_dead_letters", Value: float64(g.openDead.Load()),
+			Help: "Dead letters of the whole application that are neither resolved nor dismissed; -1 until they are counted.",
+		},
 	}
 	for _, part := range g.options.Gaugers {
 		for _, gauge := range part.Gauges() {
@@ -63,9 +67,13 @@ func (g *Guard) Gauges() []store.Gauge {
 const longRuns = 10
 
 // sendReport saves the guard's counters and gauges in the store for dedupctl to show, if Guard.Watch was called.
+// It also saves the changes of the inventory.
 func (g *Guard) sendReport(ctx context.Context) {
+	call, done := g.deadlines.Limit(ctx)
+	defer done()
 	w := g.reporter.reports.Load()
 	if w == nil {
+		_ = g.reporter.inventory.Send(call) // MarkDead has logged each dead letter, and that it is not listed.
 		return
 	}
 	s := report.State{Gauges: map[string]float64{}, Longest: g.scheduler.longest(longRuns), Ended: !g.watching.Load()}
@@ -75,9 +83,11 @@ func (g *Guard) sendReport(ctx context.Context) {
 	if layers, ok := store.As[store.Cacher](g.store); ok {
 		s.Cache = layers.Cache()
 	}
-	call, done := g.deadlines.Limit(ctx)
-	defer done()
-	if err := w.Send(call, s); err != nil && ctx.Err() == nil {
+	err := w.Send(call, s)
+	if err == nil {
+		err = g.reporter.inventory.Update(call)
+	}
+	if err != nil && ctx.Err() == nil {
 		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, store.ErrorClassOf(err)},
 			"dedup: the counts for dedupctl could not be saved; messages are not affected", slog.Any("error", err))
 	}

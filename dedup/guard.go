@@ -49,6 +49,7 @@ type Guard struct {
 	draining    <-chan struct{} // closed by StopWaiting
 	quickBatch  atomic.Bool     // the handlers of the latest batch took less than quickBatchTime in total
 	watching    atomic.Bool
+	openDead    atomic.Int64 // the application's open dead letters; -1 until Watch has counted them
 
 	claims      pool.Slices[store.Claim]
 	settlements pool.Slices[store.Settlement]
@@ -85,7 +86,8 @@ func New(s store.Store, o Options) (*Guard, error) {
 	}
 	g.withJava = store.SharesWithJava(s)
 	g.transactor, _ = s.(store.Transactor)
-	g.reporter = newReporter(o.Observer, g.logger, g.waiters)
+	g.reporter = newReporter(s, &o, g.logger, g.waiters)
+	g.openDead.Store(-1)
 	g.limiter = &attemptLimiter{
 		clock: g.clock, store: s, deadlines: g.deadlines, claimTimeout: o.ClaimTimeout, owners: g.owners,
 		deadLetters: g.deadLetters, draining: draining,
@@ -119,6 +121,9 @@ type Delivery struct {
 	// MaxAttempts counts the runs of each message. After a dead letter, a new message with the same key
 	// runs, and the old one does not. With 0, all messages with that key count as one message.
 	Message uint64
+
+	// MessageID is optional. [Guard.MarkDead] logs it and lists the message under it.
+	MessageID string
 
 	// Fingerprint is optional; make it with [FingerprintOf]. The record keeps it, and a later message with the same
 	// key and another fingerprint is a conflict: see [Policy].OnConflict. A message or a record with the fingerprint 0

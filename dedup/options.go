@@ -25,6 +25,10 @@ type Options struct {
 	// running. It saves calls at a few thousand messages a second. At most 100 ms; 0 and -1: no wait.
 	Linger time.Duration
 
+	// SaveErrorText saves the first 200 characters of errors in the store, for dedupctl and the live page. It is off by
+	// default, because the text may contain customer data. The class of an error is always saved; see [WithClass].
+	SaveErrorText bool
+
 	maxPendingWrites int // the length of the write-back queue at which no more handlers start; only tests set it
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -22,11 +23,18 @@ type reporter struct {
 	waiters     *keywait.Waiters
 	duplicates  atomic.Int64
 	reports     atomic.Pointer[report.Writer] // nil until Watch is called
+
+	inventory     *inventory.Writer
+	process       string
+	saveErrorText bool
 }
 
-func newReporter(o Observer, l *logger, waiters *keywait.Waiters) *reporter {
-	runObserver, _ := o.(RunObserver)
-	return &reporter{observer: o, runObserver: runObserver, logger: l, waiters: waiters}
+func newReporter(s store.Store, o *Options, l *logger, waiters *keywait.Waiters) *reporter {
+	runObserver, _ := o.Observer.(RunObserver)
+	return &reporter{
+		observer: o.Observer, runObserver: runObserver, logger: l, waiters: waiters,
+		inventory: inventory.NewWriter(s), process: report.ProcessName(), saveErrorText: o.SaveErrorText,
+	}
 }
 
 // report passes an ended attempt to the counters, the observer and the log, wakes the deliveries that wait for its
@@ -48,7 +56,10 @@ func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 		rp.duplicates.Add(1)
 	}
 	if w := rp.reports.Load(); w != nil {
-		countEvent(w, &e, a.machine.Config.Retention)
+		rp.countEvent(w, &e, a.machine.Config.Retention)
+		if !e.Outcome.Finished() {
+			rp.listUnfinished(&e, a.message, &a.machine.Config)
+		}
 	}
 	if rp.observer != nil {
 		observerCtx := ctx
@@ -66,6 +77,7 @@ func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 func (rp *reporter) reportUnclaimed(ctx context.Context, d *Delivery, r Result) Result {
 	var a attempt
 	a.describe(d)
+	a.machine.Config.Fingerprint = d.Fingerprint
 	a.machine.Result = protocolResult(&r)
 	return rp.report(ctx, &a)
 }
@@ -109,7 +121,7 @@ func (rp *reporter) callObserver(ctx context.Context, observe func()) {
 
 // countEvent adds a delivery to the counters that dedupctl shows. After a conflict, a failure or too many crashes, it
 // also notes the kind of failure for that key, to be kept for retention.
-func countEvent(w *report.Writer, e *Event, retention time.Duration) {
+func (rp *reporter) countEvent(w *report.Writer, e *Event, retention time.Duration) {
 	var c report.Counts
 	switch e.Outcome {
 	case Ran:
@@ -131,9 +143,9 @@ func countEvent(w *report.Writer, e *Event, retention time.Duration) {
 		w.AddMetadata(e.Key, report.MetaError, ClassOf(ErrConflict), retention)
 	case retention == 0 || e.Err == nil:
 	case e.Outcome == Failed:
-		w.AddMetadata(e.Key, report.MetaError, ClassOf(e.Err), retention)
+		rp.saveError(w, e.Key, e.Err, retention)
 	case e.Attempt > 0 && errors.Is(e.Err, ErrDeadLettered):
-		w.AddMetadata(e.Key, report.MetaDead, "crashed too often", retention)
+		w.AddMetadata(e.Key, report.MetaDead, resultClass(&e.Result), retention)
 	}
 }
 

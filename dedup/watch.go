@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/lossdetector"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -88,7 +89,7 @@ func (g *Guard) Healthy() error {
 }
 
 // Watch checks every second whether the store has lost records, and leaves the counts of this
-// process and the classes of its errors there, for dedupctl and the live page. Run it once, beside
+// process and its failed messages there, for dedupctl and the live page. Run it once, beside
 // the deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
 // at once if application is empty or the store is not a [store.Monitor]
 // ([errors.ErrUnsupported]). [Guard.Flush] saves what is counted after that.
@@ -111,6 +112,9 @@ func (g *Guard) Watch(ctx context.Context, application string) error {
 	}
 	g.reporter.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.owners.node))
 	g.watching.Store(true)
+	var resolving backport.WaitGroup
+	defer resolving.Wait()
+	resolving.Go(func() { g.resolveEntries(ctx, application) })
 	probe := g.losses.NewProbe(monitor, application)
 	for ctx.Err() == nil {
 		wait := watchInterval

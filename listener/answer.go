@@ -19,7 +19,6 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	if allFinished(items) {
 		return consumer.ConsumeSuccess
 	}
-	open := slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() && !it.Result.Unrecorded })
 	if orderly, ok := primitive.GetOrderlyCtx(ctx); ok && orderly != nil {
 		l.core.Log.Error("dedup: "+push.ErrOrderlyConsumer.Error(), "consumerGroup", l.group)
 		var msgs []*primitive.MessageExt
@@ -32,7 +31,7 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 		rmq.SetOrigin(it.Source)
 	}
 	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil {
-		c.DelayLevelWhenNextConsume = l.level(ctx, items, open)
+		c.DelayLevelWhenNextConsume = l.level(ctx, items, openItems(items))
 	}
 	return consumer.ConsumeRetryLater
 }
@@ -56,6 +55,11 @@ func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item
 		longest = table.longer(longest, table.forRetry(&it.Result, it.Source.ReconsumeTimes))
 	}
 	return longest
+}
+
+// openItems returns the messages that are not recorded as done.
+func openItems(items []*item) []*item {
+	return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() && !it.Result.Unrecorded })
 }
 
 // isDelayed reports whether the message must wait because of [dedup.RetryAfter].

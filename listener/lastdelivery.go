@@ -48,20 +48,25 @@ func (l *DedupConcurrentListener) isLast(it *item) bool {
 	return it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes-1
 }
 
-// markDead notes in the store which messages are about to become dead letters, so that dedupctl can list them.
+// markDead reports the messages that are about to become dead letters. A message that has failed permanently is not
+// among them as long as it is retried with its batch.
 func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
 	if allFinished(items) || l.draining(items) {
 		return
 	}
-	requested := push.HandlersLevel(ctx) < 0
+	separate := l.mustSplit(items) && l.sender.CanSend()
+	batchLevel := l.level(ctx, items, openItems(items))
 	var marking backport.WaitGroup
 	defer marking.Wait()
-	for _, it := range items {
+	for i, it := range items {
+		level := batchLevel
+		if separate {
+			level = l.level(ctx, items[i:i+1], items[i:i+1])
+		}
 		noRetry := it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
-		final := requested || noRetry || it.Result.Dead()
+		final := noRetry || level < 0
 		if final && !it.Finished() {
-			l.core.LogDeadLetter(it)
-			d := it.Delivery
+			d := l.core.DeadDelivery(it)
 			d.Message = storedNumber(it.Source)
 			marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
 		}
@@ -96,16 +101,9 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 }
 
 // split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
-// acknowledged. It acts only where the client's retry of the whole batch would do harm: a message was republished and
-// would be doubled, a done message has no retries left and would become a dead letter, or all the other messages have
-// failed permanently. It also acts after [dedup.RetryAfter], because the client drops the delay level when its own
-// request for a retry fails.
+// acknowledged. It acts only if mustSplit says so.
 func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
-	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
-	atRisk := func(it *item) bool { return it.Moved || (it.Finished() && l.isLast(it)) }
-	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
-	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
-	if l.draining(items) || (!harmful && !delayed) {
+	if l.draining(items) || !l.mustSplit(items) {
 		return
 	}
 	for i, it := range items {
@@ -113,4 +111,16 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
 			it.Moved = l.sender.SendBack(ctx, it.Source, l.level(ctx, items[i:i+1], items[i:i+1]))
 		}
 	}
+}
+
+// mustSplit reports whether the client's retry of the whole batch would do harm: a message was republished and would be
+// doubled, a done message has no retries left and would become a dead letter, or all the other messages have failed
+// permanently. It is also true after [dedup.RetryAfter], because the client drops the delay level when its own request
+// for a retry fails.
+func (l *DedupConcurrentListener) mustSplit(items []*item) bool {
+	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
+	atRisk := func(it *item) bool { return it.Moved || (it.Finished() && l.isLast(it)) }
+	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
+	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
+	return harmful || delayed
 }

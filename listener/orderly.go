@@ -225,19 +225,16 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 			return errors.New("to publish a dead letter, make the consumer with the listener's ConsumerOptions")
 		}
 		h.published = l.sender.SendDeadLetter(ctx, it.Source, int32(h.failures)+1)
-		if h.published {
-			l.core.LogDeadLetter(it)
-		}
 	}
 	if !h.published {
 		l.sender.ReportBlocked(fmt.Sprint(it.Source.Queue))
 		return errors.New("the broker has not taken the dead letter")
 	}
 	if !it.Delivery.Ordered { // In shadow mode, a store outage must not block the queue.
-		l.core.Guard.MarkDead(ctx, it.Delivery, it.Result)
+		l.core.Guard.MarkDead(ctx, l.core.DeadDelivery(it), it.Result)
 		return nil
 	}
-	return l.core.Guard.RecordDead(ctx, it.Delivery, it.Result)
+	return l.core.Guard.RecordDead(ctx, l.core.DeadDelivery(it), it.Result)
 }
 
 // waitAfter reports whether err is nil. Otherwise it pauses the queue, and logs the first such error of a message.

@@ -139,6 +139,7 @@ func describe(w io.Writer, e admin.Entry) {
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", report.FormatTime(e.LeaseEnds), rounded(r.LeaseLeft))
 	line(e.Error != "", "last error", "%s", e.Error)
+	line(e.ErrorText != "", "error text", "%s", e.ErrorText)
 	for _, s := range e.Steps() {
 		line(true, "step", "%s", describeStep(s))
 	}

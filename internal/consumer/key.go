@@ -23,6 +23,9 @@ var (
 	errFingerprint = errors.New("dedup: the fingerprint cannot be computed")
 )
 
+// undecodable is the class of Message.Err.
+const undecodable = "cannot be decoded"
+
 // Message is a broker's message in broker-neutral terms.
 type Message struct {
 	Fields      key.Message                                  // what key functions see
@@ -71,10 +74,10 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *key.Topic) 
 	d.MaxRetryAfter = c.broker.MaxRetryAfter
 	d.Ordered = c.broker.Ordered && r.Policy.Mode != dedup.Shadow
 	if m.Err != nil && m.Last {
-		return dedup.Permanent(m.Err)
+		return dedup.Permanent(dedup.WithClass(undecodable, m.Err))
 	}
 	if m.Err != nil {
-		return m.Err
+		return dedup.WithClass(undecodable, m.Err)
 	}
 	id, err := callKey(r.Key, &m.Fields)
 	if err != nil || id == "" {
@@ -116,7 +119,8 @@ func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *key.Topi
 		return nil
 	}
 	dead := m.Last || isFinal(d, r, r.Fingerprint, err)
-	return refusal(dead, fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err))
+	err = fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err)
+	return refusal(dead, dedup.WithClass("no fingerprint", err))
 }
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
@@ -133,7 +137,7 @@ func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *key.Topic, er
 		err = errors.New("it finds nothing")
 	}
 	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, c.messageID(m), keyExpression(r), err)
-	return refusal(dead, err)
+	return refusal(dead, dedup.WithClass("no key", err))
 }
 
 // isFinal reports whether a message becomes a dead letter at once after its key or fingerprint function f has failed. A
@@ -158,6 +162,14 @@ func refusal(dead bool, err error) error {
 		return dedup.Permanent(neverRanError{err})
 	}
 	return err
+}
+
+// DeadDelivery returns the delivery to pass to [dedup.Guard.MarkDead]. Only this one has the message's ID, because
+// making an ID may allocate.
+func (c *Consumer[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
+	d := it.Delivery
+	d.MessageID = c.messageID(&it.message)
+	return d
 }
 
 // messageID names a message in errors and logs: by its ID or, as in Kafka, by its partition and offset.

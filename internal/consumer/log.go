@@ -20,12 +20,6 @@ func (c *Consumer[M]) warnOnce(m *Message, text string) {
 	}
 }
 
-// LogDeadLetter logs that the listener has given up on a message. The line about its last delivery has the cause.
-func (c *Consumer[M]) LogDeadLetter(it *Item[M]) {
-	c.Log.Warn("dedup: a message goes to the dead-letter queue", "consumerGroup", c.Options.Group,
-		"topic", it.message.Topic, "msgId", c.messageID(&it.message), "key", it.Delivery.Key.String())
-}
-
 // Refuse makes Process defer all items with err, and logs that once for each topic. Use it for a mistake in the
 // consumer's set-up.
 func (c *Consumer[M]) Refuse(items []*Item[M], err error) {

@@ -151,8 +151,7 @@ func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.
 	interrupted := l.consumer.Interrupted(delivery, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
 	if action == consumer.DeadLetter {
-		l.consumer.LogDeadLetter(it)
-		l.consumer.Guard.MarkDead(delivery, it.Delivery, it.Result)
+		l.consumer.Guard.MarkDead(delivery, l.consumer.DeadDelivery(it), it.Result)
 	}
 	return action, pause, it.Result.Err
 }

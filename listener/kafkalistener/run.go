@@ -150,16 +150,14 @@ func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	case retryInTopic:
 		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
 	case deadLetter:
-		r.consumer.LogDeadLetter(delivered)
 		go r.forwardDead(it, delivered.Delivery, *result)
 	}
 }
 
 // forwardDead notes in the store that a record is a dead letter, and sends it to the dead-letter topic.
 func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
-	if d.Err == nil {
-		r.consumer.Guard.MarkDead(context.Background(), d, result)
-	}
+	d.MessageID = fmt.Sprintf("%d@%d", it.record.Partition, it.record.Offset)
+	r.consumer.Guard.MarkDead(context.Background(), d, result)
 	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
 

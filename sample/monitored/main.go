@@ -80,7 +80,11 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	for n := 0; ctx.Err() == nil; n++ {
 		order := n - n/5 // every fifth message is a duplicate
 		k := store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
-		l.Deliver(ctx, dedup.Delivery{Key: k}, func(context.Context) error { return charge(order) })
+		d := dedup.Delivery{Key: k}
+		result := l.Deliver(ctx, d, func(context.Context) error { return charge(order) })
+		if result.Dead() {
+			l.MarkDead(ctx, d, result)
+		}
 	}
 }
 

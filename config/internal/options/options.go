@@ -20,6 +20,7 @@ func Shared(
 	c config.Config, defaultKey key.Func, verifiers map[string]dedup.Verifier, guard dedup.Options,
 ) (consumer.Options, error) {
 	guard.Linger = cmp.Or(guard.Linger, c.Linger, -1) // A file turns lingering off with 0, and Go code with -1.
+	guard.SaveErrorText = guard.SaveErrorText || c.Store.SaveErrorText
 	o := consumer.Options{
 		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,
 		DrainTimeout: c.DrainTimeout, NoWatch: !c.Store.Watch, NoSweep: !c.Store.Sweep.Enabled,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -138,6 +139,9 @@ func (w *Writer) Update(ctx context.Context) error {
 	if w == nil {
 		return nil
 	}
+	if err := w.Send(ctx); err != nil { // Dead letters must not wait for slow look-ups.
+		return err
+	}
 	var err error
 	for part := range slices.Chunk(w.due(), pageSize) {
 		if err == nil { // After an error the messages are listed unchecked. Read checks them again.
@@ -160,10 +164,7 @@ func (w *Writer) Send(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.mu.Lock()
-	items := make([]store.Metadata, 0, len(w.unsent))
-	for _, item := range w.unsent {
-		items = append(items, item)
-	}
+	items := slices.Collect(maps.Values(w.unsent))
 	w.mu.Unlock()
 	// This order saves the index and the notes before the entries, so every saved entry is found and is open.
 	slices.SortFunc(items, func(a, b store.Metadata) int { return cmp.Compare(a.Group, b.Group) })
@@ -253,9 +254,7 @@ func (w *Writer) remove(r *retryingEntry) {
 func (w *Writer) queueEntry(t *table, slot int, e Entry, retention time.Duration) {
 	w.queueIndex(t, t.page(slot), 0)
 	w.queue(t.item(slot, encode(e), retention))
-	if t.dead || len(w.unsent) < 4*MaxEntries { // Notes have no slots that would limit them while the store refuses writes.
-		w.queue(noteOf(e.ID(), Open, ""))
-	}
+	w.queue(noteOf(e.ID(), Open, ""))
 }
 
 func (w *Writer) queueIndex(t *table, page string, dropped int) {

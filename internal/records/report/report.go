@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -99,11 +100,20 @@ func hourGroup(hour time.Time) string { return "hour " + hour.UTC().Format("2006
 
 // The names of the metadata entries about one key.
 const (
-	MetaError        = "error"    // the class of the key's last error
+	MetaError        = "error"    // the key's last error; see JoinError
 	MetaDead         = "dead"     // why the key is dead, if no handler returned an error
 	MetaOperator     = "operator" // the last change by an operator
 	MetaMemoryCaches = "memories" // the IDs of the in-memory caches that may still hold a forgotten key
 )
+
+// JoinError returns the value of MetaError. The class has no line break, and the text may be empty.
+func JoinError(class, text string) string { return strings.TrimSuffix(class+"\n"+text, "\n") }
+
+// SplitError is the inverse of JoinError.
+func SplitError(value string) (class, text string) {
+	class, text, _ = strings.Cut(value, "\n")
+	return class, text
+}
 
 // KeyGroup returns the metadata group that holds the entries about a key.
 func KeyGroup(k store.Key) string { return "key " + k.String() }

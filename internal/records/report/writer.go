@@ -56,12 +56,17 @@ type sample struct {
 
 // NewWriter returns a writer for the process whose owner IDs are derived from node. It does no I/O.
 func NewWriter(s store.Monitor, application string, node store.Owner) *Writer {
-	host, _ := os.Hostname() // the process ID is useful without the host
 	return &Writer{
 		store: s, name: store.NewOwner().String(), scopes: map[Scope]scopeState{},
 		counts: map[string]*Counts{}, keyMetadata: map[string]store.Metadata{}, unsent: map[string]store.Metadata{},
-		report: Report{Application: application, Node: node.Node(), Process: fmt.Sprintf("%s/%d", host, os.Getpid())},
+		report: Report{Application: application, Node: node.Node(), Process: ProcessName()},
 	}
+}
+
+// ProcessName returns the host name and the ID of this process.
+func ProcessName() string {
+	host, _ := os.Hostname() // the process ID is useful without the host
+	return fmt.Sprintf("%s/%d", host, os.Getpid())
 }
 
 // Count adds c to the counts of the topic of k, whose records last for retention.

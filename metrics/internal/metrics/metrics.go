@@ -51,7 +51,7 @@ var counters = [...]Counter{
 	deferred:    deliveries("deferred"),
 	failed:      deliveries("failed"),
 	prevented:   {Name: "duplicates_prevented_total", Help: "Deliveries skipped because their key was done."},
-	dead:        {Name: "dead_lettered_total", Help: "Deliveries that became dead letters or used up their last retry."},
+	dead:        {Name: "dead_lettered_total", Help: "Messages that this consumer has made dead letters."},
 	storeErrors: {Name: "store_errors_total", Help: "Deliveries that ended with an error of the store."},
 	unprotected: {Name: "unprotected_total", Help: "Runs without a claim, outside shadow mode."},
 	unrecorded:  {Name: "unrecorded_total", Help: "Successes that the store did not record within the store wait."},
@@ -126,10 +126,12 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	if e.Err != nil {
 		_, ofStore := backport.AsType[*store.Error](e.Err)
 		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
-		count(dead, e.Dead() || errors.Is(e.Err, dedup.ErrExhausted))
 	}
 	return &r.own
 }
+
+// CountDeadLetter counts a dead letter of a topic.
+func (t *Table[T]) CountDeadLetter(topic string) { t.add(topic).counts[dead].Add(1) }
 
 func (t *Table[T]) add(topic string) *row[T] {
 	t.adding.Lock()

@@ -43,7 +43,8 @@ func TestEachEventHasItsCounters(t *testing.T) {
 		"deferred":                     {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
 		"deferred store_errors_total":  {Outcome: dedup.Deferred, Err: &store.Error{}},
 		"deferred dead_lettered_total": {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
-		"failed dead_lettered_total":   {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
+		"failed dead_lettered_total":   {Outcome: dedup.Failed},
+		"failed":                       {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
 		"failed cancelled_total":       {Outcome: dedup.Failed, Cancelled: true},
 		"skipped conflicts_total":      {Outcome: dedup.Skipped, Conflict: true},
 		"deferred dead_lettered_total conflicts_total": {Outcome: dedup.Deferred, Err: dedup.ErrConflict, Conflict: true},
@@ -51,6 +52,9 @@ func TestEachEventHasItsCounters(t *testing.T) {
 	} {
 		table := metrics.NewTable(nothing)
 		table.Count(&dedup.Event{Key: store.Key{Topic: "t", ID: "1"}, Result: r, Fallback: strings.Contains(want, "keyless")})
+		if strings.Contains(want, "dead_lettered") {
+			table.CountDeadLetter("t")
+		}
 		var got []string
 		table.Each(func(_ string, c metrics.Counter, n int64) {
 			if n > 0 {
