@@ -45,6 +45,8 @@ type Admin struct {
 	writer writer
 	finder messageFinder
 	waiter replayWaiter
+
+	letters letterReader
 }
 
 // callTimeout limits one call to the store.
@@ -68,6 +70,8 @@ func New(s store.Store, o Options) (*Admin, error) {
 		writer: writer{store: s, monitor: monitor, audit: o.Audit, reader: rd, caches: cs},
 		finder: messageFinder{broker: o.Broker, topics: o.Topics, reader: rd},
 		waiter: replayWaiter{reader: rd, monitor: monitor},
+
+		letters: letterReader{store: s, broker: o.Broker, reader: rd},
 	}, nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -103,6 +102,7 @@ type Message struct {
 
 	Policy   dedup.Policy // of its topic
 	Ordered  bool         // its consumer keeps the order of messages
+	OrderKey string       // if Ordered: it keeps its order with the messages of its topic that have the same OrderKey
 	Fallback bool         // it has no business key, so Key.ID is the default key
 	Err      error        // why its key or its fingerprint cannot be computed; without a key, Key.ID is ""
 
@@ -125,24 +125,15 @@ var ErrNoMessage = errors.New("its message was not found")
 // found can be replayed.
 var ErrIncomplete = errors.New("not everything could be searched")
 
-// findMessages searches the broker for the message to replay for each key, and sets an error on keys without one.
+// findByKey searches the broker for the message to replay for each key, and sets an error on keys without one.
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
 // record nor the operator names a message.
-func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []keyChange) error {
-	if mf.broker == nil {
-		return errNoBroker
-	}
+func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyChange) error {
 	search := query{messageID: c.MessageID, depth: cmp.Or(c.Depth, settings.ReplayDepth)}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
-	for i := range changes {
-		s := &changes[i]
-		if s.Err == nil && len(mf.topics) > 0 && !slices.Contains(mf.topics, s.Entry.Key.Topic) {
-			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
-		}
-		if s.Err == nil {
-			search.keys = append(search.keys, s.Entry.Key)
-			open[s.Entry.Key.Bounded()] = s
-		}
+	for _, s := range changes {
+		search.keys = append(search.keys, s.Entry.Key)
+		open[s.Entry.Key.Bounded()] = s
 	}
 	if len(open) == 0 {
 		return nil
@@ -180,8 +171,7 @@ func (s *keyChange) consider(m Message, id string) (exact bool) {
 		exact = m.Number == s.Entry.Record.Owner.Message()
 	}
 	if exact || s.message == nil || m.Sent.After(s.message.Sent) {
-		s.message = &m
-		s.MessageID = m.ID
+		s.setMessage(m)
 	}
 	return exact
 }

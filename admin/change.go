@@ -25,6 +25,7 @@ const (
 	Release  Action = "release"
 	MarkDone Action = "mark-done"
 	Replay   Action = "replay"
+	Dismiss  Action = "dismiss" // only for the entries of Admin.DeadLetters
 )
 
 // sameStepKey warns that running a key again does not repeat a call that has an idempotency key.
@@ -42,6 +43,8 @@ func (a Action) Effect() string {
 			"Saved steps are removed, and the remaining steps do not run.",
 		Replay: "The messages are sent to this consumer group again and run, even if the work was done. " +
 			"A retrying or dead key resumes after its finished steps; any other key runs all its steps again. " + sameStepKey,
+		Dismiss: "The dead letters leave the list without a run. Their keys and saved steps stay as they are, and the " +
+			"messages stay in the dead-letter queue.",
 	}[a]
 }
 
@@ -57,6 +60,7 @@ type Change struct {
 	MessageID string        // Replay: send this message, not the one that the record names
 	Depth     int           // Replay: see Search; 0 means 100,000
 	Wait      time.Duration // Replay: how long to wait for the runs; 0 means 45 seconds, below zero not at all
+	Force     bool          // Replay: also send the messages that would be refused with ErrNeedsForce
 }
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [store.ErrInvalid].
@@ -64,7 +68,7 @@ func (c Change) Validate() error {
 	var wrong string
 	switch {
 	case c.Action.Effect() == "":
-		wrong = "the action is unknown, want forget, release, mark-done or replay"
+		wrong = "the action is unknown, want forget, release, mark-done, replay or dismiss"
 	case !c.DryRun && strings.TrimSpace(c.Reason) == "":
 		wrong = "the reason is missing: say why, for the audit line"
 	case !c.DryRun && c.Who == "":
@@ -103,6 +107,7 @@ type Result struct {
 	Entry     Entry  // as it was before the change, with its steps
 	MessageID string // Replay: the message that was found
 	Changed   bool   // the action was carried out; for a Replay, the message was sent
+	Skipped   bool   // Replay of an entry with a Message: it was not sent, because its key is done
 	Warning   string // Replay: why the run of a done or forgotten key may succeed without an effect
 
 	// Err is nil if the change has its effect, or would be made without DryRun. A Replay has its effect when
@@ -119,6 +124,9 @@ const maxParallel = 32
 //
 // It refuses a key without changing it if it can know that consumers would not act on the change. A Replay
 // waits for the runs after each thousand messages, and stops if none of them has ended within c.Wait.
+//
+// If the consumer keeps order, a Replay sends the messages in their original order, each when the one before it is
+// done. An entry with a Message can only be replayed or dismissed, and is never replayed if its key is done.
 func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult func(Result)) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -136,20 +144,17 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		}
 		onResult(r)
 	}
-	left := len(entries)
+	if c.Action == Replay {
+		return a.replayAll(ctx, waiting, c, entries, finish)
+	}
 	for part := range slices.Chunk(entries, pageSize) {
 		changes, err := a.plan(ctx, c, part)
 		if err != nil {
 			return err
 		}
-		sent := a.applyAll(ctx, c, changes, finish)
-		noneRan := len(sent) > 0 && !a.waiter.waitForRuns(waiting, c, sent, finish)
-		left -= len(part)
-		switch {
-		case ctx.Err() != nil:
+		a.applyAll(ctx, c, changes, finish)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
-		case noneRan && left > 0 && c.Wait >= 0:
-			return errNoneRan
 		}
 	}
 	return nil
@@ -164,6 +169,21 @@ type keyChange struct {
 	message *Message
 	sent    time.Time // zero until the message is sent
 	runs    int       // how many runs of the key had failed before the replay
+	letter  *letter   // nil unless the message is a known dead letter
+
+	orderGroup string // see Message.orderGroup
+	sequence   int64  // see Message.Sequence
+}
+
+func changesOf(entries []Entry) []keyChange {
+	changes := make([]keyChange, len(entries))
+	for i, e := range entries {
+		changes[i].Entry = e
+		if e.Message != nil {
+			changes[i].MessageID = e.Message.ID
+		}
+	}
+	return changes
 }
 
 func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChange, error) {
@@ -171,12 +191,18 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	if err != nil {
 		return nil, err
 	}
-	changes := make([]keyChange, len(entries))
+	changes := changesOf(entries)
 	for i, e := range entries {
 		s := &changes[i]
-		s.Entry = e
 		s.caches = a.caches.foreign(nodes, e.Key.Application)
-		s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
+		switch {
+		case c.Action == Dismiss && (e.Message == nil || e.Message.letter == ""):
+			s.Err = errNotOpen
+		case e.Message == nil:
+			s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
+		case c.Action != Replay && c.Action != Dismiss:
+			s.Err = errors.New("this action needs a key, not a message")
+		}
 	}
 	if c.Action != Replay {
 		return changes, nil
@@ -185,6 +211,7 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 		return nil, err
 	}
 	a.finder.checkGroup(ctx, c, changes)
+	sortChanges(changes)
 	return changes, nil
 }
 
@@ -198,13 +225,14 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	for i := range changes {
 		s := &changes[i]
 		mayConflict := s.message != nil && s.message.Fingerprint != 0
-		if s.Err == nil && c.DryRun && (s.Entry.Status != Done || mayConflict) { // a done key has no steps to report
+		needsRecord := c.Action != Dismiss && (s.Entry.Status != Done || mayConflict) // a done key has no steps
+		if s.Err == nil && c.DryRun && needsRecord {
 			if ctx.Err() != nil {
 				break
 			}
 			s.Err = a.writer.reread(ctx, c, s)
 		}
-		if s.Err != nil || c.DryRun {
+		if s.Err != nil || s.Skipped || c.DryRun {
 			finish(s.Result)
 			continue
 		}

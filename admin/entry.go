@@ -51,6 +51,9 @@ type Entry struct {
 	Record store.Record // zero if Absent
 	Cached Cached       // lists have only CachedInMemory
 
+	// Message is set if the entry stands for one message and not for its key, as in the result of Admin.DeadLetters.
+	Message *MessageRef
+
 	// Age is how long the key has had its status. Of running keys this is known for the ten oldest of each
 	// process; the others have the time since their lease was renewed, and a zero Since.
 	Age time.Duration
@@ -124,9 +127,11 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 		LeaseEnds  time.Time `json:"lease_ends,omitzero"`
 		Expires    time.Time `json:"expires,omitzero"`
 		OperatorAt time.Time `json:"operator_at,omitzero"`
+
+		Message *MessageRef `json:"message,omitempty"`
 	}{
 		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.ErrorText, e.Operator,
 		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(), e.Steps(),
-		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt,
+		e.Since, e.LeaseEnds, e.Expires, e.OperatorAt, e.Message,
 	})
 }

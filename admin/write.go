@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -34,10 +35,13 @@ type writer struct {
 	caches  caches
 }
 
-// write changes one key. It writes the audit line first, so that no change is ever missing from the audit log.
+// write changes one key.
 func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if c.Action == Dismiss { // It leaves the key alone, and there may be no key.
+		return w.actWithAudit(ctx, c, s)
+	}
 	e := s.Entry
 	unlock, err := w.lock(ctx, e.Key)
 	if err != nil {
@@ -52,16 +56,9 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
 		}
 	}
-	audit := w.audit.With("action", c.Action, "key", e.Key.String(), "was", e.Status,
-		"who", c.Who, "reason", c.Reason)
-	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
-		return fmt.Errorf("%w: %w", errUnaudited, err)
-	}
-	if err := w.act(ctx, c, s); err != nil {
-		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
+	if err := w.actWithAudit(ctx, c, s); err != nil {
 		return err
 	}
-	s.Changed = true
 	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
 	_ = w.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
@@ -73,6 +70,27 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	case c.Action == Forget && s.inMemoryCache():
 		return errStillCached
 	}
+	return nil
+}
+
+// actWithAudit writes the audit line before it acts, so that no change is ever missing from the audit log.
+func (w writer) actWithAudit(ctx context.Context, c Change, s *keyChange) error {
+	audit := w.audit.With("action", c.Action, "key", s.Entry.Key.String(), "was", s.Entry.Status,
+		"who", c.Who, "reason", c.Reason)
+	if s.Entry.Message != nil {
+		audit = audit.With("message_id", s.MessageID)
+	}
+	if c.Force {
+		audit = audit.With("forced", true)
+	}
+	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
+		return fmt.Errorf("%w: %w", errUnaudited, err)
+	}
+	if err := w.act(ctx, c, s); err != nil {
+		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
+		return err
+	}
+	s.Changed = true
 	return nil
 }
 
@@ -133,6 +151,8 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 	case MarkDone:
 		retention := cmp.Or(c.Retention, settings.ChangeRetention)
 		return one.CompleteWith(ctx, k, store.NewOwner().For(owner.Message()), retention, fingerprintOf(s.Entry.Record))
+	case Dismiss:
+		return inventory.SetState(ctx, w.monitor, inventory.Dismissed, c.Who+": "+c.Reason, s.Entry.Message.letter)
 	case Forget:
 		return w.forget(ctx, s)
 	}

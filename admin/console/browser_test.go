@@ -13,6 +13,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -31,6 +33,17 @@ func browse(t *testing.T, s *site) (b *testserver.Browser, address string) {
 	return b, server.URL + "/dedup/"
 }
 
+// showsIn returns a function that waits for an element, and wants a text in it.
+func showsIn(t *testing.T, b *testserver.Browser) func(selector, want string) {
+	return func(selector, want string) {
+		t.Helper()
+		b.Await(selector)
+		if got := b.Run("return document.querySelector(`" + selector + "`).innerText"); !strings.Contains(got, want) {
+			t.Fatalf("%s: got %q, want %q", selector, got, want)
+		}
+	}
+}
+
 func checkbox(id string) string { return `[name=key][value="` + order(id).String() + `"]` }
 
 func TestABrowserChangesTheSelectedRowsOnly(t *testing.T) {
@@ -39,13 +52,7 @@ func TestABrowserChangesTheSelectedRowsOnly(t *testing.T) {
 	s.add(t, store.StatusDead, order("A1"), order("A2"), order("订单3"))
 	s.add(t, store.StatusRunning, order("A4"))
 	b, address := browse(t, s)
-	shows := func(selector, want string) {
-		t.Helper()
-		b.Await(selector)
-		if got := b.Run("return document.querySelector(`" + selector + "`).innerText"); !strings.Contains(got, want) {
-			t.Fatalf("%s: got %q, want %q", selector, got, want)
-		}
-	}
+	shows := showsIn(t, b)
 	holds := func(want map[string]store.Status) {
 		t.Helper()
 		for id, status := range want {
@@ -88,6 +95,51 @@ func TestABrowserChangesTheSelectedRowsOnly(t *testing.T) {
 	holds(map[string]store.Status{"A0": 0, "A1": 0, "A2": 0, "订单3": 0, "A4": store.StatusRunning, "A5": 0})
 	if !s.untouched() {
 		t.Error("a key that the filter hides has changed")
+	}
+}
+
+func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
+	t.Parallel()
+	for language, want := range map[string]struct{ keyless, refused, why, done, dismissed, none string }{
+		"en": {"has no readable key", "0 of 1 done", "steps are gone", "1 of 1 done", "2 of 2 changed", "No dead letter is open"},
+		"zh": {"无法读取业务键", "已完成 0 个", "步骤记录已丢失", "已完成 1 个", "已修改 2 个", "没有待处理的死信"},
+	} {
+		t.Run(language, func(t *testing.T) {
+			s := newSite(t, "")
+			run := func(ctx context.Context) error {
+				return single.Of(s).CompleteWith(ctx, order("A1"), store.NewOwner(), time.Hour, 0)
+			}
+			broker := &fakebroker.Broker{Messages: []admin.Message{
+				{Key: order("A1"), Number: 1, ID: "m1", Dead: true, Send: run}, {Key: order(""), Number: 2, ID: "m2", Dead: true},
+			}}
+			if err := inventory.Save(t.Context(), s, inventory.Entry{Key: order("A1"), Number: 1, Steps: true}); err != nil {
+				t.Fatal(err)
+			}
+			a, _ := admin.New(s, admin.Options{Application: "billing", Broker: broker})
+			s.handler = console.New(a, console.Options{Authorize: func(*http.Request) string { return "ann" }})
+			b, address := browse(t, s)
+			shows := showsIn(t, b)
+			apply := func(rows, action, force, result string) {
+				t.Helper()
+				b.Open(address + "letters?lang=" + language)
+				shows(".keys", want.keyless)
+				b.Click(rows)
+				b.Click("[value=" + action + "]")
+				b.Type("[name=reason]", "checked")
+				b.Run(`document.getElementsByName('force').forEach(e => e.value = '` + force + `')`)
+				b.Click("main .main")
+				shows(".next[role=status]", result)
+			}
+			apply("[aria-label=m1]", "replay", "", want.refused)
+			shows(".error", want.why)
+			apply("[aria-label=m1]", "replay", "1", want.done)
+			apply("#all", "dismiss", "", want.dismissed)
+			b.Open(address + "?lang=" + language)
+			shows("#dead .none", want.none)
+			if !s.untouched() {
+				t.Error("dismissing has changed a key")
+			}
+		})
 	}
 }
 
@@ -143,7 +195,8 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 		b.Emulate(360, scheme)
 		for path, last := range map[string]string{
 			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&results=1&q=" + key: ".group .body", "storage?": ".badge",
-			"change?action=release&key=" + key: ".badge", "configuration?": "pre", "find?q=missing": ".group",
+			"change?action=release&key=" + key: ".badge", "configuration?": "pre",
+			"letters?": ".badge", "change?action=replay&message=all": ".badge", "find?q=missing": ".group",
 		} {
 			b.Open(address + path + "&lang=" + language)
 			b.Await("html[lang=" + language + "] " + last)

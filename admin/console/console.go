@@ -47,6 +47,7 @@ type console struct {
 	pages   map[language]*template.Template
 	stats   *cache[admin.Stats]
 	survey  *cache[admin.Survey]
+	letters *cache[admin.DeadLetters]
 	census  *cache[admin.Census]
 	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
@@ -71,6 +72,9 @@ func New(a *admin.Admin, o Options) http.Handler {
 		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
 		census:   newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
 	}
+	c.letters = newCache(func(ctx context.Context) (admin.DeadLetters, error) {
+		return a.DeadLetters(ctx, admin.Selection{})
+	})
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
 	}
@@ -81,6 +85,7 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
 	mux.Handle("GET /storage", c.page("storage", c.storage))
 	mux.HandleFunc("GET /find", c.lookUp)
+	mux.Handle("GET /letters", c.page("letters", func(v *view) error { return c.fillLetters(v.request.Context(), v) }))
 	mux.Handle("GET /keys", c.page("keys", c.keys))
 	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
 	mux.Handle("POST /confirm", c.page("confirm", c.queued(c.confirm))) // a selection is too long for a URL
@@ -146,6 +151,7 @@ type view struct {
 
 	Stats   admin.Stats
 	Survey  admin.Survey
+	Letters admin.DeadLetters
 	Census  admin.Census
 	Entries []admin.Entry
 	List    list

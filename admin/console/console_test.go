@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
@@ -65,6 +66,9 @@ func newSite(t testing.TB, who string) *site {
 	gauges := map[string]float64{"filter_fill_ratio": 0.85, "filter_rebuild_ratio": 0.4, "queue_blocked_seconds": 77}
 	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
 	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, owner, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
+		t.Fatal(err)
+	}
+	if err := inventory.Save(ctx, s, inventory.Entry{Key: dead, MessageID: hostile, Error: hostile, ErrorText: hostile}); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}
@@ -145,6 +149,7 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 		s := newSite(t, hostile)
 		for path, wants := range map[string][2]string{
 			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "死信"},
+			"/letters": {"queue was not read", "没有读取死信队列"},
 			"/storage": {"dead</span><dd>1", "死信</span><dd>1"},
 			"/change":  {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
 		} {

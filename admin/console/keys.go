@@ -63,7 +63,8 @@ type change struct {
 	Failed      []admin.Result // at most maxShown
 }
 
-// choose returns the entries that a change form selects: the named keys, or all dead keys with one class of error.
+// choose returns the entries that a change form selects: dead letters, all dead keys with one class of error, or the
+// named keys.
 func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
 	if v.Who == "" {
 		return nil, errReadOnly
@@ -72,14 +73,20 @@ func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, e
 	if err := (admin.Change{Action: action, DryRun: true}).Validate(); err != nil {
 		return nil, err
 	}
-	if class := v.Form.Get("error"); class != "" {
+	switch class := v.Form.Get("error"); {
+	case v.Form.Has("message"):
+		entries, err = c.chosenLetters(ctx, v)
+	case class != "":
 		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Dead, Error: class})
-	} else {
+	default:
 		entries, err = c.several(ctx, v.Form["key"])
 	}
 	seen := sha256.New()
 	for _, e := range entries {
 		fmt.Fprintln(seen, e.Key, e.Status, e.Record.Owner)
+		if e.Message != nil {
+			fmt.Fprintln(seen, e.Message.Name)
+		}
 	}
 	v.Change = change{Action: action, Count: len(entries), Seen: fmt.Sprintf("%x", seen.Sum(nil))}
 	return entries, err
@@ -89,7 +96,7 @@ func (c *console) confirm(ctx context.Context, v *view) error {
 	entries, err := c.choose(ctx, v)
 	v.Entries = entries[:min(len(entries), maxShown)]
 	for _, e := range entries {
-		if !v.Allows(e.Status) {
+		if e.Message == nil && !v.Allows(e.Status) {
 			v.Change.Refused++
 		}
 	}
@@ -111,11 +118,13 @@ func (c *console) change(ctx context.Context, v *view) error {
 	}
 	wanted := admin.Change{
 		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Retention: c.options.Retention,
+		Force: v.Form.Get("force") != "",
 	}
 	if err := wanted.Validate(); err != nil {
 		return err
 	}
 	defer c.survey.expire()
+	defer c.letters.expire()
 	defer c.lists.expire()
 	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) {
 		if r.Err == nil {

@@ -104,10 +104,11 @@ func splitKey(name string) [2]string {
 
 var buttons = map[admin.Action]string{
 	admin.Replay: "Run again", admin.Release: "Release", admin.MarkDone: "Mark as done", admin.Forget: "Forget",
+	admin.Dismiss: "Dismiss",
 }
 
 var words = map[string]string{
-	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录",
+	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录", "Dismiss": "忽略",
 	"absent": "无记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
 	"finished": "已完成", "outcome unknown": "是否成功未知", "result lost": "已执行，结果丢失", "damaged": "步骤记录已损坏",
 
@@ -126,6 +127,17 @@ var words = map[string]string{
 	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。已保存的步骤会被删除，剩余步骤不再执行。",
 	admin.Replay.Effect(): "消息会经 Broker 重新投递给本消费者组。即使业务已经处理过，也会再次执行。" +
 		"待重试和死信状态的幂等键会跳过已完成的步骤，其他状态的会重新执行全部步骤。" + sameStepKey,
+
+	admin.Dismiss.Effect(): "这些死信会从列表中移除，不会执行。幂等键和已保存的步骤保持不变，消息仍留在死信队列中。",
+
+	"the dead-letter queue was not read":           "没有读取死信队列",
+	"has no readable key":                          "无法读取业务键",
+	"may differ from another message with its key": "内容可能与同一幂等键的其他消息不同",
+	"not in the dead-letter queue":                 "不在死信队列中",
+	"not listed by a consumer, so it may have run": "消费者没有登记这条死信，可能已经执行过",
+
+	"its saved steps are gone; " + admin.ErrNeedsForce.Error(): "步骤记录已丢失，重新执行会重复全部步骤，包括扣款这类 StepOnce。" +
+		"请先核实，再忽略这条消息或强制执行",
 
 	"it is done already": "已经是已完成状态",
 	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",

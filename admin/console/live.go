@@ -45,8 +45,11 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	defer leave()
 	var mu sync.Mutex // guards w
 	var streams backport.WaitGroup
-	sources := []func(context.Context, *view) update{c.counts, c.openKeys}
-	if r.Form.Get("page") == "keys" {
+	sources := []func(context.Context, *view) update{c.counts, c.openKeys, c.groupedLetters}
+	switch r.Form.Get("page") {
+	case "letters":
+		sources = []func(context.Context, *view) update{c.listedLetters}
+	case "keys":
 		sources = []func(context.Context, *view) update{c.listedKeys}
 		if r.Form.Get("status") != "" {
 			sources = append(sources, c.otherTabs)
@@ -88,7 +91,7 @@ func (c *console) counts(ctx context.Context, v *view) update {
 
 func (c *console) openKeys(ctx context.Context, v *view) update {
 	v.Survey, v.Err = c.survey.get(ctx)
-	return c.parts(v, "running", "dead")
+	return c.parts(v, "running")
 }
 
 func (c *console) listedKeys(ctx context.Context, v *view) update {

@@ -19,11 +19,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// changeFlags are the flags of replay, release, mark-done and forget.
+// changeFlags are the flags of replay, dismiss, release, mark-done and forget.
 type changeFlags struct {
 	admin.Change
 	keys keySelector
 	yes  bool
+	from string
+
+	unseen error // why the selection may lack dead letters
 }
 
 func (t *tool) change(action admin.Action, short string) *cobra.Command {
@@ -31,7 +34,9 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	c, op := t.operate(string(action)+" [ID|KEY]", short, o.run)
 	c.Long = short + ". Name a business ID or a whole KEY, or select keys by flags.\n" + action.Effect()
 	o.keys.selectionFlags(c)
-	o.keys.tagFlag(c)
+	if action != admin.Dismiss {
+		o.keys.tagFlag(c)
+	}
 	op.auditFlag(c)
 	f := c.Flags()
 	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
@@ -41,7 +46,12 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	switch action {
 	case admin.MarkDone:
 		f.DurationVar(&o.Retention, "retention", 0, "how long the key stays done (default: the longest in the file, or 24h)")
+	case admin.Dismiss:
+		c.Use = "dismiss [MESSAGE-ID|ID]"
+		c.Long = short + ". Name a message or a business ID, or select dead letters by flags.\n" + action.Effect()
 	case admin.Replay:
+		f.StringVar(&o.from, "from", "", "send the unaccounted messages in `FILE`, from audit -o json; - for standard input")
+		f.BoolVar(&o.Force, "force", false, "also send messages whose record or steps are gone, so that all steps run again")
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")
@@ -62,13 +72,13 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	}
 	bar := newProgress(op.stderr)
 	op.stderr = bar
-	a, entries, err := op.selectEntries(ctx, &o.keys, args, searchLimits{settings.SearchTimeout, o.Depth})
+	a, entries, err := o.selectTargets(ctx, op, args)
 	switch {
 	case err != nil:
 		return err
 	case len(entries) == 0:
 		return errors.New("no record matches; to name a key without a record, give it as application:topic:tag:id")
-	case entries[0].Status == admin.Absent && len(op.config.Topics) > 0 && !op.consumes(entries[0].Key):
+	case o.from == "" && entries[0].Status == admin.Absent && len(op.config.Topics) > 0 && !op.consumes(entries[0].Key):
 		return usageError("KEY has no record, and its application, topic or tag is not in the file: check its spelling")
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
@@ -94,7 +104,11 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	if warning != "" {
 		fmt.Fprintln(op.stderr, "dedupctl: warning:", warning)
 	}
-	return o.summarize(op, sum, err)
+	return cmp.Or(o.summarize(op, sum, err), verdict("", o.unseen))
+}
+
+func (o *changeFlags) searchLimits() searchLimits {
+	return searchLimits{settings.SearchTimeout, o.Depth}
 }
 
 // untilHangup turns SIGHUP into a cancelled context and ignores SIGPIPE, so that a closed terminal or pipe cannot
@@ -123,7 +137,7 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 }
 
 func (o *changeFlags) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
-	printSome(op.stderr, entries, len(entries))
+	printSome(op.stderr, entries[:min(len(entries), 3)], len(entries))
 	fmt.Fprintln(op.stderr, o.Action.Effect())
 	if !isTerminal(op.stdin) {
 		return false
@@ -164,7 +178,11 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 		line.Error = r.Err.Error()
 	}
 	_ = op.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
-		fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
+		if r.Entry.Message != nil {
+			fmt.Fprintln(w, nameOf(r.Entry), line.Was, line.Error)
+		} else {
+			fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
+		}
 		printSteps(w, r.Entry)
 	})
 }
@@ -177,10 +195,13 @@ func printSteps(w io.Writer, e admin.Entry) {
 }
 
 // outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
-type outcomes struct{ total, fine, stillCached, failed, notRun, withSteps int }
+type outcomes struct{ total, fine, stillCached, failed, notRun, withSteps, skipped int }
 
 func (n *outcomes) count(r admin.Result) {
 	switch {
+	case r.Skipped:
+		n.fine++
+		n.skipped++
 	case r.Err == nil:
 		n.fine++
 		n.withSteps += min(len(r.Entry.Steps()), 1)
@@ -211,6 +232,7 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 		admin.Replay: "resumed after the finished ones", admin.Release: "which are kept",
 		admin.MarkDone: "which are removed", admin.Forget: "which will run again",
 	}[o.Action])
+	add(n.skipped, "of them not sent, because the key was done already")
 	add(n.failed, "failed")
 	add(n.notRun, admin.ErrNotRun.Error())
 	add(n.stillCached, "removed, but consumers may still skip it: restart them")

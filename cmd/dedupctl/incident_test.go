@@ -95,7 +95,7 @@ func (s fixture) troubles(t *testing.T) {
 
 // solved wants every order charged once, A42 twice and the poison never.
 func (s fixture) solved(t *testing.T) {
-	s.answers(t, "stuck --older-than 0s", "No key is dead")
+	s.answers(t, "stuck --older-than 0s", "No dead letter is open")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {
 		t.Errorf("got the charges %v, want 200 refunds, the one that hung, and A42 twice", charged)
@@ -141,7 +141,7 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	v.confirm(v.click(v.click(overview, `hangs`), `action=release`), "1 of 1 changed")
 	v.confirm(v.click(v.text(http.Get(v.site+"find?q=A42")), `action=replay`), "1 of 1 done")
 	s.solved(t)
-	shows(t, v.overview, "There are no dead letters", `<b>[67]\d % full</b>`) // the filter has grown by itself
+	shows(t, v.overview, "No dead letter is open", `<b>[67]\d % full</b>`) // the filter has grown by itself
 	if got := v.text(http.Get(strings.Replace(v.site, "a-long", "wrong", 1))); !strings.HasPrefix(got, "Enter your name") {
 		t.Errorf("got %q with a wrong password", got)
 	}

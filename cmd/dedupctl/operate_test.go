@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
@@ -154,7 +155,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
-			"get --id A1": 0, "ls": 0, "stuck": 0, "stats": 0, "stats --records": 0, "forget g:t::A1 -y --reason r": 1,
+			"get --id A1": 0, "ls": 0, "stuck": 4, "stats": 0, "stats --records": 0, "forget g:t::A1 -y --reason r": 1,
 		} {
 			call(t, env, append(strings.Fields(line), "-c", f)...).exits(t, code)
 		}
@@ -181,6 +182,8 @@ func withDeadKeys(t *testing.T, n int) string {
 			Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
 		}
 		_, err := single.Of(s).Claim(t.Context(), c)
+		monitor, _ := store.As[store.Monitor](s)
+		err = errors.Join(err, inventory.Save(t.Context(), monitor, inventory.Entry{Key: c.Key}))
 		if err = errors.Join(err, single.Of(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
 			t.Fatal(err)
 		}
@@ -231,7 +234,7 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	p.Stdout = writer
 	p.start(t)
 	p.exits(t, 0)
-	s.answers(t, "stuck --application g", "No key is dead")
+	s.answers(t, "stats --records --application g", `dead: +0\n`, `retrying: +0\n`, `running: +0\n`)
 }
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {

@@ -38,6 +38,7 @@ func (t *tool) root() *cobra.Command {
 	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and manage their records",
 		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.page(),
 		t.change(admin.Replay, "Send the message of a key again, and let it run"),
+		t.change(admin.Dismiss, "Take a dead letter off the list without running it"),
 		t.change(admin.Release, "Take a running key from its consumer"),
 		t.change(admin.MarkDone, "Record a key as done without running it"),
 		t.change(admin.Forget, "Remove the record of a key"),

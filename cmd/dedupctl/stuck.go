@@ -3,8 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,61 +15,150 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
+// stuckFlags are the flags of "dedupctl stuck".
+type stuckFlags struct {
+	topic     string
+	olderThan time.Duration
+	all       bool
+}
+
 func (t *tool) stuck() *cobra.Command {
-	var topic string
-	var olderThan time.Duration
-	c, _ := t.inspect("stuck", "Show the keys that need a person, and the commands that help",
-		func(ctx context.Context, op *operator, _ []string) error {
-			a, err := op.admin(ctx)
-			if err != nil {
-				return err
-			}
-			survey, err := a.Survey(ctx, topic, olderThan)
-			if err != nil {
-				return err
-			}
-			return op.print(survey, func(w io.Writer) { op.printSurvey(w, survey, topic, olderThan) })
-		})
-	c.Flags().StringVar(&topic, "topic", "", "only keys of this `TOPIC`")
-	c.Flags().DurationVar(&olderThan, "older-than", 5*time.Minute, "when a running or retrying key counts as stuck")
+	var o stuckFlags
+	c, _ := t.inspect("stuck", "Show the messages that need a person, and the commands that help", o.run)
+	f := c.Flags()
+	f.StringVar(&o.topic, "topic", "", "only messages of this `TOPIC`")
+	f.DurationVar(&o.olderThan, "older-than", 5*time.Minute, "when a running or retrying key counts as stuck")
+	f.BoolVar(&o.all, "all", false, "list every dead letter, not only the ten oldest of each error")
 	return c
 }
 
-func (op *operator) printSurvey(w io.Writer, survey admin.Survey, topic string, olderThan time.Duration) {
-	group := func(g admin.Group, what, when, verb, keys string) {
+// stuckReport is the output of "dedupctl stuck".
+type stuckReport struct {
+	admin.Survey
+	DeadLetters []admin.Entry `json:"dead_letters"`
+	Complete    bool          `json:"complete"` // every source was read
+}
+
+// problems returns the number of each kind of finding, or "" if there is none.
+func (r *stuckReport) problems() string {
+	var parts []string
+	add := func(what string, n int) {
+		if n > 0 {
+			parts = append(parts, fmt.Sprintf("%s: %d", what, n))
+		}
+	}
+	add("running for long", r.Running.Count)
+	add("retrying", r.Retrying.Count)
+	add("open dead letters", len(r.DeadLetters))
+	return strings.Join(parts, "; ")
+}
+
+func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
+	a, letters, err := op.deadLetters(ctx, admin.Selection{Topic: o.topic})
+	if err != nil {
+		return err
+	}
+	r := stuckReport{DeadLetters: letters.Open}
+	r.Survey, err = a.Survey(ctx, o.topic, o.olderThan)
+	if err != nil {
+		return err
+	}
+	unseen := errors.Join(letters.Unseen)
+	r.Complete = unseen == nil
+	err = op.print(r, func(w io.Writer) {
+		op.printSurvey(w, r.Survey)
+		o.printDeadLetters(w, op, letters)
+		switch {
+		case r.problems() != "":
+		case r.Complete:
+			fmt.Fprintf(w, "No dead letter is open, and no key has been running or retrying for %v.\n", o.olderThan)
+		default:
+			fmt.Fprintln(w, "Nothing was found in the sources that could be read.")
+		}
+	})
+	return verdict(r.problems(), unseen, err)
+}
+
+func (op *operator) printSurvey(w io.Writer, survey admin.Survey) {
+	group := func(g admin.Group, what, when, verb string) {
 		if g.Count == 0 {
 			return
 		}
 		fmt.Fprintf(w, "%d %s\n", g.Count, what)
 		printSome(w, g.Oldest, g.Count)
-		fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n\n", when, verb, shellQuote(op.file), keys)
+		op.printRemedy(w, when, verb, "KEY")
+		fmt.Fprintln(w)
 	}
-	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release", "KEY")
-	group(survey.Retrying, "retrying", "if no retry comes", "replay", "KEY")
-	for _, g := range survey.Dead {
-		keys := "--status dead --error " + shellQuote(g.Error)
-		if op.application == "" || op.application != op.config.KeyApplication() {
-			keys += " --application " + shellQuote(cmp.Or(op.application, g.Oldest[0].Key.Application))
-		}
-		if topic != "" {
-			keys += " --topic " + shellQuote(topic)
-		}
-		group(g, "dead: "+g.Error, "these are dead letters; when the cause is fixed", "replay", keys)
-	}
-	if survey.Running.Count+survey.Retrying.Count+len(survey.Dead) == 0 {
-		fmt.Fprintf(w, "No key is dead, or has been running or retrying for %v.\n", olderThan)
-		fmt.Fprintln(w, "For messages without a record, look at the broker's lag and its dead-letter queue.")
-	}
+	group(survey.Running, "running for long, or held by a consumer that is gone", "if it hangs", "release")
+	group(survey.Retrying, "retrying", "if no retry comes", "replay")
 }
 
-// printSome prints up to three entries, and how many of the total are left out.
+// lettersShown is how many dead letters of each error stuck prints without --all.
+const lettersShown = 10
+
+func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.DeadLetters) {
+	if len(letters.Open) == 0 {
+		return
+	}
+	for _, g := range letters.Groups() {
+		fmt.Fprintf(w, "%d dead: %s\n", g.Count, g.Error)
+		if !o.all {
+			g.Oldest = g.Oldest[:min(g.Count, lettersShown)]
+		}
+		printSome(w, g.Oldest, g.Count)
+		if !letters.ReplayTogether {
+			op.printRemedy(w, "these are dead letters; when the cause is fixed", "replay",
+				"--status dead --error "+shellQuote(g.Error)+o.scope(op, g.Oldest[0]))
+		}
+		fmt.Fprintln(w)
+	}
+	scope := o.scope(op, letters.Open[0])
+	fmt.Fprintln(w, "For the dead letters, which --all lists in full:")
+	if letters.ReplayTogether {
+		op.printRemedy(w, "to keep their order, replay them together", "replay", "--status dead"+scope)
+	}
+	op.printRemedy(w, "to run one", "replay", "--message-id MESSAGE-ID"+scope)
+	op.printRemedy(w, "if one need not run", "dismiss", "MESSAGE-ID"+scope)
+}
+
+// scope returns the flags that make another command select within the same application and topic.
+func (o *stuckFlags) scope(op *operator, example admin.Entry) (flags string) {
+	if op.application == "" || op.application != op.config.KeyApplication() {
+		flags += " --application " + shellQuote(cmp.Or(op.application, example.Key.Application))
+	}
+	if o.topic != "" {
+		flags += " --topic " + shellQuote(o.topic)
+	}
+	return flags
+}
+
+func (op *operator) printRemedy(w io.Writer, when, verb, arguments string) {
+	fmt.Fprintf(w, "  %s: dedupctl %s -c %s %s --reason WHY\n", when, verb, shellQuote(op.file), arguments)
+}
+
+// printSome prints the entries, and how many of the total are left out.
 func printSome(w io.Writer, entries []admin.Entry, of int) {
-	entries = entries[:min(len(entries), 3)]
 	for _, e := range entries {
-		fmt.Fprintf(w, "  %v  %s  %s\n", e.Key, statusSince(e), owner(e))
+		fmt.Fprintf(w, "  %s  %s  %s", nameOf(e), statusSince(e), owner(e))
+		if e.Message != nil && e.Message.Note != "" {
+			fmt.Fprintf(w, "  (%s)", e.Message.Note)
+		}
+		fmt.Fprintln(w)
+		if e.ErrorText != "" {
+			fmt.Fprintln(w, "    error text:", e.ErrorText)
+		}
 		printSteps(w, e)
 	}
 	if of > len(entries) {
 		fmt.Fprintf(w, "  and %d more\n", of-len(entries))
 	}
+}
+
+// nameOf returns the key of an entry, after its message ID if it stands for a message. The ID may come from a file, so
+// its control characters are escaped.
+func nameOf(e admin.Entry) string {
+	if e.Message == nil {
+		return e.Key.String()
+	}
+	return strings.Trim(strconv.Quote(e.Message.ID), `"`) + "  " + e.Key.String()
 }

@@ -267,10 +267,21 @@ func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
 	return admin.Message{
 		Key: d.Key, Number: d.Message, ID: id, Sent: r.Timestamp, Sequence: r.Offset,
 		Topic: q.Topic, Queue: q.Name, Offset: stored.Offset, Stored: stored.Timestamp,
-		Policy: d.Policy, Ordered: d.Ordered, Fallback: d.Fallback, Err: err,
+		Policy: d.Policy, Ordered: d.Ordered, OrderKey: b.orderKey(r), Fallback: d.Fallback, Err: err,
 		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,
 		Send: func(ctx context.Context) error { return b.send(ctx, r) },
 	}
+}
+
+// orderKey returns a text that is the same for the records that the listener runs in order.
+func (b *Broker) orderKey(r *kgo.Record) string {
+	if b.listener.options.Order != OrderKey {
+		return strconv.Itoa(int(r.Partition))
+	}
+	if r.Key == nil { // Such a record keeps no order.
+		return fmt.Sprintf("%d@%d", r.Partition, r.Offset)
+	}
+	return strconv.Itoa(int(r.Partition)) + " " + string(r.Key)
 }
 
 // unreadable explains a failed request. It wraps admin.ErrIncomplete if Kafka has answered with an error code, such as

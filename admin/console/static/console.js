@@ -21,7 +21,7 @@ function replace(part, html) {
 function showSelection(event) {
   const all = byId('all');
   if (!all) return;
-  const rows = [...all.form.querySelectorAll('[name=key]')];
+  const rows = [...all.form.querySelectorAll('[data-actions]')];
   if (event.target === all) rows.forEach(row => row.checked = all.checked);
   const selected = rows.filter(row => row.checked);
   all.checked = selected.length === rows.length;

@@ -1,0 +1,57 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// fillLetters gives the view the open dead letters: all of them, or those with the class of error in the form.
+func (c *console) fillLetters(ctx context.Context, v *view) (err error) {
+	v.Letters, err = c.letters.get(ctx)
+	if class := v.Form.Get("error"); class != "" {
+		v.Letters.Open = slices.DeleteFunc(slices.Clone(v.Letters.Open), func(e admin.Entry) bool { return e.Error != class })
+	}
+	v.Entries = v.Letters.Open[:min(len(v.Letters.Open), maxShown)]
+	return err
+}
+
+func (c *console) groupedLetters(ctx context.Context, v *view) update {
+	v.Err = c.fillLetters(ctx, v)
+	return c.parts(v, "dead")
+}
+
+func (c *console) listedLetters(ctx context.Context, v *view) update {
+	v.Err = c.fillLetters(ctx, v)
+	return c.parts(v, "letter-rows")
+}
+
+// chosenLetters returns the open dead letters that a form selects: by their names, by their class of error, or all.
+func (c *console) chosenLetters(ctx context.Context, v *view) (_ []admin.Entry, err error) {
+	names := v.Form["message"]
+	if len(names) > maxShown {
+		return nil, fmt.Errorf("%w: %d messages are selected, want up to %d", store.ErrInvalid, len(names), maxShown)
+	}
+	v.Letters, err = c.admin.DeadLetters(ctx, admin.Selection{Error: v.Form.Get("error")})
+	chosen := slices.DeleteFunc(v.Letters.Open, func(e admin.Entry) bool {
+		return !slices.Contains(names, "all") && !slices.Contains(names, e.Message.Name)
+	})
+	if err == nil && len(chosen) == 0 {
+		return nil, errStale
+	}
+	return chosen, err
+}
+
+// LetterActions returns the actions that the visitor may apply to a dead letter.
+func (v *view) LetterActions() []admin.Action {
+	switch {
+	case v.Who == "":
+		return nil
+	case v.admin.HasBroker():
+		return []admin.Action{admin.Replay, admin.Dismiss}
+	}
+	return []admin.Action{admin.Dismiss}
+}

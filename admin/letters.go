@@ -1,0 +1,238 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// MessageRef names the message that an [Entry] stands for. To replay a message of your choice, set ID and its position.
+type MessageRef struct {
+	ID string `json:"id"` // see Message.ID; several messages can have the same
+
+	// The position of a copy of the message, as in Message. Queue is "" if it is unknown.
+	Topic  string `json:"topic,omitempty"`
+	Queue  string `json:"queue,omitempty"`
+	Offset int64  `json:"offset"`
+
+	// Admin.DeadLetters sets these fields.
+	Name string `json:"name,omitempty"` // unique, unlike ID
+	Note string `json:"note,omitempty"` // why a plain replay may not work
+
+	letter inventory.ID
+}
+
+// DeadLetters lists the dead letters that are open: their key was not done since, and nobody has dismissed them.
+type DeadLetters struct {
+	// Open has an entry for each message, the oldest first. It has the status Dead, a Message and no Record. Its Key.ID
+	// is "" if the message has no readable key.
+	Open []Entry
+
+	// ReplayTogether is true if messages that must run in order have different classes of error, so that replaying one
+	// class after another could change their order.
+	ReplayTogether bool
+
+	Unseen error // why there may be more; nil only if the store and the whole dead-letter queue were read
+}
+
+// Groups returns the open dead letters by the class of their error, the largest group first.
+func (d DeadLetters) Groups() (groups []Group) {
+	positions := map[string]int{}
+	for _, e := range d.Open {
+		if _, known := positions[e.Error]; !known {
+			positions[e.Error] = len(groups)
+			groups = append(groups, Group{Error: e.Error})
+		}
+		g := &groups[positions[e.Error]]
+		g.Count++
+		g.Oldest = append(g.Oldest, e)
+	}
+	slices.SortFunc(groups, func(a, b Group) int { return cmp.Or(b.Count-a.Count, cmp.Compare(a.Error, b.Error)) })
+	return groups
+}
+
+// DeadLetters returns the selected dead letters, both those that consumers have listed in the store and those in the
+// broker's dead-letter queue. Selection.ID may be a business key, or the ID or Name of a message. It changes nothing,
+// and returns an error only if s is invalid or the store fails. Pass the entries to [Admin.Apply].
+func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, error) {
+	if err := s.Validate(); err != nil {
+		return DeadLetters{}, err
+	}
+	all, err := a.letters.read(ctx)
+	if err != nil {
+		return DeadLetters{}, err
+	}
+	d := DeadLetters{Open: []Entry{}, Unseen: errors.Join(all.errStore, all.errQueue)}
+	anyKey := s
+	anyKey.ID = ""
+	classes := map[string]string{} // by order group
+	for _, l := range all.byID {
+		e := l.entry(all.errQueue == nil)
+		named := s.ID == e.Message.ID || s.ID == e.Message.Name
+		selected := s.matches(&e) || (named && anyKey.matches(&e))
+		if l.State != inventory.Open || !selected || cmp.Or(s.Error, e.Error) != e.Error {
+			continue
+		}
+		d.Open = append(d.Open, e)
+		if group := l.queued.orderGroup(); group != "" {
+			d.ReplayTogether = d.ReplayTogether || cmp.Or(classes[group], e.Error) != e.Error
+			classes[group] = e.Error
+		}
+	}
+	slices.SortFunc(d.Open, func(a, b Entry) int {
+		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Message.Name, b.Message.Name))
+	})
+	return d, nil
+}
+
+// letter is a dead letter in any state.
+type letter struct {
+	inventory.Entry
+	recorded bool    // the store lists it as dead
+	queued   Message // its last copy in the dead-letter queue, without Body and Send; zero if none was seen
+}
+
+// entry returns the letter as it is listed. queueRead says that the whole dead-letter queue was read.
+func (l *letter) entry(queueRead bool) Entry {
+	digest := fnv.New64a()
+	fmt.Fprint(digest, l.ID())
+	name := fmt.Sprintf("%016x", digest.Sum64())
+	m := &MessageRef{
+		ID: printable(cmp.Or(l.queued.ID, l.MessageID, name), ""), Name: name, letter: l.ID(),
+		Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
+	}
+	k := l.Key
+	k.ID = cmp.Or(k.ID, l.queued.Key.ID) // The key setting may have been corrected since.
+	switch {
+	case queueRead && !l.queued.Dead:
+		m.Note = "not in the dead-letter queue"
+	case k.ID == "":
+		m.Note = "has no readable key"
+	case l.Conflict:
+		m.Note = "may differ from another message with its key"
+	case !l.recorded:
+		m.Note = "not listed by a consumer, so it may have run"
+	}
+	return Entry{
+		Key: k, Status: Dead, Message: m, Since: report.Local(l.Died), Age: max(time.Since(l.Died), 0),
+		Owner: l.Process, Error: cmp.Or(l.Error, "unknown"), ErrorText: printable(l.ErrorText, ""),
+	}
+}
+
+// letterSet has all known dead letters, and says why each of the two sources may have more.
+type letterSet struct {
+	byID               map[inventory.ID]*letter
+	hadSteps           map[store.Key]bool // the keys that had steps when one of their messages died, and were not done since
+	errStore, errQueue error
+}
+
+// letterReader merges the dead letters that the store lists with those in the broker's dead-letter queue.
+type letterReader struct {
+	store  store.Store
+	broker Broker // may be nil
+	reader reader
+}
+
+// queueTimeout limits the reading of the dead-letter queue.
+const queueTimeout = 30 * time.Second
+
+var errQueueNotRead = errors.New("the dead-letter queue was not read")
+
+func (lr letterReader) read(ctx context.Context) (letterSet, error) {
+	// The queue is read first, so that a message which dies meanwhile is found with its entry.
+	queued, errQueue := lr.readQueue(ctx)
+	list, err := inventory.Read(ctx, lr.store, lr.reader.application)
+	if err != nil {
+		return letterSet{}, err
+	}
+	set := letterSet{byID: map[inventory.ID]*letter{}, hadSteps: map[store.Key]bool{}, errQueue: errQueue}
+	if list.MissingDead > 0 {
+		set.errStore = fmt.Errorf("the store's list lacks up to %d dead letters, so they are shown only while the "+
+			"dead-letter queue has them", list.MissingDead)
+	}
+	for _, e := range list.Entries {
+		if e.Steps && e.State != inventory.Resolved {
+			set.hadSteps[e.Key.Bounded()] = true
+		}
+		m, inQueue := queued[e.ID()]
+		if inQueue || e.Dead() {
+			l := &letter{Entry: e, recorded: e.Dead(), queued: m}
+			l.Died = cmp.Or(e.Died, m.Stored)
+			set.byID[e.ID()] = l
+		}
+	}
+	var unlisted []inventory.Entry
+	for id, m := range queued {
+		if set.byID[id] == nil {
+			unlisted = append(unlisted, inventory.Entry{
+				Key: m.Key, Number: m.Number, Fingerprint: m.Fingerprint, Conflict: m.Err != nil, Died: m.Stored,
+			})
+		}
+	}
+	if err := inventory.FillStates(ctx, lr.store, unlisted); err != nil {
+		return letterSet{}, err
+	}
+	for _, e := range unlisted {
+		set.byID[e.ID()] = &letter{Entry: e, queued: queued[e.ID()]}
+	}
+	return set, nil
+}
+
+// readQueue returns up to maxSelected of the latest messages in the dead-letter queue. An error means that it may have
+// more.
+func (lr letterReader) readQueue(ctx context.Context) (map[inventory.ID]Message, error) {
+	if lr.broker == nil {
+		return nil, errQueueNotRead
+	}
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
+	defer cancel()
+	queues, errQueues := lr.broker.Queues(ctx, DeadLetterTopic)
+	var ranges []Range
+	for _, q := range queues {
+		if q.Oldest < q.End {
+			ranges = append(ranges, Range{q, q.Oldest, q.End})
+		}
+	}
+	depth := int64(maxSelected / max(len(ranges), 1))
+	ranges, older := splitLatest(ranges, depth)
+	var errLeftOut error
+	if len(older) > 0 {
+		errLeftOut = fmt.Errorf("only the latest %d messages of each queue were read", depth)
+	}
+	found := map[inventory.ID]Message{}
+	errRead := lr.broker.Read(ctx, ranges, func(m Message) bool {
+		if !lr.reader.covers(m.Key.Application) {
+			errLeftOut = errors.New("the broker is configured for another application")
+			return false
+		}
+		m.Body = nil
+		m.Send = nil
+		found[inventory.IDOf(m.Key, m.Number)] = m
+		return true
+	})
+	if err := errors.Join(errQueues, errRead, errLeftOut, lr.checkOneApplication(ctx)); err != nil {
+		return found, fmt.Errorf("%w in full: %w", errQueueNotRead, err)
+	}
+	return found, nil
+}
+
+// checkOneApplication returns an error if several applications are listed, because the broker reads the dead letters
+// of only one.
+func (lr letterReader) checkOneApplication(ctx context.Context) error {
+	if lr.reader.application != "" {
+		return nil
+	}
+	reports, err := lr.reader.reports(ctx)
+	if slices.ContainsFunc(reports, func(r report.Report) bool { return r.Application != reports[0].Application }) {
+		return errors.New("each application has its own, so use the configuration of each")
+	}
+	return err
+}

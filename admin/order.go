@@ -1,0 +1,114 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var errEarlierUnfinished = errors.New("not sent, because the consumer keeps order and an earlier message is not " +
+	"done: replay or dismiss that one first")
+
+// orderGroup returns a text that is the same for messages that must run in their original order, or "" if the
+// consumer keeps no order.
+func (m *Message) orderGroup() string {
+	if !m.Ordered {
+		return ""
+	}
+	return m.Key.Topic + " " + m.OrderKey
+}
+
+// sortForReplay returns the entries in the original order of their messages, if the consumer keeps order. It has to
+// find each message for that, and keeps only its position.
+func (mf messageFinder) sortForReplay(ctx context.Context, c Change, entries []Entry) ([]Entry, error) {
+	if len(entries) <= pageSize { // Each page is sorted when its messages have been found.
+		return entries, nil
+	}
+	var all []keyChange
+	for part := range slices.Chunk(entries, pageSize) {
+		changes := changesOf(part)
+		if err := mf.findMessages(ctx, c, changes); err != nil {
+			return nil, err
+		}
+		for _, s := range changes {
+			if s.message != nil && !s.message.Ordered {
+				return entries, nil
+			}
+			s.message = nil
+			all = append(all, s)
+		}
+	}
+	sortChanges(all)
+	sorted := make([]Entry, len(all))
+	for i := range all {
+		sorted[i] = all[i].Entry
+	}
+	return sorted, nil
+}
+
+func sortChanges(changes []keyChange) {
+	slices.SortStableFunc(changes, func(a, b keyChange) int { return cmp.Compare(a.sequence, b.sequence) })
+}
+
+// rounds yields the sorted changes in parts that must be applied one after another.
+func rounds(changes []keyChange) iter.Seq[[]keyChange] {
+	return func(yield func([]keyChange) bool) {
+		now, later := nextRound(changes)
+		for len(now) > 0 && yield(now) {
+			now, later = nextRound(later)
+		}
+	}
+}
+
+// nextRound splits sorted changes into those that can be applied concurrently, and those that must wait for an earlier
+// change with the same key or in the same order group.
+func nextRound(changes []keyChange) (now, later []keyChange) {
+	keys := map[store.Key]bool{}
+	groups := map[string]bool{}
+	for _, s := range changes {
+		if keys[s.Entry.Key] || groups[s.orderGroup] {
+			later = append(later, s)
+		} else {
+			now = append(now, s)
+		}
+		if s.message != nil && s.Err == nil {
+			keys[s.Entry.Key] = true
+		}
+		groups[s.orderGroup] = s.orderGroup != ""
+	}
+	return now, later
+}
+
+// stoppedGroups has each order group or whole topic in which a replay has not succeeded.
+type stoppedGroups map[string]bool
+
+// addMissing stops the topic of each named message that was not found, because its order group is unknown.
+func (g stoppedGroups) addMissing(changes []keyChange) {
+	for _, s := range changes {
+		if s.Entry.Message != nil && s.message == nil {
+			g[s.Entry.Key.Topic] = true
+		}
+	}
+}
+
+// addFailed stops the groups of the changes that have failed.
+func (g stoppedGroups) addFailed(changes []keyChange) {
+	for _, s := range changes {
+		if s.Err != nil && s.orderGroup != "" {
+			g[s.orderGroup] = true
+		}
+	}
+}
+
+// refuse sets an error on each change whose group is stopped.
+func (g stoppedGroups) refuse(changes []keyChange) {
+	for i := range changes {
+		if s := &changes[i]; s.Err == nil && s.orderGroup != "" && (g[s.orderGroup] || g[s.Entry.Key.Topic]) {
+			s.Err = errEarlierUnfinished
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// selectTargets returns the keys or the messages that a command changes.
+func (o *changeFlags) selectTargets(
+	ctx context.Context, op *operator, args []string,
+) (*admin.Admin, []admin.Entry, error) {
+	replays := o.Action == admin.Replay && len(args) == 0 && o.keys.tag == ""
+	switch {
+	case o.from != "":
+		return o.selectFromFile(ctx, op, args)
+	case o.Action == admin.Dismiss && len(args) > 0:
+		return nil, nil, usageError("dismiss takes a message ID or a business ID, not a whole key")
+	case o.Action == admin.Dismiss && o.keys == keySelector{}:
+		return nil, nil, usageError("MESSAGE-ID is missing: dedupctl stuck lists them; --status dead selects all")
+	case replays && o.MessageID != "" && o.keys.ID == "":
+		o.keys.ID = o.MessageID
+		return o.selectDeadLetters(ctx, op)
+	case o.Action == admin.Dismiss, replays && o.MessageID == "" && o.keys.Status == admin.Dead:
+		return o.selectDeadLetters(ctx, op)
+	}
+	a, entries, err := op.selectEntries(ctx, &o.keys, args, o.searchLimits())
+	noRecord := len(entries) == 0 && (err == nil || errors.Is(err, errors.ErrUnsupported))
+	if !noRecord || !replays || o.MessageID != "" || !o.keys.byID() {
+		return a, entries, err
+	}
+	// The ID may be that of a message, or of a dead letter that has outlived its record.
+	withBroker, letters, errLetters := o.selectDeadLetters(ctx, op)
+	if errors.Is(errLetters, errNoDeadLetter) {
+		return a, nil, err
+	}
+	return withBroker, letters, errLetters
+}
+
+var errNoDeadLetter = errors.New("no open dead letter that matches was found: dedupctl stuck lists them")
+
+// selectDeadLetters returns the open dead letters that the flags select.
+func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*admin.Admin, []admin.Entry, error) {
+	a, letters, err := op.deadLetters(ctx, o.keys.Selection)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(letters.Open) == 0 {
+		return nil, nil, errors.Join(errNoDeadLetter, verdict("", letters.Unseen))
+	}
+	if o.keys.ID == "" {
+		o.unseen = letters.Unseen
+	}
+	var names []string
+	for _, e := range letters.Open {
+		if o.keys.ID != "" && e.Message.ID == o.keys.ID {
+			names = append(names, e.Message.Name)
+		}
+	}
+	if len(names) > 1 {
+		return nil, nil, usageError("several messages have this ID, so give one of these: " + strings.Join(names, " "))
+	}
+	return a, letters.Open, nil
+}
+
+// deadLetters lists the open dead letters. It reads the dead-letter queue too, if the file describes that consumer.
+func (op *operator) deadLetters(ctx context.Context, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
+	var errBroker error
+	switch {
+	case op.noBroker:
+		errBroker = errors.New("the file names no broker: " + addBroker)
+	case op.incomplete == nil && op.application != everyApplication && op.application != op.config.KeyApplication():
+		errBroker = errors.New("the file is that of another application")
+	default:
+		errBroker = op.openBroker(ctx)
+	}
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil, admin.DeadLetters{}, err
+	}
+	letters, err := a.DeadLetters(ctx, s)
+	if errBroker != nil { // Only the text is kept, because a mistake in the file would change the exit code.
+		letters.Unseen = errors.Join(letters.Unseen, errors.New(errBroker.Error()))
+	}
+	return a, letters, err
+}
+
+// selectFromFile returns the messages that the file of --from lists.
+func (o *changeFlags) selectFromFile(
+	ctx context.Context, op *operator, args []string,
+) (*admin.Admin, []admin.Entry, error) {
+	if len(args) > 0 || o.keys != (keySelector{}) || o.MessageID != "" {
+		return nil, nil, usageError("give --from or another selection, not both")
+	}
+	input := op.stdin
+	if o.from != "-" {
+		f, err := os.Open(o.from)
+		if err != nil {
+			return nil, nil, usageError("--from: " + err.Error())
+		}
+		defer f.Close()
+		input = f
+	}
+	entries, err := readUnaccounted(input)
+	if err != nil {
+		return nil, nil, usageError("--from wants the output of dedupctl audit -o json: " + err.Error())
+	}
+	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.ID != "" && !op.consumes(e.Key) }) {
+		return nil, nil, usageError("--from lists a key whose application, topic or tag is not in the configuration")
+	}
+	if len(entries) == 0 {
+		return nil, nil, errors.New("--from lists no unaccounted message")
+	}
+	a, err := op.admin(ctx)
+	return a, entries, err
+}
+
+// Limits of the file of --from.
+const (
+	maxListed    = 100_000
+	maxLineBytes = 16 << 20 // The summary of an audit names every queue.
+)
+
+// auditedLine is a line of the file of --from.
+type auditedLine struct {
+	Status, Topic, Queue, Key string
+	Offset                    int64
+	MessageID                 string `json:"message_id"`
+}
+
+// readUnaccounted returns an entry for each unaccounted message in the JSON output of an audit, without duplicates.
+func readUnaccounted(input io.Reader) (entries []admin.Entry, _ error) {
+	lines := bufio.NewScanner(input)
+	lines.Buffer(nil, maxLineBytes)
+	seen := map[admin.MessageRef]bool{}
+	for n := 1; lines.Scan(); n++ {
+		var m auditedLine
+		if len(bytes.TrimSpace(lines.Bytes())) > 0 && json.Unmarshal(lines.Bytes(), &m) != nil {
+			return nil, fmt.Errorf("line %d is not such a JSON object", n)
+		}
+		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
+		switch {
+		case m.MessageID == "" || (m.Status != "" && m.Status != "unaccounted") || seen[ref]:
+			continue
+		case m.Topic == "" || m.Queue == "" || m.Offset < 0:
+			return nil, fmt.Errorf("line %d lacks topic, queue or offset", n)
+		case len(entries) == maxListed:
+			return nil, fmt.Errorf("it lists more than %d messages: split the file", maxListed)
+		}
+		seen[ref] = true
+		k, _ := store.ParseKey(m.Key) // The key is optional, because the replay computes it from the message.
+		k.Topic = m.Topic
+		entries = append(entries, admin.Entry{Key: k, Status: admin.Absent, Message: &ref})
+	}
+	return entries, lines.Err()
+}
