@@ -163,7 +163,8 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 // keyChange holds the progress and the result of an operator's action, such as a replay, on one key.
 type keyChange struct {
 	Result
-	caches foreignCaches
+	caches   foreignCaches
+	mayBlock bool // MarkDone: an ordered queue may be waiting for the key
 
 	// The following fields are used only by Replay.
 	message *Message
@@ -203,6 +204,9 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 		case c.Action != Replay && c.Action != Dismiss:
 			s.Err = errors.New("this action needs a key, not a message")
 		}
+	}
+	if c.Action == MarkDone {
+		return changes, a.planUnblocking(ctx, changes, nodes)
 	}
 	if c.Action != Replay {
 		return changes, nil
@@ -244,12 +248,13 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 		begun.Go(func() {
 			defer func() { <-slots }()
 			s.Err = a.writer.write(context.WithoutCancel(ctx), c, s)
-			if s.sent.IsZero() {
+			if s.sent.IsZero() && !s.awaitsQueue() {
 				finish(s.Result)
 			}
 		})
 	}
 	begun.Wait()
+	a.endPauses(ctx, changes, finish)
 	for i := range changes {
 		if !changes[i].sent.IsZero() {
 			sent = append(sent, &changes[i])

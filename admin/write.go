@@ -83,14 +83,22 @@ func (w writer) actWithAudit(ctx context.Context, c Change, s *keyChange) error 
 	if c.Force {
 		audit = audit.With("forced", true)
 	}
-	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
-		return fmt.Errorf("%w: %w", errUnaudited, err)
+	if err := writeAudit(ctx, audit); err != nil {
+		return err
 	}
 	if err := w.act(ctx, c, s); err != nil {
 		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
 		return err
 	}
 	s.Changed = true
+	return nil
+}
+
+// writeAudit writes an audit line, whatever the level of the logger.
+func writeAudit(ctx context.Context, audit *slog.Logger) error {
+	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
+		return fmt.Errorf("%w: %w", errUnaudited, err)
+	}
 	return nil
 }
 

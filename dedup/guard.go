@@ -212,6 +212,12 @@ func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Contex
 // wait for their record, which is still retried until [Guard.Flush] ends. Running handlers go on.
 func (g *Guard) StopWaiting() { g.stopWaiting() }
 
+// Cancel cancels the context of the handler or Verifier that this guard is running for a key and a [Delivery].Message,
+// and reports whether there is one. The claim is still renewed, and a success is still recorded.
+func (g *Guard) Cancel(k store.Key, message uint64, cause error) bool {
+	return g.scheduler.cancel(k, message, cause)
+}
+
 // clock is a monotonic clock. All parts of a guard have the same epoch.
 type clock struct{ epoch time.Time }
 

@@ -44,6 +44,19 @@ func (s *scheduler) longest(n int) map[string]time.Duration {
 	return times
 }
 
+// cancel cancels the context of a message's run, and reports whether there is one.
+func (s *scheduler) cancel(k store.Key, message uint64, cause error) (found bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.runs {
+		if r.message == message && r.key == k {
+			r.ctx.cancel(cause)
+			found = true
+		}
+	}
+	return found
+}
+
 // add starts tracking the lease and time limit of each run that is about to call its handler or Verifier, and gives
 // it a context derived from ctx. It ignores other runs, and those added before.
 func (s *scheduler) add(ctx context.Context, runs ...*run) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -42,7 +41,7 @@ var errDirect = errors.New("listener: a message that is resent directly could ov
 // A failed message blocks its queue and runs again after 1 s, then after twice as long each time, up to 30 s. It
 // becomes a dead letter only through [dedup.Permanent], Policy.MaxAttempts, Options.MaxReconsumeTimes or
 // a key that cannot be read (see key.Missing). Waiting for a busy key or for the store uses no attempt and has no
-// limit. The gauge queue_blocked_seconds shows how long a queue has been blocked.
+// limit. dedupctl stuck shows the message that blocks a queue, and dedupctl dead-letter moves it aside.
 //
 // Handlers, and callbacks passed to Wrap, get one message in each call. Its ReconsumeTimes counts its failures in
 // this process. To choose the pause after a failure, set SuspendCurrentQueueTimeMillis in the callback. If the callback
@@ -66,7 +65,6 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
 	o.orderly = true
 	o.Parallel = cmp.Or(o.Parallel, 1)
-	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), &l.queues)
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
 	}
@@ -143,12 +141,13 @@ func (l *DedupOrderlyListener) consumeNext(
 	}
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
-	defer l.queues.leave(q)
-	paused := time.Now().Before(q.head.due) && rmq.SimulationOf(ctx) == nil
+	defer q.leave()
+	paused := time.Now().Before(q.head.due) && !q.head.Hurried() && rmq.SimulationOf(ctx) == nil
 	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
+	q.head.Finish()
 	q.head = head{}
 	q.finished++
 	if q.finished == len(msgs) {
@@ -162,6 +161,11 @@ func (l *DedupOrderlyListener) consumeNext(
 func (l *DedupOrderlyListener) advance(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
 ) bool {
+	if h.Head == nil {
+		h.Head = l.core.NewHead(core.Position{
+			Topic: c.MQ.Topic, Broker: c.MQ.BrokerName, Queue: c.MQ.QueueId, Offset: m.QueueOffset, MessageID: m.MsgId,
+		})
+	}
 	if managed := l.consumers.Current(); managed != nil && h.batch == nil {
 		managed.Observe(ctx, m)
 	}
@@ -173,6 +177,7 @@ func (l *DedupOrderlyListener) advance(
 		l.deliver(ctx, c, h)
 	}
 	if h.action == core.DeadLetter {
+		h.Publishing()
 		return l.waitAfter(l.deadLetter(ctx, h), h)
 	}
 	return h.action == core.Acknowledge
@@ -184,7 +189,9 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	reconsumed := it.Source.ReconsumeTimes
 	it.Source.ReconsumeTimes = int32(h.failures)
 	it.Delivery.Redelivered = it.Delivery.Redelivered || h.action != 0
+	it.BeforeDelivery(h.Head)
 	l.core.Process(ctx, h.batch.Items, 1)
+	it.AfterDelivery(h.Head)
 	it.Source.ReconsumeTimes = reconsumed
 
 	pauses := []time.Duration{retry.Backoff(h.failures, firstPause, maxPause)}
@@ -206,6 +213,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
 	h.action = action
 	h.due = time.Now().Add(pause)
+	h.Pause(pause, nil)
 	h.failures += failed
 }
 

@@ -213,3 +213,16 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 		t.Error("the dead letters are not at the top of the overview")
 	}
 }
+
+func TestABrowserShowsBlockedQueues(t *testing.T) {
+	t.Parallel()
+	b, address := browse(t, newSite(t, ""))
+	for language, why := range map[string]string{"en": "its handler fails", "zh": "处理函数执行失败"} {
+		b.Open(address + "?lang=" + language)
+		b.Await("#blocked .group")
+		got := b.Run("return document.querySelector('#blocked').innerText")
+		if !strings.Contains(got, why) || !strings.Contains(got, "onload=alert") {
+			t.Errorf("got %q, want the message as plain text, and %q", got, why)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -48,6 +49,7 @@ type console struct {
 	stats   *cache[admin.Stats]
 	survey  *cache[admin.Survey]
 	letters *cache[admin.DeadLetters]
+	blocked *cache[admin.Blocked]
 	census  *cache[admin.Census]
 	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
@@ -71,6 +73,9 @@ func New(a *admin.Admin, o Options) http.Handler {
 		stats:    newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
 		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
 		census:   newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
+		blocked: newCache(func(ctx context.Context) (admin.Blocked, error) {
+			return a.Blocked(ctx, "", settings.BlockedAfter)
+		}),
 	}
 	c.letters = newCache(func(ctx context.Context) (admin.DeadLetters, error) {
 		return a.DeadLetters(ctx, admin.Selection{})
@@ -153,6 +158,7 @@ type view struct {
 	Survey  admin.Survey
 	Letters admin.DeadLetters
 	Census  admin.Census
+	Blocked admin.Blocked
 	Entries []admin.Entry
 	List    list
 	Tabs    []tab

@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
@@ -69,6 +70,12 @@ func newSite(t testing.TB, who string) *site {
 		t.Fatal(err)
 	}
 	if err := inventory.Save(ctx, s, inventory.Entry{Key: dead, MessageID: hostile, Error: hostile, ErrorText: hostile}); err != nil {
+		t.Fatal(err)
+	}
+	first := blocked.Message{Queue: hostile, MessageID: hostile, Key: hostile, Error: hostile, Why: blocked.Fails, Pause: time.Hour}
+	queues, _ := blocked.Report{Application: "billing", Process: hostile, Messages: []blocked.Message{first}, More: 1}.Metadata("a", 0)
+	queues[0].Retention = time.Hour
+	if err := s.PutMetadata(ctx, queues); err != nil {
 		t.Fatal(err)
 	}
 	o := console.Options{Configuration: hostile}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 )
 
@@ -108,6 +109,16 @@ var buttons = map[admin.Action]string{
 }
 
 var words = map[string]string{
+	blocked.Running:    "处理函数仍在执行，或在等待被锁住的幂等键",
+	blocked.Cancelled:  "处理函数已被取消，但还没有返回",
+	blocked.Fails:      "处理函数执行失败",
+	blocked.NoKey:      "消息没有业务键",
+	blocked.CannotRun:  "消息无法解码、算不出指纹，或它的 Topic 没有处理函数",
+	blocked.Busy:       "幂等键被另一个处理函数占用",
+	blocked.Corrupt:    "幂等键的记录已损坏",
+	blocked.Deferred:   "消息被存储、Verifier 或处理函数延后",
+	blocked.Publishing: "死信还没有发送并记录成功",
+
 	"Run again": "重新执行", "Release": "释放", "Mark as done": "标记为已完成", "Forget": "删除记录", "Dismiss": "忽略",
 	"absent": "无记录", "running": "消费中", "retrying": "待重试", "done": "已完成", "dead": "死信", "corrupt": "已损坏",
 	"finished": "已完成", "outcome unknown": "是否成功未知", "result lost": "已执行，结果丢失", "damaged": "步骤记录已损坏",

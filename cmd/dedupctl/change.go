@@ -139,10 +139,15 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 func (o *changeFlags) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
 	printSome(op.stderr, entries[:min(len(entries), 3)], len(entries))
 	fmt.Fprintln(op.stderr, o.Action.Effect())
+	return op.ask(ctx, fmt.Sprint(o.Action, " ", len(entries)))
+}
+
+// ask reports whether a person at a terminal answers the question with yes.
+func (op *operator) ask(ctx context.Context, question string) bool {
 	if !isTerminal(op.stdin) {
 		return false
 	}
-	fmt.Fprintf(op.stderr, "%s %d? [y/N] ", o.Action, len(entries))
+	fmt.Fprintf(op.stderr, "%s? [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() { // reading cannot be cancelled, so this goroutine may last until the program exits
 		line, _ := bufio.NewReader(op.stdin).ReadString('\n') // a read error counts as "no"
@@ -195,7 +200,7 @@ func printSteps(w io.Writer, e admin.Entry) {
 }
 
 // outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
-type outcomes struct{ total, fine, stillCached, failed, notRun, withSteps, skipped int }
+type outcomes struct{ total, fine, stillCached, stillBlocked, failed, notRun, withSteps, skipped int }
 
 func (n *outcomes) count(r admin.Result) {
 	switch {
@@ -209,6 +214,8 @@ func (n *outcomes) count(r admin.Result) {
 		n.failed++
 	case errors.Is(r.Err, admin.ErrNotRun):
 		n.notRun++
+	case errors.Is(r.Err, admin.ErrStillBlocked):
+		n.stillBlocked++
 	case r.Changed:
 		n.stillCached++
 	}
@@ -235,6 +242,7 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 	add(n.skipped, "of them not sent, because the key was done already")
 	add(n.failed, "failed")
 	add(n.notRun, admin.ErrNotRun.Error())
+	add(n.stillBlocked, "done, but the queue may still be blocked")
 	add(n.stillCached, "removed, but consumers may still skip it: restart them")
 	switch {
 	case err != nil:

@@ -5,6 +5,7 @@
 //	dedupctl get                                     -c FILE ID
 //	dedupctl ls | stuck | stats | doctor | serve     -c FILE
 //	dedupctl replay | release | mark-done | forget   -c FILE ID --reason WHY
+//	dedupctl dead-letter                             -c FILE MESSAGE-ID --reason WHY
 //	dedupctl consume -c FILE --exec COMMAND
 //	dedupctl consume -c FILE --step NAME=COMMAND --step NAME=COMMAND
 //	dedupctl produce -c FILE --topic TOPIC --key KEY

@@ -40,6 +40,7 @@ func (t *tool) root() *cobra.Command {
 		t.change(admin.Replay, "Send the message of a key again, and let it run"),
 		t.change(admin.Dismiss, "Take a dead letter off the list without running it"),
 		t.change(admin.Release, "Take a running key from its consumer"),
+		t.deadLetter(),
 		t.change(admin.MarkDone, "Record a key as done without running it"),
 		t.change(admin.Forget, "Remove the record of a key"),
 		t.consume(), t.produce(), t.demo(), t.size(),

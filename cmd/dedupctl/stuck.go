@@ -13,13 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // stuckFlags are the flags of "dedupctl stuck".
 type stuckFlags struct {
-	topic     string
-	olderThan time.Duration
-	all       bool
+	topic      string
+	olderThan  time.Duration
+	blockedFor time.Duration
+	all        bool
 }
 
 func (t *tool) stuck() *cobra.Command {
@@ -28,6 +30,7 @@ func (t *tool) stuck() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&o.topic, "topic", "", "only messages of this `TOPIC`")
 	f.DurationVar(&o.olderThan, "older-than", 5*time.Minute, "when a running or retrying key counts as stuck")
+	f.DurationVar(&o.blockedFor, "blocked-for", settings.BlockedAfter, "when an ordered queue counts as blocked")
 	f.BoolVar(&o.all, "all", false, "list every dead letter, not only the ten oldest of each error")
 	return c
 }
@@ -35,6 +38,7 @@ func (t *tool) stuck() *cobra.Command {
 // stuckReport is the output of "dedupctl stuck".
 type stuckReport struct {
 	admin.Survey
+	Blocked     admin.Blocked `json:"blocked"`
 	DeadLetters []admin.Entry `json:"dead_letters"`
 	Complete    bool          `json:"complete"` // every source was read
 }
@@ -47,6 +51,7 @@ func (r *stuckReport) problems() string {
 			parts = append(parts, fmt.Sprintf("%s: %d", what, n))
 		}
 	}
+	add("messages that block a queue", len(r.Blocked.Queues))
 	add("running for long", r.Running.Count)
 	add("retrying", r.Retrying.Count)
 	add("open dead letters", len(r.DeadLetters))
@@ -63,9 +68,14 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	unseen := errors.Join(letters.Unseen)
+	r.Blocked, err = a.Blocked(ctx, o.topic, min(o.olderThan, o.blockedFor))
+	if err != nil {
+		return err
+	}
+	unseen := errors.Join(unlistedQueues(r.Blocked), letters.Unseen)
 	r.Complete = unseen == nil
 	err = op.print(r, func(w io.Writer) {
+		op.printBlocked(w, r.Blocked)
 		op.printSurvey(w, r.Survey)
 		o.printDeadLetters(w, op, letters)
 		switch {

@@ -56,6 +56,7 @@ type Consumer[M any] struct {
 	broker     Broker[M]
 	store      store.Store
 	sweeper    *sweep.Loop // nil if the store needs none or NoSweep is set
+	heads      *heads      // nil if the consumer keeps no order
 	rules      map[string]*key.Topic
 	fallback   *key.Topic // for topics that are not in rules
 	handlers   handlers[M]
@@ -88,6 +89,10 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	c.handlerContext, c.cancelHandlers = context.WithCancelCause(context.Background())
 	c.Health = health.NewReporter(o.Application, o.Group, s, c.Log)
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), c.Health)
+	if b.Ordered {
+		c.heads = &heads{group: o.Group, finished: map[string]finishedHead{}}
+		o.Guard.Gaugers = append(o.Guard.Gaugers, c.heads)
+	}
 	var err error
 	if table, ok := store.As[store.Sweeper](s); ok && !o.NoSweep {
 		o.Sweep.Logger = cmp.Or(o.Sweep.Logger, c.Log)

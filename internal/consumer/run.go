@@ -34,6 +34,9 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	defer tasks.Wait()
 	defer stop()
 	if !c.Options.NoWatch {
+		if w := c.newHeadWatcher(); w != nil {
+			w.readRequests(ctx) // A handler that has forced this restart must not start again.
+		}
 		tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
 	}
 	if c.sweeper != nil {
@@ -63,6 +66,13 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 
 // Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
 func (c *Consumer[M]) Watch(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	var tasks backport.WaitGroup
+	defer tasks.Wait()
+	defer stop()
+	if w := c.newHeadWatcher(); w != nil {
+		tasks.Go(func() { w.run(ctx) })
+	}
 	return c.Guard.Watch(ctx, c.Options.Application)
 }
 

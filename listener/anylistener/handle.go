@@ -25,6 +25,7 @@ const (
 type call struct {
 	message Message
 	retries int
+	head    *consumer.Head
 
 	handler   func(context.Context) error
 	txHandler func(context.Context, *sql.Tx) error
@@ -98,8 +99,19 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 	if c.message.ID == "" {
 		c.message.identity = rand.Text()
 	}
+	c.head = l.consumer.NewHead(consumer.Position{Topic: c.message.Topic, Queue: -1, MessageID: c.message.identity})
+	if err := l.deliverUntilFinished(ctx, c); err != nil {
+		c.head.Drop()
+		return err
+	}
+	c.head.Finish()
+	return nil
+}
+
+// deliverUntilFinished returns nil when the message is done or Options.DeadLetter has taken it.
+func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	original := c.message.clone()
-	for pause := time.Duration(0); sleep.For(ctx, pause); {
+	for pause := time.Duration(0); c.pause(ctx, pause); {
 		var action consumer.Action
 		var cause error
 		action, pause, cause = l.deliver(ctx, c)
@@ -108,6 +120,7 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 		}
 		c.message.restore(&original)
 		if action == consumer.DeadLetter {
+			c.head.Publishing()
 			return l.deadLetter(ctx, c.message, cause)
 		}
 	}
@@ -147,13 +160,26 @@ func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.
 	if c.txHandler != nil {
 		it.Delivery.Tx = c.run
 	}
+	it.BeforeDelivery(c.head)
 	l.consumer.Process(delivery, batch.Items, 1)
+	it.AfterDelivery(c.head)
 	interrupted := l.consumer.Interrupted(delivery, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
 	if action == consumer.DeadLetter {
 		l.consumer.Guard.MarkDead(delivery, l.consumer.DeadDelivery(it), it.Result)
 	}
 	return action, pause, it.Result.Err
+}
+
+// pause waits for d, or until an operator ends the pause. It returns false if ctx has ended.
+func (c *call) pause(ctx context.Context, d time.Duration) bool {
+	if d > 0 {
+		pausing, wake := context.WithCancel(ctx)
+		defer wake()
+		c.head.Pause(d, wake)
+		sleep.For(pausing, d)
+	}
+	return ctx.Err() == nil
 }
 
 // run calls the user's handler. tx is nil outside HandleTx.

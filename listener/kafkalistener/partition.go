@@ -1,9 +1,12 @@
 package kafkalistener
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
 // partition is the state of one Kafka partition that is assigned to this consumer.
@@ -30,10 +33,26 @@ type item struct {
 	partition *partition
 	size      int
 	key       string
-	ordered   bool        // the item must run in order with the other items of its key
-	next      *item       // the item that starts when this one is finished
-	timer     *time.Timer // set while the item waits for a retry
+	ordered   bool           // the item must run in order with the other items of its key
+	next      *item          // the item that starts when this one is finished
+	timer     *time.Timer    // set while the item waits for a retry
+	head      *consumer.Head // set from the first delivery on, if the listener keeps order
 	finished  bool
+}
+
+// position returns where the record was fetched. A record from the retry topic keeps the ID of its original.
+func (it *item) position() consumer.Position {
+	p := consumer.Position{Topic: it.partition.topic, Queue: int(it.partition.partition), Offset: it.offset}
+	if it.record.Topic != p.Topic {
+		p.MessageID = fmt.Sprintf("%d@%d", it.record.Partition, it.record.Offset)
+	}
+	return p
+}
+
+// dropHead notes that the record gets no further delivery in this process.
+func (it *item) dropHead() {
+	it.head.Drop()
+	it.head = nil
 }
 
 // markFinished advances the partition's offset for the next commit, up to the first record that is still pending.

@@ -52,6 +52,12 @@ func (s *scheduler) release(p *partition) <-chan struct{} {
 		if it.timer != nil {
 			it.timer.Stop()
 			it.timer = nil
+			it.dropHead()
+		}
+	}
+	for _, it := range s.ready.items {
+		if it.partition == p {
+			it.dropHead()
 		}
 	}
 	return p.idle

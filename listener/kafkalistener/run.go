@@ -129,8 +129,23 @@ func (r *run) dispatch(ctx context.Context) {
 		go func() {
 			batch := r.consumer.NewBatch(items)
 			defer r.consumer.Release(batch)
+			if r.options.Order != OrderNone {
+				r.trackHeads(batch.Items)
+			}
 			r.consumer.ProcessEach(ctx, batch.Items, settle)
 		}()
+	}
+}
+
+// trackHeads lets operators see and move the records that are about to be delivered, because later records wait for
+// them.
+func (r *run) trackHeads(items []*consumer.Item[*item]) {
+	for _, next := range items {
+		it := next.Source
+		if it.head == nil {
+			it.head = r.consumer.NewHead(it.position())
+		}
+		next.BeforeDelivery(it.head)
 	}
 }
 
@@ -138,6 +153,7 @@ func (r *run) dispatch(ctx context.Context) {
 // process, or sends the record to the retry or dead-letter topic in the background.
 func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	it := delivered.Source
+	delivered.AfterDelivery(it.head)
 	result := &delivered.Result
 	interrupted := r.consumer.Interrupted(ctx, delivered)
 	r.scheduler.releaseWorker()
@@ -150,6 +166,7 @@ func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 	case retryInTopic:
 		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
 	case deadLetter:
+		it.head.Publishing()
 		go r.forwardDead(it, delivered.Delivery, *result)
 	}
 }

@@ -102,14 +102,17 @@ func (s *scheduler) start(it *item) {
 }
 
 func (s *scheduler) startAfter(it *item, d time.Duration) {
-	it.timer = time.AfterFunc(d, func() {
+	endPause := func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if it.timer != nil {
+			it.timer.Stop()
 			it.timer = nil
 			s.start(it)
 		}
-	})
+	}
+	it.timer = time.AfterFunc(d, endPause)
+	it.head.Pause(d, endPause)
 }
 
 // maxReady is how many records may wait for a worker before polling stops. Partitions are not paused at this limit,
@@ -169,6 +172,8 @@ func (s *scheduler) retryAfter(it *item, d time.Duration) {
 	defer s.mu.Unlock()
 	if it.partition.idle == nil && !s.closed {
 		s.startAfter(it, max(d, 1))
+	} else {
+		it.dropHead()
 	}
 	it.partition.itemStopped()
 }
@@ -181,6 +186,8 @@ func (s *scheduler) finish(it *item) {
 	p := it.partition
 	it.finished = true
 	it.record = nil
+	it.head.Finish()
+	it.head = nil
 	p.bytes -= it.size
 	if it.next != nil {
 		s.start(it.next)

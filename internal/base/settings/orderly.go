@@ -18,3 +18,6 @@ func CheckOrderly(retention time.Duration, onStoreDown string) (errs []*FieldErr
 	}
 	return errs
 }
+
+// BlockedAfter is how long an ordered queue must wait for one message before dedupctl stuck and the page list it.
+const BlockedAfter = 10 * time.Second

@@ -37,6 +37,8 @@ func Run(t *testing.T, b Broker) {
 	}
 	if !b.UsersClient && !b.Ordered {
 		all = append(all, parallelScenarios()...)
+	} else {
+		all = append(all, scenario{name: "an operator frees a blocked queue", short: true, run: FreeBlockedQueue})
 	}
 	for _, s := range all {
 		if s.short || !b.Short {

@@ -1,0 +1,216 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ErrStillBlocked is wrapped when no consumer has confirmed in time that a queue has moved. The change is not undone.
+var ErrStillBlocked = errors.New("no consumer has confirmed that the queue has moved")
+
+// Blocked lists the ordered queues that wait for their first message.
+type Blocked struct {
+	Queues []BlockedQueue `json:"queues"` // the oldest first
+	More   int            `json:"more"`   // how many are not listed, of any topic and age; a process lists 256
+}
+
+// BlockedQueue is an ordered queue with its first message. With Kafka's order by key, a partition has one for each key
+// that waits. During a rebalance, two processes may report the same message.
+type BlockedQueue struct {
+	Application string    `json:"application"`
+	Topic       string    `json:"topic"`
+	Queue       string    `json:"queue"` // such as "orders/broker-a/3"; package anylistener knows only the topic
+	MessageID   string    `json:"message_id"`
+	Key         string    `json:"key,omitempty"`
+	Process     string    `json:"process"`           // host name and process id
+	Since       time.Time `json:"since"`             // when that process first delivered the message
+	Why         string    `json:"why"`               // such as "its handler fails"
+	Error       string    `json:"error,omitempty"`   // the class of the latest error
+	NextTry     time.Time `json:"next_try,omitzero"` // zero unless the message is pausing
+
+	request blocked.Request
+}
+
+// Blocked returns the queues of a topic, or of all topics for "", that are blocked for at least the given time,
+// including the rest of a pause. It knows only the queues of running consumers that use Run or Watch. They report a
+// failure after a second, and a running handler after four.
+func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	reports, err := blocked.Reports(ctx, a.monitor)
+	b := Blocked{Queues: []BlockedQueue{}}
+	for _, r := range reports {
+		if !a.reader.covers(r.Application) {
+			continue
+		}
+		b.More += r.More
+		for _, m := range r.Messages {
+			if (topic == "" || topic == m.Topic) && m.Age+m.Pause >= atLeast {
+				b.Queues = append(b.Queues, blockedQueueOf(r, m))
+			}
+		}
+	}
+	slices.SortFunc(b.Queues, func(p, q BlockedQueue) int {
+		return cmp.Or(p.Since.Compare(q.Since), cmp.Compare(p.Queue, q.Queue), cmp.Compare(p.MessageID, q.MessageID))
+	})
+	return b, err
+}
+
+func blockedQueueOf(r blocked.Report, m blocked.Message) BlockedQueue {
+	saved := time.Now().Add(-r.Age)
+	q := BlockedQueue{
+		Application: r.Application, Topic: m.Topic, Queue: m.Queue, MessageID: m.MessageID, Key: m.Key,
+		Process: r.Process, Since: report.Local(saved.Add(-m.Age)), Why: m.Why, Error: m.Error,
+		request: blocked.Request{Name: m.Name, Number: m.Number},
+	}
+	if m.Pause > 0 {
+		q.NextTry = report.Local(saved.Add(m.Pause))
+	}
+	return q
+}
+
+// Unblock moves the first message of a queue from [Admin.Blocked] to the dead-letter queue, and keeps its steps. It
+// uses Who, Reason, DryRun and Wait of c. A running handler is cancelled, and the queue waits until it has returned.
+//
+// Unblock returns when the queue has moved. The status is Dead, or Done if the message has succeeded meanwhile. After
+// [ErrStillBlocked] the request stays open for an hour, also for a consumer that gets the queue later. It never affects
+// a replay.
+func (a *Admin) Unblock(ctx context.Context, c Change, q BlockedQueue) (Status, error) {
+	c.Action = Release // Validate needs an action, and has the same rules for all.
+	if err := c.Validate(); err != nil || c.DryRun {
+		return "", err
+	}
+	if q.request.Name == "" || !a.reader.covers(q.Application) {
+		return "", fmt.Errorf("%w: the queue does not come from Blocked of this Admin", store.ErrInvalid)
+	}
+	audit := a.options.Audit.With("action", "dead-letter", "queue", q.Queue, "msgId", q.MessageID, "key", q.Key,
+		"who", c.Who, "reason", c.Reason)
+	if err := writeAudit(ctx, audit); err != nil {
+		return "", err
+	}
+	q.request.DeadLetter = true
+	return a.requestDelivery(ctx, q, c.Wait)
+}
+
+// requestDelivery saves the request for a queue's first message, and waits for its outcome.
+func (a *Admin) requestDelivery(ctx context.Context, q BlockedQueue, wait time.Duration) (Status, error) {
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	q.request.Nonce = rand.Text()
+	if err := a.monitor.PutMetadata(call, []store.Metadata{q.request.Metadata(q.Application)}); err != nil {
+		return "", fmt.Errorf("%w: %s: the request may not be saved: %w", ErrStillBlocked, q.Queue, err)
+	}
+	waiting, stop := context.WithTimeout(ctx, cmp.Or(wait, settings.ReplayWait))
+	defer stop()
+	for sleep.For(waiting, pollInterval) {
+		requests, _ := blocked.Requests(waiting, a.monitor, q.Application) // whyStillBlocked reports a lasting error.
+		for _, r := range requests {
+			if r.Name == q.request.Name && r.Outcome != "" {
+				return Status(r.Outcome), nil
+			}
+		}
+	}
+	return "", fmt.Errorf("%w: %s, message %s: %s; the request stays open for an hour",
+		ErrStillBlocked, q.Queue, q.MessageID, a.whyStillBlocked(ctx, q))
+}
+
+// whyStillBlocked tells an operator why a request has no outcome, and what helps.
+func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string {
+	b, err := a.Blocked(ctx, "", 0)
+	if err != nil {
+		return err.Error()
+	}
+	// After a rebalance the oldest report is that of the process whose handler holds the key.
+	i := slices.IndexFunc(b.Queues, func(q BlockedQueue) bool { return q.request.Name == asked.request.Name })
+	if i < 0 {
+		return "no running consumer reports the message any more: it has finished, or its queue has no consumer now"
+	}
+	switch q := b.Queues[i]; q.Why {
+	case blocked.Cancelled:
+		return q.Why + ": wait for it, or restart the process " + q.Process
+	case blocked.Busy:
+		return q.Why + ": wait for it; dedupctl get names the holder of " + q.Key
+	default:
+		return q.Why + ": read the log of the process " + q.Process
+	}
+}
+
+// planUnblocking notes for which keys of a MarkDone an ordered queue may be waiting. It refuses a key whose message
+// would go on blocking its queue.
+func (a *Admin) planUnblocking(ctx context.Context, changes []keyChange, nodes map[string]*report.Report) error {
+	b, err := a.Blocked(ctx, "", 0)
+	for i := range changes {
+		s := &changes[i]
+		k := s.Entry.Key
+		name := k.String()
+		s.mayBlock = keepsOrder(nodes, k.Application)
+		for _, q := range b.Queues {
+			mayBeMeant := q.Key == "" && s.Entry.Status == Absent && q.Application == k.Application && q.Topic == k.Topic
+			staysBlocked := q.Why == blocked.CannotRun || q.Why == blocked.Publishing || s.Entry.Status == Running
+			if mayBeMeant || (q.Key == name && staysBlocked) {
+				s.Err = fmt.Errorf("%w; message %s blocks the queue %s (%s): use dedupctl dead-letter",
+					cmp.Or(s.Err, errors.New("a done record would not help")), q.MessageID, q.Queue, q.Why)
+				break
+			}
+		}
+	}
+	return err
+}
+
+// keepsOrder reports whether a running consumer of the application has ordered queues.
+func keepsOrder(nodes map[string]*report.Report, application string) bool {
+	for _, r := range nodes {
+		if _, ordered := r.Gauges["queue_blocked_seconds"]; ordered && r.Alive() && r.Application == application {
+			return true
+		}
+	}
+	return false
+}
+
+// endPauses makes the queues that wait for keys skip them, now that they are marked as done. It passes the result of
+// each key to finish when its queues have moved.
+func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(Result)) {
+	marked := slices.DeleteFunc(slices.Clone(changes), func(s keyChange) bool { return !s.awaitsQueue() })
+	if len(marked) == 0 {
+		return
+	}
+	sleep.For(ctx, 2*blocked.Interval) // A message that has just failed is not reported yet.
+	b, err := a.Blocked(ctx, "", 0)
+	if err == nil && b.More > 0 {
+		err = errors.New("too many messages are blocked to list them all")
+	}
+	byKey := map[string][]BlockedQueue{}
+	for _, q := range b.Queues {
+		byKey[q.Key] = append(byKey[q.Key], q)
+	}
+	var waiting backport.WaitGroup
+	defer waiting.Wait()
+	for _, s := range marked {
+		queues := byKey[s.Entry.Key.String()]
+		if len(queues) == 0 && err != nil {
+			s.Err = fmt.Errorf("%w: %w", ErrStillBlocked, err)
+		}
+		waiting.Go(func() {
+			for _, q := range queues {
+				_, err := a.requestDelivery(ctx, q, 0)
+				s.Err = cmp.Or(s.Err, err)
+			}
+			finish(s.Result)
+		})
+	}
+}
+
+// awaitsQueue reports whether the key is marked as done, and endPauses must report its result.
+func (s *keyChange) awaitsQueue() bool { return s.mayBlock && s.Changed }

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+)
+
+const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. Its finished steps are " +
+	"kept for a replay. A running handler is cancelled, and the queue waits until it has returned."
+
+// deadLetterFlags are the flags of dead-letter.
+type deadLetterFlags struct {
+	admin.Change
+	queue string
+	yes   bool
+}
+
+func (t *tool) deadLetter() *cobra.Command {
+	o := new(deadLetterFlags)
+	c, op := t.operate("dead-letter MESSAGE-ID", "Move aside the message that blocks an ordered queue", o.run)
+	c.Long = c.Short + ". dedupctl stuck shows its ID.\n" + deadLetterEffect
+	op.auditFlag(c)
+	f := c.Flags()
+	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
+	f.StringVar(&o.queue, "queue", "", "the `QUEUE` as stuck shows it, if several have a message with this ID")
+	f.BoolVar(&o.DryRun, "dry-run", false, "show the message, and change nothing")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
+	f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the queue; 0: only ask, and exit with 1")
+	return c
+}
+
+func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) error {
+	switch {
+	case len(args) == 0:
+		return usageError("MESSAGE-ID is missing: dedupctl stuck shows it")
+	case o.Reason == "" && !o.DryRun:
+		return usageError("--reason is missing: say why, for the audit line")
+	case op.application == "":
+		return errNoApplication
+	}
+	o.Who = operatorName()
+	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
+	a, err := op.admin(ctx)
+	if err != nil {
+		return err
+	}
+	q, err := o.find(ctx, a, args[0])
+	if err != nil {
+		return err
+	}
+	if o.DryRun {
+		fmt.Fprintln(op.stderr, deadLetterEffect)
+		return op.print(q, func(w io.Writer) { printBlockedQueue(w, q) })
+	}
+	if !o.yes {
+		printBlockedQueue(op.stderr, q)
+		fmt.Fprintln(op.stderr, deadLetterEffect)
+		if !op.ask(ctx, "dead-letter 1") {
+			return usageError("nothing was changed: answer y at a terminal, or add --yes")
+		}
+	}
+	status, err := a.Unblock(ctx, o.Change, q)
+	if err != nil {
+		return err
+	}
+	return op.printMoved(q, status)
+}
+
+// find returns the one queue that the message blocks.
+func (o *deadLetterFlags) find(ctx context.Context, a *admin.Admin, id string) (admin.BlockedQueue, error) {
+	b, err := a.Blocked(ctx, "", 0)
+	if err != nil {
+		return admin.BlockedQueue{}, err
+	}
+	found := slices.DeleteFunc(b.Queues, func(q admin.BlockedQueue) bool {
+		return q.MessageID != id || (o.queue != "" && q.Queue != o.queue)
+	})
+	if len(found) == 0 {
+		return admin.BlockedQueue{}, errors.New("nothing was changed: no running consumer lists this message as the " +
+			"first of a blocked queue: take its ID from dedupctl stuck")
+	}
+	first := found[0]
+	for _, q := range found {
+		if q.Queue != first.Queue || q.Application != first.Application {
+			return admin.BlockedQueue{}, usageError(fmt.Sprintf("messages with this ID block %s of %s and %s of %s: "+
+				"choose one with --queue or --application", first.Queue, first.Application, q.Queue, q.Application))
+		}
+	}
+	return first, nil
+}
+
+func (op *operator) printMoved(q admin.BlockedQueue, status admin.Status) error {
+	line := struct {
+		MessageID string       `json:"message_id"`
+		Queue     string       `json:"queue"`
+		Status    admin.Status `json:"status"`
+	}{q.MessageID, q.Queue, status}
+	outcome := "is a dead letter"
+	if status == admin.Done {
+		outcome = "was done meanwhile, and is not a dead letter"
+	}
+	return op.print(line, func(w io.Writer) {
+		fmt.Fprintf(w, "dead-letter: %s has moved; message %s %s\n", q.Queue, q.MessageID, outcome)
+	})
+}
+
+// printBlocked prints the part of stuck that lists blocked queues.
+func (op *operator) printBlocked(w io.Writer, b admin.Blocked) {
+	for _, q := range b.Queues {
+		printBlockedQueue(w, q)
+		flags := "--queue " + shellQuote(q.Queue)
+		if q.Application != op.config.KeyApplication() {
+			flags += " --application " + shellQuote(q.Application)
+		}
+		op.printRemedy(w, "to move it aside", "dead-letter", shellQuote(q.MessageID)+" "+flags)
+		fmt.Fprintln(w)
+	}
+}
+
+// unlistedQueues returns an error if consumers have more blocking messages than they list.
+func unlistedQueues(b admin.Blocked) error {
+	if b.More == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d newer messages also block a queue or a Kafka key, and are not listed", b.More)
+}
+
+func printBlockedQueue(w io.Writer, q admin.BlockedQueue) {
+	fmt.Fprintf(w, "queue %s is blocked since %s in %s\n", q.Queue, report.FormatTime(q.Since), q.Process)
+	fmt.Fprintf(w, "  message %s  %s\n  %s", q.MessageID, cmp.Or(q.Key, "(no key)"), q.Why)
+	if q.Error != "" {
+		fmt.Fprint(w, "; last error: ", q.Error)
+	}
+	if !q.NextTry.IsZero() {
+		fmt.Fprint(w, "; next try at ", report.FormatTime(q.NextTry))
+	}
+	fmt.Fprintln(w)
+}

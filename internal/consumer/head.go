@@ -1,0 +1,269 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var (
+	// errMoved is the cause with which dedupctl dead-letter cancels a handler.
+	errMoved = errors.New("dedup: an operator has moved the message to the dead-letter queue")
+	// errMovedDead is the error of the dead letter.
+	errMovedDead = dedup.Permanent(dedup.WithClass("moved by an operator", errMoved))
+)
+
+// Position says where a listener has read a message. A replay has another position than the original.
+type Position struct {
+	Topic     string // as the broker names it
+	Broker    string // optional
+	Queue     int    // -1 if it is not known
+	Offset    int64
+	MessageID string // "" stands for QUEUE@OFFSET
+}
+
+// Head is the first unfinished message of an ordered queue or of a Kafka key. It lets operators see that message, and
+// move it to the dead-letter queue.
+//
+// Get one from [Consumer.NewHead], and call [Item.BeforeDelivery] and [Item.AfterDelivery] around each delivery. At the
+// end call Finish or Drop, and do not use the Head again. Consumers without order have nil heads, which do nothing.
+type Head struct {
+	heads *heads // Its mutex guards the other fields.
+	index int    // in heads.all
+
+	position Position
+	key      store.Key
+	number   uint64
+	name     string // see blocked.Message.Name; "" until it is needed
+
+	since     time.Time // when the message became the head
+	began     time.Time // when the current delivery began; zero between deliveries
+	due       time.Time // when the current pause ends
+	expires   time.Time // when the queue counts as lost; zero for never
+	why       string    // why the latest delivery has not finished the message
+	class     string    // the class of that delivery's error
+	succeeded bool
+	cancelled bool   // the handler of the current delivery was cancelled
+	wake      func() // ends the current pause; may be nil
+
+	request blocked.Request // the latest one for this message
+	hurry   bool            // no delivery has begun since that request was read
+}
+
+// NewHead notes that a message is the first of its queue now. It returns nil if the consumer keeps no order.
+func (c *Consumer[M]) NewHead(p Position) *Head {
+	if c.heads == nil {
+		return nil
+	}
+	return c.heads.add(p)
+}
+
+// BeforeDelivery notes that a delivery of the head begins. If an operator has asked for a dead letter, it replaces the
+// handler by one that fails permanently. The delivery still claims the key, so it skips a key that is done, waits for a
+// handler that runs elsewhere, and keeps the saved steps.
+func (it *Item[M]) BeforeDelivery(h *Head) {
+	d := &it.Delivery
+	if h == nil || !h.begin(d) {
+		return
+	}
+	d.Policy.Verifier = nil // It may be the reason for the block. The replay asks it.
+	switch {
+	case d.Err != nil:
+		d.Err = fmt.Errorf("%w: %w", errMovedDead, d.Err)
+	case d.Tx != nil:
+		d.Tx = func(context.Context, *sql.Tx) error { return errMovedDead }
+	default:
+		it.handler = &Handler[M]{One: func(context.Context, M) error { return errMovedDead }}
+	}
+}
+
+// AfterDelivery notes the result of the head's delivery. Call it before NextAction, because it may change the result.
+func (it *Item[M]) AfterDelivery(h *Head) {
+	r := &it.Result
+	why := whyUnfinished(&it.Delivery, r)
+	var class string
+	if why == blocked.Fails || why == blocked.Deferred {
+		class = dedup.ClassOf(r.Err)
+	}
+	h.update(func() {
+		h.began = time.Time{}
+		h.cancelled = false
+		h.succeeded = r.Outcome.Finished()
+		h.why = why
+		h.class = class
+		if h.request.DeadLetter && why == blocked.Corrupt { // No claim is granted, so no handler can fail.
+			r.Err = fmt.Errorf("%w: %w", errMovedDead, r.Err)
+		}
+	})
+}
+
+// Pause notes that the head waits for its next delivery. If an operator ends the pause, Hurried returns true, and wake
+// is called every second until that delivery begins. wake may be nil.
+func (h *Head) Pause(d time.Duration, wake func()) {
+	h.update(func() {
+		h.due = time.Now().Add(d)
+		h.wake = wake
+	})
+}
+
+// Hurried reports whether an operator has asked for the next delivery at once.
+func (h *Head) Hurried() (hurried bool) {
+	h.update(func() { hurried = h.hurry })
+	return hurried
+}
+
+// ExpireAt hides the head from that time on, or never if it is zero. It is for a client that does not report the loss
+// of a queue.
+func (h *Head) ExpireAt(t time.Time) { h.update(func() { h.expires = t }) }
+
+// Publishing notes that the head only waits for its dead letter to be published.
+func (h *Head) Publishing() {
+	h.update(func() {
+		h.why = blocked.Publishing
+		h.class = ""
+	})
+}
+
+// Finish notes that the queue has moved past the head, which is done or in the dead-letter queue.
+func (h *Head) Finish() {
+	h.update(func() {
+		if h.name != "" { // An operator may be waiting for it.
+			outcome := blocked.Dead
+			if h.succeeded {
+				outcome = blocked.Done
+			}
+			h.heads.finished[h.name] = finishedHead{outcome, time.Now()}
+		}
+		h.heads.remove(h)
+	})
+}
+
+// Drop notes that this process has given up the head's queue. A request for the message stays open for its next owner.
+func (h *Head) Drop() { h.update(func() { h.heads.remove(h) }) }
+
+// update calls f with the lock held, unless h is nil.
+func (h *Head) update(f func()) {
+	if h == nil {
+		return
+	}
+	s := h.heads
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+// begin notes the start of a delivery, and reports whether an operator has asked for a dead letter.
+func (h *Head) begin(d *dedup.Delivery) (deadLetter bool) {
+	h.update(func() {
+		if h.number != d.Message {
+			h.number = d.Message
+			h.name = ""
+		}
+		h.key = d.Key
+		h.began = time.Now()
+		h.due = time.Time{}
+		h.wake = nil
+		h.takeRequest()
+		h.hurry = false
+		deadLetter = h.request.DeadLetter
+	})
+	return deadLetter
+}
+
+// takeRequest looks for a new request for this message. The caller holds the lock.
+func (h *Head) takeRequest() {
+	for _, r := range h.heads.requests {
+		if r.Number == h.number && r.Name == h.ensureName() && r != h.request {
+			h.request = r
+			h.hurry = true
+		}
+	}
+}
+
+// ensureName returns the name of the message at its position. The caller holds the lock.
+func (h *Head) ensureName() string {
+	if h.name == "" {
+		p := h.position
+		sum := sha256.Sum256(fmt.Appendf(nil, "%q%q%q%d %d %d",
+			h.heads.group, p.Topic, p.Broker, p.Queue, p.Offset, h.number))
+		h.name = fmt.Sprintf("%x", sum[:16])
+		delete(h.heads.finished, h.name) // After a rewind, the earlier outcome does not answer a new request.
+	}
+	return h.name
+}
+
+func (h *Head) expired(now time.Time) bool { return !h.expires.IsZero() && now.After(h.expires) }
+
+// slowDelivery is how long a delivery may take before its message is reported as blocking.
+const slowDelivery = 3 * time.Second
+
+// reason returns why the head blocks its queue, or "" if it does not. The caller holds the lock.
+func (h *Head) reason(now time.Time) string {
+	switch {
+	case h.expired(now):
+		return ""
+	case h.cancelled:
+		return blocked.Cancelled
+	case !h.began.IsZero() && now.Sub(h.began) >= slowDelivery, h.why == "" && now.Sub(h.since) >= slowDelivery:
+		return blocked.Running
+	}
+	return h.why
+}
+
+// describe returns the head as operators see it. The caller holds the lock.
+func (h *Head) describe(now time.Time) blocked.Message {
+	p := h.position
+	queue := strings.TrimSuffix(p.Topic+"/"+p.Broker, "/")
+	if p.Queue >= 0 {
+		queue += "/" + strconv.Itoa(p.Queue)
+	}
+	m := blocked.Message{
+		Name: h.ensureName(), Number: h.number, Topic: printable(cmp.Or(h.key.Topic, p.Topic)), Queue: printable(queue),
+		MessageID: printable(cmp.Or(p.MessageID, fmt.Sprintf("%d@%d", p.Queue, p.Offset))),
+		Why:       h.reason(now), Error: h.class, Age: now.Sub(h.since), Pause: max(h.due.Sub(now), 0),
+	}
+	if h.key.ID != "" {
+		m.Key = h.key.String()
+	}
+	return m
+}
+
+// printable shortens a text that a producer may have chosen, and replaces the characters that a terminal would obey.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if strconv.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, fmt.Sprintf("%.300s", text))
+}
+
+// whyUnfinished returns why a delivery has left its message in the queue. It returns "" if the message is finished or
+// was not delivered.
+func whyUnfinished(d *dedup.Delivery, r *dedup.Result) string {
+	switch {
+	case r.Outcome == 0, r.Outcome.Finished() && !r.Unrecorded:
+		return ""
+	case errors.Is(d.Err, ErrKey):
+		return blocked.NoKey
+	case d.Err != nil:
+		return blocked.CannotRun
+	case r.Outcome == dedup.Failed:
+		return blocked.Fails
+	case errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded:
+		return blocked.Busy
+	case errors.Is(r.Err, dedup.ErrCorrupt):
+		return blocked.Corrupt
+	}
+	return blocked.Deferred
+}

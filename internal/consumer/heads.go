@@ -1,0 +1,195 @@
+package consumer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	maxReported  = 256             // how many blocking messages one process lists
+	keepFinished = 2 * time.Minute // how long a message that has left its queue can still answer a request
+	headTimeout  = 3 * time.Second // for reading the requests, and for saving a report
+)
+
+// heads has the heads of all ordered queues of a consumer.
+type heads struct {
+	group string
+
+	mu       sync.Mutex // guards the fields below, and those of each Head
+	all      []*Head
+	free     []*Head                 // for reuse, so that a message allocates nothing
+	requests []blocked.Request       // the open ones
+	finished map[string]finishedHead // by name; only messages that were reported or requested
+}
+
+type finishedHead struct {
+	outcome blocked.Outcome
+	at      time.Time
+}
+
+func (s *heads) add(p Position) *Head {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.free) == 0 {
+		s.free = append(s.free, new(Head))
+	}
+	h := s.free[len(s.free)-1]
+	s.free = s.free[:len(s.free)-1]
+	*h = Head{heads: s, index: len(s.all), position: p, since: now}
+	s.all = append(s.all, h)
+	return h
+}
+
+// remove forgets a head. The caller holds mu.
+func (s *heads) remove(h *Head) {
+	last := s.all[len(s.all)-1]
+	last.index = h.index
+	s.all[h.index] = last
+	s.all = s.all[:len(s.all)-1]
+	*h = Head{}
+	s.free = append(s.free, h)
+}
+
+// Gauges returns the longest time for which any queue has been at its current message.
+func (s *heads) Gauges() []store.Gauge {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	var longest time.Duration
+	for _, h := range s.all {
+		if !h.expired(now) {
+			longest = max(longest, now.Sub(h.since))
+		}
+	}
+	return []store.Gauge{{
+		Name: "queue_blocked_seconds", Help: "The longest time for which one message has been holding up its queue.",
+		Value: longest.Seconds(),
+	}}
+}
+
+// setRequests passes the open requests to their heads, and cancels the handlers of requested dead letters. It returns
+// the functions that end pauses, which take locks of the listener.
+func (s *heads) setRequests(requests []blocked.Request, g *dedup.Guard) (wake []func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests = slices.DeleteFunc(requests, func(r blocked.Request) bool { return r.Outcome != "" })
+	for _, h := range s.all {
+		h.takeRequest()
+		switch {
+		case !h.hurry:
+		case h.wake != nil:
+			wake = append(wake, h.wake)
+		case h.request.DeadLetter && !h.began.IsZero():
+			h.cancelled = g.Cancel(h.key, h.number, errMoved)
+		}
+	}
+	return wake
+}
+
+// answers returns the open requests whose messages have left their queues, with their outcomes.
+func (s *heads) answers() (answered []blocked.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.requests {
+		if f, ok := s.finished[r.Name]; ok {
+			r.Outcome = f.outcome
+			answered = append(answered, r)
+		}
+	}
+	maps.DeleteFunc(s.finished, func(_ string, f finishedHead) bool { return time.Since(f.at) > keepFinished })
+	return answered
+}
+
+// blocking returns the oldest messages that block their queues, and the number of the others.
+func (s *heads) blocking() (oldest []blocked.Message, more int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	all := slices.DeleteFunc(slices.Clone(s.all), func(h *Head) bool { return h.reason(now) == "" })
+	slices.SortFunc(all, func(a, b *Head) int { return a.since.Compare(b.since) })
+	for _, h := range all[:min(len(all), maxReported)] {
+		oldest = append(oldest, h.describe(now))
+	}
+	return oldest, len(all) - len(oldest)
+}
+
+// headWatcher connects the heads with operators, through the store. It ignores the store's errors: it tries again a
+// second later, and Guard.Watch logs them.
+type headWatcher struct {
+	heads       *heads
+	guard       *dedup.Guard
+	store       store.Monitor
+	application string
+
+	name    string // of this watcher's reports
+	entries int    // how many metadata entries may hold messages of an earlier report
+}
+
+// newHeadWatcher returns nil if the consumer keeps no order, or its store has no metadata.
+func (c *Consumer[M]) newHeadWatcher() *headWatcher {
+	monitor, ok := store.As[store.Monitor](c.store)
+	if !ok || c.heads == nil {
+		return nil
+	}
+	return &headWatcher{
+		heads: c.heads, guard: c.Guard, store: monitor, application: c.Options.Application,
+		name: store.NewOwner().String(),
+	}
+}
+
+// run reads requests and saves reports until ctx ends. Then it removes its report.
+func (w *headWatcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		w.readRequests(ctx)
+		w.save(ctx, false)
+		sleep.For(ctx, blocked.Interval)
+	}
+	w.save(context.WithoutCancel(ctx), true)
+}
+
+func (w *headWatcher) readRequests(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
+	defer cancel()
+	requests, err := blocked.Requests(ctx, w.store, w.application)
+	if err != nil {
+		return
+	}
+	for _, wake := range w.heads.setRequests(requests, w.guard) {
+		wake()
+	}
+}
+
+// save saves the blocking messages and then the outcomes of requests, so that a message with an outcome is no longer
+// listed. It does not call the store if there is nothing to tell.
+func (w *headWatcher) save(ctx context.Context, stopped bool) {
+	var outcomes []store.Metadata
+	for _, r := range w.heads.answers() {
+		outcomes = append(outcomes, r.Metadata(w.application))
+	}
+	r := blocked.Report{Application: w.application, Process: report.ProcessName()}
+	if !stopped {
+		r.Messages, r.More = w.heads.blocking()
+	}
+	entries, used := r.Metadata(w.name, w.entries)
+	w.entries = len(entries)
+	if w.put(ctx, entries) {
+		w.entries = used
+		w.put(ctx, outcomes)
+	}
+}
+
+func (w *headWatcher) put(ctx context.Context, entries []store.Metadata) (saved bool) {
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
+	defer cancel()
+	return len(entries) == 0 || w.store.PutMetadata(ctx, entries) == nil
+}
