@@ -68,15 +68,40 @@ func LoadWithoutBroker(file string) (Config, error) {
 	return c, nil
 }
 
+// LoadBroker is [Load] for tools that only read messages. It reads the sections rocketmq and kafka and the environment,
+// or only the environment if file is "". The result is not validated: complete it, then call [Config.Validate].
+func LoadBroker(file string) (Config, error) {
+	var data []byte
+	var err error
+	if file != "" {
+		data, err = readFile(file, maxFile)
+	}
+	if err != nil {
+		return Config{}, Problems{{Source: file, Text: err.Error()}}
+	}
+	c, r, err := decodeConfig(file, data, func(tree map[string]any) map[string]any {
+		return map[string]any{"rocketmq": tree["rocketmq"], "kafka": tree["kafka"]}
+	})
+	if err != nil {
+		return Config{}, err
+	}
+	return c, r.err()
+}
+
 // readConfig decodes the file and the environment without validating the result. The function part selects the
 // sections of the file to decode. The returned report lists the values that could not be decoded.
 func readConfig(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
-	unreadable := func(err error) (Config, *report, error) {
-		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
-	}
 	data, err := readFile(file, maxFile)
 	if err != nil {
-		return unreadable(err)
+		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
+	}
+	return decodeConfig(file, data, part)
+}
+
+// decodeConfig is readConfig for a file that was read already. Without a file, both file and data are empty.
+func decodeConfig(file string, data []byte, part func(tree map[string]any) map[string]any) (Config, *report, error) {
+	unreadable := func(err error) (Config, *report, error) {
+		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
 	}
 	leaves := schema().leaves("")
 	r := newReport(func(field string) string {

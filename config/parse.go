@@ -26,7 +26,7 @@ var (
 
 // parse reads a YAML file. It reports a key that is set twice, and keeps that key's first value.
 func parse(file string, data []byte, r *report) (map[string]any, error) {
-	if ext := strings.ToLower(filepath.Ext(file)); ext != ".yaml" && ext != ".yml" {
+	if ext := strings.ToLower(filepath.Ext(file)); file != "" && ext != ".yaml" && ext != ".yml" {
 		return nil, fmt.Errorf("ending %q: write the configuration in YAML, in a file that ends in .yaml or .yml", ext)
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))

@@ -11,6 +11,7 @@
 //	dedupctl produce -c FILE --topic TOPIC --key KEY
 //	dedupctl config validate FILE
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
+//	dedupctl analyze --name-server HOST:PORT --topic TOPIC --key EXPRESSION
 //	dedupctl size --rate N --retention DURATION
 //	dedupctl demo
 //

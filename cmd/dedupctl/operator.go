@@ -62,11 +62,7 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		if err := s.load(); err != nil {
 			return err
 		}
-		defer func() {
-			for _, end := range slices.Backward(s.closers) {
-				err = errors.Join(err, end())
-			}
-		}()
+		defer func() { err = errors.Join(err, s.close()) }()
 		return run(ctx, s, args)
 	}, "config")
 	c.GroupID = "operate"
@@ -76,6 +72,13 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		"first part of the keys, or '*' for all (default: that of the configuration)")
 	s.outputFlag(c)
 	return c, s
+}
+
+func (op *operator) close() (err error) {
+	for _, end := range slices.Backward(op.closers) {
+		err = errors.Join(err, end())
+	}
+	return err
 }
 
 func (op *operator) outputFlag(c *cobra.Command) {
@@ -206,6 +209,11 @@ func (op *operator) openBroker(ctx context.Context) error {
 		return op.incomplete
 	}
 	records, _ := op.openStore(ctx) // the broker works without it, and admin reports the error
+	return op.newBroker(records)
+}
+
+// newBroker sets op.broker. The store may be nil.
+func (op *operator) newBroker(records store.Store) error {
 	if op.config.UsesKafka() {
 		return op.openKafka(records)
 	}

@@ -85,7 +85,11 @@ func (op *operator) printSizes(fl sizeFlags, given func(flag string) bool) error
 	case records > maxRecords:
 		return usageError(fmt.Sprintf("size: that is over %g records: lower --rate or --retention", maxRecords))
 	}
-	return op.printEstimates(r, fl.rate)
+	all, err := estimates(r, fl.rate, op.config.Store.Layered.Retention)
+	if err != nil {
+		return err
+	}
+	return op.print(all, func(w io.Writer) { printEstimates(w, r, fl.rate, all) })
 }
 
 // configuredRecord describes the records of the selected topic. Without a file, it uses defaults and example names.
@@ -116,33 +120,35 @@ func (op *operator) configuredRecord(fl sizeFlags) (r sizing.Record, err error) 
 	return r, nil
 }
 
-func (op *operator) printEstimates(r sizing.Record, rate float64) error {
+// estimates returns what each store needs for rate new keys a second.
+func estimates(r sizing.Record, rate float64, cacheRetention time.Duration) ([]estimate, error) {
 	records := math.Ceil(rate * r.Retention.Seconds())
 	filterBytes, err := filter.Plan(uint64(records), filterRate)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	line := func(name, resource string, parts []sizing.Part) estimate {
 		return estimate{name, resource, math.Ceil(rate * parts[0].Lifetime.Seconds()), math.Ceil(sizing.Total(parts, rate))}
 	}
-	all := []estimate{
+	return []estimate{
 		line("redis", "memory", r.Redis()),
 		line("redis, compact", "memory", r.CompactRedis()),
 		line("redis, java_compatible", "memory", r.JavaRedis()),
-		line("redis as a cache", "memory", r.Cached(op.config.Store.Layered.Retention).Redis()),
+		line("redis as a cache", "memory", r.Cached(cacheRetention).Redis()),
 		line("mysql, rising keys", "disk", r.MySQL(true)),
 		line("mysql, random keys", "disk", r.MySQL(false)),
 		line("mysql, binary log of a day", "disk", r.BinaryLog()),
 		line("sqlite", "disk", r.SQLite()),
 		line("memory", "heap", r.Memory()),
 		{"bloom filter", "heap", records, float64(filterBytes)},
+	}, nil
+}
+
+func printEstimates(w io.Writer, r sizing.Record, rate float64, all []estimate) {
+	fmt.Fprintf(w, "%.6g new keys a second for %v, with business keys of %d bytes\n", rate, r.Retention, len(r.Key.ID))
+	fmt.Fprintln(w, "\nSTORE\tRECORDS\tBYTES EACH\tTOTAL")
+	for _, e := range all {
+		total := sizing.Format(e.Bytes) + " of " + e.Resource
+		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", e.Store, e.Records, e.Bytes/e.Records, total)
 	}
-	return op.print(all, func(w io.Writer) {
-		fmt.Fprintf(w, "%v new keys a second for %v, with business keys of %d bytes\n", rate, r.Retention, len(r.Key.ID))
-		fmt.Fprintln(w, "\nSTORE\tRECORDS\tBYTES EACH\tTOTAL")
-		for _, e := range all {
-			total := sizing.Format(e.Bytes) + " of " + e.Resource
-			fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", e.Store, e.Records, e.Bytes/e.Records, total)
-		}
-	})
 }
