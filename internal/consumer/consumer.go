@@ -39,7 +39,7 @@ type Broker[M any] struct {
 	// MaxRetryAfter is the cap for dedup.RetryAfter; see [Options.MaxRetryAfter].
 	MaxRetryAfter time.Duration
 
-	// Ordered says that the listener keeps order, so a dead letter must not run after a rewind.
+	// Ordered says that the listener keeps order, so a dead letter must not run after a rewind. See also [Head].
 	Ordered bool
 
 	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.

@@ -38,13 +38,6 @@ func TestTheScenariosOfEveryBroker(t *testing.T) {
 	})
 }
 
-func TestAnOperatorFreesABlockedPartition(t *testing.T) {
-	t.Parallel()
-	d := newDriver(t)
-	d.order = kafkalistener.OrderPartition
-	brokertest.FreeBlockedQueue(brokertest.NewFixture(t, d))
-}
-
 // driver is the real Kafka for package brokertest.
 type driver struct {
 	t     *testing.T

@@ -1,0 +1,23 @@
+package consumer
+
+import (
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
+)
+
+func TestTheHeadOfASuccessfulMessageAllocatesNothing(t *testing.T) {
+	c := &Consumer[int]{heads: &heads{requests: []blocked.Request{{Name: "other", Number: 7}}}}
+	it := &Item[int]{Result: dedup.Result{Outcome: dedup.Ran}}
+	got := testing.AllocsPerRun(100, func() {
+		h := c.NewHead(Position{Topic: "orders"})
+		it.BeforeDelivery(h)
+		it.AfterDelivery(h)
+		h.Pause(0, nil)
+		h.Finish()
+	})
+	if got != 0 {
+		t.Errorf("got %v allocations, want 0", got)
+	}
+}
