@@ -63,7 +63,9 @@ func New(s store.Store, o Options) (*Admin, error) {
 	if !inspects || !monitors {
 		return nil, fmt.Errorf("admin: the store must be an Inspector and a Monitor: %w", errors.ErrUnsupported)
 	}
-	rd := reader{application: o.Application, inspector: inspector, monitor: monitor, withJava: store.SharesWithJava(s)}
+	rd := reader{
+		application: o.Application, store: s, inspector: inspector, monitor: monitor, withJava: store.SharesWithJava(s),
+	}
 	cs := caches{store: s, monitor: monitor}
 	return &Admin{
 		store: s, monitor: monitor, options: o, reader: rd, caches: cs,

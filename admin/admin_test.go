@@ -225,8 +225,12 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 			}
 		}
 		v, err := s.Survey(s.Context(), "", 5*time.Minute)
-		if err != nil || v.Running.Count != 1 || v.Retrying.Count != 0 || len(v.Dead) != 1 || v.Dead[0].Oldest[0].Key.ID != "old" {
-			s.Errorf("got %+v, %v, want one key that hangs and one group, the oldest first", v, err)
+		if err != nil || v.Running.Count != 1 || v.Retrying.Count != 0 {
+			s.Errorf("got %+v, %v, want one key that hangs", v, err)
+		}
+		letters, err := s.DeadLetters(s.Context(), admin.Selection{})
+		if groups := letters.Groups(); err != nil || len(groups) != 1 || groups[0].Oldest[0].Key.ID != "old" {
+			s.Errorf("got %+v, %v, want one group, the oldest first", groups, err)
 		}
 		s.deliver("new", 2, nil)
 		saved, err := s.records.(store.Monitor).GetMetadata(s.Context(), []string{report.KeyGroup(key("new"))})

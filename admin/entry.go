@@ -55,7 +55,8 @@ type Entry struct {
 	Message *MessageRef
 
 	// Age is how long the key has had its status. Of running keys this is known for the ten oldest of each
-	// process; the others have the time since their lease was renewed, and a zero Since.
+	// process; the others have the time since their lease was renewed, and a zero Since. For a retrying key, lists
+	// and surveys count from its first failure, and Get from its last.
 	Age time.Duration
 
 	// These times are the store's durations, counted from the clock of this process. They are zero if unknown.
@@ -93,6 +94,11 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 	e.LeaseEnds = fromNow(max(r.LeaseLeft, 0))
 	e.Expires = fromNow(r.ExpiresIn)
 	return e
+}
+
+func (e *Entry) setSince(t time.Time) {
+	e.Since = report.Local(t)
+	e.Age = max(time.Since(t), 0)
 }
 
 // fromNow returns the time after d, or the zero time if d is 0, which stores use for an unknown duration.

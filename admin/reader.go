@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
@@ -17,6 +18,7 @@ import (
 // reader reads the records, and what consumers report about them. It changes nothing.
 type reader struct {
 	application string // "" for all
+	store       store.Store
 	inspector   store.Inspector
 	monitor     store.Monitor
 	withJava    bool // the store shares its records with the Java library
@@ -27,11 +29,9 @@ func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) 
 	if !rd.covers(k.Application) {
 		return store.Record{}, fmt.Errorf("%w: key %v is not of the application %s", store.ErrInvalid, k, rd.application)
 	}
-	if rd.withJava {
-		if _, hashed := k.Bounded().Unbounded(); hashed && len(k.ID) <= limits.MaxPart {
-			return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
-				"whole id: the Java library stores records under it")
-		}
+	if rd.cannotLocate(k) {
+		return store.Record{}, errors.New("this key is shortened: part of it is a digest. Pass its topic and its " +
+			"whole id: the Java library stores records under it")
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -40,6 +40,12 @@ func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) 
 		return store.Record{}, nil
 	}
 	return r, err
+}
+
+// cannotLocate reports whether a part of k is a digest, although the store needs the whole key.
+func (rd reader) cannotLocate(k store.Key) bool {
+	_, hashed := k.Bounded().Unbounded()
+	return rd.withJava && hashed && len(k.ID) <= limits.MaxPart
 }
 
 func (rd reader) covers(application string) bool {
@@ -76,9 +82,10 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 	if err != nil {
 		return err
 	}
+	firstFailures := sync.OnceValues(func() (map[string]time.Time, error) { return rd.firstFailures(ctx) })
 	for after := ""; len(stored) > 0; {
 		q := store.Query{Application: rd.application, Status: stored[0], After: after, Limit: pageSize}
-		entries, next, err := rd.page(ctx, q, s, nodes)
+		entries, next, err := rd.page(ctx, q, s, nodes, firstFailures)
 		if err != nil {
 			return err
 		}
@@ -97,6 +104,7 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 
 func (rd reader) page(
 	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
+	firstFailures func() (map[string]time.Time, error),
 ) (entries []Entry, next string, _ error) {
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -105,7 +113,17 @@ func (rd reader) page(
 		return nil, "", err
 	}
 	for _, r := range page.Records {
-		if e := entryOf(r.Locator(), r, nodes); !isInternal(r.Key) && s.matches(&e) {
+		e := entryOf(r.Locator(), r, nodes)
+		if e.Status == Retrying {
+			times, err := firstFailures()
+			if err != nil {
+				return nil, "", err
+			}
+			if first, known := times[e.Key.String()]; known {
+				e.setSince(first)
+			}
+		}
+		if !isInternal(r.Key) && s.matches(&e) {
 			entries = append(entries, e)
 		}
 	}

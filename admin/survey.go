@@ -6,17 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Survey has the keys that are not done.
+// Survey has the keys that are running or retrying.
 type Survey struct {
-	Began    time.Time `json:"began"` // a survey of a million records in Redis takes half a minute
+	Began    time.Time `json:"began"`
+	Unseen   []string  `json:"unseen,omitempty"` // a sentence for each reason why keys may be missing
 	Running  Group     `json:"running"`
 	Retrying Group     `json:"retrying"`
-	Dead     []Group   `json:"dead"` // by the class of their error, the largest first; the first 100 classes
 }
 
 // Group is a number of keys with the same status and, if they are dead, the same class of error.
@@ -26,47 +24,18 @@ type Group struct {
 	Oldest []Entry `json:"oldest"` // up to ten, the oldest first
 }
 
-const (
-	maxGroups = 100
-	maxOldest = 10
-)
+const maxOldest = 10
 
-// Survey lists the store three times. It leaves out running and retrying keys that are younger than
+// Survey reads what the consumers have reported. It leaves out running and retrying keys that are younger than
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
-	s := Survey{Began: report.Local(time.Now()), Dead: []Group{}}
-	err := a.reader.scan(ctx, Selection{Topic: topic}, func(e Entry) bool {
-		switch {
-		case e.Status == Dead:
-			s.addDead(e)
-		case e.Status == Running && (e.Age >= olderThan || e.OwnerGone):
-			s.Running.add(e)
-		case e.Status == Retrying && e.Age >= olderThan:
-			s.Retrying.add(e)
-		}
-		return true
-	}, store.StatusRunning, store.StatusRetrying, store.StatusDead)
-	if err != nil {
-		return Survey{}, err
-	}
-	slices.SortFunc(s.Dead, func(a, b Group) int { return cmp.Or(b.Count-a.Count, cmp.Compare(a.Error, b.Error)) })
-	return s, nil
-}
-
-func (s *Survey) addDead(e Entry) {
-	i := slices.IndexFunc(s.Dead, func(g Group) bool { return g.Error == e.Error })
-	switch {
-	case i >= 0:
-		s.Dead[i].add(e)
-	case len(s.Dead) < maxGroups:
-		s.Dead = append(s.Dead, Group{Error: e.Error, Count: 1, Oldest: []Entry{e}})
-	}
+	return a.reader.survey(ctx, Selection{Topic: topic, OlderThan: olderThan})
 }
 
 func (g *Group) add(e Entry) {
 	g.Count++
 	at, _ := slices.BinarySearchFunc(g.Oldest, e, func(a, b Entry) int { return cmp.Compare(b.Age, a.Age) })
-	g.Oldest = slices.Insert(g.Oldest, at, e)[:min(g.Count, maxOldest)]
+	g.Oldest = slices.Insert(g.Oldest, at, e)[:min(len(g.Oldest)+1, maxOldest)]
 }
 
 // Census counts the records of a store.

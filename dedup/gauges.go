@@ -63,9 +63,6 @@ func (g *Guard) Gauges() []store.Gauge {
 	return all
 }
 
-// longRuns is how many of the longest-running keys are listed in the report for dedupctl.
-const longRuns = 10
-
 // sendReport saves the guard's counters and gauges in the store for dedupctl to show, if Guard.Watch was called.
 // It also saves the changes of the inventory.
 func (g *Guard) sendReport(ctx context.Context) {
@@ -76,7 +73,9 @@ func (g *Guard) sendReport(ctx context.Context) {
 		_ = g.reporter.inventory.Send(call) // MarkDead has logged each dead letter, and that it is not listed.
 		return
 	}
-	s := report.State{Gauges: map[string]float64{}, Longest: g.scheduler.longest(longRuns), Ended: !g.watching.Load()}
+	s := report.State{
+		Gauges: map[string]float64{}, Longest: g.scheduler.longest(report.MaxLongest), Ended: !g.watching.Load(),
+	}
 	for _, gauge := range g.Gauges() {
 		s.Gauges[gauge.Name] = gauge.Value
 	}

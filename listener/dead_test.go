@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -55,6 +56,33 @@ func TestAPermanentFailureInABatchDeadLettersOnlyItself(t *testing.T) {
 		p.err = errBoom
 		want(t, r.Each(h), retry, 3, orders("4", "2")...) // cannot be dead-lettered: deferred, until it comes alone
 	})
+}
+
+func TestADeadLetterIsListedWhenItLeavesItsBatch(t *testing.T) {
+	r := newFixture(t, listener.Options{BatchSize: 8, MaxReconsumeTimes: 2})
+	undecodable := delivered("orders", "compressed", 2)
+	undecodable.SysFlag = primitive.FlagCompressed | 1<<8
+	wantClasses := func(want string) {
+		t.Helper()
+		list, err := inventory.Read(t.Context(), r.store, "")
+		got := ""
+		for _, e := range list.Entries {
+			got += e.Key.ID + ":" + e.Error + ";"
+		}
+		if err != nil || got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
+		if m.GetKeys() == "retried" {
+			return errBoom
+		}
+		return permanent(ctx, m)
+	})
+	want(t, cb, retry, 0, orders("retried", "waits")...)
+	wantClasses("")
+	want(t, cb, retry, -1, undecodable)
+	wantClasses(":cannot be decoded;")
 }
 
 func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T) {

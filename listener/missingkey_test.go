@@ -75,8 +75,10 @@ func TestADeadLetterThatNeverRanIsAnErrorInTheLog(t *testing.T) {
 		m.RemoveProperty(primitive.PropertyKeys)
 		want(t, cb, retry, -1, m)
 	}
-	if got := strings.Count(lines.String(), "topic orders: message"); got != 2 {
-		t.Errorf("got %d lines, want one for each message:\n%s", got, &lines)
+	for text, n := range map[string]int{"delivery deferred": 2, "dedup: a message goes to": 2, "topic orders: message": 4} {
+		if got := strings.Count(lines.String(), text); got != n {
+			t.Errorf("got %q %d times, want %d:\n%s", text, got, n, &lines)
+		}
 	}
 }
 

@@ -60,7 +60,9 @@ groups:
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupunprotected
 
       - alert: DedupDeadLetters
-        expr: sum by (consumer_group, topic) (increase(dedup_dead_lettered_total[10m])) > 0
+        expr: >-
+          sum by (consumer_group, topic) (increase(dedup_dead_lettered_total[10m])) > 0
+          or on (consumer_group) max by (consumer_group) (dedup_open_dead_letters) > 0
         labels: {severity: warning}
         annotations:
           summary: Messages go to the dead-letter queue

@@ -86,6 +86,14 @@ func newSite(t testing.TB, who string) *site {
 	return s
 }
 
+// GetMetadata counts a read of the inventory as a scan.
+func (s *site) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if strings.HasPrefix(groups[0], "inventory day") {
+		s.scans.Add(1)
+	}
+	return s.Store.GetMetadata(ctx, groups)
+}
+
 func (s *site) Scan(ctx context.Context, q store.Query) (store.Page, error) {
 	s.scans.Add(1)
 	if s.scan != nil {
@@ -417,8 +425,8 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*3+5 {
-			t.Errorf("got %d scans, want 5 surveys of 3 and 5 lists, and none after the visitors have left", s.scans.Load())
+		if time.Sleep(time.Hour); s.scans.Load() != 5*3 {
+			t.Errorf("got %d scans, want 5 each for the survey, dead letters and keys, and none after the visitors have left", s.scans.Load())
 		}
 	})
 }

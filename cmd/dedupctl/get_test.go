@@ -172,7 +172,8 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		if _, err := single.Of(records).Claim(t.Context(), claim); err != nil {
 			t.Fatal(err)
 		}
-		s.says(t, 1, "stuck --older-than 0s", "1 running")
+		s.says(t, 4, "stuck --older-than 0s", "no consumer has reported its running")
+		s.says(t, 0, "ls --status running", claim.Key.ID)
 		s.says(t, 0, "get "+claim.Key.ID, "running for at least") // no consumer reports when it began
 		s.says(t, 0, "release -y --reason=r "+claim.Key.ID, "1 of 1")
 		s.says(t, 2, "replay -y --reason=r "+claim.Key.ID, "publish the message again")

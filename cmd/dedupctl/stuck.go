@@ -73,6 +73,9 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 		return err
 	}
 	unseen := errors.Join(unlistedQueues(r.Blocked), letters.Unseen)
+	for _, reason := range r.Unseen {
+		unseen = errors.Join(unseen, errors.New(reason))
+	}
 	r.Complete = unseen == nil
 	err = op.print(r, func(w io.Writer) {
 		op.printBlocked(w, r.Blocked)

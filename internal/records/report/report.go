@@ -46,6 +46,9 @@ type Report struct {
 	Age  time.Duration `json:"-"` // since the report was written, by the store's clock
 }
 
+// MaxLongest is how many running keys a process lists in State.Longest.
+const MaxLongest = 10
+
 // State is a snapshot of a consumer process.
 type State struct {
 	Gauges  map[string]float64       `json:"gauges,omitempty"`  // see store.Gauge

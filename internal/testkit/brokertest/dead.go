@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -60,10 +61,32 @@ func deadLettersAreShown(f *Fixture) {
 			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, settings.Retention)
 		}
 	}
+	awaitInventory(f, "error", "panic", "timeout")
 	fixed.Store(true)
 	f.Send(Orders, Order("fails"), f.AwaitDeadLetter("panics"))
 	f.Replay("hangs")
 	f.AwaitRuns(2+f.Options.Retries, ids...)
+	awaitInventory(f)
+}
+
+// awaitInventory waits until the open dead letters have exactly these classes of errors, which must be sorted, and
+// until each dead letter is logged once.
+func awaitInventory(f *Fixture, classes ...string) {
+	f.Helper()
+	f.Await("the dead letters ["+strings.Join(classes, ", ")+"], each logged once", func() bool {
+		list, err := inventory.Read(f.Context(), f.Store, "")
+		f.Must(err)
+		dead := slices.DeleteFunc(list.Entries, func(e inventory.Entry) bool { return !e.Dead() })
+		var open []string
+		for _, e := range dead {
+			if e.State == inventory.Open {
+				open = append(open, e.Error)
+			}
+		}
+		slices.Sort(open)
+		logged := strings.Count(f.Logged(), `level=ERROR msg="dedup: a message goes to the dead-letter queue"`)
+		return slices.Equal(open, classes) && logged == len(dead)
+	})
 }
 
 // retryAfter checks that a message does not come again before the delay of dedup.RetryAfter is over. The delay is
@@ -94,6 +117,7 @@ func unmarkedDeadLetter(f *Fixture) {
 	f.AwaitDeadLetter("dead")
 	f.AwaitRuns(1+f.Options.Retries, "dead")
 	f.AwaitLog("level=WARN", "could not be marked", "dedupctl replay")
+	awaitInventory(f, "error")
 }
 
 func changedAmount(f *Fixture) {
@@ -109,6 +133,7 @@ func changedAmount(f *Fixture) {
 	wantUnchanged(f, f.AwaitDeadLetter("A1"), changed)
 	f.AwaitRuns(1, "A1", "behind")
 	f.AwaitLog("level=ERROR", "conflict=true", "A1")
+	awaitInventory(f, "conflict")
 	if dead := f.Read(DeadLetters); len(dead) != 1 {
 		f.Errorf("got %d dead letters, want 1", len(dead))
 	}
@@ -167,6 +192,8 @@ func replayConflict(f *Fixture, id string) {
 
 // refusesMarks is a store that fails when a key is to be recorded as a dead letter.
 type refusesMarks struct{ store.Store }
+
+func (s refusesMarks) Unwrap() store.Store { return s.Store }
 
 func (s refusesMarks) Claim(ctx context.Context, claims []store.Claim) {
 	if claims[0].Owner.IsDead() {

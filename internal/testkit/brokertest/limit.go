@@ -121,6 +121,7 @@ func missingKeyIsDeadLetter(f *Fixture) {
 	f.Send(Orders, Order("keyless"))
 	f.AwaitDeadLetter("keyless")
 	f.AwaitRuns(0, "keyless")
+	awaitInventory(f, "no key")
 }
 
 func keyFunctionAsksForRetry(f *Fixture) {

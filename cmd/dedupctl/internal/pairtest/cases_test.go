@@ -41,6 +41,7 @@ var dimensions = map[string][]string{
 	"Key":         {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
 	"MissingKey":  {"default", "retry", "dead_letter"},
 	"Fingerprint": {"none", "dead_letter", "skip"},
+	"error text":  {"not saved", "saved"},
 	"MaxAttempts": {"0", "2"},
 	"Verifier":    {"none", "not happened", "happened", "fails once"},
 	"store":       {"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "SQLite", "layered"},

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 )
 
 type ending string
@@ -111,11 +113,31 @@ func (s *scenario) check(end ending) {
 	s.checkEffects(end)
 	s.checkSettings()
 	s.checkPauses()
+	s.checkInventory(end)
 	if end == dead && !strings.Contains(s.logged(), "goes to the dead-letter queue") {
 		s.t.Error("rule 5: the dead letter is not in the log")
 	}
 	if end == blocked && !strings.Contains(s.logged(), s.group+":"+payments) {
 		s.t.Error("rule 5: the message that blocks its queue is not in the log")
+	}
+}
+
+// checkInventory checks that a dead letter is listed, and that the text of errors is saved only on request.
+func (s *scenario) checkInventory(end ending) {
+	list, err := inventory.Read(s.t.Context(), s.records, s.group)
+	must(s.t, err)
+	listed := 0
+	for _, e := range list.Entries {
+		if e.Dead() {
+			listed++
+		}
+		if (e.ErrorText != "") != s.is("error text", "saved") {
+			s.t.Errorf("the entry of %v has the error text %q", e.Key, e.ErrorText)
+		}
+	}
+	logged := strings.Count(s.logged(), "dedup: a message goes to the dead-letter queue")
+	if logged != listed || (end == dead && listed == 0) {
+		s.t.Errorf("rule 5: %d dead letters are logged and %d are listed", logged, listed)
 	}
 }
 

@@ -67,6 +67,7 @@ func (s *scenario) guard() dedup.Options {
 	o := dedup.Options{
 		Logger:   slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Observer: dedup.ObserverFunc(s.observe), CallTimeout: 10 * time.Second, ClaimTimeout: 20 * time.Second,
+		SaveErrorText: s.is("error text", "saved"),
 	}
 	if s.is("outage", "yes") {
 		o.ClaimTimeout = settings.ClaimTimeout

@@ -71,6 +71,12 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'dedup_open_dead_letters{consumer_group="billing"}', values: 5+0x60}
+    promql_expr_test:
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupDeadLetters"}', value: 1}]}
+
+  - interval: 1m
+    input_series:
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="ran"}', values: 0+80x60}
       - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="failed"}', values: 0+20x60}
     promql_expr_test:

@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// surveyor finds running and retrying keys without a scan, in the consumers' reports and in the inventory.
+type surveyor struct {
+	Survey
+	reader    reader
+	selection Selection                 // only Topic and OlderThan
+	nodes     map[string]*report.Report // the latest report of each process
+	listed    map[string]bool           // the keys that are in the survey
+}
+
+// survey returns the running and retrying keys that a selection's Topic and OlderThan select.
+func (rd reader) survey(ctx context.Context, selection Selection) (Survey, error) {
+	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}}
+	s.Began = report.Local(time.Now())
+	var err error
+	if s.nodes, err = rd.latestReports(ctx); err != nil {
+		return Survey{}, err
+	}
+	if len(s.nodes) == 0 {
+		s.Unseen = append(s.Unseen, "no consumer has reported its running and retrying keys in the last day: "+
+			"use dedupctl ls")
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.nodes)) {
+		if err := s.addRuns(ctx, s.nodes[node]); err != nil {
+			return Survey{}, err
+		}
+	}
+	if err := s.addRetrying(ctx); err != nil {
+		return Survey{}, err
+	}
+	return s.Survey, nil
+}
+
+// addRuns adds the oldest runs that a process has reported, unless their records show that they have ended.
+func (s *surveyor) addRuns(ctx context.Context, n *report.Report) error {
+	allOld := len(n.Longest) >= report.MaxLongest
+	for name, age := range n.Longest {
+		young := n.Alive() && age+n.Age < s.selection.OlderThan
+		allOld = allOld && !young
+		k, err := store.ParseKey(name)
+		if err != nil || young || !s.wants(k) {
+			continue
+		}
+		e, err := s.entry(ctx, k)
+		if err != nil {
+			return err
+		}
+		owned := e.Record.Owner.Node() == n.Node
+		switch {
+		case owned && e.Status == Running:
+			s.add(&s.Running, e)
+		case n.Alive() && e.Status == Absent: // The record of a transaction is invisible until its commit.
+			e.Status = Running
+			e.Owner = n.Process
+			e.setSince(time.Now().Add(-age - n.Age))
+			s.add(&s.Running, e)
+		case owned && e.Status == Retrying && !n.Alive() && e.Age >= s.selection.OlderThan:
+			s.add(&s.Retrying, e)
+		}
+	}
+	unlisted := int(n.Gauges["running"]) - len(n.Longest)
+	switch {
+	case !n.Alive() || unlisted <= 0:
+	case s.selection == Selection{}:
+		s.Running.Count += unlisted
+	case allOld:
+		s.Unseen = append(s.Unseen, fmt.Sprintf("%s runs %d more keys, and has not reported since when: "+
+			"use dedupctl ls --status running", n.Process, unlisted))
+	}
+	return nil
+}
+
+// addRetrying adds the keys of the messages that wait for a retry. It reads the records of the oldest ones only.
+func (s *surveyor) addRetrying(ctx context.Context) error {
+	messages, missing, err := s.reader.retrying(ctx)
+	if err != nil {
+		return err
+	}
+	if missing > 0 {
+		s.Unseen = append(s.Unseen, "more messages have failed than the consumers could list: "+
+			"use dedupctl ls --status retrying")
+	}
+	read := 0
+	for _, m := range messages {
+		if !s.wants(m.Key) || max(time.Since(m.FirstFailed), 0) < s.selection.OlderThan {
+			continue
+		}
+		e := Entry{Key: m.Key}
+		if read < maxOldest {
+			read++
+			if e, err = s.entry(ctx, m.Key); err != nil {
+				return err
+			}
+		}
+		if e.Status != Corrupt { // The message may be in one of its attempts, or may never have claimed the key.
+			e.Status = Retrying
+		}
+		e.Error = m.Error
+		e.ErrorText = m.ErrorText
+		e.Owner = cmp.Or(e.Owner, m.Process)
+		e.setSince(m.FirstFailed)
+		s.add(&s.Retrying, e)
+	}
+	return nil
+}
+
+func (s *surveyor) wants(k store.Key) bool {
+	ofTopic := s.selection.Topic == "" || s.selection.Topic == k.Topic
+	return ofTopic && s.reader.covers(k.Application) && !s.listed[k.String()]
+}
+
+func (s *surveyor) entry(ctx context.Context, k store.Key) (Entry, error) {
+	if s.reader.cannotLocate(k) {
+		return Entry{Key: k, Status: Absent}, nil
+	}
+	r, err := s.reader.record(ctx, k)
+	return entryOf(k, r, s.nodes), err
+}
+
+func (s *surveyor) add(g *Group, e Entry) {
+	s.listed[e.Key.String()] = true
+	g.add(e)
+}
+
+// retrying returns the messages that have a key and wait for a retry, the oldest first, and how many are not listed.
+func (rd reader) retrying(ctx context.Context) (_ []inventory.Entry, missing int, _ error) {
+	list, err := inventory.Read(ctx, rd.store, rd.application)
+	other := func(m inventory.Entry) bool { return m.State != inventory.Open || m.Dead() || m.Key.ID == "" }
+	return slices.DeleteFunc(list.Entries, other), list.MissingRetrying, err
+}
+
+// firstFailures returns when each retrying key has first failed, by its name.
+func (rd reader) firstFailures(ctx context.Context) (map[string]time.Time, error) {
+	times := map[string]time.Time{}
+	messages, _, err := rd.retrying(ctx)
+	for _, m := range slices.Backward(messages) {
+		times[m.Key.String()] = m.FirstFailed
+	}
+	return times, err
+}

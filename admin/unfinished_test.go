@@ -1,0 +1,100 @@
+//go:build go1.26
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func (s *shop) wantSurvey(topic string, olderThan time.Duration, want string) admin.Survey {
+	s.Helper()
+	v, err := s.Survey(s.Context(), topic, olderThan)
+	got := fmt.Sprintf("%d running, %d retrying, %d unseen", v.Running.Count, v.Retrying.Count, len(v.Unseen))
+	if err != nil || got != want {
+		s.Fatalf("got %s, %v, want %s", got, err, want)
+	}
+	return v
+}
+
+func TestTheAgeOfARetryingKeyCountsFromItsFirstFailure(t *testing.T) {
+	inShop(t, func(s *shop) {
+		for range 6 { // Each attempt is in a new process.
+			g, _ := dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler), SaveErrorText: true})
+			ctx, stop := context.WithCancel(s.Context())
+			go g.Watch(ctx, "billing")
+			synctest.Wait()
+			g.Deliver(ctx, dedup.Delivery{Key: key("1"), Message: 1}, func(context.Context) error { return errors.New("a\nb") })
+			stop()
+			time.Sleep(time.Minute)
+		}
+		s.use(s.failing("scan", errDown))
+		v := s.wantSurvey("", 5*time.Minute, "0 running, 1 retrying, 0 unseen")
+		s.use(s.records)
+		entries := append(s.selected(admin.Selection{OlderThan: 5 * time.Minute}), v.Retrying.Oldest...)
+		for _, e := range entries {
+			if len(entries) != 2 || e.Age != 6*time.Minute || e.Error != "error" || e.ErrorText != "a b" {
+				s.Errorf("got %+v, want six minutes and the text of the error, in the list and in the survey", entries)
+			}
+		}
+		s.wantSurvey("refunds", 0, "0 running, 0 retrying, 0 unseen")
+		s.deliver("1", 1, nil)
+		s.wantSurvey("", 0, "0 running, 0 retrying, 0 unseen")
+	})
+}
+
+func TestTheSurveySaysWhichRunsItCannotSee(t *testing.T) {
+	newShop(t).wantSurvey("", 0, "0 running, 0 retrying, 1 unseen")
+	inShop(t, func(s *shop) {
+		for i := range 12 {
+			go s.guard.Deliver(s.Context(), dedup.Delivery{Key: key(fmt.Sprint(i))}, func(ctx context.Context) error {
+				<-ctx.Done()
+				return ctx.Err()
+			})
+		}
+		time.Sleep(2 * time.Minute)
+		s.wantSurvey("", 0, "12 running, 0 retrying, 0 unseen")
+		s.wantSurvey("", time.Minute, "10 running, 0 retrying, 1 unseen")
+		s.wantSurvey("", time.Hour, "0 running, 0 retrying, 0 unseen")
+	})
+}
+
+func TestTheSurveyFindsTheClaimOfAKilledConsumer(t *testing.T) {
+	inShop(t, func(s *shop) {
+		owner := store.NewOwner()
+		single.Of(s.records).Claim(s.Context(), store.Claim{
+			Key: key("1"), Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour,
+		})
+		state := report.State{Longest: map[string]time.Duration{key("1").String(): time.Second}}
+		report.NewWriter(s.records.(store.Monitor), "billing", owner).Send(s.Context(), state)
+		time.Sleep(30 * time.Second)
+		s.wantSurvey("", 5*time.Minute, "1 running, 0 retrying, 0 unseen")
+		time.Sleep(6 * time.Minute)
+		s.wantSurvey("", 5*time.Minute, "0 running, 1 retrying, 0 unseen")
+	})
+}
+
+func TestDeadLettersThatNoConsumerHasReportedAreListedFromTheQueue(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("given-up-by-the-broker", 1, errBug)
+		s.messages = append(s.messages, admin.Message{Key: key("given-up-by-java"), Number: 2})
+		for i := range s.messages {
+			s.messages[i].Dead = true
+		}
+		letters, err := s.DeadLetters(s.Context(), admin.Selection{})
+		if groups := letters.Groups(); err != nil || len(groups) != 2 || groups[0].Error != "bug" || groups[1].Error != "unknown" {
+			s.Errorf("got %+v, %v, want both, and the error of the one that has failed here", groups, err)
+		}
+	})
+}

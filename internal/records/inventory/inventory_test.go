@@ -1,0 +1,127 @@
+//go:build go1.26
+
+package inventory_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+func message(n int) inventory.Entry {
+	return inventory.Entry{Key: store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint(n)}, Number: uint64(n)}
+}
+
+func newStore() *memstore.Store {
+	s, _ := memstore.New(memstore.Options{})
+	return s
+}
+
+func wantList(t *testing.T, s store.Store, want string) {
+	t.Helper()
+	list, err := inventory.Read(t.Context(), s, "billing")
+	counts := map[inventory.State]int{}
+	for _, e := range list.Entries {
+		counts[e.State]++
+	}
+	if got := fmt.Sprint(counts, list.MissingDead, list.MissingRetrying); err != nil || got != want {
+		t.Errorf("got %s, %v, want %s", got, err, want)
+	}
+}
+
+func Example() {
+	ctx := context.Background()
+	s := newStore()
+	_ = inventory.Save(ctx, s, message(42))
+	list, _ := inventory.Read(ctx, s, "billing")
+	fmt.Println(list.Entries[0].Key, list.Entries[0].State)
+	// Output: billing:orders::42 open
+}
+
+func TestAKeylessMessageIsDismissedReopenedAndResolved(t *testing.T) {
+	s := newStore()
+	e := message(1)
+	keyless := e
+	keyless.Key.ID = ""
+	foreign := e
+	foreign.Key.Application = "shipping"
+	inventory.Save(t.Context(), s, keyless, foreign)
+	inventory.SetState(t.Context(), s, inventory.Dismissed, "a test order", e.ID())
+	wantList(t, s, "map[dismissed:1] 0 0")
+	inventory.Save(t.Context(), s, e)
+	wantList(t, s, "map[open:1] 0 0")
+	single.Of(s).Complete(t.Context(), e.Key, store.NewOwner(), time.Hour)
+	wantList(t, s, "map[resolved:1] 0 0")
+}
+
+func TestDeadLettersBeyondTheDailyLimitAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		w := inventory.NewWriter(s)
+		for n := range inventory.MaxEntries + 3 {
+			w.AddDead(message(n))
+		}
+		w.Send(t.Context())
+		time.Sleep(24 * time.Hour)
+		w.AddDead(message(-1))
+		w.Send(t.Context())
+		wantList(t, s, "map[open:10001] 3 0")
+		time.Sleep(inventory.Retention - time.Hour)
+		wantList(t, s, "map[open:1] 0 0")
+	})
+}
+
+func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		w := inventory.NewWriter(s)
+		for n := range inventory.MaxEntries + 3 {
+			w.AddRetrying(message(n), time.Hour)
+		}
+		w.Update(t.Context())
+		for n := range 2 {
+			single.Of(s).Complete(t.Context(), message(n).Key, store.NewOwner(), time.Hour)
+		}
+		time.Sleep(time.Minute)
+		w.Update(t.Context())
+		w.AddRetrying(message(-1), time.Hour)
+		w.Update(t.Context())
+		wantList(t, s, "map[open:9999] 0 3")
+		time.Sleep(2 * time.Hour)
+		w.Update(t.Context())
+		w.AddRetrying(message(-2), time.Hour)
+		w.AddRetrying(message(-3), time.Hour)
+		w.Update(t.Context())
+		wantList(t, s, "map[open:2] 0 0")
+	})
+}
+
+func FuzzEveryKeyIsReadBack(f *testing.F) {
+	for _, part := range []string{"", "-", "~", "a:b\xff\x00", strings.Repeat("<", 255), strings.Repeat("x", 300), strings.Repeat("<", 20_000)} {
+		f.Add(part, part)
+	}
+	f.Fuzz(func(t *testing.T, tag, id string) {
+		s := newStore()
+		e := message(1)
+		e.Key.Tag = tag
+		e.Key.ID = id
+		e.MessageID = id
+		want := e.Key.String()
+		for range 2 { // A tool saves entries that it has read.
+			err := inventory.Save(t.Context(), s, e)
+			list, _ := inventory.Read(t.Context(), s, "")
+			if err != nil || len(list.Entries) != 1 || list.Entries[0].Key.String() != want || list.MissingDead != 0 {
+				t.Fatalf("got %+v, %v, want %s", list, err, want)
+			}
+			e = list.Entries[0]
+		}
+	})
+}
