@@ -116,7 +116,7 @@ func (l *letter) entry(queueRead bool) Entry {
 		m.Note = "not in the dead-letter queue"
 	case k.ID == "":
 		m.Note = "has no readable key"
-	case l.Conflict:
+	case l.Conflict && l.Key.ID != "":
 		m.Note = "may differ from another message with its key"
 	case !l.recorded:
 		m.Note = "not listed by a consumer, so it may have run"

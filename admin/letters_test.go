@@ -3,6 +3,7 @@
 package admin_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func (f *letterFixture) add(id string, m admin.Message, e *inventory.Entry) admi
 	}
 	f.broker.Messages = append(f.broker.Messages, m)
 	if e != nil {
-		e.Key = m.Key
+		e.Key = cmp.Or(e.Key, m.Key)
 		e.Number = m.Number
 		f.check(inventory.Save(f.Context(), f.store, *e))
 	}
@@ -90,11 +91,13 @@ func TestADeadLetterIsOpenUntilItHasRunAndNeedsForceIfItsPastIsUnknown(t *testin
 		note    string
 		want    error
 	}{
-		"in the store and the queue": {true, &inventory.Entry{}, "", nil},
-		"only in the store":          {false, &inventory.Entry{}, "not in the dead-letter queue", nil},
-		"only in the queue":          {true, nil, "may have run", admin.ErrNeedsForce},
-		"its steps are gone":         {true, &inventory.Entry{Steps: true}, "", admin.ErrNeedsForce},
-		"it may have had steps":      {true, &inventory.Entry{StepsUnknown: true}, "", admin.ErrNeedsForce},
+		"in the store and the queue":  {true, &inventory.Entry{}, "", nil},
+		"only in the store":           {false, &inventory.Entry{}, "not in the dead-letter queue", nil},
+		"only in the queue":           {true, nil, "may have run", admin.ErrNeedsForce},
+		"a conflict without a record": {true, &inventory.Entry{Conflict: true, Fingerprint: 7}, "may differ", admin.ErrNeedsForce},
+		"its key has changed":         {true, &inventory.Entry{Key: store.Key{Application: "g", Topic: "t", ID: "B"}}, "", admin.ErrNeedsForce},
+		"its steps are gone":          {true, &inventory.Entry{Steps: true}, "", admin.ErrNeedsForce},
+		"it may have had steps":       {true, &inventory.Entry{StepsUnknown: true}, "", admin.ErrNeedsForce},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,7 +112,7 @@ func TestADeadLetterIsOpenUntilItHasRunAndNeedsForceIfItsPastIsUnknown(t *testin
 				if err := f.apply(admin.Replay, false, d.Open...); !errors.Is(err, c.want) || (err == nil) != (len(f.sent) == 1) {
 					t.Fatalf("got %v and %d sent, want %v", err, len(f.sent), c.want)
 				}
-				f.check(f.apply(admin.Replay, true, d.Open...))
+				f.check(f.apply(admin.Replay, true, f.list().Open...))
 				time.Sleep(72 * time.Hour)
 				if err := f.apply(admin.Replay, true, d.Open...); err == nil || len(f.sent) != 1 || len(f.list().Open) > 0 {
 					t.Errorf("got %v, %d runs and %+v after the record expired, want one run and none open", err, len(f.sent), f.list())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -183,10 +184,10 @@ func (a *Admin) checkMessages(ctx context.Context, c Change, changes []keyChange
 		if s.Entry.Message != nil {
 			now.Message = s.Entry.Message
 			s.Entry = now
-			s.checkNamed()
+			s.checkNamed(c.Force)
 		}
 		if s.Err == nil && !s.Skipped && !c.Force {
-			s.Err = s.checkRemembered(now.Record, hadSteps)
+			s.Err = s.checkRemembered(now, hadSteps)
 		}
 		if s.Err == nil && !s.Skipped && !c.DryRun && s.letter != nil && !s.letter.tracks(s.message) {
 			corrected = append(corrected, s.letter.withKeyOf(s.message))
@@ -196,10 +197,14 @@ func (a *Admin) checkMessages(ctx context.Context, c Change, changes []keyChange
 }
 
 // checkNamed skips or refuses a message that was selected as a message, by the present state of its key.
-func (s *keyChange) checkNamed() {
+func (s *keyChange) checkNamed(force bool) {
 	r := s.Entry.Record
 	differs := s.letter != nil && s.letter.Conflict && s.message.Fingerprint != r.Fingerprint
+	otherKey := s.letter != nil && s.letter.Key.ID != "" && s.letter.Key.Bounded() != s.message.Key.Bounded()
 	switch {
+	case otherKey && !force:
+		s.Err = fmt.Errorf("its consumer gave it the key %v, so check the key setting; with another key, %w",
+			s.letter.Key, ErrNeedsForce)
 	case s.Entry.Status == Done && (differs || s.message.conflictsWith(r)):
 		s.Err = conflictError(s.message)
 	case s.Entry.Status == Done:
@@ -211,8 +216,10 @@ func (s *keyChange) checkNamed() {
 	}
 }
 
-// checkRemembered returns an error if a message may have done work of which its record r knows nothing.
-func (s *keyChange) checkRemembered(r store.Record, hadSteps bool) error {
+// checkRemembered returns an error if a message may have done work of which the present record knows nothing.
+func (s *keyChange) checkRemembered(now Entry, hadSteps bool) error {
+	r := now.Record
+	forgotten := strings.HasPrefix(now.Operator, string(Forget))
 	l := s.letter
 	var why string
 	switch {
@@ -226,6 +233,8 @@ func (s *keyChange) checkRemembered(r store.Record, hadSteps bool) error {
 		return nil
 	case l != nil && (!l.recorded || l.StepsUnknown):
 		why = "its key has no record, and the store cannot tell whether it had steps"
+	case l != nil && l.Conflict && l.Fingerprint != 0 && !forgotten:
+		why = "it conflicts with a message that has run, and whose record is gone"
 	case !l.tracks(s.message) && time.Since(s.message.Sent) > s.message.Policy.WithDefaults().Retention:
 		why = "it is older than the retention, so its key may have been done and have expired"
 	default:
@@ -246,6 +255,7 @@ func (l *letter) withKeyOf(m *Message) inventory.Entry {
 	e := l.Entry
 	e.Key = m.Key
 	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)
+	e.Conflict = e.Conflict && l.Fingerprint != 0 // Otherwise it was set only because the fingerprint was unknown.
 	e.MessageID = m.ID
 	e.StepsUnknown = e.StepsUnknown || !l.recorded
 	return e

@@ -21,7 +21,7 @@ type Survey struct {
 type Group struct {
 	Error  string  `json:"error,omitempty"` // of dead keys
 	Count  int     `json:"count"`
-	Oldest []Entry `json:"oldest"` // up to ten, the oldest first
+	Oldest []Entry `json:"oldest"` // the oldest first; up to ten in a Survey
 }
 
 const maxOldest = 10

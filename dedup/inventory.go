@@ -101,13 +101,13 @@ func resultClass(r *Result) string {
 	case wasDeadBefore(r):
 		return ""
 	case errors.Is(r.Err, ErrDeadLettered):
-		return "crashed too often"
+		return inventory.ClassCrashed
 	case errors.Is(r.Err, ErrCorrupt):
 		return "damaged record"
 	case errors.Is(r.Err, ErrBusy):
-		return "key busy"
+		return inventory.ClassBusy
 	case ofStore:
-		return "store error"
+		return inventory.ClassStoreError
 	case errors.Is(r.Err, ErrDraining):
 		return "shutdown"
 	}

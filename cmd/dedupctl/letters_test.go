@@ -68,7 +68,7 @@ func TestEveryKindOfDeadLetterIsListedAndCanBeReplayedOrDismissed(t *testing.T) 
 
 		consumer.signal(t, syscall.SIGTERM)
 		consumer.exits(t, 0)
-		s = s.variant(t, "consumer.yaml", "json:no", "json:number")
+		s = s.variant(t, "consumer.yaml", "'json:no'", "'json:number', same_key_as: ['json:no']")
 		s.consume(t, handler)
 		s.says(t, 0, "replay -y --reason=r "+keyless[0], "1 of 1 done")
 		s.says(t, 0, "replay --status dead -y --reason=r", "6 of 6 done")

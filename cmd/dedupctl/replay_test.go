@@ -259,7 +259,7 @@ func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
 				s.says(t, 0, "forget --status dead --dry-run", "step lock (finished)\n"+
 					"forget: 1 of 1 would be changed; 1 with steps, which will run again\n"+admin.Forget.Effect())
 				s.write(t, "fixed", "")
-				s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done; 1 with steps, resumed")
+				s.says(t, 1, "replay --status dead -y --reason=r", "1 of 2 done; 1 with steps, resumed") // not the conflict
 				if got := s.read("runs"); got != "lock\npay\nship L-42\x1b\n" {
 					t.Errorf("got %q, want each step once, and the first one's result in the last", got)
 				}

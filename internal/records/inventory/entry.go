@@ -26,6 +26,13 @@ const (
 	callTimeout = 20 * time.Second
 )
 
+// The classes of error of deliveries whose handler did not run.
+const (
+	ClassBusy       = "key busy"
+	ClassStoreError = "store error"
+	ClassCrashed    = "crashed too often" // MaxAttempts is used up; an earlier error of the handler replaces this class
+)
+
 // Entry describes a message that has failed or was deferred. It never has the body. Its times are by the clocks of the
 // consumers.
 type Entry struct {
@@ -80,7 +87,8 @@ func merge(a, b Entry) Entry {
 	if a.Died.After(b.Died) {
 		b.Died = a.Died
 	}
-	if b.Error == "" {
+	handlerFailed := a.Error != "" && a.Error != ClassBusy && a.Error != ClassStoreError
+	if b.Error == "" || (b.Error == ClassCrashed && handlerFailed) {
 		b.Error = a.Error
 		b.ErrorText = a.ErrorText
 	}
