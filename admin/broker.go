@@ -37,6 +37,7 @@ type Broker interface {
 
 	// CheckGroup returns an error if it is known that no member of the group would get a replayed message of
 	// topic. It returns nil if the broker does not tell. Unless dryRun is true it may create the retry topic.
+	// The error wraps errors.ErrUnsupported if the group has members, but their client reads no retry topic.
 	CheckGroup(ctx context.Context, topic string, dryRun bool) error
 }
 
@@ -82,6 +83,10 @@ type Queue struct {
 type Range struct {
 	Queue    Queue // only Topic and Name are needed
 	From, To int64
+
+	// Optional leaves the range out if the account could read it only as the consumer group. On RocketMQ 5, such a read
+	// cancels an offset reset that the running consumers have not received yet.
+	Optional bool
 }
 
 // Message is a message that a [Broker] has found.

@@ -198,7 +198,7 @@ func (lr letterReader) readQueue(ctx context.Context) (map[inventory.ID]Message,
 	var ranges []Range
 	for _, q := range queues {
 		if q.Oldest < q.End {
-			ranges = append(ranges, Range{q, q.Oldest, q.End})
+			ranges = append(ranges, Range{Queue: q, From: q.Oldest, To: q.End})
 		}
 	}
 	depth := int64(maxSelected / max(len(ranges), 1))

@@ -26,6 +26,8 @@ const (
 
 var errNoBroker = fmt.Errorf("admin: this needs Options.Broker: %w", errors.ErrUnsupported)
 
+var errNoTopics = errors.New("no consumer of this application reports a topic: set admin.Options.Topics")
+
 // ErrOtherConsumer means that the broker was not searched, because the key's application or topic does not belong to
 // the consumer that Options.Broker is configured for.
 var ErrOtherConsumer = errors.New("the key has another application or topic than this consumer: " +
@@ -166,7 +168,7 @@ func (mf messageFinder) keysInTopics(ctx context.Context, k store.Key) (keys []s
 	}
 	switch {
 	case len(topics) == 0:
-		return nil, errors.New("no consumer of this application reports a topic: set admin.Options.Topics")
+		return nil, errNoTopics
 	case len(keys) == 0 || !mf.reader.covers(k.Application):
 		return nil, ErrOtherConsumer
 	}

@@ -95,8 +95,8 @@ func (mf messageFinder) findByPosition(ctx context.Context, changes []*keyChange
 		m := s.Entry.Message
 		wanted[MessageRef{Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}] = s
 		q := Queue{Topic: m.Topic, Name: m.Queue}
-		r := cmp.Or(ranges[q], Range{q, m.Offset, m.Offset})
-		ranges[q] = Range{q, min(r.From, m.Offset), max(r.To, m.Offset+1)}
+		r := cmp.Or(ranges[q], Range{Queue: q, From: m.Offset, To: m.Offset})
+		ranges[q] = Range{Queue: q, From: min(r.From, m.Offset), To: max(r.To, m.Offset+1)}
 	}
 	err := mf.broker.Read(ctx, slices.Collect(maps.Values(ranges)), func(m Message) bool {
 		s := wanted[MessageRef{Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}]

@@ -105,7 +105,7 @@ func (mf messageFinder) latest(ctx context.Context, q query) (ranges []Range, le
 		for _, queue := range queues {
 			from := max(queue.Oldest, queue.End-int64(q.depth))
 			older = older || from > queue.Oldest
-			ranges = append(ranges, Range{queue, from, queue.End})
+			ranges = append(ranges, Range{Queue: queue, From: from, To: queue.End})
 		}
 		if older && q.all {
 			leftOut = errors.Join(leftOut,
@@ -119,9 +119,9 @@ func (mf messageFinder) latest(ctx context.Context, q query) (ranges []Range, le
 func splitLatest(ranges []Range, n int64) (latest, rest []Range) {
 	for _, r := range ranges {
 		cut := max(r.From, r.To-n)
-		latest = append(latest, Range{r.Queue, cut, r.To})
+		latest = append(latest, Range{Queue: r.Queue, From: cut, To: r.To})
 		if cut > r.From {
-			rest = append(rest, Range{r.Queue, r.From, cut})
+			rest = append(rest, Range{Queue: r.Queue, From: r.From, To: cut})
 		}
 	}
 	return latest, rest

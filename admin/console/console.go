@@ -50,6 +50,7 @@ type console struct {
 	survey  *cache[admin.Survey]
 	letters *cache[admin.DeadLetters]
 	blocked *cache[admin.Blocked]
+	lag     *cache[[]admin.Lag]
 	census  *cache[admin.Census]
 	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
@@ -72,6 +73,7 @@ func New(a *admin.Admin, o Options) http.Handler {
 		searches: make(chan struct{}, 2),
 		stats:    newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
 		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
+		lag:      newCache(a.Lag),
 		census:   newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
 		blocked: newCache(func(ctx context.Context) (admin.Blocked, error) {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
@@ -157,6 +159,7 @@ type view struct {
 	Stats   admin.Stats
 	Survey  admin.Survey
 	Letters admin.DeadLetters
+	Lag     []admin.Lag
 	Census  admin.Census
 	Blocked admin.Blocked
 	Entries []admin.Entry

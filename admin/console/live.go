@@ -45,7 +45,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 	defer leave()
 	var mu sync.Mutex // guards w
 	var streams backport.WaitGroup
-	sources := []func(context.Context, *view) update{c.counts, c.blockedQueues, c.openKeys, c.groupedLetters}
+	sources := []func(context.Context, *view) update{c.counts, c.waiting, c.blockedQueues, c.openKeys, c.groupedLetters}
 	switch r.Form.Get("page") {
 	case "letters":
 		sources = []func(context.Context, *view) update{c.listedLetters}
@@ -92,6 +92,14 @@ func (c *console) counts(ctx context.Context, v *view) update {
 func (c *console) blockedQueues(ctx context.Context, v *view) update {
 	v.Blocked, v.Err = c.blocked.get(ctx)
 	return c.parts(v, "blocked")
+}
+
+func (c *console) waiting(ctx context.Context, v *view) update {
+	if !c.admin.HasBroker() {
+		return c.parts(v)
+	}
+	v.Lag, v.Err = c.lag.get(ctx)
+	return c.parts(v, "lag")
 }
 
 func (c *console) openKeys(ctx context.Context, v *view) update {

@@ -21,7 +21,8 @@ func (t *tool) doctor() *cobra.Command {
 		func(ctx context.Context, op *operator, _ []string) error {
 			var problem string
 			var unseen error
-			for _, check := range []func(context.Context) []dedup.Finding{op.checkFile, op.checkStore, op.checkBroker} {
+			checks := []func(context.Context) []dedup.Finding{op.checkFile, op.checkStore, op.checkBroker, op.checkLag}
+			for _, check := range checks {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 				findings := check(ctx)
 				cancel()
@@ -106,4 +107,19 @@ func (op *operator) checkBroker(ctx context.Context) []dedup.Finding {
 		return []dedup.Finding{diag.Unchecked("broker", err)}
 	}
 	return op.broker.Examine(ctx)
+}
+
+func (op *operator) checkLag(ctx context.Context) (all []dedup.Finding) {
+	a, err := op.admin(ctx)
+	if err != nil || !a.HasBroker() {
+		return nil // the checks before this one have reported why
+	}
+	lags, err := a.Lag(ctx)
+	for _, l := range lags {
+		all = append(all, l.Finding())
+	}
+	if err != nil {
+		all = append(all, diag.Unchecked("lag", err))
+	}
+	return all
 }

@@ -41,6 +41,9 @@ type stuckReport struct {
 	Blocked     admin.Blocked `json:"blocked"`
 	DeadLetters []admin.Entry `json:"dead_letters"`
 	Complete    bool          `json:"complete"` // every source was read
+	Lag         []admin.Lag   `json:"lag"`      // of the topics in which messages wait
+
+	unconsumed int // how many of those messages have no consumer
 }
 
 // problems returns the number of each kind of finding, or "" if there is none.
@@ -52,6 +55,7 @@ func (r *stuckReport) problems() string {
 		}
 	}
 	add("messages that block a queue", len(r.Blocked.Queues))
+	add("waiting without a consumer", r.unconsumed)
 	add("running for long", r.Running.Count)
 	add("retrying", r.Retrying.Count)
 	add("open dead letters", len(r.DeadLetters))
@@ -72,12 +76,15 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	unseen := errors.Join(unlistedQueues(r.Blocked), letters.Unseen)
+	unseen := errors.Join(unlistedQueues(r.Blocked), letters.Unseen, o.readLag(ctx, op, a, &r))
 	for _, reason := range r.Unseen {
 		unseen = errors.Join(unseen, errors.New(reason))
 	}
 	r.Complete = unseen == nil
 	err = op.print(r, func(w io.Writer) {
+		for _, l := range r.Lag {
+			printFinding(w, l.Finding())
+		}
 		op.printBlocked(w, r.Blocked)
 		op.printSurvey(w, r.Survey)
 		o.printDeadLetters(w, op, letters)
@@ -90,6 +97,25 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 		}
 	})
 	return verdict(r.problems(), unseen, err)
+}
+
+// readLag adds the topics in which messages wait to the report, and returns why there may be more.
+func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *admin.Admin, r *stuckReport) error {
+	ownGroup := op.application == everyApplication || op.application == op.config.KeyApplication()
+	if !a.HasBroker() || !ownGroup {
+		return nil // the list of dead letters says that the broker was not read
+	}
+	lags, err := a.Lag(ctx)
+	for _, l := range lags {
+		if l.Messages == 0 || (o.topic != "" && l.Topic != o.topic) {
+			continue
+		}
+		r.Lag = append(r.Lag, l)
+		if l.NoConsumer {
+			r.unconsumed += int(l.Messages)
+		}
+	}
+	return err
 }
 
 func (op *operator) printSurvey(w io.Writer, survey admin.Survey) {

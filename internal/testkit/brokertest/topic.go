@@ -17,6 +17,7 @@ func topicScenarios(b Broker) []scenario {
 		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
 		{name: "a topic grows and is trimmed while the group is down", short: true, trims: true, run: growsWhileDown},
 		{name: "retention removes unread messages", short: true, trims: true, run: trimmedWhileDown},
+		{name: "reading a range tells what was deleted and changes nothing", short: true, trims: true, run: readRanges},
 		{name: "an offset past the end does not rewind", short: true, run: pastTheEnd},
 		{name: "a topic is created again with fewer messages", short: true, run: recreatedUnderConsumer(20)},
 		{name: "a topic is created again with more messages", short: true, run: recreatedUnderConsumer(50)},

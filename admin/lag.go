@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+)
+
+// Lag describes the messages of a topic after the consumer group's committed offsets. They include messages that the
+// group filters out, and those that are running or were finished after the last commit.
+type Lag struct {
+	Topic    string    `json:"topic"` // may be RetryTopic
+	Messages int64     `json:"messages"`
+	Oldest   time.Time `json:"oldest,omitzero"` // when the oldest one was stored; zero if that could not be read
+
+	NoConsumer bool `json:"no_consumer"` // the broker says that no member of the group reads the topic
+	NoOffset   bool `json:"no_offset"`   // Messages includes whole queues in which the group has no offset
+}
+
+// Lag returns the lag of each topic of the consumer, and that of the retry topic if it has any. An error means that
+// more messages may wait: the lags that were found are returned with it, except for those that only seem to be 0.
+func (a *Admin) Lag(ctx context.Context) (all []Lag, unseen error) {
+	if !a.HasBroker() {
+		return nil, errNoBroker
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	topics, err := a.finder.ownTopics(ctx, a.Application())
+	if err != nil || len(topics) == 0 {
+		return nil, cmp.Or(err, errNoTopics)
+	}
+	noConsumers := true
+	for _, topic := range append(slices.Clip(topics), RetryTopic) {
+		l := Lag{Topic: topic, NoConsumer: noConsumers} // any member reads the retry topic
+		if topic != RetryTopic {
+			refusal := a.options.Broker.CheckGroup(ctx, topic, true)
+			l.NoConsumer = refusal != nil && !errors.Is(refusal, errors.ErrUnsupported)
+			noConsumers = noConsumers && l.NoConsumer
+		}
+		err := l.measure(ctx, a.options.Broker)
+		if l.Messages > 0 || (err == nil && topic != RetryTopic) {
+			all = append(all, l)
+		}
+		unseen = errors.Join(unseen, err)
+		if isFatal(err) {
+			break
+		}
+	}
+	return all, unseen
+}
+
+// measure sets Messages, Oldest and NoOffset. The error says why some queues are left out.
+func (l *Lag) measure(ctx context.Context, b Broker) error {
+	queues, err := b.Queues(ctx, l.Topic)
+	var waiting []Range
+	for _, q := range queues {
+		from := max(q.Committed, q.Oldest)
+		switch {
+		case q.CommittedErr != nil:
+			return fmt.Errorf("the offsets of the group cannot be read: %w", q.CommittedErr)
+		case q.Committed > q.End:
+			err = cmp.Or(err, fmt.Errorf("%w: the group's offset is past the end of queue %s of %s",
+				ErrIncomplete, q.Name, l.Topic))
+		case from < q.End:
+			l.NoOffset = l.NoOffset || q.Committed < 0
+			l.Messages += q.End - from
+			waiting = append(waiting, Range{Queue: q, From: from, To: q.End, Optional: !l.NoConsumer})
+		}
+	}
+	for n := int64(1); len(waiting) > 0; n *= 8 {
+		waiting = l.readFirst(ctx, b, waiting, n)
+	}
+	return err
+}
+
+// readFirst looks for the oldest message in the first n offsets of each range. Offsets before the first message, such
+// as Kafka's transaction markers, are taken off the count. It returns the rest of the ranges that had no message.
+func (l *Lag) readFirst(ctx context.Context, b Broker, waiting []Range, n int64) (rest []Range) {
+	heads := slices.Clone(waiting)
+	for i := range heads {
+		heads[i].To = min(heads[i].To, heads[i].From+n)
+	}
+	first := map[string]int64{} // the offset of the first message, by queue
+	err := b.Read(ctx, heads, func(m Message) bool {
+		if _, found := first[m.Queue]; !found {
+			first[m.Queue] = m.Offset
+		}
+		if l.Oldest.IsZero() || m.Stored.Before(l.Oldest) {
+			l.Oldest = m.Stored
+		}
+		return len(first) < len(heads)
+	})
+	if err != nil {
+		l.Oldest = time.Time{} // an older message may be in the queue that could not be read
+		return nil
+	}
+	for i, r := range waiting {
+		offset, found := first[r.Queue.Name]
+		if !found {
+			offset = heads[i].To
+		}
+		l.Messages -= offset - r.From
+		r.From = offset
+		if !found && r.From < r.To {
+			rest = append(rest, r)
+		}
+	}
+	return rest
+}
+
+// Age returns how long the oldest message has waited, or 0 if that is unknown.
+func (l Lag) Age() time.Duration {
+	if l.Oldest.IsZero() {
+		return 0
+	}
+	return max(time.Since(l.Oldest), 0).Round(time.Second)
+}
+
+// Finding returns a problem if messages wait without a consumer, and a warning if one has waited for five minutes.
+func (l Lag) Finding() dedup.Finding {
+	const check = "lag"
+	topic := l.Topic
+	if topic == RetryTopic {
+		topic = "the retry topic"
+	}
+	if l.Messages == 0 {
+		return diag.Passed(check, "no message waits in %s", topic)
+	}
+	details := fmt.Sprint("the oldest for ", l.Age())
+	if l.Oldest.IsZero() {
+		details = "of unknown age (see the permissions in docs/brokers.md)"
+	}
+	if l.NoOffset {
+		details += ", counting whole queues in which the group has no offset"
+	}
+	found := diag.Found(check, "%d messages wait in %s, %s", l.Messages, topic, details)
+	if l.NoConsumer {
+		return found.If(true, diag.Problem, "no consumer reads them, and the broker deletes old messages",
+			"start a consumer of this topic")
+	}
+	late := l.Age().Seconds() > maxBlockedSeconds && l.Topic != RetryTopic // Kafka's retries wait there on purpose
+	return found.If(late, diag.Warning, "the consumers are too slow, or one message holds up the offset of its queue",
+		"free what dedupctl stuck lists; otherwise add consumers")
+}

@@ -1,0 +1,73 @@
+//go:build go1.26
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+)
+
+// laggingBroker has one queue of orders, whose offsets from 10 on hold messages that are an hour old.
+type laggingBroker struct {
+	fakebroker.Broker
+	queue               admin.Queue
+	errQueues, errGroup error
+	noToolsGroup        bool
+}
+
+func (b *laggingBroker) Queues(_ context.Context, topic string) ([]admin.Queue, error) {
+	if topic != "orders" {
+		return nil, nil
+	}
+	return []admin.Queue{b.queue}, b.errQueues
+}
+
+func (b *laggingBroker) Read(_ context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	if b.noToolsGroup && ranges[0].Optional {
+		return admin.ErrIncomplete
+	}
+	if first := max(ranges[0].From, 10); first < ranges[0].To {
+		visit(admin.Message{Offset: first, Stored: time.Now().Add(-time.Hour)})
+	}
+	return nil
+}
+
+func (b *laggingBroker) CheckGroup(context.Context, string, bool) error { return b.errGroup }
+
+func TestTheLagSaysWhatWaitsAndWhatIsUnknown(t *testing.T) {
+	forty := admin.Queue{Committed: 10, End: 50}
+	for name, c := range map[string]struct {
+		broker laggingBroker
+		want   string
+	}{
+		"no consumer":                {laggingBroker{queue: forty, errGroup: errDown, noToolsGroup: true}, "problem 40 messages wait in orders, the oldest for 1h0m0s;<nil>"},
+		"a slow consumer":            {laggingBroker{queue: forty}, "warning 40 "},
+		"a pull consumer":            {laggingBroker{queue: forty, errGroup: errors.ErrUnsupported}, "warning 40 "},
+		"reading could undo a reset": {laggingBroker{queue: forty, noToolsGroup: true}, "ok 40 messages wait in orders, of unknown age"},
+		"only transaction markers":   {laggingBroker{queue: admin.Queue{End: 10}, errGroup: errDown}, "ok no message waits in orders;<nil>"},
+		"messages after markers":     {laggingBroker{queue: admin.Queue{End: 50}}, "warning 40 "},
+		"no offset":                  {laggingBroker{queue: admin.Queue{Committed: -1, Oldest: 20, End: 50}}, "warning 30 messages wait in orders, the oldest for 1h0m0s, counting whole"},
+		"an unreadable offset":       {laggingBroker{queue: admin.Queue{CommittedErr: errDown}}, "the offsets of the group cannot be read"},
+		"an offset past the end":     {laggingBroker{queue: admin.Queue{Committed: 1}}, admin.ErrIncomplete.Error()},
+		"a master is down":           {laggingBroker{errQueues: admin.ErrIncomplete}, admin.ErrIncomplete.Error()},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			s.useBroker(&c.broker, "orders")
+			lags, err := s.Lag(s.Context())
+			got := ""
+			for _, l := range lags {
+				got += l.Finding().Level + " " + l.Finding().What + ";"
+			}
+			if got += fmt.Sprint(err); !strings.HasPrefix(got, c.want) {
+				s.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
