@@ -133,7 +133,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: d.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
 		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
-		CopyFields: cloneFields,
+		CopyFields: cloneFields, LongestDelay: o.longestDelay(),
 	}, s, shared)
 	if err != nil {
 		return err

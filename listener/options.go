@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -153,4 +154,12 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 		p.OnStoreDown = dedup.RetryLater
 	}
 	return p
+}
+
+// longestDelay returns the longest time for which the broker holds a retry. An orderly listener retries in place.
+func (o Options) longestDelay() time.Duration {
+	if o.orderly {
+		return 0
+	}
+	return slices.Max(o.DelayLevels)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -70,6 +71,7 @@ func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
 	if len(topics) == 0 {
 		return errors.New("listener: run: subscribe to a topic first")
 	}
+	l.reportSelectors(c)
 	return l.core.Run(ctx, slices.Sorted(maps.Keys(topics)), func() error {
 		if err := managed.Start(ctx, c, topics); err != nil {
 			if ctx.Err() != nil {
@@ -116,6 +118,25 @@ func (l *base) subscribedTopics(c Subscriber) map[string]consumer.MessageSelecto
 		}
 	}
 	return topics
+}
+
+// reportSelectors lets Watch save the consumer's subscriptions for audits.
+func (l *base) reportSelectors(c Subscriber) {
+	l.core.SetSelectors(func() map[string]history.Selector {
+		wrapped := push.Subscriptions(c) == nil
+		selectors := map[string]history.Selector{}
+		for topic, s := range l.subscribedTopics(c) {
+			switch tags := rmq.SplitTags(s.Expression); {
+			case wrapped || s.Type == consumer.SQL92:
+				selectors[topic] = history.Selector{Unknown: true}
+			case slices.Contains(tags, "*"):
+				selectors[topic] = history.Selector{}
+			default:
+				selectors[topic] = history.Selector{Tags: tags}
+			}
+		}
+		return selectors
+	})
 }
 
 // Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].

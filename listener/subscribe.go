@@ -61,6 +61,7 @@ func (l *base) subscribe(
 	}
 	l.core.SetHandler(topic, h)
 	l.core.DisableFallback()
+	l.reportSelectors(c)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
@@ -38,6 +39,9 @@ type Broker[M any] struct {
 
 	// MaxRetryAfter is the cap for dedup.RetryAfter; see [Options.MaxRetryAfter].
 	MaxRetryAfter time.Duration
+
+	// LongestDelay is the longest time for which the broker holds a retry outside the retry topic; 0 if it never does.
+	LongestDelay time.Duration
 
 	// Ordered says that the listener keeps order, so a dead letter must not run after a rewind. See also [Head].
 	Ordered bool
@@ -62,6 +66,7 @@ type Consumer[M any] struct {
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
+	selectors  atomic.Pointer[func() map[string]history.Selector]
 	expectsTx  atomic.Bool
 	running    atomic.Bool
 	consuming  atomic.Bool // Run has passed its checks, and has not been told to stop

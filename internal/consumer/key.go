@@ -41,10 +41,11 @@ type Message struct {
 	Origin string
 }
 
-// Keyed is a [Consumer], or a listener that embeds one as this interface. Its method is unexported, so it does not
+// Keyed is a [Consumer], or a listener that embeds one as this interface. Its methods are unexported, so they do not
 // become a part of the listener's API.
 type Keyed[M any] interface {
 	delivery(source M) (dedup.Delivery, error)
+	keyName(topic string) string
 }
 
 // DeliveryOf returns the key and the policy that a message gets. The error says why it would not run.

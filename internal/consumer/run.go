@@ -64,7 +64,7 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 	return c.Health.CheckKeys(ctx, topics...)
 }
 
-// Watch detects lost records and saves the counts for dedupctl until ctx ends; see [dedup.Guard.Watch].
+// Watch detects lost records and saves counts and settings for dedupctl until ctx ends; see [dedup.Guard.Watch].
 func (c *Consumer[M]) Watch(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var tasks backport.WaitGroup
@@ -73,6 +73,7 @@ func (c *Consumer[M]) Watch(ctx context.Context) error {
 	if w := c.newHeadWatcher(); w != nil {
 		tasks.Go(func() { w.run(ctx) })
 	}
+	tasks.Go(func() { c.saveHistory(ctx) })
 	return c.Guard.Watch(ctx, c.Options.Application)
 }
 

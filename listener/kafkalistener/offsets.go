@@ -75,6 +75,7 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	lost := noOffsets && before == s.id(topic)
 	var commits []*kgo.Record
 	var resets []report.Reset
+	byPartition := map[string]int64{}
 	for p, start := range starts {
 		at := start.Offset
 		own := assigned[p] == kgo.NewOffset().AtStart()
@@ -91,6 +92,7 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 				resets = append(resets, newReset(topicPartition{topic, p}, 0, at, report.Trimmed))
 			}
 		}
+		byPartition[strconv.Itoa(int(p))] = at
 		if own {
 			assigned[p] = kgo.NewOffset().At(at)
 		}
@@ -100,6 +102,9 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	defer cancel()
 	if err := s.client.CommitRecords(ctx, commits...); err != nil {
 		return err
+	}
+	if noOffsets && !recreated && !lost && topic != s.retryTopic {
+		s.status.SaveFirstOffsets(ctx, topic, byPartition)
 	}
 	for _, r := range resets {
 		s.status.Reset(ctx, r)

@@ -48,6 +48,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 		return errors.New("kafkalistener: run was called before")
 	}
 	r := &run{Listener: l, scheduler: newScheduler(l.options)}
+	l.consumer.SelectAll(topics)
 	return l.consumer.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
 }
 

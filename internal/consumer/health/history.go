@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -41,6 +42,14 @@ func (r *Reporter) SaveHistory(ctx context.Context, metadataGroup string, texts 
 		entries = append(entries, store.Metadata{Group: metadataGroup, Name: name, Text: text, Retention: historyRetention})
 	}
 	r.save(ctx, entries...)
+}
+
+// SaveFirstOffsets saves the offsets of the group's first start on a topic, by queue name. The topic has no namespace.
+// With too many queues for one entry it saves nothing, and audits treat the group as an older one.
+func (r *Reporter) SaveFirstOffsets(ctx context.Context, topic string, offsets map[string]int64) {
+	if entry := history.Start(r.application, topic, offsets); entry.Validate() == nil {
+		r.save(ctx, entry)
+	}
 }
 
 // save writes entries for dedupctl to the store. If that fails, it logs a warning and keeps them for Flush to retry.

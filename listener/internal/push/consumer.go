@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -177,6 +178,10 @@ func (c *Consumer) prepare(ctx context.Context, topic string, selector consumer.
 	prepared, err := c.brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
 	for _, r := range prepared.Resets {
 		c.brokers.Health.Reset(ctx, r)
+	}
+	if prepared.FirstOffsets != nil {
+		name := strings.TrimPrefix(topic, rmq.InNamespace(c.settings.Namespace, ""))
+		c.brokers.Health.SaveFirstOffsets(ctx, name, prepared.FirstOffsets)
 	}
 	if err == nil {
 		err = c.brokers.CheckFilter(ctx, topic, selector)

@@ -70,6 +70,8 @@ type Prepared struct {
 	Masters map[string]string // addresses by broker name
 	Resets  []report.Reset
 	Moves   []QueueState // recreated queues whose offsets other members may still overwrite
+
+	FirstOffsets map[string]int64 // by queue name; nil unless this is the group's first start on the topic
 }
 
 // PrepareOffsets gives the group a valid offset in every queue of a topic. The result lists the offsets that were
@@ -217,8 +219,10 @@ func (g GroupClient) startingQueues(ctx context.Context, sets []QueueSet, h Hist
 func (g GroupClient) storeOffsets(
 	ctx context.Context, queues []QueueState, first, fromLast bool,
 ) (done Prepared, _ error) {
+	offsets := map[string]int64{}
 	for _, q := range queues {
 		offset := q.Offset
+		offsets[q.Queue] = offset
 		reset, out := q.OutOfRange()
 		switch {
 		case q.recreated:
@@ -244,6 +248,10 @@ func (g GroupClient) storeOffsets(
 		if err := g.Commit(ctx, q.Set, q.ID, offset); err != nil {
 			return done, err
 		}
+		offsets[q.Queue] = offset
+	}
+	if first && len(done.Resets) == 0 {
+		done.FirstOffsets = offsets
 	}
 	return done, nil
 }

@@ -1,0 +1,71 @@
+package consumer
+
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// historyInterval is how often a consumer saves its settings for audits.
+const historyInterval = 10 * time.Second
+
+// SetSelectors sets the function that returns the current subscriptions by topic. Without it the consumer saves no
+// settings for audits, so none of its messages is ever reported as unaccounted.
+func (c *Consumer[M]) SetSelectors(current func() map[string]history.Selector) {
+	c.selectors.Store(&current)
+}
+
+// SelectAll is SetSelectors for a consumer that gets every message of these topics.
+func (c *Consumer[M]) SelectAll(topics []string) {
+	selectors := map[string]history.Selector{}
+	for _, topic := range topics {
+		selectors[topic] = history.Selector{}
+	}
+	c.SetSelectors(func() map[string]history.Selector { return selectors })
+}
+
+// saveHistory keeps the settings of the subscribed topics in the store until ctx ends.
+func (c *Consumer[M]) saveHistory(ctx context.Context) {
+	monitor, ok := store.As[store.Monitor](c.store)
+	for ok && ctx.Err() == nil {
+		call, cancel := context.WithTimeout(ctx, historyInterval)
+		_ = history.Save(call, monitor, c.Options.Application, c.settings()) // Guard.Watch logs a store that is down.
+		cancel()
+		sleep.For(ctx, historyInterval)
+	}
+}
+
+func (c *Consumer[M]) settings() map[string]history.Settings {
+	current := c.selectors.Load()
+	if current == nil {
+		return nil
+	}
+	byTopic := map[string]history.Settings{}
+	for topic, selector := range (*current)() {
+		p := c.ruleOf(topic).Policy.WithDefaults()
+		byTopic[topic] = history.Settings{
+			Selector: selector, Key: c.keyName(topic), Retention: min(p.Retention, p.AttemptRetention),
+			BrokerDelay:   c.broker.LongestDelay,
+			Unprotected:   p.Mode == dedup.Shadow || p.OnStoreDown == dedup.RunUnprotected,
+			SkipConflicts: p.Mode == dedup.Shadow || p.OnConflict == dedup.SkipConflict,
+		}
+	}
+	return byTopic
+}
+
+// KeyNameOf returns the name under which the history of a topic knows its key setting.
+func KeyNameOf[M any](k Keyed[M], topic string) string { return k.keyName(topic) }
+
+func (c *Consumer[M]) keyName(topic string) string {
+	switch name := c.keySetting(topic).Name; {
+	case name != "":
+		return name
+	case c.ruleOf(topic).KeyWithoutTag:
+		return "default without tag"
+	}
+	return "default"
+}

@@ -1,0 +1,136 @@
+// Package history defines what consumers save about each of their topics, so that an audit can tell whether a message
+// should have a record: the settings that they have used, and the offsets at which their group began. Consumers call
+// [Save], and package admin calls [Read].
+//
+// A topic has one metadata entry for each distinct [Settings], however many processes have used it.
+package history
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+const (
+	retention  = 10 * 365 * 24 * time.Hour
+	startEntry = "start"
+)
+
+// Selector says which messages of a topic a consumer gets. The zero value selects all.
+type Selector struct {
+	Tags    []string `json:"tags,omitempty"`
+	Unknown bool     `json:"unknown,omitempty"` // it is an SQL92 expression, or cannot be read from the client
+}
+
+// Excludes reports whether it is certain that the consumer gets no message with this tag.
+func (s Selector) Excludes(tag string) bool { return len(s.Tags) > 0 && !slices.Contains(s.Tags, tag) }
+
+// Settings are those settings of a consumer that decide whether a message leaves a record, and for how long.
+type Settings struct {
+	Selector
+	Key           string        `json:"key"`                      // the name of the key setting
+	Retention     time.Duration `json:"retention"`                // the shorter of Retention and AttemptRetention
+	BrokerDelay   time.Duration `json:"broker_delay,omitempty"`   // the longest time for which a retry is in no topic
+	Unprotected   bool          `json:"unprotected,omitempty"`    // messages may run without a claim
+	SkipConflicts bool          `json:"skip_conflicts,omitempty"` // a conflict does not become a dead letter
+}
+
+// Period is the time from the first to the last use of some settings. The periods of a topic overlap during a
+// deployment and after a rollback.
+type Period struct {
+	Settings
+	From  time.Time `json:"from"`
+	Until time.Time `json:"-"`
+}
+
+// Topic is the history of one topic.
+type Topic struct {
+	Periods []Period // the oldest first; empty if no consumer has saved its settings
+
+	// Started is the time of the group's first start, and FirstOffsets has its offsets of that time by queue.
+	// Started is zero if the group is older than this history.
+	Started      time.Time
+	FirstOffsets map[string]int64
+}
+
+func group(application, topic string) string { return fmt.Sprintf("history %q %q", application, topic) }
+
+// Start returns the entry that saves the offsets of a group's first start, by queue name.
+func Start(application, topic string, offsets map[string]int64) store.Metadata {
+	text, _ := json.Marshal(offsets) // Strings and numbers can always be encoded.
+	return store.Metadata{Group: group(application, topic), Name: startEntry, Text: string(text), Retention: retention}
+}
+
+// Save notes that a consumer is using these settings now. It takes the start of each period from the store, so that
+// the history of an emptied store begins again.
+func Save(ctx context.Context, s store.Monitor, application string, byTopic map[string]Settings) error {
+	if len(byTopic) == 0 {
+		return nil
+	}
+	entries := map[string]store.Metadata{} // by group
+	for topic, settings := range byTopic {
+		identity, _ := json.Marshal(settings) // Strings and numbers can always be encoded.
+		text, _ := json.Marshal(Period{Settings: settings, From: time.Now()})
+		name := fmt.Sprintf("%x", sha256.Sum256(identity))
+		entry := store.Metadata{Group: group(application, topic), Name: name, Text: string(text), Retention: retention}
+		entries[entry.Group] = entry
+	}
+	saved, err := s.GetMetadata(ctx, slices.Collect(maps.Keys(entries)))
+	if err != nil {
+		return err
+	}
+	for _, old := range saved {
+		if entry := entries[old.Group]; entry.Name == old.Name {
+			entry.Text = old.Text
+			entries[old.Group] = entry
+		}
+	}
+	return s.PutMetadata(ctx, slices.Collect(maps.Values(entries)))
+}
+
+// Read returns the history of a topic.
+func Read(ctx context.Context, s store.Monitor, application, topic string) (Topic, error) {
+	entries, err := s.GetMetadata(ctx, []string{group(application, topic)})
+	if err != nil {
+		return Topic{}, err
+	}
+	var t Topic
+	now := time.Now()
+	for _, entry := range entries {
+		if entry.Name == startEntry {
+			t.Started = now.Add(-entry.Age)
+			err = json.Unmarshal([]byte(entry.Text), &t.FirstOffsets)
+		} else {
+			p := Period{Until: now.Add(-entry.Age)}
+			err = json.Unmarshal([]byte(entry.Text), &p)
+			t.Periods = append(t.Periods, p)
+		}
+		if err != nil {
+			return Topic{}, fmt.Errorf("the history of %s is damaged: %w", topic, err)
+		}
+	}
+	slices.SortFunc(t.Periods, func(a, b Period) int { return a.From.Compare(b.From) })
+	closeGaps(t.Periods, now)
+	return t, nil
+}
+
+// closeGaps extends each period to the start of its successor, and the last one to now, because a consumer that
+// cannot reach the store may go on consuming. The periods must be sorted.
+func closeGaps(periods []Period, now time.Time) {
+	saved := slices.Clone(periods)
+	for i, p := range saved {
+		next := slices.IndexFunc(saved, func(other Period) bool { return other.Until.After(p.Until) })
+		switch {
+		case next < 0:
+			periods[i].Until = now
+		case saved[next].From.After(p.Until):
+			periods[i].Until = saved[next].From
+		}
+	}
+}
