@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,8 +30,8 @@ type Options struct {
 	// Find checks these topics, and those that the consumers report, for a key that is cached but has no record.
 	Topics []string
 
-	// Retentions has the consumers' Policy.Retention by topic. It is optional, and only shown: it tells a person who
-	// finds no record after how long one expires. The entry "" is for all other topics.
+	// Retentions has the consumers' Policy.Retention by topic. It is optional: it tells a person after how long a
+	// record expires, and Coverage for how long a loss matters. The entry "" is for all other topics.
 	Retentions map[string]time.Duration
 }
 
@@ -98,18 +99,32 @@ func (a *Admin) Retentions(topic string) map[string]time.Duration {
 // Get returns the entry of k; its Status is Absent if there is no record. A key of another application
 // than Options.Application is [store.ErrInvalid].
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
-	r, err := a.reader.record(ctx, k)
+	entries, err := a.getAll(ctx, []store.Key{k})
 	if err != nil {
 		return Entry{}, err
 	}
-	nodes, err := a.reader.latestReports(ctx)
+	return entries[0], nil
+}
+
+// getAll is Get for up to a thousand different keys.
+func (a *Admin) getAll(ctx context.Context, keys []store.Key) (entries []Entry, _ error) {
+	reports, err := a.reader.reports(ctx)
 	if err != nil {
-		return Entry{}, err
+		return nil, err
 	}
-	entries := []Entry{entryOf(k, r, nodes)}
-	if entries[0].Status != Done && entries[0].Status != Dead {
-		entries[0].Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
+	nodes := report.Latest(reports)
+	shadow := shadowTopics(reports)
+	for _, k := range keys {
+		r, err := a.reader.record(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		e := entryOf(k, r, nodes)
+		e.Shadow = shadow[topicOf(k)]
+		if e.Status != Done && e.Status != Dead {
+			e.Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
+		}
+		entries = append(entries, e)
 	}
-	err = a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
-	return entries[0], err
+	return entries, a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
 }

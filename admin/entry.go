@@ -50,6 +50,7 @@ type Entry struct {
 	Status Status
 	Record store.Record // zero if Absent
 	Cached Cached       // lists have only CachedInMemory
+	Shadow bool         // consumers last handled the topic in shadow mode
 
 	// Message is set if the entry stands for one message and not for its key, as in the result of Admin.DeadLetters.
 	Message *MessageRef
@@ -110,7 +111,15 @@ func fromNow(d time.Duration) time.Time {
 }
 
 // NextDelivery completes the sentence "The next delivery …" for a message with this key.
-func (e Entry) NextDelivery() string { return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery()) }
+func (e Entry) NextDelivery() string {
+	switch {
+	case e.Shadow && e.Status != Dead:
+		return "will run as long as consumers are in shadow mode"
+	case e.Status == Done && e.Record.Fingerprint != 0:
+		return "will be skipped, or is a conflict if its fingerprint differs"
+	}
+	return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery())
+}
 
 // MarshalJSON writes the entry as dedupctl prints it, with durations in seconds and times as in RFC 3339.
 func (e Entry) MarshalJSON() ([]byte, error) {

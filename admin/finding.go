@@ -75,7 +75,19 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) dedup.Finding 
 func (s *Stats) Findings() []dedup.Finding {
 	all := []dedup.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
-			"start a consumer; in Go code use l.Run, or run l.Watch beside it")}
+			"start a consumer; in Go code use l.Run, or run l.Watch beside it"), s.Coverage.finding()}
+	if open := s.Gauges["open_dead_letters"]; open > 0 { // 0 proves nothing, because consumers do not see all of them
+		all = append(all, diag.Found("dead letters", "%.0f were open when consumers last counted", open).
+			If(true, diag.Warning, "their orders are not handled", "dedupctl stuck"))
+	}
+	if s.Shadow {
+		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
+			If(true, diag.Warning, "duplicates are counted, but they run", "set mode: enforce; see docs/rollout.md"))
+	}
+	if s.WithJava {
+		all = append(all, diag.Found("consumers", "those in Java report nothing").
+			If(true, diag.Warning, "counts and the memory forecast leave them out", "use their own monitoring"))
+	}
 	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
 		all = append(all, diag.Found("filter", "%.0f %% full", 100*fill).
 			If(fill >= settings.FilterAlarm, diag.Warning,
@@ -106,8 +118,8 @@ const maxBlockedSeconds = 300
 
 // zeroGauges are the gauges that are zero in a healthy consumer, with the warning for any other value.
 var zeroGauges = []struct{ name, check, what, why, fix string }{
-	{"losses_total", "lost records", "%.0f alarms since the consumers started", "done keys may run again",
-		"search the consumers' log for 'dedup: records'"},
+	{"waiting_for_store", "consumers", "%.0f messages wait for the store", "a part of the store does not answer them",
+		"read the errors in the consumers' log"},
 	{"orphaned", "handlers", "%.0f ignore their cancelled context", "they can overlap with the next run of their key",
 		"restart the consumer, and give each call of the handler a timeout"},
 	{"blocked_queues", "queues", "%.0f are blocked", "the broker refuses a retry or a dead letter",

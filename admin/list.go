@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -95,69 +93,4 @@ func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more 
 		entries = append(entries, byName[name])
 	}
 	return entries, more, nil
-}
-
-// Find returns the entries with a business key; topic may be "". It answers at once if the key has a record and the
-// consumers report that they use no tags. Otherwise it lists the whole store. A key without a record is also returned
-// if a cache may still hold it as done. If the store cannot be listed, the error wraps [errors.ErrUnsupported]: try
-// [Admin.FindByMessages] then.
-func (a *Admin) Find(ctx context.Context, topic, id string) (found []Entry, _ error) {
-	reports, err := a.reader.reports(ctx)
-	if err != nil {
-		return nil, err
-	}
-	keys, complete := a.candidateKeys(reports, topic, id)
-	for _, k := range keys {
-		e, err := a.Get(ctx, k)
-		if err != nil {
-			return nil, err
-		}
-		if e.Status != Absent || e.Cached != "" {
-			found = append(found, e)
-		}
-	}
-	if !slices.ContainsFunc(found, hasRecord) || !complete {
-		listed, _, err := a.Select(ctx, Selection{Topic: topic, ID: id})
-		switch {
-		case err == nil:
-			found = append(listed, slices.DeleteFunc(found, hasRecord)...)
-		case len(found) == 0 || !errors.Is(err, errors.ErrUnsupported):
-			return nil, err
-		}
-	}
-	if !complete && !slices.ContainsFunc(found, hasRecord) && a.OmitsDone(ctx, Selection{}) {
-		return nil, fmt.Errorf("compact records cannot be listed, so give the whole key: %w", errors.ErrUnsupported)
-	}
-	if slices.ContainsFunc(found, hasRecord) { // do not warn about guessed keys when the real one was found
-		found = slices.DeleteFunc(found, func(e Entry) bool { return !hasRecord(e) && e.Cached == CachedUnreachable })
-	}
-	for i := 0; i < len(found) && err == nil; i++ {
-		found[i], err = a.Get(ctx, found[i].Key)
-	}
-	return found, err
-}
-
-func hasRecord(e Entry) bool { return e.Status != Absent }
-
-// candidateKeys returns the keys to look up for a business ID: one without a tag for each known application and
-// topic. complete is true if the consumers' status reports rule out any other key.
-func (a *Admin) candidateKeys(reports []report.Report, topic, id string) (keys []store.Key, complete bool) {
-	add := func(application, name string) {
-		k := store.Key{Application: application, Topic: name, ID: id}
-		if application != "" && name != "" && (topic == "" || topic == name) && !slices.Contains(keys, k) {
-			keys = append(keys, k)
-		}
-	}
-	add(a.Application(), topic)
-	for _, name := range a.options.Topics {
-		add(a.Application(), name)
-	}
-	complete = len(reports) > 0
-	for _, r := range reports {
-		for _, name := range slices.Sorted(maps.Keys(r.Topics)) {
-			add(r.Application, name)
-			complete = false
-		}
-	}
-	return keys, complete
 }

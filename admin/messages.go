@@ -60,7 +60,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message
 // those found so far with an error that wraps [ErrIncomplete].
 func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
 	messages, _, incomplete := a.finder.search(ctx, k, depth) // a message without a key has no record
-	const remedy = "this store cannot be listed, so give the whole key"
+	const remedy = "the tags in this store cannot be listed, so give the whole key"
 	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
 		return nil, errors.Join(fmt.Errorf("no message tells the tag; %s: %w", remedy, errors.ErrUnsupported), incomplete)
 	}

@@ -78,11 +78,13 @@ func (rd reader) walk(ctx context.Context, s Selection, visit func(Entry) bool) 
 
 // scan pages through the records with the given statuses, and calls visit for each match until it returns false.
 func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
-	nodes, err := rd.latestReports(ctx)
+	reports, err := rd.reports(ctx)
 	if err != nil {
 		return err
 	}
 	firstFailures := sync.OnceValues(func() (map[string]time.Time, error) { return rd.firstFailures(ctx) })
+	nodes := report.Latest(reports)
+	shadow := shadowTopics(reports)
 	for after := ""; len(stored) > 0; {
 		q := store.Query{Application: rd.application, Status: stored[0], After: after, Limit: pageSize}
 		entries, next, err := rd.page(ctx, q, s, nodes, firstFailures)
@@ -90,6 +92,7 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 			return err
 		}
 		for _, e := range entries {
+			e.Shadow = shadow[topicOf(e.Key)]
 			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
 				return nil
 			}

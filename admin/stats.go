@@ -16,8 +16,11 @@ type Stats struct {
 	Total     Counts     `json:"total"`
 	Topics    []Topic    `json:"topics"`    // by application and name
 	Consumers []Consumer `json:"consumers"` // the running ones, sorted by name
+	Coverage  Coverage   `json:"coverage"`  // counts are lost together with records
+	Shadow    bool       `json:"shadow"`    // consumers last handled some topic in shadow mode
+	WithJava  bool       `json:"with_java"` // Java consumers may share the store; they report nothing
 
-	// Gauges combines the gauges of all Consumers: the maximum for ratios, seconds and filter_keys, else the sum.
+	// Gauges combines the gauges of all Consumers: the maximum for ratios, seconds and shared counts, else the sum.
 	Gauges map[string]float64 `json:"gauges"`
 
 	Minutes [60]Minute `json:"-"` // the last hour; the last one is not over yet
@@ -51,18 +54,31 @@ type Counts struct {
 	Deferred  int64 `json:"deferred"`
 	Failed    int64 `json:"failed"`
 	Prevented int64 `json:"duplicates_prevented"` // the duplicates that would have run without this library
+	Shadow    int64 `json:"shadow,omitempty"`     // deliveries in shadow mode, where prevented duplicates do run
 }
 
 func (c *Counts) add(more report.Counts) { *c = Counts(more.Plus(report.Counts(*c))) }
 
 // Stats adds up what consumers have counted since the start of the hour in which since lies, 24 hours back
-// at most. It takes one call to the store.
+// at most.
 func (a *Admin) Stats(ctx context.Context, since time.Time) (Stats, error) {
 	all, err := a.reader.reports(ctx)
 	if err != nil {
 		return Stats{}, err
 	}
-	s := Stats{Since: since.Truncate(time.Hour), Gauges: map[string]float64{}}
+	coverage, err := a.Coverage(ctx, "", "")
+	if err != nil {
+		return Stats{}, err
+	}
+	if oldest := time.Now().Add(-report.MaxAge); since.Before(oldest) {
+		since = oldest
+	}
+	s := Stats{
+		Since: since.Truncate(time.Hour), Gauges: map[string]float64{}, Coverage: coverage, WithJava: a.reader.withJava,
+	}
+	for _, shadow := range shadowTopics(all) {
+		s.Shadow = s.Shadow || shadow
+	}
 	now := time.Now().Truncate(time.Minute)
 	for i := range s.Minutes {
 		s.Minutes[i].Start = now.Add(time.Duration(i+1-len(s.Minutes)) * time.Minute)
@@ -103,7 +119,8 @@ func (s *Stats) gauge(r *report.Report) {
 		t.LastMinute.add(c)
 	}
 	for name, v := range r.Gauges {
-		if strings.HasSuffix(name, "_ratio") || strings.HasSuffix(name, "_seconds") || name == "filter_keys" {
+		shared := name == "filter_keys" || name == "open_dead_letters"
+		if shared || strings.HasSuffix(name, "_ratio") || strings.HasSuffix(name, "_seconds") {
 			s.Gauges[name] = max(s.Gauges[name], v)
 		} else {
 			s.Gauges[name] += v

@@ -64,6 +64,9 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
+	if e.Status == Absent { // Find needs the key's tag, which no consumer may have reported; Get works without it.
+		_ = w.monitor.PutMetadata(ctx, []store.Metadata{report.ScopeOf(e.Key).Metadata(c.Retention)})
+	}
 	switch {
 	case c.Action == Replay:
 		return ErrNotRun // waitForRuns replaces this result

@@ -136,6 +136,9 @@ func (rp *reporter) countEvent(w *report.Writer, e *Event, retention time.Durati
 	if e.Prevented {
 		c.Prevented = 1
 	}
+	if e.Shadow {
+		c.Shadow = 1
+	}
 	w.Count(e.Key, c, retention)
 	switch {
 	case e.Conflict && e.Attempt > 0: // The key is unfinished, and keeps the error of the message that has run.

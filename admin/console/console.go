@@ -85,17 +85,19 @@ func New(a *admin.Admin, o Options) http.Handler {
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
 	}
+	confirm := c.page("confirm", c.withCoverage(c.queued(c.confirm)))
+	letters := func(v *view) error { return c.fillLetters(v.request.Context(), v) }
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(files))
 	mux.HandleFunc("GET /events", c.events)
 	mux.Handle("GET /{$}", c.page("home", c.home))
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
-	mux.Handle("GET /storage", c.page("storage", c.storage))
+	mux.Handle("GET /storage", c.page("storage", c.withCoverage(c.storage)))
 	mux.HandleFunc("GET /find", c.lookUp)
-	mux.Handle("GET /letters", c.page("letters", func(v *view) error { return c.fillLetters(v.request.Context(), v) }))
-	mux.Handle("GET /keys", c.page("keys", c.keys))
-	mux.Handle("GET /change", c.page("confirm", c.queued(c.confirm)))
-	mux.Handle("POST /confirm", c.page("confirm", c.queued(c.confirm))) // a selection is too long for a URL
+	mux.Handle("GET /letters", c.page("letters", c.withCoverage(letters)))
+	mux.Handle("GET /keys", c.page("keys", c.withCoverage(c.keys)))
+	mux.Handle("GET /change", confirm)
+	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
 	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
 	return withSecurityHeaders(refuseOtherSites(mux))
 }
@@ -168,6 +170,7 @@ type view struct {
 	Change  change
 
 	Messages messages
+	Coverage admin.Coverage
 }
 
 func (c *console) view(r *http.Request) *view {

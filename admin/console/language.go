@@ -129,6 +129,9 @@ var words = map[string]string{
 	admin.Dead.NextDelivery():    "不会自动投递：消息已进入死信队列，请重新执行或让生产者重发",
 	admin.Corrupt.NextDelivery(): "不会执行，需要先删除这条记录",
 
+	"will run as long as consumers are in shadow mode":             "在消费者处于影子模式期间仍会执行",
+	"will be skipped, or is a conflict if its fingerprint differs": "会被去重（指纹不同则视为冲突）",
+
 	admin.CachedDone.NextDelivery():        "会被去重：缓存中该幂等键仍是已完成，请再次删除记录或重新执行",
 	admin.CachedUnreachable.NextDelivery(): "可能被去重：该幂等键未完成，但缓存无响应",
 	admin.CachedInMemory.NextDelivery():    "在消费者重启或 store.layered.retention 到期之前可能被去重",

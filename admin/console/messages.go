@@ -21,7 +21,7 @@ type messages struct {
 	Err    error // why there may be more
 	Bodies bool  // visitors may ask for a body, and for the results of steps
 
-	MoreRecords bool // the records were found through an incomplete search for messages
+	MoreRecords bool // the records were found through an incomplete search
 }
 
 var errBusy = errors.New("other searches are running: reload the page")
@@ -30,7 +30,7 @@ var errBusy = errors.New("other searches are running: reload the page")
 // messages below it.
 func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from holding back the first part
-	v := c.respond(w, r, "find", c.findAnywhere)
+	v := c.respond(w, r, "find", c.withCoverage(c.findAnywhere))
 	if v.Err != nil {
 		return
 	}
@@ -53,15 +53,14 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 func (c *console) findAnywhere(v *view) error {
 	v.Messages.Bodies = c.options.ShowBodies
 	err := c.queued(c.find)(v)
-	if !errors.Is(err, errors.ErrUnsupported) || !v.Searches() {
-		return err
+	if errors.Is(err, errors.ErrUnsupported) && v.Searches() {
+		err = c.search(v.request.Context(), func(ctx context.Context) (err error) {
+			v.Entries, err = c.admin.FindByMessages(ctx, v.wanted(), 0)
+			return err
+		})
 	}
-	err = c.search(v.request.Context(), func(ctx context.Context) (err error) {
-		v.Entries, err = c.admin.FindByMessages(ctx, v.wanted(), 0)
-		return err
-	})
-	if len(v.Entries) > 0 {
-		v.Messages.MoreRecords = err != nil
+	if len(v.Entries) > 0 && errors.Is(err, admin.ErrIncomplete) {
+		v.Messages.MoreRecords = true
 		return nil
 	}
 	return err

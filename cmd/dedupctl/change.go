@@ -73,6 +73,9 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	bar := newProgress(op.stderr)
 	op.stderr = bar
 	a, entries, err := o.selectTargets(ctx, op, args)
+	if a != nil {
+		op.warn(op.checkCoverage(ctx, a, applicationOf(entries), o.keys.Topic))
+	}
 	switch {
 	case err != nil:
 		return err

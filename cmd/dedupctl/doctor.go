@@ -64,7 +64,7 @@ func (op *operator) checkFile(context.Context) (all []dedup.Finding) {
 	switch {
 	case op.noBroker:
 		all = append(all, diag.Found(check, "it names no broker").
-			If(true, diag.Warning, "the broker is not checked, and consume and replay do not work",
+			If(true, diag.Unknown, "the broker is not checked, and consume and replay do not work",
 				"nothing, if your consumer uses another client; otherwise "+addBroker))
 		level := diag.Problem
 		if op.config.Group() == "" { // the file was checked by RocketMQ's rules, but the consumer may use Kafka
@@ -75,7 +75,7 @@ func (op *operator) checkFile(context.Context) (all []dedup.Finding) {
 	case problems != nil:
 		list(problems, diag.Problem, "consumers refuse to start")
 	default:
-		all = append(all, diag.Passed(check, "lease, retention and retries fit together"))
+		all = append(all, diag.Passed(check, "lease, retention and retries fit together in this file"))
 		list(op.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all

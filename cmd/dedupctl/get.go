@@ -54,9 +54,12 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 		return usageError("--timeout must not be below 0, and --depth not below 1")
 	}
 	a, entries, err := op.selectEntries(ctx, &g.keys, args, g.searchLimits)
+	var result error
 	switch {
 	case len(entries) > 0 && errors.Is(err, admin.ErrIncomplete):
-		fmt.Fprintln(op.stderr, "dedupctl:", err)
+		result = err
+	case a != nil && errors.Is(err, errors.ErrUnsupported):
+		return errors.Join(err, op.checkCoverage(ctx, a, "", g.keys.Topic))
 	case err != nil:
 		return err
 	}
@@ -72,20 +75,36 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 			entries[i] = e.WithResults()
 		}
 	}
-	err = op.printRecords(entries, a.Retentions(k.Topic))
-	if g.timeout == 0 || (err != nil && !errors.Is(err, errNoRecord)) {
+	if len(entries) == 0 || (entries[0].Status == admin.Absent && entries[0].Cached == "") {
+		result = op.explainNoRecord(ctx, a, k)
+	} else if err := op.printRecords(entries); err != nil {
 		return err
 	}
-	return cmp.Or(g.listMessages(ctx, op, k), err)
+	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent }) {
+		op.warn(op.checkCoverage(ctx, a, k.Application, "")) // the key may have run before a loss, too
+	}
+	if g.timeout == 0 {
+		return result
+	}
+	return cmp.Or(g.listMessages(ctx, op, k), result)
 }
 
-// printRecords prints the entries of a business ID. If none has a record, it says so and returns errNoRecord.
-func (op *operator) printRecords(entries []admin.Entry, retentions map[string]time.Duration) error {
-	if len(entries) == 0 || (entries[0].Status == admin.Absent && entries[0].Cached == "") {
-		fmt.Fprintf(op.stderr, "dedupctl: %v. A record may have expired: a done key is kept for %s.\n",
-			errNoRecord, describeRetentions(retentions))
-		return errNoRecord
+// explainNoRecord says that k has no record, and why it may have run anyway. It returns errNoRecord only if the store
+// would have the record of a run within the retention.
+func (op *operator) explainNoRecord(ctx context.Context, a *admin.Admin, k store.Key) error {
+	if doubt := op.checkCoverage(ctx, a, k.Application, k.Topic); doubt != nil {
+		fmt.Fprintf(op.stderr, "dedupctl: no record in this store, but %v. A done key is kept for %s.\n",
+			doubt, describeRetentions(a.Retentions(k.Topic)))
+		return errors.New("the order may have run")
 	}
+	fmt.Fprintf(op.stderr, "dedupctl: %v. A record may have expired: a done key is kept for %s.\n"+
+		"A run may also have no record while its transaction is open, or if it ran while the store was down.\n",
+		errNoRecord, describeRetentions(a.Retentions(k.Topic)))
+	return errNoRecord
+}
+
+// printRecords prints the entries of a business ID.
+func (op *operator) printRecords(entries []admin.Entry) error {
 	for i, e := range entries {
 		err := op.print(e, func(w io.Writer) {
 			if i > 0 {
@@ -172,10 +191,9 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	if err != nil {
 		return err
 	}
-	op.warnOfOmitted(ctx, a, selection)
 	w := bufio.NewWriter(op.stdout)
 	watched := isTerminal(op.stdout)
-	defer func() { err = cmp.Or(err, w.Flush()) }()
+	defer func() { err = cmp.Or(w.Flush(), err) }()
 	const row = "%-40v  %-10v  %-29v  %-24v  %v\n"
 	if op.format == "table" {
 		fmt.Fprintf(w, row, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
@@ -195,15 +213,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 			return err
 		}
 	}
-	return nil
-}
-
-// warnOfOmitted prints a warning if the store cannot list all done keys of the selection.
-func (op *operator) warnOfOmitted(ctx context.Context, a *admin.Admin, selection admin.Selection) {
-	if a.OmitsDone(ctx, selection) {
-		fmt.Fprintln(op.stderr, "dedupctl: the store keeps compact records, so of the done keys only those of the last"+
-			" 30 seconds are listed. Give a whole key to get, forget or replay an older one.")
-	}
+	return verdict("", op.checkCoverage(ctx, a, "", selection.Topic), checkOmitted(ctx, a, selection))
 }
 
 func owner(e admin.Entry) string {

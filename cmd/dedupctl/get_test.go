@@ -145,7 +145,7 @@ func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
 	s.produce(t, "K", "--tag", "paid")
 	s.answers(t, "get K", `key: +\S+:paid:K\n`, "will be skipped")
 	s.produce(t, "K", "--tag", "paid", "--count", "9") // more than one for each queue
-	s.says(t, 0, "get K --depth 1", "may have more records")
+	s.says(t, 4, "get K --depth 1", "may have more records")
 	s.says(t, 1, "replay K --depth 1 --dry-run", "give the whole key")
 	s.says(t, 0, "forget -y --reason=r K", "1 of 1")
 }
@@ -154,6 +154,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 	t.Parallel()
 	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
 	_, records := inUse(t, section)
+	reportFirstStart(t, records)
 	for _, head := range []string{"application: g\ndefaults: {retention: 72h}", "kafka: {group: g}\ntopics: [{name: t, retention: 1h}]"} {
 		s := fixture{file: file(t, head+"\nstore: {"+section+"}")}
 		for id, args := range map[string][]string{
@@ -180,7 +181,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		s.says(t, 0, "mark-done -y --reason=r "+claim.Key.ID, "1 of 1")
 		s.says(t, 0, "ls", claim.Key.ID)
 		s.says(t, 0, "stats", "consumers: 0")
-		s.says(t, 0, "doctor", "no broker")
+		s.says(t, 4, "doctor", "no broker")
 		s.says(t, 2, "get -42", "use --id")
 		s.ctl(t, 2, "forget", "", "--topic", "t", "-y", "--reason=r")
 		v := visitor{t, "http://ann:a-long-password@" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
@@ -200,7 +201,7 @@ func TestAllTimesAreInOneLabelledZone(t *testing.T) {
 	call(t, []string{"TZ=America/Chicago"}, "mark-done", "g:t::0", "-y", "--reason=r", "-c", s.file).exits(t, 0)
 	inNepal := func(args ...string) string {
 		p := call(t, nepal, append(args, "-c", s.file)...)
-		p.exits(t, 0)
+		p.exits(t, map[string]int{"get": 0, "stuck": 1, "ls": 4, "stats": 4}[args[0]]) // no consumer has reported
 		return p.stdout.String()
 	}
 	v := visitor{t, "http://" + call(t, nepal, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}

@@ -129,7 +129,7 @@ func printMessages(w io.Writer, list messageList) {
 	case !list.Complete:
 		fmt.Fprintf(w, "\nThe search for messages is incomplete (see --timeout and --depth): %s\n", list.Error)
 	case len(list.Messages) == 0:
-		fmt.Fprintln(w, "\nThe broker has no message with this key. It was never sent, the broker has deleted it, "+
-			"or the consumer makes its keys in another way than the file says.")
+		fmt.Fprintln(w, "\nThe broker has no message with this key. It was never sent to the topics of the file, "+
+			"the broker has deleted it, or the consumer makes its keys in another way than the file says.")
 	}
 }

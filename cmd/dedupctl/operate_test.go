@@ -151,6 +151,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	t.Parallel()
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
 	reads := func(f string, s store.Store, env ...string) {
+		reportFirstStart(t, s)
 		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}

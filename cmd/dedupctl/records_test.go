@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -73,12 +74,13 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, s := inUse(t, section(t))
+			reportFirstStart(t, s)
 			k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A 1:" + store.NewOwner().String()}
 			readAndForget(t, f, s, k)
 			showsDeadLetters(t, f, s)
 			k.ID += strings.Repeat("x", limits.MaxPart)
 			if strings.Contains(name, "Java") {
-				if _, stderr := once(t, 1, "get", "-config", f, k.String()); !strings.Contains(stderr, "is a digest") {
+				if _, stderr := once(t, 4, "get", "-config", f, k.String()); !strings.Contains(stderr, "is a digest") {
 					t.Errorf("got %q, want why a long key cannot be found", stderr)
 				}
 				return
@@ -107,17 +109,20 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 		command, want string
 		code          int
 	}{
-		{"ls", "only those of the last 30 seconds", 0},
-		{"get A1 --topic t --timeout 0", "give the whole key", 1},
+		{"ls", "only those of the last 30 seconds", 4},
+		{"stats --records", "only those of the last 30 seconds", 4},
+		{"get A1 --topic t --timeout 0", "give the whole key", 4},
 		{"get g:t:paid:A1 --timeout 0", "will be skipped", 0},
 		{"forget -y --reason=test g:t:paid:A1", "was=done", 0},
-		{"get g:t:paid:A1 --timeout 0", "no record", 1},
+		{"get g:t:paid:A1 --timeout 0", "no record", 4},
 	} {
 		stdout, stderr := once(t, step.code, append(strings.Fields(step.command), "-c", f)...)
 		if !strings.Contains(stdout+stderr, step.want) {
 			t.Errorf("%s: got %q and %q, want %q", step.command, stdout, stderr, step.want)
 		}
 	}
+	v := visitor{t, "http://" + call(t, nil, "serve", "-c", f, "--listen", "127.0.0.1:0").address(t)}
+	matches(t, v.text(http.Get(v.site+"storage")), "only those of the last 30 seconds")
 }
 
 func showsDeadLetters(t *testing.T, f string, s store.Store) {
@@ -251,7 +256,11 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 			if row.key != "" {
 				args = append(args, row.key)
 			}
-			if _, stderr := once(t, row.code, args...); !strings.Contains(stderr, row.want) {
+			code := row.code
+			if verb == "get" && code == 1 { // For get, 1 would mean that there is no record.
+				code = 4
+			}
+			if _, stderr := once(t, code, args...); !strings.Contains(stderr, row.want) {
 				t.Errorf("%s with %s: got %q, want %q", verb, row.section, stderr, row.want)
 			}
 		}

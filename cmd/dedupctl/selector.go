@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -106,12 +105,9 @@ func (op *operator) selectEntries(
 		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.openBroker(ctx) == nil {
 			return op.findByMessages(ctx, store.Key{Topic: ks.Topic, ID: ks.ID}, limits)
 		}
-		if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.Tag != "" }) { // Tags are found by a scan.
-			op.warnOfOmitted(ctx, a, ks.Selection)
-		}
 		return a, entries, err
 	}
-	op.warnOfOmitted(ctx, a, ks.Selection)
+	op.warn(checkOmitted(ctx, a, ks.Selection))
 	entries, more, err := a.Select(ctx, ks.Selection)
 	if more {
 		err = usageError(fmt.Sprintf("more than %d keys match: narrow that down with --older-than", len(entries)))

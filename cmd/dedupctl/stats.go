@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +14,12 @@ import (
 
 func (t *tool) stats() *cobra.Command {
 	var records bool
-	c, _ := t.inspect("stats", "Count today's duplicates and deliveries, or the records",
+	var since time.Duration
+	c, _ := t.inspect("stats", "Count duplicates and deliveries, or the records",
 		func(ctx context.Context, op *operator, _ []string) error {
+			if since < 0 || since > report.MaxAge || (records && since != 0) {
+				return usageError("--since wants up to 24h, because counts are kept for a day, and no --records")
+			}
 			a, err := op.admin(ctx)
 			if err != nil {
 				return err
@@ -22,21 +27,33 @@ func (t *tool) stats() *cobra.Command {
 			if records {
 				return op.census(ctx, a)
 			}
-			stats, err := a.Stats(ctx, report.Today())
+			from := report.Today()
+			if since > 0 {
+				from = time.Now().Add(-since)
+			}
+			stats, err := a.Stats(ctx, from)
 			if err != nil {
 				return err
 			}
-			return op.print(stats, func(w io.Writer) { printStats(w, &stats) })
+			err = op.print(stats, func(w io.Writer) { printStats(w, &stats) })
+			return verdict("", err, op.checkCoverage(ctx, a, "", ""))
 		})
 	c.Flags().BoolVar(&records, "records", false, "count the records and the storage they use; reads all of them")
+	c.Flags().DurationVar(&since, "since", 0, "count this far back, in whole hours up to 24h (default: since midnight)")
 	return c
 }
 
 func printStats(w io.Writer, s *admin.Stats) {
 	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", report.FormatTime(s.Since), s.Total.Prevented)
-	fmt.Fprintf(w, "consumers: %d\n", len(s.Consumers))
+	fmt.Fprintf(w, "reporting consumers: %d\n", len(s.Consumers))
+	if s.Total.Shadow > 0 {
+		fmt.Fprintf(w, "%d deliveries were in shadow mode, where a duplicate counts as prevented but runs.\n", s.Total.Shadow)
+	}
+	if s.WithJava {
+		fmt.Fprintln(w, "Java consumers are not counted.")
+	}
 	if len(s.Topics) == 0 {
-		fmt.Fprintln(w, "Nothing was counted today. Consumers in Go must use l.Run or l.Watch for that.")
+		fmt.Fprintln(w, "No delivery was reported in that time; --since looks back up to 24h.")
 		return
 	}
 	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tPREVENTED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
@@ -47,14 +64,13 @@ func printStats(w io.Writer, s *admin.Stats) {
 }
 
 func (op *operator) census(ctx context.Context, a *admin.Admin) error {
-	op.warnOfOmitted(ctx, a, admin.Selection{})
 	bar := newProgress(op.stderr)
 	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
 	bar.clear()
 	if err != nil {
 		return err
 	}
-	return op.print(c, func(w io.Writer) {
+	err = op.print(c, func(w io.Writer) {
 		for _, status := range admin.Statuses() {
 			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
 		}
@@ -66,4 +82,5 @@ func (op *operator) census(ctx context.Context, a *admin.Admin) error {
 		}
 		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
 	})
+	return verdict("", err, op.checkCoverage(ctx, a, "", ""), checkOmitted(ctx, a, admin.Selection{}))
 }

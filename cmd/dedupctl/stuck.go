@@ -76,7 +76,8 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	unseen := errors.Join(unlistedQueues(r.Blocked), letters.Unseen, o.readLag(ctx, op, a, &r))
+	unseen := errors.Join(op.checkCoverage(ctx, a, "", o.topic),
+		unlistedQueues(r.Blocked), letters.Unseen, o.readLag(ctx, op, a, &r))
 	for _, reason := range r.Unseen {
 		unseen = errors.Join(unseen, errors.New(reason))
 	}

@@ -1,6 +1,7 @@
 package open
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -108,7 +109,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]de
 	}
 	if noInfo {
 		return []dedup.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
-			If(true, diag.Warning, "a full memory or a crash can lose records unnoticed"+again,
+			If(true, diag.Unknown, "a full memory or a crash can lose records unnoticed"+again,
 				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica")}, nil
 	}
 	text, err := master.Info(ctx).Result()
@@ -128,9 +129,9 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]de
 				If(logs != "1", diag.Warning, "a crash loses records"+again,
 					"redis-cli CONFIG SET appendonly yes, then CONFIG REWRITE"))
 	}
-	replicas := field("connected_slaves")
+	replicas := cmp.Or(field("connected_slaves"), "none that INFO shows")
 	return append(all, diag.Found("replicas", "%s has %s", at, replicas).
-		If(replicas == "0", diag.Warning, "while this server is down, all messages wait",
+		If(replicas == "0" || field("connected_slaves") == "", diag.Warning, "while this server is down, all messages wait",
 			"on a second server: redis-cli REPLICAOF HOST PORT")), nil
 }
 

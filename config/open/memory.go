@@ -21,6 +21,7 @@ import (
 // ExamineMemory warns of each Redis master that the current rate of new records will fill before their retention
 // ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
 // in records, a store from [Records]; "" means all applications. It returns nothing if c uses no Redis.
+// With compact records it also checks the settings that decide their size.
 func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []dedup.Finding {
 	if !c.Store.Uses("redis") {
 		return nil
@@ -31,23 +32,37 @@ func ExamineMemory(ctx context.Context, c config.Config, records store.Store, ap
 	if err != nil {
 		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
-	if c.Store.Redis.NoInfo {
-		peak, _ := forecast.Peak(0, 0, 1)
-		return []dedup.Finding{diag.Passed("memory", "%.1f new records a second need %s; compare that with maxmemory, "+
-			"which is not read because store.redis.no_info is set", forecast.Rate(), sizing.Format(peak))}
-	}
 	client, _, err := newRedis(c.Store.Redis, store.MaxDuration)
 	if err != nil {
 		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
 	defer client.Close()
+	var compact []dedup.Finding
+	if setting := c.Store.Redis.Compact; setting > 0 {
+		var overhead float64
+		compact, overhead = examineCompact(ctx, client, setting, forecast.Records())
+		forecast.Enlarge(overhead)
+	}
+	return append(checkMemory(ctx, client, forecast, c.Store), compact...)
+}
+
+// checkMemory compares the forecast with the limit of each master.
+func checkMemory(
+	ctx context.Context, client redis.UniversalClient, forecast sizing.Forecast, c config.Store,
+) []dedup.Finding {
+	if c.Redis.NoInfo {
+		peak, _ := forecast.Peak(0, 0, 1)
+		need := diag.Found("memory", "%.1f new records a second need %s", forecast.Rate(), sizing.Format(peak))
+		return []dedup.Finding{need.If(true, diag.Unknown,
+			"maxmemory is not read, because store.redis.no_info is set", "compare the two yourself")}
+	}
 	masters, err := fromMasters(ctx, client, readMemory)
 	if err != nil {
 		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
 	var all []dedup.Finding
 	for _, m := range masters {
-		all = append(all, m.check(forecast, 1/float64(len(masters)), c.Store))
+		all = append(all, m.check(forecast, 1/float64(len(masters)), c))
 	}
 	return all
 }

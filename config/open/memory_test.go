@@ -96,12 +96,23 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 			c.Store.Redis.JavaCompatible = true
 			c.Store.Redis.Prefix = ""
 		}, 20, day, `^warning`},
-		{"compact", small, compact, 20, day, `^ok`},
+		{"compact", small, compact, 20, day, `^(ok.*\n){3}$`},
 		{"compact and too small", []string{"--maxmemory", "3300000"}, compact, 20, day, `^warning.*the retention\n`},
+		{"compact is 100 times too high", small, func(c *config.Config) { c.Store.Redis.Compact = 8_640_000 }, 20, day,
+			`(?s)^warning.*\nwarning\|store.redis.compact is 8640000.*set store.redis.compact: 86400`},
+		{"compact is far too low", nil, func(c *config.Config) {
+			compact(c)
+			c.Defaults.Retention = 365 * day
+		}, 20, 365 * day, `\nwarning\|store.redis.compact is 86400`},
+		{"listpacks are off", []string{"--maxmemory", "8000000", "--hash-max-ziplist-entries", "0"}, compact, 20, day,
+			`^warning.*\nwarning.*hash-max-listpack-entries 0 `},
+		{"listpacks take no digest", []string{"--hash-max-ziplist-value", "8"}, compact, 20, day,
+			`\nwarning.*hash-max-listpack-value 8`},
+		{"no CONFIG", []string{"--rename-command", "CONFIG", ""}, compact, 20, day, `\nunknown\|hash-max-listpack`},
 		{"maxmemory 0", nil, nil, 20, day, `^ok.*the machine's memory`},
 		{"maxmemory 0, and records for 100 years", nil, nil, 250, store.MaxDuration, `^warning.*the machine's memory`},
 		{"no INFO", []string{"--rename-command", "INFO", ""}, func(c *config.Config) { c.Store.Redis.NoInfo = true },
-			20, day, `^ok.* need 17 MB; compare`},
+			20, day, `^unknown.* need 17 MB.*compare`},
 		{"a cache", small, func(c *config.Config) { asCache(t, c, time.Hour) }, 20, 7 * day, `^ok`},
 		{"a cache that is too small", small, func(c *config.Config) { asCache(t, c, day) }, 20, 7 * day,
 			`^warning.*go to the database.*store.layered.retention`},

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -20,7 +22,6 @@ type layout int
 const (
 	noLayout layout = -1
 
-	bucketLoad = 48 // the highest average of digests in a bucket; Redis keeps hashes of up to 512 fields small
 	digestSize = 12 // bytes
 
 	maxCompactRetention = 10 * 365 * 24 * time.Hour // An expiry in a bucket must be before the year 2106.
@@ -28,11 +29,10 @@ const (
 
 // layoutFor returns the smallest layout for that many records.
 func layoutFor(records int) layout {
-	l := noLayout
-	for room := int64(0); room < int64(records); room = bucketLoad * slotCount << l {
-		l++
+	if records <= 0 {
+		return noLayout
 	}
-	return l
+	return layout(bits.TrailingZeros(uint(limits.CompactBuckets(records) / slotCount)))
 }
 
 // bucketCall returns a call that runs the script on the digest of c's key, and the number of that digest's bucket. The

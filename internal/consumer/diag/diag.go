@@ -56,7 +56,10 @@ func Subscriptions(byMember map[string][]string, level, why string) dedup.Findin
 			kinds = append(kinds, member+" has "+topics)
 		}
 	}
-	if len(kinds) < 2 {
+	switch len(kinds) {
+	case 0:
+		return Passed("subscriptions", "there are no members to compare")
+	case 1:
 		return Passed("subscriptions", "all members have the same")
 	}
 	return Found("subscriptions", "%s", strings.Join(kinds, ", but ")).If(true, level, why,

@@ -3,14 +3,14 @@ package report
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Coverage says from when on a store has all records of an application. It has the same fields as admin.Coverage,
-// which documents them.
+// Coverage says from when on a store has all records of an application. admin.Coverage documents its fields.
 type Coverage struct {
 	Since time.Time
 	Loss  time.Time
@@ -65,14 +65,14 @@ const refreshEvery = time.Hour
 
 // SaveCoverage keeps the application's [Coverage] up to date. Call it after each heartbeat, with the time of the latest
 // loss, if any, and with the ID of the server process of each part of the store. It calls the store only the first
-// time, after a loss, and once an hour.
+// time, after a loss or a change of servers, and once an hour.
 //
 // The first call also counts it as a loss if a server was restarted or replaced while no consumer was running.
 func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[string]string) error {
 	w.sending.Lock()
 	defer w.sending.Unlock()
 	now := time.Now()
-	if now.Sub(w.refreshed) < refreshEvery && !isLaterLoss(loss, w.savedLoss) {
+	if now.Sub(w.refreshed) < refreshEvery && !isLaterLoss(loss, w.savedLoss) && maps.Equal(servers, w.servers) {
 		return nil
 	}
 	application := w.report.Application
@@ -102,6 +102,7 @@ func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[s
 	}
 	w.refreshed = now
 	w.savedLoss = loss
+	w.servers = servers
 	w.resaveScopes()
 	return nil
 }

@@ -22,12 +22,14 @@ type Counts struct {
 	Deferred  int64 `json:"deferred"`
 	Failed    int64 `json:"failed"`
 	Prevented int64 `json:"duplicates_prevented"` // see Event.Prevented of package dedup
+	Shadow    int64 `json:"shadow,omitempty"`     // deliveries in shadow mode, of any outcome
 }
 
 // Plus returns the sum of c and d.
 func (c Counts) Plus(d Counts) Counts {
 	return Counts{
 		c.Ran + d.Ran, c.Skipped + d.Skipped, c.Deferred + d.Deferred, c.Failed + d.Failed, c.Prevented + d.Prevented,
+		c.Shadow + d.Shadow,
 	}
 }
 
@@ -68,12 +70,15 @@ const (
 // Alive reports whether the process was running within the last 20 seconds.
 func (r *Report) Alive() bool { return !r.Ended && r.Age < aliveFor }
 
+// MaxAge is how far back [Read] reaches.
+const MaxAge = 24 * time.Hour
+
 // Read returns the reports of all applications for about the last day, those of the latest hour last.
 func Read(ctx context.Context, s store.Monitor) ([]Report, error) {
 	var groups []string
 	hours := map[string]time.Time{}
 	now := time.Now().Truncate(time.Hour)
-	for i := -24; i <= 1; i++ { // the clock of a consumer may be ahead
+	for i := -int(MaxAge / time.Hour); i <= 1; i++ { // the clock of a consumer may be ahead
 		hour := now.Add(time.Duration(i) * time.Hour)
 		groups = append(groups, hourGroup(hour))
 		hours[hourGroup(hour)] = hour

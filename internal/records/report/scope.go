@@ -12,14 +12,20 @@ import (
 
 // Scope is a key without its business ID. Consumers save the scopes that they use, so that tools can find the records
 // of a business ID without a scan.
-type Scope struct{ Application, Topic, Tag string }
+type Scope store.Key
 
 // ScopeOf returns the scope of a key.
-func ScopeOf(k store.Key) Scope { return Scope{k.Application, k.Topic, k.Tag} }
+func ScopeOf(k store.Key) Scope {
+	k.ID = ""
+	return Scope(k)
+}
 
-// Key returns the key of a business ID in the scope.
+// Key returns the key of a business ID in the scope. It parses the scope's name, so that a long tag that is known only
+// by its digest is kept, while id is never taken for a digest.
 func (s Scope) Key(id string) store.Key {
-	return store.Key{Application: s.Application, Topic: s.Topic, Tag: s.Tag, ID: id}
+	k, _ := store.ParseKey(store.Key(s).String() + "-") // An invalid scope gives an invalid key, which stores refuse.
+	k.ID = id
+	return k
 }
 
 // MaxScopes is how many scopes a process saves. If an application has that many, some may be missing.

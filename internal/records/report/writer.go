@@ -43,8 +43,9 @@ type Writer struct {
 	latest  string                    // the JSON of the latest report
 	at      time.Time                 // when the latest report was made
 
-	refreshed time.Time // when SaveCoverage last wrote to the store
-	savedLoss time.Time // the latest loss that it knew then
+	refreshed time.Time         // when SaveCoverage last wrote to the store
+	savedLoss time.Time         // the latest loss that it knew then
+	servers   map[string]string // the servers that it saved
 }
 
 // sample holds one topic's delivery counts between two calls of Send. Report.LastMinute sums the recent samples.

@@ -59,6 +59,22 @@ func (f Forecast) Rate() (rate float64) {
 	return rate
 }
 
+// Records returns how many records the store holds at the expected rate, or now if that is more.
+func (f Forecast) Records() (records float64) {
+	for _, t := range f {
+		retention := t.parts[0].Lifetime
+		records += max(t.rate()*retention.Seconds(), t.count(retention.Minutes()))
+	}
+	return records
+}
+
+// Enlarge adds bytes to the size of every record.
+func (f Forecast) Enlarge(bytes float64) {
+	for _, t := range f {
+		t.parts[0].Bytes += bytes
+	}
+}
+
 // Peak returns the most bytes that a server will use until the longest retention is over, and when it first uses more
 // than limit; full is 0 if it never does. The argument used is the server's current memory use in bytes, and share is
 // its fraction of all records. Peak assumes that memory beyond the counted records is other data, which does not grow.

@@ -67,6 +67,16 @@ func (r Record) CompactRedis() []Part {
 	return append([]Part{{digest, r.Retention}, {digest, r.Retention / 8}}, recent.Redis()...)
 }
 
+// CompactOverhead returns the bytes that a compact record takes beyond [Record.CompactRedis], if a bucket has load
+// digests on average, and Redis does or does not keep the buckets as listpacks.
+func CompactOverhead(load float64, listpacks bool) float64 {
+	buckets := -math.Expm1(-load) / load // for each record; an empty bucket does not exist
+	if !listpacks {
+		return 45 + 300*buckets
+	}
+	return max(170*buckets-5, 0)
+}
+
 // Cached returns the record as the cache of a layered store keeps it. The cache has a retention of its own.
 func (r Record) Cached(retention time.Duration) Record {
 	r.Retention = min(r.Retention/2, retention)

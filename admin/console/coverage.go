@@ -1,0 +1,28 @@
+package console
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+)
+
+// readCoverage finds out whether records may be missing for the key in the search box, or for the topic of a list.
+func (c *console) readCoverage(ctx context.Context, v *view) (err error) {
+	k := v.wanted()
+	v.Coverage, err = c.admin.Coverage(ctx, k.Application, cmp.Or(k.Topic, v.Form.Get("topic")))
+	return err
+}
+
+// withCoverage wraps fill for a page that shows the template "coverage".
+func (c *console) withCoverage(fill func(*view) error) func(*view) error {
+	return func(v *view) error {
+		if err := fill(v); err != nil {
+			return err
+		}
+		return c.queued(c.readCoverage)(v)
+	}
+}
+
+// OmitsDone reports whether the store keeps compact records, which cannot be counted.
+func (v *view) OmitsDone() bool { return v.admin.OmitsDone(v.request.Context(), admin.Selection{}) }

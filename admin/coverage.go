@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Coverage says whether a missing record proves that its key has not run within the retention.
+type Coverage struct {
+	Complete bool `json:"complete"` // it does; otherwise Warning says why not
+
+	// Since is when a consumer of the application first reported to this store, and zero if none has for 31 days. If
+	// the store is emptied, Since begins again.
+	Since time.Time `json:"since,omitzero"`
+
+	// Loss is when consumers last noticed that records may be lost, and zero if they have not for 31 days.
+	Loss time.Time `json:"loss,omitzero"`
+
+	// UnknownTopic is the topic that was asked for, if it is neither in Options.Topics nor reported by a consumer.
+	UnknownTopic string `json:"unknown_topic,omitempty"`
+}
+
+// Coverage tells whether records of an application and a topic may be missing. An application of "" means
+// Options.Application, and a topic of "" means all.
+func (a *Admin) Coverage(ctx context.Context, application, topic string) (Coverage, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	application = cmp.Or(application, a.Application())
+	saved, err := report.ReadCoverage(ctx, a.monitor, application)
+	if err != nil || saved.Since.IsZero() {
+		return Coverage{}, err
+	}
+	scopes, err := a.scopes(ctx, application, topic)
+	if err != nil {
+		return Coverage{}, err
+	}
+	c := Coverage{Since: report.Local(saved.Since), Loss: report.Local(saved.Loss)}
+	if topic != "" && len(scopes) == 0 {
+		c.UnknownTopic = topic
+		return c, nil
+	}
+	retention, fromFirstStart, err := a.readHistories(ctx, scopes)
+	retention = max(retention, slices.Max(slices.Collect(maps.Values(a.Retentions(topic)))))
+	c.Complete = err == nil && time.Since(c.Loss) > retention && (fromFirstStart || time.Since(c.Since) > retention)
+	return c, err
+}
+
+// readHistories returns the longest retention that consumers have used in the scopes, and whether this store was
+// already in use at the first start of their group.
+func (a *Admin) readHistories(
+	ctx context.Context, scopes []report.Scope,
+) (retention time.Duration, fromFirstStart bool, _ error) {
+	topics := map[report.Scope]bool{}
+	for _, s := range scopes {
+		topics[report.Scope{Application: s.Application, Topic: s.Topic}] = true
+	}
+	fromFirstStart = len(topics) > 0
+	for s := range topics {
+		h, err := history.Read(ctx, a.monitor, s.Application, s.Topic)
+		if err != nil {
+			return 0, false, err
+		}
+		fromFirstStart = fromFirstStart && !h.Started.IsZero()
+		for _, p := range h.Periods {
+			retention = max(retention, p.Retention)
+		}
+	}
+	return retention, fromFirstStart, nil
+}
+
+// Warning says why records may be missing. It is "" if c is complete and no loss is known.
+func (c Coverage) Warning() string {
+	switch {
+	case c.Since.IsZero():
+		return "no consumer of this application has reported to this store: the application, prefix or table is " +
+			"wrong, the store was emptied, or no consumer has used l.Run or l.Watch"
+	case c.UnknownTopic != "":
+		return fmt.Sprintf("the topic %q is not configured, and no consumer has reported it", c.UnknownTopic)
+	case !c.Loss.IsZero():
+		return "records from before " + report.FormatTime(c.Loss) + " may be lost: the store was restarted, " +
+			"replaced, emptied or full, or its clock jumped"
+	case !c.Complete:
+		return "records from before " + report.FormatTime(c.Since) + " may be lost: the store was emptied while no " +
+			"consumer ran, or consumers first used it then"
+	}
+	return ""
+}
+
+// finding is a problem if the store was emptied under running consumers, because that loss is certain.
+func (c Coverage) finding() dedup.Finding {
+	level := diag.Unknown
+	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
+		level = diag.Problem
+	}
+	fix := "ask your own database before you replay an older order; this finding ends after one retention"
+	if c.Since.IsZero() {
+		fix = "compare the file with the consumer's settings, or start a consumer"
+	}
+	return diag.Found("lost records", "%s", cmp.Or(c.Warning(), "none seen since "+report.FormatTime(c.Since))).
+		If(!c.Complete, level, "an order without a record may have run, and its duplicate would run again", fix)
+}
+
+// shadowTopics returns the topics that a running consumer has handled in shadow mode. If no running consumer has
+// handled a topic, the one that stopped last decides.
+func shadowTopics(reports []report.Report) map[report.Scope]bool {
+	nodes := report.Latest(reports)
+	shadow := map[report.Scope]bool{}
+	decided := map[report.Scope]time.Duration{} // how long ago the deciding consumer stopped; -1 if it runs
+	for _, r := range reports {
+		stopped := nodes[r.Node].Age
+		if nodes[r.Node].Alive() {
+			stopped = -1
+		}
+		for name, counts := range r.Topics {
+			topic := report.Scope{Application: r.Application, Topic: name}
+			if other, found := decided[topic]; !found || stopped < other || (stopped == other && counts.Shadow > 0) {
+				decided[topic] = stopped
+				shadow[topic] = counts.Shadow > 0
+			}
+		}
+	}
+	return shadow
+}
+
+func topicOf(k store.Key) report.Scope {
+	return report.Scope{Application: k.Application, Topic: k.Topic}
+}

@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Limits of the scan with which Find looks for tags that no consumer has reported.
+const (
+	maxSampled      = 2 * pageSize // records of the application
+	maxSampledPages = 100          // pages, which are empty if they had only keys of others
+)
+
+// Find returns the entries with a business key, in the order of their keys; topic may be "". It looks the key up with
+// each topic and tag that consumers have reported, so its cost does not grow with the store. A key without a record is
+// also returned if a cache may still hold it as done. Ask [Admin.Coverage] what an empty result proves.
+//
+// If the consumers do not report their tags, Find takes them from the first 2,000 records. If it finds nothing in a
+// store that has more or cannot be listed, the error wraps [errors.ErrUnsupported]: try [Admin.FindByMessages] then.
+// If it finds entries and there may be more, it returns them with an error that wraps [ErrIncomplete].
+func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
+	scopes, err := a.scopes(ctx, a.Application(), topic)
+	if err != nil {
+		return nil, err
+	}
+	if a.Application() != "" && topic != "" {
+		scopes = append(scopes, report.Scope{Application: a.Application(), Topic: topic})
+	}
+	reported, err := a.reportsAllScopes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keys := keysOf(scopes, id)
+	found, err := a.getKnown(ctx, keys)
+	if err != nil || (reported && slices.ContainsFunc(found, hasRecord)) {
+		return found, err
+	}
+	pages := maxSampledPages
+	if reported {
+		pages = 1 // finds a tag of the last second in a small store
+	}
+	sampled, whole, err := a.reader.sample(ctx, Selection{Topic: topic, ID: id}, pages)
+	unlistable := errors.Is(err, errors.ErrUnsupported)
+	switch {
+	case unlistable && slices.ContainsFunc(found, func(e Entry) bool { return e.Key.Tag != "" }):
+		return found, fmt.Errorf("%w: the ID may have more records, so give the whole key: %w", ErrIncomplete, err)
+	case unlistable && (reported || len(found) > 0):
+		return found, nil
+	case err != nil:
+		return nil, err
+	}
+	found, err = a.getKnown(ctx, append(keys, sampled...))
+	const why = "the consumers have not reported all their tags, so give the whole key"
+	switch {
+	case err != nil || reported:
+		return found, err
+	case !slices.ContainsFunc(found, hasRecord) && (!whole || a.OmitsDone(ctx, Selection{})):
+		return nil, fmt.Errorf("%s: %w", why, errors.ErrUnsupported)
+	case !whole:
+		return found, fmt.Errorf("the ID may have more records; %s: %w", why, ErrIncomplete)
+	}
+	return found, nil
+}
+
+// scopes returns the scopes that consumers have reported, and one without a tag for each of Options.Topics. A topic of
+// "" means all.
+func (a *Admin) scopes(ctx context.Context, application, topic string) ([]report.Scope, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	all, err := report.ReadScopes(ctx, a.monitor, application)
+	for _, name := range a.options.Topics {
+		all = append(all, report.Scope{Application: application, Topic: name})
+	}
+	return slices.DeleteFunc(all, func(s report.Scope) bool {
+		return s.Application == "" || (topic != "" && s.Topic != topic)
+	}), err
+}
+
+// reportsAllScopes reports whether consumers save their scopes in the store, and have not reached the limit.
+func (a *Admin) reportsAllScopes(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	coverage, err := report.ReadCoverage(ctx, a.monitor, a.Application())
+	if err != nil || coverage.Since.IsZero() || a.reader.withJava {
+		return false, err
+	}
+	scopes, err := report.ReadScopes(ctx, a.monitor, a.Application())
+	return len(scopes) < report.MaxScopes, err
+}
+
+// getKnown returns the entries of those keys that have a record or may be in a cache, sorted and each once.
+func (a *Admin) getKnown(ctx context.Context, keys []store.Key) ([]Entry, error) {
+	slices.SortFunc(keys, func(a, b store.Key) int { return cmp.Compare(a.String(), b.String()) })
+	keys = slices.CompactFunc(slices.Clone(keys), func(a, b store.Key) bool { return a.String() == b.String() })
+	var all []Entry
+	for part := range slices.Chunk(keys, pageSize) {
+		entries, err := a.getAll(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, entries...)
+	}
+	anyRecord := slices.ContainsFunc(all, hasRecord) // then the other keys were wrong guesses, and need no warning
+	return slices.DeleteFunc(all, func(e Entry) bool {
+		return !hasRecord(e) && (e.Cached == "" || (anyRecord && e.Cached == CachedUnreachable))
+	}), nil
+}
+
+// sample reads the first records of the store, and returns the keys that the business ID s.ID has or may have, judging
+// by their scopes. whole is true if it has read all records.
+func (rd reader) sample(ctx context.Context, s Selection, pages int) (keys []store.Key, whole bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	q := store.Query{Application: rd.application, Limit: pageSize}
+	for read := 0; pages > 0 && read < maxSampled && !whole; pages-- {
+		page, err := rd.inspector.Scan(ctx, q)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, r := range page.Records {
+			if k := r.Locator(); !isInternal(r.Key) && (s.Topic == "" || s.Topic == k.Topic) {
+				keys = append(keys, report.ScopeOf(k).Key(s.ID))
+			}
+		}
+		read += len(page.Records)
+		q.After = page.Next
+		whole = page.Next == ""
+	}
+	return slices.Compact(keys), whole, nil
+}
+
+func keysOf(scopes []report.Scope, id string) (keys []store.Key) {
+	for _, s := range scopes {
+		keys = append(keys, s.Key(id))
+	}
+	return keys
+}
+
+func hasRecord(e Entry) bool { return e.Status != Absent }
