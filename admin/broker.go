@@ -39,6 +39,9 @@ type Broker interface {
 	// topic. It returns nil if the broker does not tell. Unless dryRun is true it may create the retry topic.
 	// The error wraps errors.ErrUnsupported if the group has members, but their client reads no retry topic.
 	CheckGroup(ctx context.Context, topic string, dryRun bool) error
+
+	// KeySetting names the way in which the keys of a topic are computed, such as "json:order.no".
+	KeySetting(topic string) string
 }
 
 // ErrNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.

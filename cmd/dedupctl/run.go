@@ -36,7 +36,7 @@ type tool struct {
 
 func (t *tool) root() *cobra.Command {
 	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and manage their records",
-		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.page(),
+		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.audit(), t.page(),
 		t.change(admin.Replay, "Send the message of a key again, and let it run"),
 		t.change(admin.Dismiss, "Take a dead letter off the list without running it"),
 		t.change(admin.Release, "Take a running key from its consumer"),

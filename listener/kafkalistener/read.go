@@ -252,6 +252,11 @@ func (r rangeReader) checkGaps(ctx context.Context) error {
 	return nil
 }
 
+// KeySetting implements [admin.Broker].
+func (b *Broker) KeySetting(topic string) string {
+	return consumer.KeyNameOf(b.listener.consumer, topic)
+}
+
 // message converts a stored record, and computes its key as a consumer would.
 func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
 	r := stored

@@ -179,6 +179,9 @@ func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit f
 	return incomplete(ctx, unseen)
 }
 
+// KeySetting implements [admin.Broker].
+func (b *Broker) KeySetting(topic string) string { return core.KeyNameOf(b.listener, topic) }
+
 // message converts a stored message, and computes its key as a consumer would.
 func (b *Broker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) admin.Message {
 	*m.Queue = set.Queue(m.Queue.QueueId)

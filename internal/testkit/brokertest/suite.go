@@ -33,7 +33,7 @@ type scenario struct {
 func Run(t *testing.T, b Broker) {
 	all := slices.Concat(messageScenarios(b), limitScenarios(), deadLetterScenarios(), outageScenarios())
 	if !b.UsersClient {
-		all = slices.Concat(topicScenarios(b), groupTopicScenarios(b), all)
+		all = slices.Concat(topicScenarios(b), groupTopicScenarios(b), auditScenarios(), all)
 	}
 	if !b.UsersClient && !b.Ordered {
 		all = append(all, parallelScenarios()...)

@@ -52,6 +52,9 @@ func (*Broker) LookUp(context.Context, string, []string, func(admin.Message) boo
 // CheckGroup returns nil.
 func (*Broker) CheckGroup(context.Context, string, bool) error { return nil }
 
+// KeySetting returns "keys".
+func (*Broker) KeySetting(string) string { return "keys" }
+
 func (b *Broker) in(topic string) (messages []admin.Message) {
 	for _, m := range b.Messages {
 		if m.Dead {

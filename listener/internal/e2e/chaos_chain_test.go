@@ -37,6 +37,8 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	c.finish(j.read, func() bool {
 		return first.booked() >= j.known && second.booked() >= j.known && j.settled()
 	})
+	c.wantAllAccounted(s, s.Group, s.Topic)
+	c.wantAllAccounted(s, s.Group+"-next", s.Next)
 
 	booked, wrongBooked := first.audit(j.checker, s.Group)
 	shipped, wrongShipped := second.audit(j.checker, s.Group+"-next")

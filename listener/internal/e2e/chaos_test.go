@@ -8,7 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
 const (
@@ -86,6 +90,7 @@ func surviveChaos(t *testing.T, d time.Duration, kind string, compact int) {
 	for _, floor := range j.missing(d, perSecond) {
 		t.Error(floor)
 	}
+	c.wantAllAccounted(s, s.Group, s.Topic)
 	j.findLost()
 	for _, f := range j.findings {
 		t.Errorf("%s: %s\n%s", f.what, f.note.line(), c.explain(f.note))
@@ -146,6 +151,27 @@ func (c *chaos) finish(judge func(logEntry), done func() bool) {
 	}
 	c.leaving.Wait()
 	read()
+}
+
+// wantAllAccounted audits a topic. It bypasses the proxy, which may still have faults left to inject.
+func (c *chaos) wantAllAccounted(s *testEnv, group, topic string) {
+	s.t.Helper()
+	direct := s.deployment
+	if direct.MySQL != "" {
+		direct.MySQL = c.server.Addr()
+	} else {
+		direct.Redis = c.server.Addr()
+	}
+	records, err := direct.openRecords()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	l, err := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.Keys()})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	broker := rmqadmin.NewBroker(l, []string{s.NameServer}, rmqadmin.Options{})
+	brokertest.WantAllAccounted(s.t, records, broker, group, topic)
 }
 
 // explain is what the event log tells of the key of n, and of all else that happened at

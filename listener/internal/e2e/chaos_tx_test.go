@@ -55,6 +55,7 @@ func transactUnderChaos(t *testing.T, d time.Duration, layered bool) {
 	seed := c.run(s, d, ordersPerSecond)
 	j := newChecker(lease)
 	c.finish(j.read, func() bool { return shop.booked() >= j.known })
+	c.wantAllAccounted(s, s.Group, s.Topic)
 
 	b, wrong := shop.audit(j, s.Group)
 	t.Logf("figure: transactions store=MySQL layered=%v seconds=%.0f seed=%d messages=%d keys=%d kills=%d pauses=%d restarts=%d "+

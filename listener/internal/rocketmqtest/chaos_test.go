@@ -18,9 +18,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
+	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // longEnv is the environment variable that selects the long forms of the tests of order.
@@ -110,6 +113,7 @@ func (p chaosPlan) run(f *fleet) {
 	for instance := range f.running {
 		f.leave(instance)
 	}
+	f.wantAllAccounted()
 	got := judge(f.sent, f.events())
 	dead := len(f.Read(brokertest.DeadLetters))
 	f.Logf("figure: keys=%d messages=%d %+v dead=%d; longest stalls: %s",
@@ -162,6 +166,14 @@ func newFleet(d *driver, p chaosPlan) *fleet {
 	d.must(f.producer.Start())
 	d.Cleanup(func() { d.must(f.producer.Shutdown()) })
 	return f
+}
+
+func (f *fleet) wantAllAccounted() {
+	client := redis.NewClient(&redis.Options{Addr: f.store.Addr()})
+	defer client.Close()
+	records, err := redisstore.New(client, redisstore.Options{})
+	f.must(err)
+	brokertest.WantAllAccounted(f.T, records, f.Operator(records, brokertest.Options{Key: key.Keys()}), f.name, f.name)
 }
 
 func (f *fleet) createFile(name string) *os.File {

@@ -300,6 +300,7 @@ func (d *driver) offset(code int, t brokertest.Topic, id int) int64 {
 
 func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	d.Helper()
+	ends := map[int]int64{} // by queue
 	for _, m := range messages {
 		var packed bytes.Buffer
 		body := m.Body
@@ -311,8 +312,10 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 			body = packed.Bytes()
 			sysFlag = primitive.FlagCompressed
 		}
-		end := d.sendRaw(d.Name(t), m.Queue, sysFlag, body, m.Headers)
-		d.await("the message to be readable", func() bool { return d.offset(maxOffset, t, m.Queue) >= end })
+		ends[m.Queue] = d.sendRaw(d.Name(t), m.Queue, sysFlag, body, m.Headers)
+	}
+	for queue, end := range ends {
+		d.await("the messages to be readable", func() bool { return d.offset(maxOffset, t, queue) >= end })
 	}
 }
 

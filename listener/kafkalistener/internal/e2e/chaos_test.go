@@ -13,13 +13,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // Processes consume while others join, leave and are killed. What people write by hand loses
@@ -133,6 +136,9 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 			t.Errorf("a consumer ended with %v, want it to end in peace", err)
 		}
 	}
+	if mode == guarded || mode == transacted {
+		m.wantAllAccounted(t, r.client)
+	}
 	got := read(t, m.LogFile, all)
 	got.kills = kills
 	got.copies = copies
@@ -155,6 +161,23 @@ func survive(t *testing.T, mode mode, d time.Duration) {
 			t.Error("this consumer loses nothing: the test does not test")
 		}
 	}
+}
+
+func (m *member) wantAllAccounted(t *testing.T, client *kgo.Client) {
+	records, err := m.openRecords()
+	if m.MySQL == "" { // The members' read timeout is too short for large batches on a busy machine.
+		patient := redis.NewClient(&redis.Options{Addr: m.Redis})
+		defer patient.Close()
+		records, err = redisstore.New(patient, redisstore.Options{Prefix: m.Prefix})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := kafkalistener.New(m.Group, records, kafkalistener.Options{Key: body})
+	if err != nil {
+		t.Fatal(err)
+	}
+	brokertest.WantAllAccounted(t, records, l.Broker(client), m.Group, m.Topic)
 }
 
 // catchUp waits until all is committed. It gives up when nothing more is for a minute.

@@ -1,0 +1,379 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// AuditOptions say which messages [Admin.Audit] checks. Only Since is required.
+type AuditOptions struct {
+	Since time.Time // the messages that the broker has stored from this time on are checked
+	Topic string    // "" for all topics of the consumer
+	Rate  int       // how many messages to read in a second; 0 means no limit
+
+	// Recheck is the time after which a message without any trace is checked again, before it is reported as
+	// unaccounted. Consumers need that time to save their failures. 0 means one minute.
+	Recheck time.Duration
+
+	Each     func(AuditedMessage)  // gets every message once, in no particular order
+	Progress func(read, total int) // the total grows if more has to be read
+}
+
+// AuditedMessage says what has become of one message. Its JSON form is a line for dedupctl replay --from.
+type AuditedMessage struct {
+	// Status is "done", "pending", "retrying", "dead", "dismissed", "filtered", "cannot_tell" or "unaccounted".
+	// [AuditReport] explains them.
+	Status string `json:"status"`
+	Reason string `json:"reason,omitempty"` // always set for "cannot_tell"
+
+	Topic     string    `json:"topic"`
+	Queue     string    `json:"queue"`
+	Offset    int64     `json:"offset"`
+	MessageID string    `json:"message_id"`    // a producer can choose it, so escape it before you print it
+	Key       string    `json:"key,omitempty"` // as in the log; "" if it has none
+	Stored    time.Time `json:"stored"`
+}
+
+// AuditReport has the number of messages with each status.
+type AuditReport struct {
+	Done        int `json:"done"`        // the key is done, by this message or by a duplicate
+	Pending     int `json:"pending"`     // the group has not committed its offset yet
+	Retrying    int `json:"retrying"`    // it is running, or waits for a retry
+	Dead        int `json:"dead"`        // it is an open dead letter
+	Dismissed   int `json:"dismissed"`   // an operator has dismissed it
+	Filtered    int `json:"filtered"`    // the consumers did not subscribe to its tag
+	CannotTell  int `json:"cannot_tell"` // it may or may not have run
+	Unaccounted int `json:"unaccounted"` // the group has passed it, and nothing shows that it was ever delivered
+
+	Reasons map[string]int `json:"reasons,omitempty"` // CannotTell by reason
+	Unseen  []string       `json:"unseen,omitempty"`  // a sentence for each source that could not be read
+	Ranges  []Range        `json:"-"`                 // the offsets that were to be checked
+}
+
+// The values of AuditedMessage.Status.
+const (
+	auditDone        = "done"
+	auditPending     = "pending"
+	auditRetrying    = "retrying"
+	auditDead        = "dead"
+	auditDismissed   = "dismissed"
+	auditFiltered    = "filtered"
+	auditCannotTell  = "cannot_tell"
+	auditUnaccounted = "unaccounted"
+)
+
+func (r *AuditReport) count(status, reason string) {
+	switch status {
+	case auditDone:
+		r.Done++
+	case auditPending:
+		r.Pending++
+	case auditRetrying:
+		r.Retrying++
+	case auditDead:
+		r.Dead++
+	case auditDismissed:
+		r.Dismissed++
+	case auditFiltered:
+		r.Filtered++
+	case auditUnaccounted:
+		r.Unaccounted++
+	default:
+		r.CannotTell++
+		r.Reasons[reason]++
+	}
+}
+
+// Audit reads the consumer's topics and finds out what has become of each message. It needs Options.Application and
+// Options.Broker, and changes nothing in the store or on the broker. docs/audit.md has the rules.
+//
+// A part of the broker that cannot be read is named in the report's Unseen. After an error, such as a store that is
+// down, the report has only the messages that were decided until then.
+func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) {
+	switch {
+	case a.options.Broker == nil:
+		return AuditReport{}, errNoBroker
+	case a.options.Application == "":
+		return AuditReport{}, fmt.Errorf("%w: an audit needs Options.Application", store.ErrInvalid)
+	case o.Since.IsZero() || o.Since.After(time.Now()):
+		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Since must be a time in the past", store.ErrInvalid)
+	case o.Rate < 0 || o.Recheck < 0:
+		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Rate and Recheck must be 0 or more", store.ErrInvalid)
+	}
+	au := auditor{
+		options: o, broker: a.options.Broker, database: a.caches.database(), reader: a.reader,
+		limiter: sleep.Limiter{PerSecond: o.Rate}, report: AuditReport{Reasons: map[string]int{}},
+		topics: map[string]*auditedTopic{},
+	}
+	au.reader.inspector, _ = store.As[store.Inspector](au.database) // A cache knows only recent keys.
+	keys, err := a.finder.keysInTopics(ctx, store.Key{Application: a.options.Application, Topic: o.Topic})
+	if err != nil {
+		return AuditReport{}, err
+	}
+	for _, k := range keys {
+		au.addTopic(ctx, k.Topic)
+	}
+	err = au.run(ctx)
+	return au.report, cmp.Or(err, ctx.Err())
+}
+
+const (
+	auditBatch   = 500 // keys in one call to the store
+	auditLookUps = 3   // such calls at once
+
+	// These limit how many messages are kept in memory for a closer look: those that may be unaccounted, and those
+	// for which the topic's history explains a missing record.
+	maxSuspects  = 100_000
+	maxExplained = 20_000
+)
+
+// auditor is the state of one audit. The first pass decides most messages by their done records and offsets. The
+// others are kept in undecided, and checked against all other sources in auditcheck.go.
+type auditor struct {
+	options  AuditOptions
+	broker   Broker
+	database store.Store
+	reader   reader
+	limiter  sleep.Limiter
+
+	topics      map[string]*auditedTopic
+	report      AuditReport
+	undecided   []*auditItem
+	explained   int // how many of undecided count against maxExplained
+	read, total int
+}
+
+// auditItem is a message without its body.
+type auditItem struct {
+	queue       *auditedQueue
+	offset      int64
+	id, tag     string
+	key         store.Key
+	number      uint64
+	fingerprint store.Fingerprint
+	stored      time.Time
+	unreadable  bool // its key or its fingerprint cannot be computed
+}
+
+// addTopic takes the group's offsets of a topic. This must come before any record is read, because a record is
+// written before its offset is committed.
+func (au *auditor) addTopic(ctx context.Context, name string) {
+	queues, err := au.broker.Queues(ctx, name)
+	au.noteUnseen(err)
+	t := &auditedTopic{
+		keySetting: au.broker.KeySetting(name), withJava: au.reader.withJava, queues: map[string]*auditedQueue{},
+		incomplete: err != nil,
+	}
+	au.topics[name] = t
+	for _, q := range queues {
+		au.noteUnseen(q.CommittedErr)
+		from, err := au.broker.OffsetAt(ctx, q, au.options.Since)
+		if err != nil {
+			au.noteUnseen(err)
+			t.incomplete = true
+			continue
+		}
+		t.queues[q.Name] = &auditedQueue{Queue: q, topic: t, oldUntil: from}
+		t.unread += q.End - from
+		au.report.Ranges = append(au.report.Ranges, Range{Queue: q, From: from, To: q.End})
+	}
+}
+
+func (au *auditor) run(ctx context.Context) error {
+	recheck := time.Now().Add(cmp.Or(au.options.Recheck, settings.AuditRecheck))
+	for _, step := range []func(context.Context) error{au.loadHistory, au.noteOmissions, au.firstPass, au.check} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	au.checkEarlierDuplicates(ctx)
+	if len(au.undecided) == 0 || !sleep.For(ctx, time.Until(recheck)) {
+		return ctx.Err()
+	}
+	if err := au.check(ctx); err != nil {
+		return err
+	}
+	for _, it := range au.undecided {
+		au.decide(it, auditUnaccounted, "")
+	}
+	return nil
+}
+
+// noteOmissions reports the messages that the audit should check but will not read.
+func (au *auditor) noteOmissions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for _, r := range au.report.Ranges {
+		if q := r.Queue; r.From == q.Oldest && q.Oldest > au.topics[q.Topic].history.FirstOffsets[q.Name] {
+			au.noteUnseen(fmt.Errorf("the broker has deleted messages of %s, which may be from this time", q.Topic))
+		}
+	}
+	resets, errResets := report.Resets(ctx, au.reader.monitor)
+	for _, r := range resets {
+		for name, t := range au.topics {
+			sameTopic := r.Topic == name || strings.HasSuffix(r.Topic, "%"+name) // A reset has the namespace.
+			if !sameTopic || !au.reader.covers(r.Application) || r.Cause == report.Lost {
+				continue
+			}
+			t.incomplete = true
+			if r.Age < time.Since(au.options.Since) {
+				au.noteUnseen(fmt.Errorf("messages are gone from the broker: %v", r))
+			}
+		}
+	}
+	reports, err := au.reader.reports(ctx)
+	for _, r := range reports {
+		for name := range r.Topics {
+			omitted := au.options.Topic == "" && au.topics[name] == nil && name != report.OtherTopics
+			if omitted && r.Age < time.Since(au.options.Since) {
+				au.noteUnseen(fmt.Errorf("the consumers also read %q: add it to your topics", name))
+			}
+		}
+	}
+	return errors.Join(errResets, err)
+}
+
+func (au *auditor) noteUnseen(err error) {
+	if err != nil && !slices.Contains(au.report.Unseen, err.Error()) {
+		au.report.Unseen = append(au.report.Unseen, err.Error())
+	}
+}
+
+// readRanges reads messages at the audit's rate, and reports whether it could read all.
+func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Message) bool) (complete bool) {
+	for _, r := range ranges {
+		au.total += int(r.To - r.From)
+	}
+	if au.read == au.total {
+		return true
+	}
+	err := au.broker.Read(ctx, ranges, func(m Message) bool {
+		au.read++
+		if au.options.Progress != nil {
+			au.options.Progress(au.read, au.total)
+		}
+		return visit(m) && au.limiter.Wait(ctx)
+	})
+	au.read = au.total // Not every offset is a message.
+	au.noteUnseen(err)
+	return err == nil && ctx.Err() == nil
+}
+
+// firstPass reads the audit's ranges. It looks up the keys of several batches while it reads the next one.
+func (au *auditor) firstPass(ctx context.Context) (err error) {
+	var batch []auditItem
+	var started []*auditLookUp
+	au.readRanges(ctx, au.report.Ranges, func(m Message) bool {
+		if m.Key.ID != "" && !au.reader.covers(m.Key.Application) {
+			err = ErrOtherConsumer
+			return false
+		}
+		batch = append(batch, au.topics[m.Topic].observe(&m))
+		if len(batch) == auditBatch {
+			started = append(started, au.startLookUp(ctx, batch))
+			batch = make([]auditItem, 0, auditBatch)
+		}
+		if len(started) == auditLookUps {
+			err = au.finishLookUp(started[0])
+			started = started[1:]
+		}
+		return err == nil
+	})
+	for _, l := range append(started, au.startLookUp(ctx, batch)) {
+		err = cmp.Or(err, au.finishLookUp(l))
+	}
+	return err
+}
+
+// auditLookUp is a call that asks the store which messages of a batch are done.
+type auditLookUp struct {
+	batch    []auditItem
+	queries  []store.DoneQuery
+	answered chan struct{}
+}
+
+func (au *auditor) startLookUp(ctx context.Context, batch []auditItem) *auditLookUp {
+	l := &auditLookUp{batch, make([]store.DoneQuery, len(batch)), make(chan struct{})}
+	for i := range batch {
+		l.queries[i].Key = batch[i].key
+	}
+	go func() {
+		defer close(l.answered)
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		au.reader.inspector.LookUp(ctx, l.queries)
+	}()
+	return l
+}
+
+// finishLookUp waits for the store's answers, and passes each message to triage.
+func (au *auditor) finishLookUp(l *auditLookUp) error {
+	<-l.answered
+	for i, q := range l.queries {
+		if errors.Is(q.Err, store.ErrInvalid) { // It has no key, or one that the store refuses.
+			l.batch[i].unreadable = true
+		} else if q.Err != nil {
+			return q.Err
+		}
+		au.triage(&l.batch[i], q)
+	}
+	return nil
+}
+
+// triage decides a message, or keeps it for a closer look.
+func (au *auditor) triage(it *auditItem, q store.DoneQuery) {
+	t := it.queue.topic
+	done := q.ExpiresIn > 0 && !it.unreadable
+	switch {
+	case t.filtered(it, t.loaded):
+		au.decide(it, auditFiltered, "")
+	case done && !it.fingerprint.ConflictsWith(q.Fingerprint):
+		au.decide(it, auditDone, "")
+	case it.queue.Committed >= 0 && it.offset >= it.queue.Committed:
+		au.decide(it, auditPending, "")
+	case done && t.skipsConflicts(it):
+		au.decide(it, auditDone, "its key is done with another fingerprint")
+	default:
+		au.keep(*it)
+	}
+}
+
+// keep adds a message to the undecided ones if there is space.
+func (au *auditor) keep(it auditItem) {
+	switch status, reason := it.queue.topic.explain(&it); {
+	case status == "" && len(au.undecided)-au.explained == maxSuspects:
+		au.decide(&it, auditCannotTell, "too many messages have no done record: repeat the audit after the replay")
+	case status == "":
+		au.undecided = append(au.undecided, &it)
+	case au.explained == maxExplained:
+		au.decide(&it, status, reason)
+	default:
+		au.explained++
+		au.undecided = append(au.undecided, &it)
+	}
+}
+
+func (au *auditor) decide(it *auditItem, status, reason string) {
+	au.report.count(status, reason)
+	if au.options.Each == nil {
+		return
+	}
+	m := AuditedMessage{
+		Status: status, Reason: reason, Topic: it.queue.Topic, Queue: it.queue.Name, Offset: it.offset,
+		MessageID: it.id, Stored: it.stored,
+	}
+	if it.key.ID != "" {
+		m.Key = it.key.String()
+	}
+	au.options.Each(m)
+}

@@ -1,0 +1,316 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// auditReaders is how many records an audit reads at once.
+const auditReaders = 8
+
+// traces is what the inventory, the group's own topics and the consumers' reports say about the undecided messages.
+type traces struct {
+	messages   map[inventory.ID]messageTrace
+	incomplete bool          // the retry topic or the dead-letter queue could not be read
+	overflow   bool          // the inventory lacks retrying messages
+	sinceCrash time.Duration // since the last report of a consumer that has not shut down; 0 if there is none
+}
+
+type messageTrace struct {
+	state      inventory.State // "" if the inventory does not list it
+	lastFailed int64           // Unix time in seconds; 0 if no failure is known
+	dead       bool
+	queued     bool // the retry topic has it, and the group has not committed it there
+}
+
+// keyTrace is what the store says about the key of a message.
+type keyTrace struct {
+	record  store.Record
+	state   inventory.State
+	changed bool // by an operator
+}
+
+func (it *auditItem) inventoryID() inventory.ID { return inventory.IDOf(it.key, it.number) }
+
+func (au *auditor) loadHistory(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	coverage, err := report.ReadCoverage(ctx, au.reader.monitor, au.reader.application)
+	if err != nil {
+		return err
+	}
+	for name, t := range au.topics {
+		if t.history, err = history.Read(ctx, au.reader.monitor, au.reader.application, name); err != nil {
+			return err
+		}
+		t.loss = coverage.Loss
+		t.loaded = time.Now()
+	}
+	return nil
+}
+
+// check decides every undecided message that has left a trace, or that need not have left one. It reads the records
+// after the traces, because a trace is removed once the key is done. It reads the history last, to notice a loss.
+func (au *auditor) check(ctx context.Context) error {
+	if len(au.undecided) == 0 {
+		return nil
+	}
+	found, err := au.readTraces(ctx)
+	if err != nil {
+		return err
+	}
+	var traceless []*auditItem
+	for batch := range slices.Chunk(au.undecided, auditBatch) {
+		keys, err := au.readKeys(ctx, batch)
+		if err != nil {
+			return err
+		}
+		for i, it := range batch {
+			if status, reason := found.judge(it, &keys[i]); status != "" {
+				au.decide(it, status, reason)
+			} else {
+				traceless = append(traceless, it)
+			}
+		}
+	}
+	au.undecided = traceless
+	if err := au.loadHistory(ctx); err != nil {
+		return err
+	}
+	au.decideBy(found.explain)
+	return nil
+}
+
+// decideBy decides the undecided messages for which rule returns a status.
+func (au *auditor) decideBy(rule func(*auditItem) (status, reason string)) {
+	var left []*auditItem
+	for _, it := range au.undecided {
+		if status, reason := rule(it); status != "" {
+			au.decide(it, status, reason)
+		} else {
+			left = append(left, it)
+		}
+	}
+	au.undecided = left
+}
+
+// judge returns the status of a message by its traces, or "" if it has none.
+func (tr *traces) judge(it *auditItem, k *keyTrace) (status, reason string) {
+	m := tr.messages[it.inventoryID()]
+	state := cmp.Or(m.state, k.state)
+	e := entryOf(it.key, k.record, nil)
+	retryDue := it.queue.topic.brokerDelay() + clockMargin
+	switch {
+	case state == inventory.Resolved, e.Status == Done && !it.fingerprint.ConflictsWith(k.record.Fingerprint):
+		return auditDone, ""
+	case state == inventory.Dismissed:
+		return auditDismissed, ""
+	case m.dead:
+		return auditDead, ""
+	case m.queued, time.Since(time.Unix(m.lastFailed, 0)) < retryDue:
+		return auditRetrying, ""
+	case e.Status == Running, e.Status == Retrying && e.Age < retryDue:
+		return auditRetrying, ""
+	case e.Status == Dead && k.record.Owner.Message() == it.number:
+		return auditDead, ""
+	case e.Status == Dead:
+		return auditCannotTell, "another message with its key is a dead letter"
+	case e.Status == Done:
+		return auditCannotTell, "its key is done with another fingerprint, and no dead letter was found"
+	case e.Status == Corrupt:
+		return auditCannotTell, "its record is corrupt"
+	case k.changed:
+		return auditCannotTell, "an operator has changed its record: see dedupctl get"
+	case e.Status == Retrying, m.lastFailed != 0:
+		return auditCannotTell, "it was delivered, but neither a result nor a waiting retry was found"
+	}
+	return "", ""
+}
+
+// explain returns the status of a message without a trace, or "" if it should have left one.
+func (tr *traces) explain(it *auditItem) (status, reason string) {
+	status, reason = it.queue.topic.explain(it)
+	delay := it.queue.topic.brokerDelay()
+	crashed := tr.sinceCrash > 0 && tr.sinceCrash < delay+clockMargin
+	switch {
+	case status != "":
+		return status, reason
+	case tr.incomplete:
+		return auditCannotTell, "the retry topic or the dead-letter queue could not be read"
+	case delay > 0 && crashed:
+		return auditCannotTell, "a consumer has crashed, and the broker may hold a retry for up to " + delay.String()
+	case delay > 0 && tr.overflow:
+		return auditCannotTell, "the broker may hold a retry: too many messages have failed to list them all"
+	}
+	return "", ""
+}
+
+func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
+	list, err := inventory.Read(ctx, au.database, au.reader.application)
+	if err != nil {
+		return nil, err
+	}
+	tr := &traces{messages: make(map[inventory.ID]messageTrace, len(au.undecided)), overflow: list.MissingRetrying > 0}
+	for _, it := range au.undecided {
+		tr.messages[it.inventoryID()] = messageTrace{}
+	}
+	for _, e := range list.Entries {
+		if _, wanted := tr.messages[e.ID()]; wanted {
+			tr.messages[e.ID()] = messageTrace{state: e.State, lastFailed: e.LastFailed.Unix(), dead: e.Dead()}
+		}
+	}
+	au.readGroupTopic(ctx, RetryTopic, tr)
+	au.readGroupTopic(ctx, DeadLetterTopic, tr)
+	nodes, err := au.reader.latestReports(ctx)
+	for _, n := range nodes {
+		if !n.Ended && !n.Alive() {
+			tr.sinceCrash = min(n.Age, cmp.Or(tr.sinceCrash, n.Age))
+		}
+	}
+	return tr, err
+}
+
+// readGroupTopic adds the messages of the retry topic or the dead-letter queue to the traces.
+func (au *auditor) readGroupTopic(ctx context.Context, topic string, tr *traces) {
+	queues, err := au.broker.Queues(ctx, topic)
+	au.noteUnseen(err)
+	var ranges []Range
+	committed := map[string]int64{}
+	for _, q := range queues {
+		ranges = append(ranges, Range{Queue: q, From: q.Oldest, To: q.End})
+		committed[q.Name] = q.Committed
+	}
+	complete := au.readRanges(ctx, ranges, func(m Message) bool {
+		id := inventory.IDOf(m.Key, m.Number)
+		if trace, wanted := tr.messages[id]; wanted {
+			trace.dead = trace.dead || topic == DeadLetterTopic
+			trace.queued = trace.queued || (topic == RetryTopic && m.Offset >= committed[m.Queue])
+			trace.lastFailed = max(trace.lastFailed, m.Stored.Unix())
+			tr.messages[id] = trace
+		}
+		return true
+	})
+	tr.incomplete = tr.incomplete || err != nil || !complete
+}
+
+// readKeys returns what the store says about the key of each message.
+func (au *auditor) readKeys(ctx context.Context, batch []*auditItem) ([]keyTrace, error) {
+	entries := make([]inventory.Entry, len(batch))
+	groups := make([]string, len(batch))
+	for i, it := range batch {
+		au.limiter.Wait(ctx)
+		entries[i] = inventory.Entry{Key: it.key, Number: it.number, Fingerprint: it.fingerprint, Conflict: it.unreadable}
+		groups[i] = report.KeyGroup(it.key)
+	}
+	keys, err := au.readRecords(ctx, batch)
+	if err != nil {
+		return nil, err
+	}
+	if err := inventory.FillStates(ctx, au.database, entries); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	notes, err := au.reader.monitor.GetMetadata(ctx, slices.Compact(slices.Sorted(slices.Values(groups))))
+	changed := map[string]bool{}
+	for _, n := range notes {
+		changed[n.Group] = changed[n.Group] || n.Name == report.MetaOperator
+	}
+	for i := range keys {
+		keys[i].state = entries[i].State
+		keys[i].changed = changed[groups[i]]
+	}
+	return keys, err
+}
+
+func (au *auditor) readRecords(ctx context.Context, batch []*auditItem) ([]keyTrace, error) {
+	keys := make([]keyTrace, len(batch))
+	errs := make([]error, auditReaders)
+	var readers backport.WaitGroup
+	for r := range auditReaders {
+		readers.Go(func() {
+			for i := r; i < len(batch) && errs[r] == nil; i += auditReaders {
+				if !batch[i].unreadable {
+					keys[i].record, errs[r] = au.reader.record(ctx, batch[i].key)
+					keys[i].record.Steps = ""
+				}
+			}
+		})
+	}
+	readers.Wait()
+	return keys, cmp.Or(errs...)
+}
+
+// checkEarlierDuplicates decides the messages whose key may have run for an earlier message. Skipping a duplicate does
+// not extend a record, so the record of a recent message can have expired.
+func (au *auditor) checkEarlierDuplicates(ctx context.Context) {
+	for _, t := range au.topics {
+		hasEarlier := map[store.Key]bool{}
+		earliest := time.Now()
+		for _, it := range au.undecided {
+			if it.queue.topic == t {
+				hasEarlier[it.key] = false
+				earliest = slices.MinFunc([]time.Time{earliest, it.stored}, time.Time.Compare)
+			}
+		}
+		if len(hasEarlier) == 0 {
+			continue
+		}
+		complete := au.readOldMessages(ctx, t, hasEarlier) && au.reachesBack(ctx, t, earliest)
+		au.decideBy(func(it *auditItem) (status, reason string) {
+			switch {
+			case it.queue.topic != t:
+			case hasEarlier[it.key]:
+				return auditCannotTell, "it is a duplicate of an earlier message whose record may be gone"
+			case !complete:
+				return auditCannotTell, "it may be a duplicate of an earlier message that is deleted or could not be read"
+			}
+			return "", ""
+		})
+	}
+}
+
+// readOldMessages sets those keys in found to true that also occur in a message whose record may be gone. It begins at
+// the oldest message, because a lag or a replay lets a message run long after it was stored.
+func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found map[store.Key]bool) (complete bool) {
+	var ranges []Range
+	for _, q := range t.queues {
+		ranges = append(ranges, Range{Queue: q.Queue, From: q.Oldest, To: q.oldUntil})
+		t.unread += q.oldUntil - q.Oldest
+	}
+	return au.readRanges(ctx, ranges, func(m Message) bool {
+		it := t.observe(&m)
+		if _, wanted := found[it.key]; wanted && t.tooOld(&it) {
+			found[it.key] = true
+		}
+		return true
+	})
+}
+
+// reachesBack reports whether a topic still has the messages whose records may have made consumers skip a duplicate
+// from the given time on. Offsets without a message may have been removed by compaction.
+func (au *auditor) reachesBack(ctx context.Context, t *auditedTopic, since time.Time) bool {
+	window := t.duplicateWindow(since)
+	if window == 0 {
+		return true
+	}
+	for _, q := range t.queues {
+		if q.Oldest == 0 {
+			continue
+		}
+		offset, err := au.broker.OffsetAt(ctx, q.Queue, since.Add(-window-clockMargin))
+		au.noteUnseen(err)
+		if err != nil || offset == q.Oldest {
+			return false
+		}
+	}
+	return !t.incomplete && t.unread == 0
+}

@@ -1,0 +1,195 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+)
+
+const (
+	// clockMargin allows for clocks that differ, and for the time between two saves of a consumer's settings.
+	clockMargin = time.Minute
+	// rolloutTime is how long consumers without this library are expected to run beside the first one that has it.
+	rolloutTime = 15 * time.Minute
+)
+
+// auditedTopic knows why a message of a topic may have no record although it was handled. It does no I/O.
+type auditedTopic struct {
+	keySetting string // by which the audit computes keys
+	withJava   bool
+	queues     map[string]*auditedQueue
+	incomplete bool  // a queue cannot be read, or has lost messages
+	unread     int64 // how many of the requested offsets have had no message so far
+
+	history history.Topic
+	loss    time.Time // when the store last lost records; zero if it has not
+	loaded  time.Time // when history and loss were read
+}
+
+type auditedQueue struct {
+	Queue
+	topic *auditedTopic
+
+	// oldUntil is the offset after the last message that is older than the audit's range, or too old to be sure of
+	// its record.
+	oldUntil int64
+}
+
+// observe notes that a message was read. It copies the strings, which may share their memory with a body.
+func (t *auditedTopic) observe(m *Message) auditItem {
+	it := auditItem{
+		queue: t.queues[m.Queue], offset: m.Offset, id: strings.Clone(m.ID), tag: strings.Clone(m.Tag), key: m.Key,
+		number: m.Number, fingerprint: m.Fingerprint, stored: m.Stored, unreadable: m.Err != nil,
+	}
+	it.key.ID = strings.Clone(m.Key.ID)
+	it.key.Tag = strings.Clone(m.Key.Tag)
+	t.unread--
+	if t.tooOld(&it) {
+		it.queue.oldUntil = max(it.queue.oldUntil, it.offset+1)
+	}
+	return it
+}
+
+// explain returns the status of a committed message that has left no trace, or "" if it should have left one.
+func (t *auditedTopic) explain(it *auditItem) (status, reason string) {
+	if t.filtered(it, it.stored.Add(clockMargin)) {
+		return auditFiltered, ""
+	}
+	if reason := t.doubt(it); reason != "" {
+		return auditCannotTell, reason
+	}
+	return "", ""
+}
+
+// doubt returns why a missing record proves nothing about a message, or "".
+func (t *auditedTopic) doubt(it *auditItem) string {
+	switch {
+	case it.queue.Committed < 0:
+		return "no offset of the group is known for its queue"
+	case t.lost(it):
+		return "the store may have lost records at " + report.FormatTime(t.loss)
+	case len(t.history.Periods) == 0:
+		return "no consumer has saved its settings in this store: use Run or Watch of the RocketMQ or Kafka listener"
+	case t.withJava:
+		return "a Java consumer may have handled it"
+	case t.beforeHistory(it):
+		return "it may have been handled without this store, whose history begins at " +
+			report.FormatTime(t.history.Periods[0].From)
+	}
+	for p := range t.periodsOf(it) {
+		switch {
+		case p.Key != t.keySetting:
+			return fmt.Sprintf("consumers have used the key %q, and the audit uses %q", p.Key, t.keySetting)
+		case expired(it.stored, p):
+			return fmt.Sprintf("its record may have expired: the retention is %v", p.Retention)
+		case p.Unprotected:
+			return "it may have run without a record, in shadow mode or with on_store_down: run"
+		case p.Unknown:
+			return "it may have been filtered: the subscription is in SQL92, or the consumer is wrapped"
+		case p.Excludes(it.tag):
+			return "it may have been filtered: the subscribed tags have changed"
+		}
+	}
+	switch {
+	case it.unreadable:
+		return "its key or fingerprint cannot be computed, and no dead letter was found"
+	case it.offset < it.queue.oldUntil || it.stored.After(t.loaded.Add(clockMargin)):
+		return "its age is unknown, because the timestamps of its queue are out of order"
+	}
+	return ""
+}
+
+// tooOld reports whether a message is from a time whose records may be missing.
+func (t *auditedTopic) tooOld(it *auditItem) bool {
+	for p := range t.periodsOf(it) {
+		if p.Key != t.keySetting || p.Unprotected || expired(it.stored, p) {
+			return true
+		}
+	}
+	return t.lost(it) || t.beforeHistory(it)
+}
+
+// periodsOf yields the periods in which a consumer may have got the message: those that ended after it was stored.
+func (t *auditedTopic) periodsOf(it *auditItem) func(yield func(*history.Period) bool) {
+	return func(yield func(*history.Period) bool) {
+		for i := range t.history.Periods {
+			if p := &t.history.Periods[i]; it.stored.Before(p.Until.Add(clockMargin)) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// filtered reports whether all consumers between the arrival of a message and the given time have excluded its tag.
+func (t *auditedTopic) filtered(it *auditItem, until time.Time) (excluded bool) {
+	for p := range t.periodsOf(it) {
+		if p.From.After(until) {
+			break
+		}
+		if !p.Excludes(it.tag) {
+			return false
+		}
+		excluded = true
+	}
+	return excluded
+}
+
+func (t *auditedTopic) skipsConflicts(it *auditItem) (skips bool) {
+	for p := range t.periodsOf(it) {
+		if !p.SkipConflicts {
+			return false
+		}
+		skips = true
+	}
+	return skips
+}
+
+func (t *auditedTopic) lost(it *auditItem) bool { return it.stored.Before(t.loss.Add(clockMargin)) }
+
+// knowsFirstStart reports whether the history goes back to the first start of the group.
+func (t *auditedTopic) knowsFirstStart() bool {
+	return len(t.history.Periods) > 0 && t.history.Periods[0].From.Before(t.history.Started.Add(clockMargin))
+}
+
+// beforeHistory reports whether the group may have passed a message before its consumers saved their settings.
+func (t *auditedTopic) beforeHistory(it *auditItem) bool {
+	if t.knowsFirstStart() && it.offset >= t.history.FirstOffsets[it.queue.Name] {
+		return false
+	}
+	return len(t.history.Periods) == 0 || it.stored.Before(t.history.Periods[0].From.Add(rolloutTime))
+}
+
+// duplicateWindow returns for how long a record that has expired by now may have made consumers skip duplicates from
+// the given time on. It returns 0 if there can be no such record.
+func (t *auditedTopic) duplicateWindow(since time.Time) (longest time.Duration) {
+	for _, p := range t.history.Periods {
+		hadRecords := since.Before(p.Until.Add(p.Retention + clockMargin))
+		if hadRecords && (!t.knowsFirstStart() || expired(p.From, &p)) {
+			longest = max(longest, p.Retention)
+		}
+	}
+	return longest
+}
+
+// brokerDelay returns the longest time for which a retry is in no topic.
+func (t *auditedTopic) brokerDelay() time.Duration {
+	if len(t.history.Periods) == 0 {
+		return settings.MaxRetryAfter
+	}
+	var delays []time.Duration
+	for _, p := range t.history.Periods {
+		delays = append(delays, p.BrokerDelay)
+	}
+	return slices.Max(delays)
+}
+
+// expired reports whether a record may have expired if it was written in the period p, and not before written.
+func expired(written time.Time, p *history.Period) bool {
+	age := min(time.Since(written), time.Since(p.From))
+	return age > p.Retention-min(clockMargin, p.Retention/2)
+}

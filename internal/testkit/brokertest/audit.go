@@ -1,0 +1,97 @@
+package brokertest
+
+import (
+	"cmp"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func auditScenarios() []scenario {
+	return []scenario{{name: "an audit finds exactly what an offset reset has skipped", short: true, run: auditAfterReset}}
+}
+
+// auditAfterReset skips a thousandth of the messages, and at least 5. DEDUP_TEST_AUDIT sets the number of messages.
+func auditAfterReset(f *Fixture) {
+	total, err := strconv.Atoi(cmp.Or(os.Getenv("DEDUP_TEST_AUDIT"), "50"))
+	f.Must(err)
+	f.Create(Orders, 1)
+	c := f.Consume()
+	before := len(f.SendOrders("before", total/2))
+	f.Await("the first half", func() bool { return len(f.Runs()) == before })
+	f.Must(c.Stop())
+	f.awaitAudit(before)
+
+	distance := max(total/1000, 5)
+	f.Commit(int64(before + distance))
+	skipped := f.SendOrders("skipped", distance)
+	f.SendOrders("after", total-before-len(skipped))
+	f.Consume()
+	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
+	entries := f.awaitAudit(total-len(skipped), skipped...)
+
+	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "offset reset", Wait: waitTimeout}
+	f.Must(f.admin().Apply(f.Context(), replay, entries, func(r admin.Result) {
+		if r.Err != nil {
+			f.Error(r.Err)
+		}
+	}))
+	f.AwaitRuns(1, skipped...)
+	f.awaitAudit(total)
+}
+
+// awaitAudit repeats an audit until no message is pending. It wants that many done messages and exactly these
+// unaccounted keys, and returns their entries for a replay.
+func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.Entry) {
+	f.Helper()
+	monitor, _ := store.As[store.Monitor](f.Store)
+	reports, err := report.Read(f.Context(), monitor)
+	f.Must(err)
+	a, err := admin.New(f.Store, admin.Options{
+		Application: reports[0].Application, Topics: []string{f.Driver.Name(Orders)}, Broker: f.Operator(f.Store, f.Options),
+	})
+	f.Must(err)
+	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour), Recheck: time.Millisecond}
+	o.Each = func(m admin.AuditedMessage) {
+		if m.Status == "unaccounted" {
+			k, err := store.ParseKey(m.Key)
+			f.Must(err)
+			at := &admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
+			entries = append(entries, admin.Entry{Key: k, Status: admin.Absent, Message: at})
+		}
+	}
+	var got admin.AuditReport
+	f.Await("an audit without pending messages", func() bool {
+		entries = nil
+		got, err = a.Audit(f.Context(), o)
+		f.Must(err)
+		return got.Pending == 0
+	})
+	exact := slices.EqualFunc(entries, unaccounted, func(e admin.Entry, id string) bool { return e.Key.ID == id })
+	if !exact || got.Done != done || got.CannotTell > 0 || len(got.Unseen) > 0 {
+		f.Fatalf("got %+v, want %d done, and only %q unaccounted", got, done, unaccounted)
+	}
+	return entries
+}
+
+// WantAllAccounted audits a whole topic after a chaos test. It also fails for "cannot tell", because that would be the
+// status of a lost message after a crash or a restart of the store.
+func WantAllAccounted(t *testing.T, s store.Store, b admin.Broker, application, topic string) {
+	t.Helper()
+	a, err := admin.New(s, admin.Options{Application: application, Topics: []string{topic}, Broker: b})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := a.Audit(t.Context(), admin.AuditOptions{Since: time.Unix(1, 0)})
+	t.Logf("figure: audit done=%d pending=%d retrying=%d dead=%d cannot_tell=%d unaccounted=%d",
+		got.Done, got.Pending, got.Retrying, got.Dead, got.CannotTell, got.Unaccounted)
+	if err != nil || got.Done == 0 || got.Unaccounted > 0 || got.CannotTell > 0 || len(got.Unseen) > 0 {
+		t.Errorf("the audit gave %+v, %v; want every message accounted for", got, err)
+	}
+}
