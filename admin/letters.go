@@ -130,7 +130,7 @@ func (l *letter) entry(queueRead bool) Entry {
 // letterSet has all known dead letters, and says why each of the two sources may have more.
 type letterSet struct {
 	byID               map[inventory.ID]*letter
-	hadSteps           map[store.Key]bool // the keys that had steps when one of their messages died, and were not done since
+	hadSteps           map[store.Key]bool // the keys of unresolved dead letters that had steps
 	errStore, errQueue error
 }
 

@@ -161,7 +161,9 @@ func (s *keyChange) setMessage(m Message) {
 }
 
 // checkMessages decides, just before they are sent, whether dead letters and other named messages may be replayed.
-func (a *Admin) checkMessages(ctx context.Context, c Change, changes []keyChange, read func() (letterSet, error)) error {
+func (a *Admin) checkMessages(
+	ctx context.Context, c Change, changes []keyChange, read func() (letterSet, error),
+) error {
 	var corrected []inventory.Entry
 	for i := range changes {
 		s := &changes[i]
