@@ -114,7 +114,7 @@ func resultClass(r *Result) string {
 	return ClassOf(r.Err)
 }
 
-// wasDeadBefore reports whether the store has refused the message because an earlier delivery has made it a dead letter.
+// wasDeadBefore reports whether the store has refused the message because it was a dead letter already.
 func wasDeadBefore(r *Result) bool {
 	return r.Outcome == Deferred && r.Attempt == 0 && errors.Is(r.Err, ErrDeadLettered)
 }

@@ -61,7 +61,7 @@ func deadLettersAreShown(f *Fixture) {
 			f.Errorf("%v is forgotten in %v, want %v", e.Key, e.Record.ExpiresIn, settings.Retention)
 		}
 	}
-	awaitInventory(f, "error", "panic", "timeout")
+	awaitInventory(f, "cancelled", "error", "panic")
 	fixed.Store(true)
 	f.Send(Orders, Order("fails"), f.AwaitDeadLetter("panics"))
 	f.Replay("hangs")
