@@ -119,7 +119,7 @@ func (s fixture) stored(t *testing.T, c config.Config) (n int64) {
 func (s fixture) plainRate(t *testing.T, n int) float64 {
 	t.Helper()
 	consume := map[string]func(context.Context, func(int)) error{"Kafka": s.plainKafka, "RocketMQ": s.plainRocketMQ}[s.broker]
-	if consume == nil || n < 100_000 {
+	if consume == nil || n < 5000 {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)

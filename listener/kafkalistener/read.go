@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -182,6 +183,13 @@ func (r rangeReader) firstOffsets() offsets {
 
 func (r rangeReader) run(ctx context.Context, visit func(admin.Message) bool) error {
 	unseen := map[string]error{} // one reason for each topic
+	var batch []conversion
+	flush := func() (more bool) {
+		more = r.broker.visitAll(batch, visit)
+		clear(batch)
+		batch = batch[:0]
+		return more
+	}
 	for len(r.open) > 0 {
 		poll, cancel := context.WithTimeout(ctx, requestTimeout)
 		fetches := r.client.PollFetches(poll)
@@ -190,9 +198,15 @@ func (r rangeReader) run(ctx context.Context, visit func(admin.Message) bool) er
 			return fmt.Errorf("kafkalistener: %w", ctx.Err())
 		}
 		for record := range fetches.RecordsAll() {
-			if q := r.advance(record); q != nil && !visit(r.broker.message(q, record)) {
+			if q := r.advance(record); q != nil {
+				batch = append(batch, conversion{queue: q, record: record})
+			}
+			if len(batch) == maxConversions && !flush() {
 				return nil
 			}
+		}
+		if !flush() {
+			return nil
 		}
 		for _, f := range fetches.Errors() {
 			for at := range r.open {
@@ -255,6 +269,38 @@ func (r rangeReader) checkGaps(ctx context.Context) error {
 // KeySetting implements [admin.Broker].
 func (b *Broker) KeySetting(topic string) string {
 	return consumer.KeyNameOf(b.listener.consumer, topic)
+}
+
+// conversion is a record that a Read wants, and the message that is made from it.
+type conversion struct {
+	queue   *admin.Queue
+	record  *kgo.Record
+	message admin.Message
+}
+
+const (
+	maxConversions     = 8192
+	conversionsPerTask = 256
+)
+
+// visitAll converts the records in parallel, and passes them to visit in their order until it returns false. Kafka
+// delivers records faster than one processor can compute their keys.
+func (b *Broker) visitAll(batch []conversion, visit func(admin.Message) bool) (more bool) {
+	var tasks sync.WaitGroup
+	for part := range slices.Chunk(batch, conversionsPerTask) {
+		tasks.Go(func() {
+			for i := range part {
+				part[i].message = b.message(part[i].queue, part[i].record)
+			}
+		})
+	}
+	tasks.Wait()
+	for i := range batch {
+		if !visit(batch[i].message) {
+			return false
+		}
+	}
+	return true
 }
 
 // message converts a stored record, and computes its key as a consumer would.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -468,8 +469,11 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	for i := range records {
 		records[i] = &kgo.Record{Topic: r.orders, Value: fmt.Append(nil, i)}
 	}
+	var mu sync.Mutex // guards ids
 	var ids []string
 	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Key: func(m *key.Message) (string, error) {
+		mu.Lock()
+		defer mu.Unlock()
 		if _, read := m.Source.(kafkalistener.Record); read {
 			ids = append(ids, "0@"+string(m.Body))
 		}
