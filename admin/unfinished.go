@@ -68,6 +68,8 @@ func (s *surveyor) addRuns(ctx context.Context, n *report.Report) error {
 			e.Owner = n.Process
 			e.setSince(time.Now().Add(-age - n.Age))
 			s.add(&s.Running, e)
+		case n.Alive() && e.Status == Retrying && e.Age > n.Age: // The key was released, but its handler has gone on.
+			s.add(&s.Running, e)
 		case owned && e.Status == Retrying && !n.Alive() && e.Age >= s.selection.OlderThan:
 			s.add(&s.Retrying, e)
 		}

@@ -95,6 +95,7 @@ func (s fixture) troubles(t *testing.T) {
 
 // solved wants every order charged once, A42 twice and the poison never.
 func (s fixture) solved(t *testing.T) {
+	s.answers(t, "stats --records", `done: +203\n`) // The consumer reports to stuck only once a second.
 	s.answers(t, "stuck --older-than 0s", "No dead letter is open")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {
@@ -116,7 +117,6 @@ func TestAnIncidentIsSolvedWithTheToolAlone(t *testing.T) {
 	s.ctl(t, 0, "release", "--id", "hangs", "--reason", "it hangs", "-y")
 	s.solved(t)
 	s.answers(t, "get --id poison", "mark-done by .*: refunded by hand")
-	s.answers(t, "stats --records", `done: +203\n`)
 	if n := strings.Count(s.read("audit"), `"reason":"fixed"`); n != 200 {
 		t.Errorf("got %d audit lines, want 200", n)
 	}
