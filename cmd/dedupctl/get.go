@@ -93,7 +93,8 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 // would have the record of a run within the retention.
 func (op *operator) explainNoRecord(ctx context.Context, a *admin.Admin, k store.Key) error {
 	if doubt := op.checkCoverage(ctx, a, k.Application, k.Topic); doubt != nil {
-		fmt.Fprintf(op.stderr, "dedupctl: no record in this store, but %v. A done key is kept for %s.\n",
+		fmt.Fprintf(op.stderr, "dedupctl: no record in this store, but %v. "+
+			"A record may have expired: a done key is kept for %s.\n",
 			doubt, describeRetentions(a.Retentions(k.Topic)))
 		return errors.New("the order may have run")
 	}

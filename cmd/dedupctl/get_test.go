@@ -33,8 +33,8 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		const body = `{"no":"订单1","card":"<b>4111`
 		s.produce(t, "K", "--body", body+"\u009b2J\xff\"}"+strings.Repeat(" ", 70_000))
 		s.produce(t, "K", "--count", "4", "--body", `{"no":"{key}"}`)
-		s.says(t, 1, "get 订单1", "expired: a done key is kept for 24h0m0s in "+s.topic)
-		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n$`)
+		s.says(t, 4, "get 订单1", "expired: a done key is kept for 24h0m0s in "+s.topic) // no consumer has reported yet
+		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n.*may have run\n$`)
 		s.says(t, 1, "get 订单2", "has no message")
 		s.says(t, 1, "get 订单2 --depth 1", "only the latest 1 ")
 

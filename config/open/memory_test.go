@@ -125,7 +125,11 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 			}
 			s := runKeys(t, c, 60, row.idLength, row.retention)
 			wantMemory(t, c, s, "app", row.want)
-			wantMemory(t, c, s, "another", `^ok.* ?0\.0 new records`)
+			level := "^ok"
+			if c.Store.Redis.NoInfo {
+				level = "^unknown"
+			}
+			wantMemory(t, c, s, "another", level+`.* ?0\.0 new records`)
 		})
 	}
 }
