@@ -35,8 +35,8 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.produce(t, "K", "--count", "4", "--body", `{"no":"{key}"}`)
 		s.says(t, 4, "get 订单1", "expired: a done key is kept for 24h0m0s in "+s.topic) // no consumer has reported yet
 		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n.*may have run\n$`)
-		s.says(t, 1, "get 订单2", "has no message")
-		s.says(t, 1, "get 订单2 --depth 1", "only the latest 1 ")
+		s.says(t, 4, "get 订单2", "has no message")
+		s.says(t, 4, "get 订单2 --depth 1", "only the latest 1 ")
 
 		s.consume(t, `test $DEDUP_KEY != 订单1 || test -e fixed`)
 		s.answers(t, "get 订单1", `status: +dead since`, ` 1 +yes +\S+::订单1\n$`)
