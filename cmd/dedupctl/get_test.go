@@ -65,7 +65,7 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 			}
 		}
 		matches(t, v.text(http.Get(v.site+"find?lang=zh&q="+s.topic+":other::1")), "属于其他消费者")
-		s.says(t, 1, "get other:"+s.topic+"::1", "not listed: the key has another")
+		s.says(t, 4, "get other:"+s.topic+"::1", "not listed: the key has another")
 
 		s.produce(t, "K", "--body", `{"no":"订单3`)
 		s.answers(t, "get 订单3", `incomplete.*no readable key.*: 1\n`)
