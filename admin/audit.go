@@ -21,8 +21,8 @@ type AuditOptions struct {
 	Topic string    // "" for all topics of the consumer
 	Rate  int       // how many messages to read in a second; 0 means no limit
 
-	// Recheck is the time after which a message without any trace is checked again, before it is reported as
-	// unaccounted. Consumers need that time to save their failures. 0 means one minute.
+	// Recheck is how long the audit waits before it checks a message without a record, retry or dead letter again, and
+	// reports it as unaccounted. Consumers need that time to save their failures. 0 means one minute.
 	Recheck time.Duration
 
 	Each     func(AuditedMessage)  // gets every message once, in no particular order
@@ -131,7 +131,7 @@ const (
 	auditBatch   = 500 // keys in one call to the store
 	auditLookUps = 3   // such calls at once
 
-	// These limit how many messages are kept in memory for a closer look: those that may be unaccounted, and those
+	// These limit how many messages are kept in memory after the first pass: those that may be unaccounted, and those
 	// for which the topic's history explains a missing record.
 	maxSuspects  = 100_000
 	maxExplained = 20_000
@@ -330,7 +330,8 @@ func (au *auditor) finishLookUp(l *auditLookUp) error {
 	return nil
 }
 
-// triage decides a message, or keeps it for a closer look.
+// triage gives a message its status if its done record or its offset is enough for that, and otherwise keeps it for
+// check.
 func (au *auditor) triage(it *auditItem, q store.DoneQuery) {
 	t := it.queue.topic
 	done := q.ExpiresIn > 0 && !it.unreadable

@@ -16,12 +16,13 @@ import (
 // auditReaders is how many records an audit reads at once.
 const auditReaders = 8
 
-// traces is what the inventory, the group's own topics and the consumers' reports say about the undecided messages.
+// traces is the evidence that undecided messages were delivered. It comes from the inventory, the retry topic, the
+// dead-letter queue and the consumers' reports.
 type traces struct {
 	messages   map[inventory.ID]messageTrace
 	incomplete bool          // the retry topic or the dead-letter queue could not be read
 	overflow   bool          // the inventory lacks retrying messages
-	sinceCrash time.Duration // since the last report of a consumer that has not shut down; 0 if there is none
+	sinceCrash time.Duration // age of the last report of the consumer that crashed last; 0 if none has crashed
 }
 
 type messageTrace struct {
@@ -57,8 +58,9 @@ func (au *auditor) loadHistory(ctx context.Context) error {
 	return nil
 }
 
-// check decides every undecided message that has left a trace, or that need not have left one. It reads the records
-// after the traces, because a trace is removed once the key is done. It reads the history last, to notice a loss.
+// check gives a status to each undecided message that has a record, a retry or a dead letter, or a known reason to have
+// none. It reads the records after the retries, because a retry is no longer listed once its key is done. It reads the
+// history last, to notice a loss of records during the audit.
 func (au *auditor) check(ctx context.Context) error {
 	if len(au.undecided) == 0 {
 		return nil
@@ -102,7 +104,7 @@ func (au *auditor) decideBy(rule func(*auditItem) (status, reason string)) {
 	au.undecided = left
 }
 
-// judge returns the status of a message by its traces, or "" if it has none.
+// judge returns the status that a message's record, retry or dead letter shows, or "" if it has none of them.
 func (tr *traces) judge(it *auditItem, k *keyTrace) (status, reason string) {
 	m := tr.messages[it.inventoryID()]
 	state := cmp.Or(m.state, k.state)
@@ -135,7 +137,7 @@ func (tr *traces) judge(it *auditItem, k *keyTrace) (status, reason string) {
 	return "", ""
 }
 
-// explain returns the status of a message without a trace, or "" if it should have left one.
+// explain returns the status of a message without a record, retry or dead letter, or "" if nothing explains that.
 func (tr *traces) explain(it *auditItem) (status, reason string) {
 	status, reason = it.queue.topic.explain(it)
 	delay := it.queue.topic.brokerDelay()
@@ -295,8 +297,9 @@ func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found m
 	})
 }
 
-// reachesBack reports whether a topic still has the messages whose records may have made consumers skip a duplicate
-// from the given time on. Offsets without a message may have been removed by compaction.
+// reachesBack reports whether the broker still has all messages of the duplicateWindow before since. Only then can the
+// audit rule out that a message was skipped as a duplicate of an earlier one. It is false if some offsets had no
+// message, because compaction may have removed them.
 func (au *auditor) reachesBack(ctx context.Context, t *auditedTopic, since time.Time) bool {
 	window := t.duplicateWindow(since)
 	if window == 0 {

@@ -24,7 +24,7 @@ type auditedTopic struct {
 	withJava   bool
 	queues     map[string]*auditedQueue
 	incomplete bool  // a queue cannot be read, or has lost messages
-	unread     int64 // how many of the requested offsets have had no message so far
+	unread     int64 // the number of offsets to read, minus the number of messages read
 
 	history history.Topic
 	loss    time.Time // when the store last lost records; zero if it has not
@@ -35,8 +35,8 @@ type auditedQueue struct {
 	Queue
 	topic *auditedTopic
 
-	// oldUntil is the offset after the last message that is older than the audit's range, or too old to be sure of
-	// its record.
+	// oldUntil is the offset at which the old messages end. A message is old if it is from before the audit's range, or
+	// if its record may have expired or been lost.
 	oldUntil int64
 }
 
@@ -55,7 +55,8 @@ func (t *auditedTopic) observe(m *Message) auditItem {
 	return it
 }
 
-// explain returns the status of a committed message that has left no trace, or "" if it should have left one.
+// explain returns the status of a committed message without a record, retry or dead letter, or "" if the topic's
+// history does not explain that.
 func (t *auditedTopic) explain(it *auditItem) (status, reason string) {
 	if t.filtered(it, it.stored.Add(clockMargin)) {
 		return auditFiltered, ""
@@ -164,8 +165,9 @@ func (t *auditedTopic) beforeHistory(it *auditItem) bool {
 	return len(t.history.Periods) == 0 || it.stored.Before(t.history.Periods[0].From.Add(rolloutTime))
 }
 
-// duplicateWindow returns for how long a record that has expired by now may have made consumers skip duplicates from
-// the given time on. It returns 0 if there can be no such record.
+// duplicateWindow returns how far before since the audit must look for earlier messages with the same keys. Their
+// records may have made consumers skip a duplicate, and have expired afterwards. It returns 0 if no such record can
+// have expired yet.
 func (t *auditedTopic) duplicateWindow(since time.Time) (longest time.Duration) {
 	for _, p := range t.history.Periods {
 		hadRecords := since.Before(p.Until.Add(p.Retention + clockMargin))
@@ -176,7 +178,7 @@ func (t *auditedTopic) duplicateWindow(since time.Time) (longest time.Duration) 
 	return longest
 }
 
-// brokerDelay returns the longest time for which a retry is in no topic.
+// brokerDelay returns the longest time for which the broker delays a retry before it appears in the retry topic.
 func (t *auditedTopic) brokerDelay() time.Duration {
 	if len(t.history.Periods) == 0 {
 		return settings.MaxRetryAfter

@@ -43,9 +43,9 @@ type BlockedQueue struct {
 	request blocked.Request
 }
 
-// Blocked returns the queues of a topic, or of all topics for "", that are blocked for at least the given time,
-// including the rest of a pause. It knows only the queues of running consumers that use Run or Watch. They report a
-// failure after a second, and a running handler after four.
+// Blocked returns the blocked queues of a topic, or of all topics for "". A queue is listed if the time that it has
+// waited, plus the time until its next try, is atLeast or more. Only running consumers that use Run or Watch report
+// their queues: one second after a failure, and four seconds after the start of a handler that is still running.
 func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -132,7 +132,7 @@ func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string 
 	if err != nil {
 		return err.Error()
 	}
-	// After a rebalance the oldest report is that of the process whose handler holds the key.
+	// After a rebalance two processes may report the message. Take the first, which may still run its handler.
 	i := slices.IndexFunc(b.Queues, func(q BlockedQueue) bool { return q.request.Name == asked.request.Name })
 	if i < 0 {
 		return "no running consumer reports the message any more: it has finished, or its queue has no consumer now"
@@ -179,8 +179,8 @@ func keepsOrder(nodes map[string]*report.Report, application string) bool {
 	return false
 }
 
-// endPauses makes the queues that wait for keys skip them, now that they are marked as done. It passes the result of
-// each key to finish when its queues have moved.
+// endPauses asks consumers to deliver a blocking message at once if its key was just marked as done, so that they skip
+// it. It passes the result of each key to finish when its queues have moved.
 func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(Result)) {
 	marked := slices.DeleteFunc(slices.Clone(changes), func(s keyChange) bool { return !s.awaitsQueue() })
 	if len(marked) == 0 {

@@ -96,7 +96,8 @@ func (c Coverage) Warning() string {
 	return ""
 }
 
-// finding is a problem if the store was emptied under running consumers, because that loss is certain.
+// finding returns the result of the check for lost records. Its level is "problem" only if the store was emptied while
+// consumers ran, because only that loss is certain.
 func (c Coverage) finding() dedup.Finding {
 	level := diag.Unknown
 	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {

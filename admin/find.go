@@ -43,7 +43,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	}
 	pages := maxSampledPages
 	if reported {
-		pages = 1 // finds a tag of the last second in a small store
+		pages = 1 // A new tag is reported a second late. In a small store, one page finds it anyway.
 	}
 	sampled, whole, err := a.reader.sample(ctx, Selection{Topic: topic, ID: id}, pages)
 	unlistable := errors.Is(err, errors.ErrUnsupported)
@@ -106,7 +106,7 @@ func (a *Admin) getKnown(ctx context.Context, keys []store.Key) ([]Entry, error)
 		}
 		all = append(all, entries...)
 	}
-	anyRecord := slices.ContainsFunc(all, hasRecord) // then the other keys were wrong guesses, and need no warning
+	anyRecord := slices.ContainsFunc(all, hasRecord) // If so, an unreachable cache is no reason to list other tags.
 	return slices.DeleteFunc(all, func(e Entry) bool {
 		return !hasRecord(e) && (e.Cached == "" || (anyRecord && e.Cached == CachedUnreachable))
 	}), nil

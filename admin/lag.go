@@ -23,8 +23,8 @@ type Lag struct {
 	NoOffset   bool `json:"no_offset"`   // Messages includes whole queues in which the group has no offset
 }
 
-// Lag returns the lag of each topic of the consumer, and that of the retry topic if it has any. An error means that
-// more messages may wait: the lags that were found are returned with it, except for those that only seem to be 0.
+// Lag returns the lag of each topic of the consumer, and that of the retry topic if it has any. With an error, it
+// returns the messages that it could count, and leaves out a partly read topic in which it has counted none.
 func (a *Admin) Lag(ctx context.Context) (all []Lag, unseen error) {
 	if !a.HasBroker() {
 		return nil, errNoBroker

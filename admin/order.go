@@ -83,7 +83,7 @@ func nextRound(changes []keyChange) (now, later []keyChange) {
 	return now, later
 }
 
-// stoppedGroups has each order group or whole topic in which a replay has not succeeded.
+// stoppedGroups has the order groups and topics in which a replay has failed. Their later messages are not sent.
 type stoppedGroups map[string]bool
 
 // addMissing stops the topic of each named message that was not found, because its order group is unknown.

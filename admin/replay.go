@@ -167,7 +167,7 @@ func (a *Admin) checkMessages(
 	var corrected []inventory.Entry
 	for i := range changes {
 		s := &changes[i]
-		if s.Err != nil || s.Entry.Status == Done { // The operator knows that a done key runs again.
+		if s.Err != nil || s.Entry.Status == Done { // An entry that was selected as done is meant to run again.
 			continue
 		}
 		letters, err := read()
@@ -198,7 +198,8 @@ func (a *Admin) checkMessages(
 	return inventory.Save(ctx, a.monitor, corrected...)
 }
 
-// checkNamed skips or refuses a message that was selected as a message, by the present state of its key.
+// checkNamed checks the replay of an entry with a Message against the current record of its key. It skips the message
+// if the key is done, and sets an error if the message must not run.
 func (s *keyChange) checkNamed(force bool) {
 	r := s.Entry.Record
 	differs := s.letter != nil && s.letter.Conflict && s.message.Fingerprint != r.Fingerprint
@@ -218,7 +219,8 @@ func (s *keyChange) checkNamed(force bool) {
 	}
 }
 
-// checkRemembered returns an error if a message may have done work of which the present record knows nothing.
+// checkRemembered returns an error if a replay could repeat work, because the record or the steps of an earlier run may
+// be gone.
 func (s *keyChange) checkRemembered(now Entry, hadSteps bool) error {
 	r := now.Record
 	forgotten := strings.HasPrefix(now.Operator, string(Forget))
@@ -257,7 +259,7 @@ func (l *letter) withKeyOf(m *Message) inventory.Entry {
 	e := l.Entry
 	e.Key = m.Key
 	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)
-	e.Conflict = e.Conflict && l.Fingerprint != 0 // Otherwise it was set only because the fingerprint was unknown.
+	e.Conflict = e.Conflict && l.Fingerprint != 0 // Without a fingerprint, the conflict was only assumed.
 	e.MessageID = m.ID
 	e.StepsUnknown = e.StepsUnknown || !l.recorded
 	return e

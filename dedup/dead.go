@@ -76,8 +76,8 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result) (deadReco
 	}
 }
 
-// keepSteps lengthens the retention of the settlements that make a key with steps dead. The two slices have the same
-// order.
+// keepSteps raises the retention in each settlement that marks a key as dead, if that key has saved steps.
+// settlements[i] belongs to runs[i].
 func (g *Guard) keepSteps(ctx context.Context, runs []*run, settlements []store.Settlement) {
 	if !slices.ContainsFunc(runs, func(r *run) bool { return r.action.Kind == protocol.DeadLetter }) {
 		return
@@ -112,7 +112,7 @@ type deadLetters struct{ store store.Store }
 type deadRecord struct {
 	unknown  bool // it could not be read
 	hasSteps bool
-	own      bool // this message has left it retrying
+	own      bool // the key is retrying, and its last attempt was for this message
 }
 
 // retention returns how long the key stays dead.

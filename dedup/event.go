@@ -65,7 +65,8 @@ type StepObserver interface {
 	ObserveStep(ctx context.Context, name string) (_ context.Context, end func(ran bool, err error))
 }
 
-// DeadLetterObserver is an [Observer] that also gets dead letters. A delivery cannot tell whether it is the last one.
+// DeadLetterObserver is an [Observer] that is also told about each dead letter. Observe cannot count them, because the
+// listener decides only after a delivery whether to give the message up.
 type DeadLetterObserver interface {
 	Observer
 	// ObserveDeadLetter is called once by [Guard.MarkDead], with the result of the last delivery and without its

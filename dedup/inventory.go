@@ -91,8 +91,8 @@ func (rp *reporter) errorText(err error) string {
 	return printable(fmt.Sprintf("%.200v", err))
 }
 
-// resultClass is like ClassOf, but also names the reasons for which a handler does not run. It returns "" if an earlier
-// delivery has the reason.
+// resultClass is like ClassOf, but also names the reasons for which a handler does not run. It returns "" for a message
+// that was a dead letter already, so that its entry keeps the original class.
 func resultClass(r *Result) string {
 	_, classed := backport.AsType[*classedError](r.Err)
 	_, ofStore := backport.AsType[*store.Error](r.Err)

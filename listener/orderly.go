@@ -142,7 +142,7 @@ func (l *DedupOrderlyListener) consumeNext(
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer q.leave()
-	paused := time.Now().Before(q.head.due) && !q.head.Hurried() && rmq.SimulationOf(ctx) == nil
+	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && rmq.SimulationOf(ctx) == nil
 	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}

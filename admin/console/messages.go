@@ -21,7 +21,7 @@ type messages struct {
 	Err    error // why there may be more
 	Bodies bool  // visitors may ask for a body, and for the results of steps
 
-	MoreRecords bool // the records were found through an incomplete search
+	MoreRecords bool // the search was incomplete, so the business key may have more records
 }
 
 var errBusy = errors.New("other searches are running: reload the page")

@@ -49,15 +49,15 @@ type Head struct {
 	since     time.Time // when the message became the head
 	began     time.Time // when the current delivery began; zero between deliveries
 	due       time.Time // when the current pause ends
-	expires   time.Time // when the queue counts as lost; zero for never
+	expires   time.Time // see ExpireAt; zero for never
 	why       string    // why the latest delivery has not finished the message
 	class     string    // the class of that delivery's error
 	succeeded bool
 	cancelled bool   // the handler of the current delivery was cancelled
 	wake      func() // ends the current pause; may be nil
 
-	request blocked.Request // the latest one for this message
-	hurry   bool            // no delivery has begun since that request was read
+	request  blocked.Request // the latest one for this message
+	retryNow bool            // no delivery has begun since that request was read
 }
 
 // NewHead notes that a message is the first of its queue now. It returns nil if the consumer keeps no order.
@@ -107,7 +107,7 @@ func (it *Item[M]) AfterDelivery(h *Head) {
 	})
 }
 
-// Pause notes that the head waits for its next delivery. If an operator ends the pause, Hurried returns true, and wake
+// Pause notes that the head waits for its next delivery. If an operator ends the pause, RetryNow returns true, and wake
 // is called every second until that delivery begins. wake may be nil.
 func (h *Head) Pause(d time.Duration, wake func()) {
 	h.update(func() {
@@ -116,14 +116,14 @@ func (h *Head) Pause(d time.Duration, wake func()) {
 	})
 }
 
-// Hurried reports whether an operator has asked for the next delivery at once.
-func (h *Head) Hurried() (hurried bool) {
-	h.update(func() { hurried = h.hurry })
-	return hurried
+// RetryNow reports whether an operator has asked for the next delivery at once.
+func (h *Head) RetryNow() (requested bool) {
+	h.update(func() { requested = h.retryNow })
+	return requested
 }
 
-// ExpireAt hides the head from that time on, or never if it is zero. It is for a client that does not report the loss
-// of a queue.
+// ExpireAt stops reporting the head as blocking from t on; a zero t means never. Use it with a client that does not say
+// when a rebalance has taken a queue away.
 func (h *Head) ExpireAt(t time.Time) { h.update(func() { h.expires = t }) }
 
 // Publishing notes that the head only waits for its dead letter to be published.
@@ -174,7 +174,7 @@ func (h *Head) begin(d *dedup.Delivery) (deadLetter bool) {
 		h.due = time.Time{}
 		h.wake = nil
 		h.takeRequest()
-		h.hurry = false
+		h.retryNow = false
 		deadLetter = h.request.DeadLetter
 	})
 	return deadLetter
@@ -185,7 +185,7 @@ func (h *Head) takeRequest() {
 	for _, r := range h.heads.requests {
 		if r.Number == h.number && r.Name == h.ensureName() && r != h.request {
 			h.request = r
-			h.hurry = true
+			h.retryNow = true
 		}
 	}
 }
@@ -238,7 +238,7 @@ func (h *Head) describe(now time.Time) blocked.Message {
 	return m
 }
 
-// printable shortens a text that a producer may have chosen, and replaces the characters that a terminal would obey.
+// printable shortens a text that a producer may have chosen, and replaces its control characters.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if strconv.IsPrint(r) {

@@ -16,7 +16,7 @@ import (
 
 const (
 	maxReported  = 256             // how many blocking messages one process lists
-	keepFinished = 2 * time.Minute // how long a message that has left its queue can still answer a request
+	keepFinished = 2 * time.Minute // how long the outcome of a message is kept for a request that comes late
 	headTimeout  = 3 * time.Second // for reading the requests, and for saving a report
 )
 
@@ -86,7 +86,7 @@ func (s *heads) setRequests(requests []blocked.Request, g *dedup.Guard) (wake []
 	for _, h := range s.all {
 		h.takeRequest()
 		switch {
-		case !h.hurry:
+		case !h.retryNow:
 		case h.wake != nil:
 			wake = append(wake, h.wake)
 		case h.request.DeadLetter && !h.began.IsZero():
@@ -123,8 +123,8 @@ func (s *heads) blocking() (oldest []blocked.Message, more int) {
 	return oldest, len(all) - len(oldest)
 }
 
-// headWatcher connects the heads with operators, through the store. It ignores the store's errors: it tries again a
-// second later, and Guard.Watch logs them.
+// headWatcher saves the blocking messages in the store, and reads the operators' requests from it. It ignores the
+// store's errors: it tries again a second later, and Guard.Watch logs them.
 type headWatcher struct {
 	heads       *heads
 	guard       *dedup.Guard

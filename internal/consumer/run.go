@@ -35,7 +35,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	defer stop()
 	if !c.Options.NoWatch {
 		if w := c.newHeadWatcher(); w != nil {
-			w.readRequests(ctx) // A handler that has forced this restart must not start again.
+			w.readRequests(ctx) // A dead-letter request from before a restart must apply to the first delivery.
 		}
 		tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
 	}

@@ -104,7 +104,7 @@ func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int6
 			return 0, incomplete(ctx, []error{unreadable(set, err)})
 		case next <= middle:
 			return 0, incomplete(ctx, []error{missing(set, id, middle)})
-		case len(found) == 0 || found[0].StoreTimestamp < t.UnixMilli(): // retention deletes the oldest messages
+		case len(found) == 0 || found[0].StoreTimestamp < t.UnixMilli(): // a deleted message counts as older than t
 			low = middle + 1
 		default:
 			high = middle

@@ -36,7 +36,7 @@ type Settings struct {
 	Selector
 	Key           string        `json:"key"`                      // the name of the key setting
 	Retention     time.Duration `json:"retention"`                // the shorter of Retention and AttemptRetention
-	BrokerDelay   time.Duration `json:"broker_delay,omitempty"`   // the longest time for which a retry is in no topic
+	BrokerDelay   time.Duration `json:"broker_delay,omitempty"`   // the longest delay of a retry on the broker
 	Unprotected   bool          `json:"unprotected,omitempty"`    // messages may run without a claim
 	SkipConflicts bool          `json:"skip_conflicts,omitempty"` // a conflict does not become a dead letter
 }

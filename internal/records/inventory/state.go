@@ -116,7 +116,8 @@ func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
 }
 
 // Resolve saves which messages are resolved, because their done records will expire, and returns the number of open
-// dead letters. The processes of an application share the result for a minute, or for 50 times as long as it took.
+// dead letters. It caches that number in the store for all processes of the application. The cache lasts a minute, or
+// 50 times the duration of the call if that is longer.
 func Resolve(ctx context.Context, s store.Store, application string) (open int, _ error) {
 	monitor, err := monitorOf(s)
 	if err != nil {

@@ -94,7 +94,7 @@ func (w *Writer) AddDead(e Entry) {
 	now := time.Now()
 	e.Died = cmp.Or(e.Died, now)
 	e.FirstFailed = cmp.Or(e.FirstFailed, e.Died)
-	e.LastFailed = e.LastFailed.Add(time.Nanosecond) // It must win over the entry that it was read from.
+	e.LastFailed = e.LastFailed.Add(time.Nanosecond) // merge must prefer this entry to its older version.
 	if now.After(e.LastFailed) {
 		e.LastFailed = now
 	}
@@ -215,8 +215,8 @@ func (w *Writer) applyChecks(checked []Entry) {
 	}
 }
 
-// table returns the table for new entries. Dead letters get a new one each day, unless the store has not taken the
-// entries of earlier days. The caller holds mu, as for all methods below.
+// table returns the table for new entries. Dead letters get a new table each day, but not while MaxEntries changes are
+// unsent, which limits memory during an outage. The caller holds mu, as for all methods below.
 func (w *Writer) table(k tableKey) *table {
 	t := w.tables[k]
 	if t == nil || (k.dead && time.Since(t.created) >= day && len(w.unsent) < MaxEntries) {

@@ -34,7 +34,7 @@ type coverageEntry struct {
 }
 
 func (e coverageEntry) metadata(retention time.Duration) store.Metadata {
-	text, _ := json.Marshal(e) // strings and times of this era always marshal
+	text, _ := json.Marshal(e) // only a year beyond 9999 fails
 	name := metadataName(e.Application, e.Kind)
 	return store.Metadata{Group: coverageGroup, Name: name, Text: string(text), Retention: retention}
 }

@@ -70,7 +70,7 @@ func (r Record) CompactRedis() []Part {
 // CompactOverhead returns the bytes that a compact record takes beyond [Record.CompactRedis], if a bucket has load
 // digests on average, and Redis does or does not keep the buckets as listpacks.
 func CompactOverhead(load float64, listpacks bool) float64 {
-	buckets := -math.Expm1(-load) / load // for each record; an empty bucket does not exist
+	buckets := -math.Expm1(-load) / load // the expected number of non-empty buckets, divided by the records
 	if !listpacks {
 		return 45 + 300*buckets
 	}
