@@ -5,7 +5,7 @@
 //	dedupctl get                                     -c FILE ID
 //	dedupctl ls | stuck | stats | doctor | serve     -c FILE
 //	dedupctl replay | release | mark-done | forget   -c FILE ID --reason WHY
-//	dedupctl dead-letter                             -c FILE MESSAGE-ID --reason WHY
+//	dedupctl dead-letter | dismiss                   -c FILE MESSAGE-ID --reason WHY
 //	dedupctl audit -c FILE --since DURATION
 //	dedupctl consume -c FILE --exec COMMAND
 //	dedupctl consume -c FILE --step NAME=COMMAND --step NAME=COMMAND
@@ -17,14 +17,14 @@
 //	dedupctl demo
 //
 // "dedupctl help COMMAND" lists the flags, and "dedupctl --version" prints the version. docs/operations.md is the
-// runbook. "serve", and "consume" with --probes or --metrics, answer /healthz and /readyz without a login; see
-// docs/kubernetes.md.
+// runbook, and docs/dedupctl.md the reference. "serve", and "consume" with --probes or --metrics, answer /healthz and
+// /readyz without a login; see docs/kubernetes.md.
 //
 // # Exit codes
 //
 //	0  done; after SIGTERM or SIGINT: drained
 //	1  failed: a server, a file, a topic; get: no record; test-key: no business key;
-//	   doctor, stuck: a problem; a change: not all keys were changed;
+//	   audit, doctor, stuck: a problem; a change: not all keys were changed;
 //	   replay: a run failed, or had not ended within --wait;
 //	   demo: an order was lost or charged twice with dedup
 //	2  wrong usage or configuration; nothing was changed
@@ -103,7 +103,7 @@
 //	DEDUP_RESULT    an empty file, to which it may write its result
 //	DEDUP_RESULTS   a directory with the result of each earlier step, under the step's name
 //
-// docs/operations.md has an example and the limits.
+// docs/dedupctl.md has an example and the limits.
 package main
 
 import (

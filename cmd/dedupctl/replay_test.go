@@ -203,11 +203,12 @@ func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 	})
 }
 
-// consumeSteps starts the command with --step that both runbooks show. Its step pay fails until there is a file "fixed".
+// consumeSteps starts the command with --step that docs/dedupctl.md shows. Its step pay fails until there is a
+// file "fixed".
 func (s fixture) consumeSteps(t *testing.T) {
 	t.Helper()
 	var examples []string
-	for _, page := range []string{"operations.md", "operations.zh.md"} {
+	for _, page := range []string{"dedupctl.md", "dedupctl.zh.md"} {
 		text, _ := os.ReadFile("../../docs/" + page) // a missing page has no example
 		examples = append(examples, regexp.MustCompile(`dedupctl consume .*\\\n( +--step .*\n)+`).FindString(string(text)))
 	}
