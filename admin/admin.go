@@ -99,6 +99,14 @@ func (a *Admin) Retentions(topic string) map[string]time.Duration {
 // Get returns the entry of k; its Status is Absent if there is no record. A key of another application
 // than Options.Application is [store.ErrInvalid].
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
+	e, err := a.get(ctx, k)
+	entries := []Entry{e}
+	a.reader.countFromFirstFailure(ctx, entries)
+	return entries[0], err
+}
+
+// get is Get for use in loops. It does not read the inventory, so a retrying key has the age of its last failure.
+func (a *Admin) get(ctx context.Context, k store.Key) (Entry, error) {
 	entries, err := a.getAll(ctx, []store.Key{k})
 	if err != nil {
 		return Entry{}, err
@@ -106,7 +114,7 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	return entries[0], nil
 }
 
-// getAll is Get for up to a thousand different keys.
+// getAll is get for up to a thousand different keys.
 func (a *Admin) getAll(ctx context.Context, keys []store.Key) (entries []Entry, _ error) {
 	reports, err := a.reader.reports(ctx)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/blocked"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -35,18 +36,43 @@ type BlockedQueue struct {
 	MessageID   string    `json:"message_id"`
 	Key         string    `json:"key,omitempty"`
 	Process     string    `json:"process"`           // host name and process id
-	Since       time.Time `json:"since"`             // when that process first delivered the message
+	Since       time.Time `json:"since"`             // its first failure, or its first delivery in that process
 	Why         string    `json:"why"`               // such as "its handler fails"
 	Error       string    `json:"error,omitempty"`   // the class of the latest error
 	NextTry     time.Time `json:"next_try,omitzero"` // zero unless the message is pausing
 
-	request blocked.Request
+	request  blocked.Request
+	duration time.Duration // from Since to the report, or to the end of the pause
 }
 
 // Blocked returns the blocked queues of a topic, or of all topics for "". A queue is listed if the time that it has
 // waited, plus the time until its next try, is atLeast or more. Only running consumers that use Run or Watch report
 // their queues: one second after a failure, and four seconds after the start of a handler that is still running.
 func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
+	b, err := a.reportedQueues(ctx)
+	if err != nil || len(b.Queues) == 0 {
+		return b, err
+	}
+	firstFailed := map[inventory.ID]time.Time{}
+	for _, m := range a.reader.retryingIfQuick(ctx) {
+		firstFailed[m.ID()] = m.FirstFailed
+	}
+	for i, q := range b.Queues { // The queue may have had another owner before.
+		id := inventory.IDOf(store.Key{Application: q.Application, Topic: q.Topic}, q.request.Number)
+		if first, known := firstFailed[id]; known && first.Before(q.Since) {
+			b.Queues[i].Since = report.Local(first)
+			b.Queues[i].duration += q.Since.Sub(first)
+		}
+	}
+	b.Queues = slices.DeleteFunc(b.Queues, func(q BlockedQueue) bool {
+		return (topic != "" && topic != q.Topic) || q.duration < atLeast
+	})
+	slices.SortStableFunc(b.Queues, func(p, q BlockedQueue) int { return p.Since.Compare(q.Since) })
+	return b, nil
+}
+
+// reportedQueues returns all blocked queues, each with the time since which its present owner has been blocked.
+func (a *Admin) reportedQueues(ctx context.Context) (Blocked, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reports, err := blocked.Reports(ctx, a.monitor)
@@ -57,9 +83,7 @@ func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration
 		}
 		b.More += r.More
 		for _, m := range r.Messages {
-			if (topic == "" || topic == m.Topic) && m.Age+m.Pause >= atLeast {
-				b.Queues = append(b.Queues, blockedQueueOf(r, m))
-			}
+			b.Queues = append(b.Queues, blockedQueueOf(r, m))
 		}
 	}
 	slices.SortFunc(b.Queues, func(p, q BlockedQueue) int {
@@ -73,7 +97,7 @@ func blockedQueueOf(r blocked.Report, m blocked.Message) BlockedQueue {
 	q := BlockedQueue{
 		Application: r.Application, Topic: m.Topic, Queue: m.Queue, MessageID: m.MessageID, Key: m.Key,
 		Process: r.Process, Since: report.Local(saved.Add(-m.Age)), Why: m.Why, Error: m.Error,
-		request: blocked.Request{Name: m.Name, Number: m.Number},
+		request: blocked.Request{Name: m.Name, Number: m.Number}, duration: m.Age + m.Pause,
 	}
 	if m.Pause > 0 {
 		q.NextTry = report.Local(saved.Add(m.Pause))
@@ -128,7 +152,7 @@ func (a *Admin) requestDelivery(ctx context.Context, q BlockedQueue, wait time.D
 
 // whyStillBlocked tells an operator why a request has no outcome, and what helps.
 func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string {
-	b, err := a.Blocked(ctx, "", 0)
+	b, err := a.reportedQueues(ctx)
 	if err != nil {
 		return err.Error()
 	}
@@ -150,7 +174,7 @@ func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string 
 // planUnblocking notes for which keys of a MarkDone an ordered queue may be waiting. It refuses a key whose message
 // would go on blocking its queue.
 func (a *Admin) planUnblocking(ctx context.Context, changes []keyChange, nodes map[string]*report.Report) error {
-	b, err := a.Blocked(ctx, "", 0)
+	b, err := a.reportedQueues(ctx)
 	for i := range changes {
 		s := &changes[i]
 		k := s.Entry.Key
@@ -187,7 +211,7 @@ func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(
 		return
 	}
 	sleep.For(ctx, 2*blocked.Interval) // A message that has just failed is not reported yet.
-	b, err := a.Blocked(ctx, "", 0)
+	b, err := a.reportedQueues(ctx)
 	if err == nil && b.More > 0 {
 		err = errors.New("too many messages are blocked to list them all")
 	}

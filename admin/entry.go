@@ -56,8 +56,8 @@ type Entry struct {
 	Message *MessageRef
 
 	// Age is how long the key has had its status. Of running keys this is known for the ten oldest of each
-	// process; the others have the time since their lease was renewed, and a zero Since. For a retrying key, lists
-	// and surveys count from its first failure, and Get from its last.
+	// process; the others have the time since their lease was renewed, and a zero Since. For a retrying key it
+	// counts from the first failure if that is known, and otherwise from the last.
 	Age time.Duration
 
 	// These times are the store's durations, counted from the clock of this process. They are zero if unknown.

@@ -106,6 +106,7 @@ func (a *Admin) getKnown(ctx context.Context, keys []store.Key) ([]Entry, error)
 		}
 		all = append(all, entries...)
 	}
+	a.reader.countFromFirstFailure(ctx, all)
 	anyRecord := slices.ContainsFunc(all, hasRecord) // If so, an unreachable cache is no reason to list other tags.
 	return slices.DeleteFunc(all, func(e Entry) bool {
 		return !hasRecord(e) && (e.Cached == "" || (anyRecord && e.Cached == CachedUnreachable))

@@ -67,7 +67,7 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 	reading, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // the search may have used up ctx
 	defer cancel()
 	for _, m := range messages {
-		e, err := a.Get(reading, m.Key)
+		e, err := a.get(reading, m.Key)
 		if err != nil {
 			return nil, err
 		}

@@ -179,7 +179,7 @@ func (a *Admin) checkMessages(
 		if s.letter == nil && s.Entry.Message == nil && !hadSteps {
 			continue
 		}
-		now, err := a.Get(ctx, s.Entry.Key)
+		now, err := a.get(ctx, s.Entry.Key)
 		if err != nil {
 			return err
 		}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -96,9 +98,10 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 		s.Unseen = append(s.Unseen, "more messages have failed than the consumers could list: "+
 			"use dedupctl ls --status retrying")
 	}
+	s.noteKeyless(messages)
 	read := 0
 	for _, m := range messages {
-		if !s.wants(m.Key) || max(time.Since(m.FirstFailed), 0) < s.selection.OlderThan {
+		if m.Key.ID == "" || !s.wants(m.Key) || max(time.Since(m.FirstFailed), 0) < s.selection.OlderThan {
 			continue
 		}
 		e := Entry{Key: m.Key}
@@ -120,6 +123,22 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 	return nil
 }
 
+// noteKeyless mentions the messages without a key that have failed for long, and whose next retry may still be to come.
+// They do not count as retrying, because a success with a corrected key function leaves their entries as they are.
+func (s *surveyor) noteKeyless(messages []inventory.Entry) {
+	keyless := slices.DeleteFunc(slices.Clone(messages), func(m inventory.Entry) bool {
+		short := m.LastFailed.Sub(m.FirstFailed) < s.selection.OlderThan
+		return m.Key.ID != "" || !s.wants(m.Key) || short || time.Since(m.LastFailed) > settings.MaxRetryAfter
+	})
+	if len(keyless) == 0 {
+		return
+	}
+	last := slices.MaxFunc(keyless, func(a, b inventory.Entry) int { return a.LastFailed.Compare(b.LastFailed) })
+	s.Unseen = append(s.Unseen, fmt.Sprintf("messages without a key may still be retrying (%d; the last failure was %q "+
+		"in topic %q, %v ago): use dedupctl audit", len(keyless), last.Error, last.Key.Topic,
+		max(time.Since(last.LastFailed), 0).Round(time.Second)))
+}
+
 func (s *surveyor) wants(k store.Key) bool {
 	ofTopic := s.selection.Topic == "" || s.selection.Topic == k.Topic
 	return ofTopic && s.reader.covers(k.Application) && !s.listed[k.String()]
@@ -138,11 +157,36 @@ func (s *surveyor) add(g *Group, e Entry) {
 	g.add(e)
 }
 
-// retrying returns the messages that have a key and wait for a retry, the oldest first, and how many are not listed.
+// retrying returns the messages that wait for a retry, the oldest first, and how many are not listed.
 func (rd reader) retrying(ctx context.Context) (_ []inventory.Entry, missing int, _ error) {
 	list, err := inventory.Read(ctx, rd.store, rd.application)
-	other := func(m inventory.Entry) bool { return m.State != inventory.Open || m.Dead() || m.Key.ID == "" }
+	other := func(m inventory.Entry) bool { return m.State != inventory.Open || m.Dead() }
 	return slices.DeleteFunc(list.Entries, other), list.MissingRetrying, err
+}
+
+// agesTimeout limits the reading of the inventory where it only makes ages more exact.
+const agesTimeout = 3 * time.Second
+
+// retryingIfQuick is like retrying, but returns nothing if the inventory cannot be read within agesTimeout.
+func (rd reader) retryingIfQuick(ctx context.Context) []inventory.Entry {
+	ctx, cancel := context.WithTimeout(ctx, agesTimeout)
+	defer cancel()
+	messages, _, _ := rd.retrying(ctx)
+	return messages
+}
+
+// countFromFirstFailure lets the age of each retrying entry begin at its key's first failure, if that is known.
+func (rd reader) countFromFirstFailure(ctx context.Context, entries []Entry) {
+	messages := sync.OnceValue(func() []inventory.Entry { return rd.retryingIfQuick(ctx) })
+	for i, e := range entries {
+		if e.Status != Retrying {
+			continue
+		}
+		name := e.Key.String()
+		if at := slices.IndexFunc(messages(), func(m inventory.Entry) bool { return m.Key.String() == name }); at >= 0 {
+			entries[i].setSince(messages()[at].FirstFailed)
+		}
+	}
 }
 
 // firstFailures returns when each retrying key has first failed, by its name.

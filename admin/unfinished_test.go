@@ -43,13 +43,31 @@ func TestTheAgeOfARetryingKeyCountsFromItsFirstFailure(t *testing.T) {
 		v := s.wantSurvey("", 5*time.Minute, "0 running, 1 retrying, 0 unseen")
 		s.use(s.records)
 		entries := append(s.selected(admin.Selection{OlderThan: 5 * time.Minute}), v.Retrying.Oldest...)
+		one, _ := s.Get(s.Context(), key("1"))
+		found, _ := s.Find(s.Context(), "", "1")
+		entries = append(append(entries, one), found...)
 		for _, e := range entries {
-			if len(entries) != 2 || e.Age != 6*time.Minute || e.Error != "error" || e.ErrorText != "a b" {
-				s.Errorf("got %+v, want six minutes and the text of the error, in the list and in the survey", entries)
+			if len(entries) != 4 || e.Age != 6*time.Minute || e.Error != "error" || e.ErrorText != "a b" {
+				s.Errorf("got %+v, want six minutes and the text of the error, from all four calls", entries)
 			}
 		}
 		s.wantSurvey("refunds", 0, "0 running, 0 retrying, 0 unseen")
 		s.deliver("1", 1, nil)
+		s.wantSurvey("", 0, "0 running, 0 retrying, 0 unseen")
+	})
+}
+
+func TestTheSurveyMentionsAMessageWithoutAKeyThatKeepsFailing(t *testing.T) {
+	inShop(t, func(s *shop) {
+		synctest.Wait()
+		for _, unseen := range []string{"0", "1"} {
+			d := dedup.Delivery{Key: key(""), Message: 1, Err: errBug}
+			s.guard.Deliver(s.Context(), d, func(context.Context) error { return nil })
+			time.Sleep(6 * time.Minute)
+			s.wantSurvey("", 5*time.Minute, "0 running, 0 retrying, "+unseen+" unseen")
+		}
+		s.wantSurvey("refunds", 0, "0 running, 0 retrying, 0 unseen")
+		time.Sleep(2 * time.Hour)
 		s.wantSurvey("", 0, "0 running, 0 retrying, 0 unseen")
 	})
 }

@@ -61,7 +61,10 @@ func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 // writeDead writes the records of a dead letter, and retries until ctx ends.
 func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result) (deadRecord, error) {
 	owner := g.owners.next(d.Message).AsDead()
-	record := deadRecord{unknown: true}
+	record := deadRecord{unknown: d.Key.Validate() == nil}
+	if r.Attempt == 0 && !d.Ordered && g.reachability.IsDown() { // Its delivery has not waited for the store either.
+		return record, nil
+	}
 	for {
 		if record.unknown {
 			call, done := g.deadlines.Limit(ctx)
@@ -126,7 +129,7 @@ func (r deadRecord) retention(p Policy) time.Duration {
 
 func (dl deadLetters) read(ctx context.Context, d *Delivery) deadRecord {
 	inspector, ok := store.As[store.Inspector](dl.store)
-	if !ok || d.Key.Validate() != nil {
+	if !ok {
 		return deadRecord{}
 	}
 	r, err := inspector.Get(ctx, d.Key)

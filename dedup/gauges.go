@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -83,9 +84,9 @@ func (g *Guard) sendReport(ctx context.Context) {
 		s.Cache = layers.Cache()
 	}
 	err := w.Send(call, s)
-	if err == nil {
-		err = g.reporter.inventory.Update(call)
-	}
+	update, updated := g.deadlines.Limit(ctx) // When many keys fail, saving their errors uses up the first timeout.
+	defer updated()
+	err = cmp.Or(err, g.reporter.inventory.Update(update))
 	if err != nil && ctx.Err() == nil {
 		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, store.ErrorClassOf(err)},
 			"dedup: the counts for dedupctl could not be saved; messages are not affected", slog.Any("error", err))

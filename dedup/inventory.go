@@ -65,7 +65,7 @@ func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, reco
 		e := Event{Key: d.Key, Redelivered: d.Redelivered, Fallback: d.Fallback, Result: *r, properties: d.Properties}
 		rp.callObserver(ctx, func() { o.ObserveDeadLetter(ctx, e) })
 	}
-	if err := rp.inventory.Send(ctx); err != nil {
+	if err := rp.inventory.TrySend(ctx); err != nil {
 		rp.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, store.ErrorClassOf(err)},
 			"dedup: a dead letter is not yet listed in the store; trying again later", slog.Any("error", err))
 	}

@@ -27,6 +27,7 @@ type inventoried struct {
 	dead  int
 
 	down, corrupt atomic.Bool
+	hangs         atomic.Bool  // heartbeats fail; reads of records and writes of metadata fail after a second
 	calls         atomic.Int64 // claims, settlements, reads and look-ups
 }
 
@@ -70,17 +71,32 @@ func (s *inventoried) LoadSteps(ctx context.Context, k store.Key, o store.Owner)
 
 func (s *inventoried) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	s.calls.Add(1)
-	if s.down.Load() {
+	if s.fails() {
 		return store.Record{}, errUnsent
 	}
 	return s.Store.Get(ctx, k)
 }
 
 func (s *inventoried) PutMetadata(ctx context.Context, items []store.Metadata) error {
-	if s.down.Load() {
+	if s.fails() {
 		return errUnsent
 	}
 	return s.Store.PutMetadata(ctx, items)
+}
+
+func (s *inventoried) Heartbeat(ctx context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
+	if s.hangs.Load() {
+		return nil, errUnsent
+	}
+	return s.Store.Heartbeat(ctx, h)
+}
+
+func (s *inventoried) fails() bool {
+	if s.hangs.Load() {
+		time.Sleep(time.Second)
+		return true
+	}
+	return s.down.Load()
 }
 
 func (s *inventoried) deliver(d dedup.Delivery, err error) dedup.Result {
@@ -232,4 +248,55 @@ func TestADeadLetterAndItsStepsLastTwoWeeks(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestDeadLettersWithoutAClaimDoNotEachWaitForAStoreThatHangs(t *testing.T) {
+	for _, id := range []string{"", "1"} {
+		inBubble(t, "key "+id, func(t *testing.T) {
+			s := newInventoried(t)
+			s.down.Store(true)
+			s.hangs.Store(true)
+			var waited time.Duration
+			for n := range uint64(100) {
+				d := numbered(n + 1)
+				d.Key.ID = id
+				r := s.deliver(d, nil)
+				began := time.Now()
+				s.guard.MarkDead(t.Context(), d, r)
+				waited += time.Since(began)
+			}
+			s.down.Store(false)
+			s.hangs.Store(false)
+			time.Sleep(5 * time.Second)
+			entries := must(inventory.Read(t.Context(), s, "")).Entries
+			dead := slices.DeleteFunc(entries, func(e inventory.Entry) bool { return !e.Dead() })
+			if waited > 20*time.Second || len(dead) != 100 {
+				t.Errorf("got a wait of %v and %d dead letters, want a few seconds and 100", waited, len(dead))
+			}
+		})
+	}
+}
+
+// refusesKeyMetadata is a store that never gets to save the last errors of keys, as when too many keys fail.
+type refusesKeyMetadata struct{ *memstore.Store }
+
+func (s refusesKeyMetadata) PutMetadata(ctx context.Context, items []store.Metadata) error {
+	if strings.HasPrefix(items[0].Group, "key ") {
+		return errUnsent
+	}
+	return s.Store.PutMetadata(ctx, items)
+}
+
+func TestARetryingMessageIsListedEvenIfItsErrorIsNotSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := refusesKeyMetadata{must(memstore.New(memstore.Options{}))}
+		g := watchedBy(t, s, nil, &lines{})
+		go g.Watch(t.Context(), key("1").Application)
+		synctest.Wait()
+		g.Deliver(t.Context(), numbered(1), returning(errBoom))
+		time.Sleep(5 * time.Second)
+		if list := must(inventory.Read(t.Context(), s, "")); len(list.Entries) != 1 {
+			t.Errorf("got %+v, want one entry", list)
+		}
+	})
 }

@@ -57,7 +57,7 @@ func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 	}
 	if w := rp.reports.Load(); w != nil {
 		rp.countEvent(w, &e, a.machine.Config.Retention)
-		if !e.Outcome.Finished() {
+		if !e.Outcome.Finished() && inventory.MayRetry(ctx) {
 			rp.listUnfinished(&e, a.message, &a.machine.Config)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
 
@@ -71,6 +72,9 @@ func (l *DedupConcurrentListener) consume(
 	}
 	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
 	defer cancel()
+	if slices.ContainsFunc(msgs, isDirect) { // It has a random number, so its dead letter would not replace its entry.
+		ctx = inventory.WithoutRetry(ctx)
+	}
 	batch := l.core.NewRoutedBatch(r.Route, msgs)
 	defer l.core.Release(batch)
 	items := batch.Items
@@ -83,8 +87,8 @@ func (l *DedupConcurrentListener) consume(
 	}
 	if r.err == nil { // Another group's messages must not reach this group's retry topic or records.
 		l.rescueLastDeliveries(ctx, items)
-		l.markDead(ctx, items)
-		l.split(ctx, items)
+		sent := l.split(ctx, items)
+		l.markDead(ctx, append(sent, l.deadWithBatch(ctx, items)...))
 	}
 	result := l.answer(ctx, items)
 	return result, result != consumer.ConsumeSuccess && l.draining(items)

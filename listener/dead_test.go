@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -83,6 +84,34 @@ func TestADeadLetterIsListedWhenItLeavesItsBatch(t *testing.T) {
 	wantClasses("")
 	want(t, cb, retry, -1, undecodable)
 	wantClasses(":cannot be decoded;")
+}
+
+func TestADeadLetterThatCannotLeaveItsBatchIsNotReportedYet(t *testing.T) {
+	p := &producer{}
+	r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
+	want(t, r.Each(r.handler()), success, 0, orders("done")...)
+	for listed, sendErr := range []error{errBoom, nil} {
+		p.err = sendErr
+		r.Each(permanent)(t.Context(), orders("done", "1")...)
+		if list, err := inventory.Read(t.Context(), r.store, ""); err != nil || len(list.Entries) != listed {
+			t.Errorf("got %+v, %v, want %d dead letters", list, err, listed)
+		}
+	}
+}
+
+func TestADeadLetterThatADashboardResendsIsListedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFixture(t, listener.Options{})
+		go r.Watch(t.Context())
+		synctest.Wait()
+		m := delivered("orders", "1", 0)
+		m.Queue = &primitive.MessageQueue{}
+		want(t, r.Each(permanent), retry, -1, m)
+		time.Sleep(5 * time.Second)
+		if list, err := inventory.Read(t.Context(), r.store, ""); err != nil || len(list.Entries) != 1 {
+			t.Errorf("got %d entries, %v, want one", len(list.Entries), err)
+		}
+	})
 }
 
 func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T) {

@@ -48,28 +48,29 @@ func (l *DedupConcurrentListener) isLast(it *item) bool {
 	return it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes-1
 }
 
-// markDead reports the messages that are about to become dead letters. A message that has failed permanently is not
-// among them as long as it is retried with its batch.
-func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item) {
-	if allFinished(items) || l.draining(items) {
-		return
+// deadWithBatch returns the messages that the answer for the whole batch will make dead letters. A message that has
+// failed permanently is not among them as long as it is retried with its batch.
+func (l *DedupConcurrentListener) deadWithBatch(ctx context.Context, items []*item) []*item {
+	if l.draining(items) {
+		return nil
 	}
-	separate := l.mustSplit(items) && l.sender.CanSend()
-	batchLevel := l.level(ctx, items, openItems(items))
+	level := l.level(ctx, items, openItems(items))
+	return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() || l.getsRetry(it, level) })
+}
+
+// getsRetry reports whether a message comes again after it is sent back with this delay level.
+func (l *DedupConcurrentListener) getsRetry(it *item, level int) bool {
+	return level >= 0 && it.Source.ReconsumeTimes < l.options.MaxReconsumeTimes && !isDirect(it.Source)
+}
+
+// markDead reports messages as dead letters.
+func (l *DedupConcurrentListener) markDead(ctx context.Context, dead []*item) {
 	var marking backport.WaitGroup
 	defer marking.Wait()
-	for i, it := range items {
-		level := batchLevel
-		if separate {
-			level = l.level(ctx, items[i:i+1], items[i:i+1])
-		}
-		noRetry := it.Source.ReconsumeTimes >= l.options.MaxReconsumeTimes || isDirect(it.Source)
-		final := noRetry || level < 0
-		if final && !it.Finished() {
-			d := l.core.DeadDelivery(it)
-			d.Message = storedNumber(it.Source)
-			marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
-		}
+	for _, it := range dead {
+		d := l.core.DeadDelivery(it)
+		d.Message = storedNumber(it.Source)
+		marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
 	}
 }
 
@@ -101,16 +102,22 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 }
 
 // split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
-// acknowledged. It acts only if mustSplit says so.
-func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) {
+// acknowledged. It acts only if mustSplit says so, and returns the dead letters that it has sent.
+func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) (dead []*item) {
 	if l.draining(items) || !l.mustSplit(items) {
-		return
+		return nil
 	}
 	for i, it := range items {
-		if !it.Finished() {
-			it.Moved = l.sender.SendBack(ctx, it.Source, l.level(ctx, items[i:i+1], items[i:i+1]))
+		if it.Finished() {
+			continue
+		}
+		level := l.level(ctx, items[i:i+1], items[i:i+1])
+		it.Moved = l.sender.SendBack(ctx, it.Source, level)
+		if it.Moved && !l.getsRetry(it, level) {
+			dead = append(dead, it)
 		}
 	}
+	return dead
 }
 
 // mustSplit reports whether the client's retry of the whole batch would do harm: a message was republished and would be

@@ -206,6 +206,18 @@ func TestABlockedQueue(t *testing.T) {
 			f.want(<-f.handle(f.Context(), blocker, returns(nil)), nil)
 			f.wantCounts(2, 1)
 		},
+		"the next owner of the queue does not reset the time of the block": func(f operator) {
+			stop := f.start()
+			f.blocked()
+			f.handle(f.Context(), blocker, inAnHour)
+			first := f.wantBlocked(blocked.Fails)
+			f.want(stop(), nil)
+			f.start()
+			f.handle(f.Context(), blocker, inAnHour)
+			if q := f.wantBlocked(blocked.Fails); !q.Since.Equal(first.Since) {
+				f.Errorf("got %v, want %v", q.Since, first.Since)
+			}
+		},
 		"after a rebalance the old handler is cancelled, and the new owner moves the message": func(f operator) {
 			f.start()
 			assigned, revoke := context.WithCancel(f.Context())

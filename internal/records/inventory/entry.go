@@ -54,8 +54,11 @@ type Entry struct {
 	FirstFailed time.Time `json:"first_failed,omitzero"`
 	LastFailed  time.Time `json:"last_failed,omitzero"`
 	Died        time.Time `json:"died,omitzero"` // zero for a retrying message
+	Expires     time.Time `json:"expires"`       // set by the writer
 
 	Note `json:"-"`
+
+	doneUntil time.Time // when the done record that resolves the message expires
 }
 
 // ID identifies a message across its deliveries.
@@ -86,6 +89,9 @@ func merge(a, b Entry) Entry {
 	}
 	if a.Died.After(b.Died) {
 		b.Died = a.Died
+	}
+	if a.Expires.After(b.Expires) {
+		b.Expires = a.Expires
 	}
 	handlerFailed := a.Error != "" && a.Error != ClassBusy && a.Error != ClassStoreError
 	if b.Error == "" || (b.Error == ClassCrashed && handlerFailed) {

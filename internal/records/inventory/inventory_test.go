@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,6 +102,75 @@ func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {
 		w.AddRetrying(message(-3), time.Hour)
 		w.Update(t.Context())
 		wantList(t, s, "map[open:2] 0 0")
+	})
+}
+
+func TestASuccessfulRetryLeavesNothingBehind(t *testing.T) {
+	for doneFor, wantNote := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore()
+			hasNote := func() bool {
+				entries := []inventory.Entry{message(1)}
+				inventory.FillStates(t.Context(), s, entries)
+				return !entries[0].At.IsZero()
+			}
+			w := inventory.NewWriter(s)
+			w.AddRetrying(message(1), time.Hour)
+			w.Update(t.Context())
+			time.Sleep(10 * time.Second)
+			single.Of(s).Complete(t.Context(), message(1).Key, store.NewOwner(), doneFor)
+			inventory.Resolve(t.Context(), s, "billing")
+			time.Sleep(59 * time.Minute)
+			wantList(t, s, "map[resolved:1] 0 0")
+			if hasNote() != wantNote {
+				t.Errorf("done for %v: got a note: %v, want %v", doneFor, !wantNote, wantNote)
+			}
+			time.Sleep(time.Minute)
+			if hasNote() {
+				t.Errorf("done for %v: the note outlasts its entry", doneFor)
+			}
+		})
+	}
+}
+
+// slowLookUps is a store that counts its look-ups, each of which takes a second.
+type slowLookUps struct {
+	*memstore.Store
+	calls atomic.Int64
+}
+
+func (s *slowLookUps) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	s.calls.Add(1)
+	time.Sleep(time.Second)
+	s.Store.LookUp(ctx, queries)
+}
+
+func TestOneProcessCountsForAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slowLookUps{Store: newStore()}
+		inventory.Save(t.Context(), s, message(1))
+		for range 20 {
+			go inventory.Resolve(t.Context(), s, "billing")
+			time.Sleep(100 * time.Millisecond)
+		}
+		if open, err := inventory.Resolve(t.Context(), s, "billing"); open != 1 || err != nil || s.calls.Load() != 1 {
+			t.Errorf("got %d, %v after %d look-ups, want 1 after one", open, err, s.calls.Load())
+		}
+	})
+}
+
+func TestAnOldFailureIsLookedUpRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slowLookUps{Store: newStore()}
+		w := inventory.NewWriter(s)
+		w.AddRetrying(message(1), 24*time.Hour)
+		for range 3600 {
+			w.Update(t.Context())
+			time.Sleep(time.Second)
+		}
+		if n := s.calls.Load(); n < 12 || n > 60 {
+			t.Errorf("got %d look-ups in an hour, want 12 to 60", n)
+		}
 	})
 }
 

@@ -71,6 +71,9 @@ func (l *List) add(text string, positions map[ID]int) bool {
 	if err != nil {
 		return false
 	}
+	if !e.Dead() && time.Now().After(e.Expires) { // The store keeps an entry longer if it was saved late.
+		return true
+	}
 	if i, known := positions[e.ID()]; known {
 		l.Entries[i] = merge(l.Entries[i], e)
 		return true
@@ -91,7 +94,8 @@ func (l *List) addMissing(page indexItem, n int) {
 	}
 }
 
-// readIndex returns the metadata groups of an application's pages, the latest first, and the description of each.
+// readIndex returns the metadata groups of an application's pages, and the description of each. The pages of dead
+// letters come first, so that retrying messages cannot fill the list. Within each kind, the latest come first.
 func readIndex(ctx context.Context, m store.Monitor, application string) ([]string, map[string]indexItem, error) {
 	var days []string
 	now := time.Now()
@@ -107,6 +111,9 @@ func readIndex(ctx context.Context, m store.Monitor, application string) ([]stri
 		if json.Unmarshal([]byte(item.Text), &page) == nil && (application == "" || application == string(page.Application)) {
 			pages[pageGroup(item.Name)] = page
 			ages[pageGroup(item.Name)] = item.Age
+			if !page.Dead {
+				ages[pageGroup(item.Name)] += Retention
+			}
 		}
 	}
 	return slices.SortedFunc(maps.Keys(pages), func(a, b string) int { return cmp.Compare(ages[a], ages[b]) }), pages, err

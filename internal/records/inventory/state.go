@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,6 +111,7 @@ func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
 		differs := e.Fingerprint.ConflictsWith(q.Fingerprint) || (e.Conflict && e.Fingerprint != q.Fingerprint)
 		if q.Err == nil && q.ExpiresIn > 0 && !differs {
 			e.State = Resolved
+			e.doneUntil = time.Now().Add(q.ExpiresIn)
 		}
 	}
 	return nil
@@ -117,35 +119,59 @@ func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
 
 // Resolve saves which messages are resolved, because their done records will expire, and returns the number of open
 // dead letters. It caches that number in the store for all processes of the application. The cache lasts a minute, or
-// 50 times the duration of the call if that is longer.
+// 50 times the duration of the call if that is longer. The number is -1 until the first count has ended.
 func Resolve(ctx context.Context, s store.Store, application string) (open int, _ error) {
 	monitor, err := monitorOf(s)
 	if err != nil {
 		return 0, err
 	}
-	group := "inventory count " + application
-	shared, err := get(ctx, monitor, group)
+	count := store.Metadata{Group: "inventory count " + application, Name: "open", Text: "-1", Retention: day}
+	pause := store.Metadata{Group: count.Group, Name: "pause", Text: "-", Retention: time.Minute}
+	shared, err := get(ctx, monitor, count.Group)
 	if err != nil {
 		return 0, err
 	}
-	if len(shared) > 0 {
-		return strconv.Atoi(shared[0].Text)
+	texts := map[string]string{}
+	for _, item := range shared {
+		texts[item.Name] = item.Text
+	}
+	if texts[pause.Name] != "" {
+		return strconv.Atoi(cmp.Or(texts[count.Name], count.Text))
+	}
+	// The pause begins now, so that other processes do not join a slow count, or repeat a failed one at once.
+	if err := put(ctx, monitor, []store.Metadata{pause}); err != nil {
+		return 0, err
 	}
 	began := time.Now()
 	list, err := Read(ctx, s, application)
 	if err != nil {
 		return 0, err
 	}
-	var items []store.Metadata
 	for _, e := range list.Entries {
-		switch {
-		case e.State == Open && e.Dead():
+		if e.State == Open && e.Dead() {
 			open++
-		case e.State == Resolved && e.At.IsZero():
-			items = append(items, noteOf(e.ID(), Resolved, ""))
 		}
 	}
-	validFor := max(time.Minute, 50*time.Since(began))
-	items = append(items, store.Metadata{Group: group, Name: "open", Text: strconv.Itoa(open), Retention: validFor})
-	return open, put(ctx, monitor, items)
+	count.Text = strconv.Itoa(open)
+	pause.Retention = max(pause.Retention, 50*time.Since(began))
+	return open, put(ctx, monitor, append(resolvedNotes(list.Entries), count, pause))
+}
+
+// resolvedNotes returns the notes that keep messages resolved after their done records. Successful retries are common,
+// so they get a note only if their entry outlasts the record, and only for as long as the entry lasts.
+func resolvedNotes(entries []Entry) (notes []store.Metadata) {
+	for _, e := range entries {
+		if e.State != Resolved || !e.At.IsZero() {
+			continue
+		}
+		note := noteOf(e.ID(), Resolved, "")
+		switch {
+		case e.Dead():
+			notes = append(notes, note)
+		case e.Expires.After(e.doneUntil):
+			note.Retention = min(max(time.Until(e.Expires), limits.MinDuration), NoteRetention)
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }

@@ -18,8 +18,14 @@ const (
 	// MaxEntries is how many dead letters a writer lists in a day, and how many retrying messages at one time.
 	MaxEntries = 10_000
 
-	removed    = "removed"        // the text that replaces an entry, because metadata cannot be deleted
-	checkEvery = 10 * time.Second // how often a writer asks whether the key of a retrying message is done
+	removed   = "removed"        // the text that replaces an entry, because metadata cannot be deleted
+	sendSize  = 100              // items in one store call; few enough for a slow store to save them in time
+	sendPause = 30 * time.Second // how long TrySend leaves the store alone after a failure
+
+	// A writer asks whether the key of a retrying message is done after a tenth of the time since its last failure,
+	// within these limits.
+	minCheckPause = 10 * time.Second
+	maxCheckPause = 5 * time.Minute
 )
 
 // Writer saves the entries of one process. It is safe for concurrent use. A nil Writer saves nothing.
@@ -32,6 +38,7 @@ type Writer struct {
 	tables   map[tableKey]*table
 	retrying map[ID]*retryingEntry
 	unsent   map[[2]string]store.Metadata // by group and name
+	failed   time.Time                    // when Send last failed; zero if it has saved something since
 }
 
 type tableKey struct {
@@ -110,6 +117,16 @@ func (w *Writer) AddDead(e Entry) {
 	}
 }
 
+type noRetryKey struct{}
+
+// WithoutRetry returns the context for a delivery that no retry follows, and that must not be listed as retrying.
+func WithoutRetry(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noRetryKey{}, true)
+}
+
+// MayRetry reports whether ctx does not come from [WithoutRetry].
+func MayRetry(ctx context.Context) bool { return ctx.Value(noRetryKey{}) == nil }
+
 // AddRetrying notes that a delivery has not finished its message. The entry lasts until the key is done, or for
 // retention after the last failure.
 func (w *Writer) AddRetrying(e Entry, retention time.Duration) {
@@ -152,6 +169,20 @@ func (w *Writer) Update(ctx context.Context) error {
 	return cmp.Or(w.Send(ctx), err)
 }
 
+// TrySend is like Send, but does nothing shortly after a failure, so that not every caller waits during an outage.
+func (w *Writer) TrySend(ctx context.Context) error {
+	if w == nil {
+		return nil
+	}
+	w.mu.Lock()
+	paused := time.Since(w.failed) < sendPause
+	w.mu.Unlock()
+	if paused {
+		return nil
+	}
+	return w.Send(ctx)
+}
+
 // Send saves the queued changes. After an error, the next call saves the rest.
 func (w *Writer) Send(ctx context.Context) error {
 	if w == nil {
@@ -168,17 +199,28 @@ func (w *Writer) Send(ctx context.Context) error {
 	w.mu.Unlock()
 	// This order saves the index and the notes before the entries, so every saved entry is found and is open.
 	slices.SortFunc(items, func(a, b store.Metadata) int { return cmp.Compare(a.Group, b.Group) })
-	for part := range slices.Chunk(items, pageSize) {
-		if err := put(ctx, w.monitor, part); err != nil {
+	for part := range slices.Chunk(items, sendSize) {
+		if err := w.sendPart(ctx, part); err != nil {
 			return err
 		}
-		w.mu.Lock()
-		for _, item := range part {
-			if name := [2]string{item.Group, item.Name}; w.unsent[name] == item {
-				delete(w.unsent, name)
-			}
+	}
+	return nil
+}
+
+// sendPart saves queued items, and removes those from the queue that have not changed meanwhile.
+func (w *Writer) sendPart(ctx context.Context, part []store.Metadata) error {
+	err := put(ctx, w.monitor, part)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		w.failed = time.Now()
+		return err
+	}
+	w.failed = time.Time{}
+	for _, item := range part {
+		if name := [2]string{item.Group, item.Name}; w.unsent[name] == item {
+			delete(w.unsent, name)
 		}
-		w.mu.Unlock()
 	}
 	return nil
 }
@@ -188,7 +230,8 @@ func (w *Writer) due() (entries []Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range w.retrying {
-		if time.Since(r.checked) >= checkEvery {
+		pause := min(max(time.Since(r.LastFailed)/10, minCheckPause), maxCheckPause)
+		if time.Since(r.checked) >= pause {
 			entries = append(entries, r.Entry)
 		}
 	}
@@ -252,6 +295,7 @@ func (w *Writer) remove(r *retryingEntry) {
 }
 
 func (w *Writer) queueEntry(t *table, slot int, e Entry, retention time.Duration) {
+	e.Expires = time.Now().Add(retention)
 	w.queueIndex(t, t.page(slot), 0)
 	w.queue(t.item(slot, encode(e), retention))
 	w.queue(noteOf(e.ID(), Open, ""))

@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // runAnyListener calls loop with a running listener on SQLite, and returns the number of its dead letters.
@@ -75,5 +78,61 @@ func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
 	})
 	if runs != 2 || deadLetters != 4 {
 		t.Errorf("got %d runs and %d dead letters, want 2 and 4", runs, deadLetters)
+	}
+}
+
+func TestAnOperatorMovesTheMessageOfATransaction(t *testing.T) {
+	t.Parallel()
+	t.Run("it hangs in MariaDB with two connections", func(t *testing.T) {
+		t.Parallel()
+		s, records := openShop(t)
+		s.db.SetMaxOpenConns(2)
+		moveTransaction(t, s, records, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+	})
+	t.Run("it fails in SQLite with two connections", func(t *testing.T) {
+		t.Parallel()
+		s, records := openFileShop(t)
+		defer records.Close()
+		s.db.SetMaxOpenConns(2)
+		moveTransaction(t, s, records, func(context.Context) error { return errors.New("no such customer") })
+	})
+}
+
+// moveTransaction moves a message whose handler inserts a row and then calls block. Neither that run nor a rewind may
+// leave the row.
+func moveTransaction(t *testing.T, s *shop, records store.Store, block func(context.Context) error) {
+	l, err := anylistener.New("billing", records, anylistener.Options{
+		Key: key.Keys(), Retries: []time.Duration{10 * time.Minute}, Guard: noLog,
+		DeadLetter: func(context.Context, anylistener.Message, error) error { return nil },
+	})
+	a, adminErr := admin.New(records, admin.Options{Audit: noLog.Logger})
+	if err != nil || adminErr != nil {
+		t.Fatal(err, adminErr)
+	}
+	insert := func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO "+s.orders+" VALUES ('A')")
+		return err
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	var status admin.Status
+	err = l.Run(ctx, func(ctx context.Context) (err error) {
+		m := anylistener.Message{Topic: "orders", Key: "A", ID: "0@7"}
+		ended := make(chan error, 1)
+		go func() {
+			ended <- l.HandleTx(ctx, m, func(ctx context.Context, tx *sql.Tx) error {
+				return errors.Join(insert(ctx, tx), block(ctx))
+			})
+		}()
+		for sleep.For(ctx, 100*time.Millisecond) {
+			if b, _ := a.Blocked(ctx, "", 0); len(b.Queues) > 0 {
+				status, err = a.Unblock(ctx, admin.Change{Who: "me", Reason: "it blocks", Wait: time.Minute}, b.Queues[0])
+				break
+			}
+		}
+		return errors.Join(err, <-ended, l.HandleTx(ctx, m, insert))
+	})
+	if rows := s.number("SELECT COUNT(*) FROM " + s.orders); err != nil || status != admin.Dead || rows != 0 {
+		t.Errorf("got %q, %v and %d rows, want a dead letter and no row", status, err, rows)
 	}
 }
