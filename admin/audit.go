@@ -185,6 +185,7 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 		}
 		t.queues[q.Name] = &auditedQueue{Queue: q, topic: t, oldUntil: from}
 		t.unread += q.End - from
+		t.compacted = t.compacted || q.Compacted
 		au.report.Ranges = append(au.report.Ranges, Range{Queue: q, From: from, To: q.End})
 	}
 }
@@ -214,7 +215,8 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, r := range au.report.Ranges {
-		if q := r.Queue; r.From == q.Oldest && q.Oldest > au.topics[q.Topic].history.FirstOffsets[q.Name] {
+		q := r.Queue
+		if r.MayBeTrimmed(au.report.Ranges) && q.Oldest > au.topics[q.Topic].history.FirstOffsets[q.Name] {
 			au.noteUnseen(fmt.Errorf("the broker has deleted messages of %s, which may be from this time", q.Topic))
 		}
 	}
@@ -251,8 +253,9 @@ func (au *auditor) noteUnseen(err error) {
 
 // readRanges reads messages at the audit's rate, and reports whether it could read all.
 func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Message) bool) (complete bool) {
-	for _, r := range ranges {
+	for i, r := range ranges {
 		au.total += int(r.To - r.From)
+		ranges[i].Optional = true
 	}
 	if au.read == au.total {
 		return true
@@ -273,7 +276,7 @@ func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Me
 func (au *auditor) firstPass(ctx context.Context) (err error) {
 	var batch []auditItem
 	var started []*auditLookUp
-	au.readRanges(ctx, au.report.Ranges, func(m Message) bool {
+	complete := au.readRanges(ctx, au.report.Ranges, func(m Message) bool {
 		if m.Key.ID != "" && !au.reader.covers(m.Key.Application) {
 			err = ErrOtherConsumer
 			return false
@@ -291,6 +294,12 @@ func (au *auditor) firstPass(ctx context.Context) (err error) {
 	})
 	for _, l := range append(started, au.startLookUp(ctx, batch)) {
 		err = cmp.Or(err, au.finishLookUp(l))
+	}
+	for name, t := range au.topics {
+		if complete && err == nil && t.lacksMessages() {
+			au.noteUnseen(fmt.Errorf("compaction may have removed messages of %s from this time: "+
+				"if the topic is not compacted, grant DescribeConfigs on it", name))
+		}
 	}
 	return err
 }

@@ -33,6 +33,8 @@ type auditedGroup struct {
 
 	oldest    int64  // of the topic
 	compacted uint64 // the number of a message that Read leaves out
+	aborted   uint64 // the same in a topic without compaction
+	emptied   string // the name of a second queue, all of whose messages are deleted
 	refused   string // a topic that cannot be read
 }
 
@@ -122,6 +124,10 @@ func (g *auditedGroup) Queues(ctx context.Context, topic string) ([]admin.Queue,
 	queues, err := g.Broker.Queues(ctx, topic)
 	if topic == "orders" {
 		queues[0].Oldest = g.oldest
+		queues[0].Compacted = g.compacted != 0
+		if g.emptied != "" {
+			queues = append(queues, admin.Queue{Topic: topic, Name: g.emptied, Oldest: 9, End: 9, Committed: 9})
+		}
 	}
 	return queues, err
 }
@@ -132,7 +138,7 @@ func (g *auditedGroup) OffsetAt(ctx context.Context, q admin.Queue, t time.Time)
 }
 
 func (g *auditedGroup) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
-	return g.Broker.Read(ctx, ranges, func(m admin.Message) bool { return m.Number == g.compacted || visit(m) })
+	return g.Broker.Read(ctx, ranges, func(m admin.Message) bool { return m.Number == g.compacted || m.Number == g.aborted || visit(m) })
 }
 
 func (g *auditedGroup) admin() *admin.Admin {
@@ -253,6 +259,34 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 		{"a duplicate of an expired record", "cannot_tell", "is a duplicate", (*group).skippedDuplicate},
 		{"a duplicate of a deleted message", "cannot_tell", "may be a duplicate", func(g *group) { g.skippedDuplicate(); g.oldest = 1 }},
 		{"a duplicate of a compacted message", "cannot_tell", "may be a duplicate", func(g *group) { g.skippedDuplicate(); g.compacted = 1 }},
+		{"a duplicate of a record that expires during the audit", "cannot_tell", "is a duplicate", func(g *group) {
+			g.settings.Retention = time.Hour
+			g.consumeFor(time.Hour)
+			g.complete(g.send("A"), 1)
+			g.consumeFor(55 * time.Minute)
+			for range 600 {
+				g.complete(g.send("B"), 1)
+			}
+			g.send("A")
+			g.options.Rate = 1
+		}},
+		{"in an old topic with transactions", "unaccounted", "", func(g *group) {
+			g.consumeFor(72 * time.Hour)
+			g.aborted = g.send("B").Number
+			g.send("A")
+		}},
+		{"beside a queue that retention has emptied", "unaccounted", "", func(g *group) {
+			g.send("B")
+			g.consumeFor(72 * time.Hour)
+			g.emptied = "0/1"
+			g.send("A")
+		}},
+		{"beside an emptied queue of another broker", "cannot_tell", "may be a duplicate", func(g *group) {
+			g.send("B")
+			g.consumeFor(72 * time.Hour)
+			g.emptied = "other/1"
+			g.send("A")
+		}},
 		{"a duplicate of a lost record", "cannot_tell", "is a duplicate", func(g *group) {
 			g.send("A")
 			loss(g)
@@ -266,7 +300,7 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 			g.consumeFor(72 * time.Hour)
 			g.send("A")
 		}},
-		{"in an aborted transaction", "", "", func(g *group) { g.compacted = g.send("A").Number }},
+		{"in an aborted transaction", "", "", func(g *group) { g.aborted = g.send("A").Number }},
 		{"a timer message", "unaccounted", "", func(g *group) { g.consumeFor(72 * time.Hour); g.send("A").Sent = time.Now().Add(-48 * time.Hour) }},
 		{"a timestamp in the future", "cannot_tell", "timestamps", func(g *group) { g.send("A").Stored = time.Now().Add(time.Hour) }},
 		{"a timestamp that was in the future", "cannot_tell", "timestamps", func(g *group) {
@@ -312,6 +346,7 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 		}},
 		{"too many retries to list", "cannot_tell", "too many", func(g *group) { g.send("A"); g.listRetries(*g.send("B"), inventory.MaxEntries+1) }},
 		{"just after a crash", "cannot_tell", "crashed", func(g *group) { g.send("A"); crash(g) }},
+		{"sent after a crash", "unaccounted", "", func(g *group) { crash(g); g.consumeFor(5 * time.Minute); g.send("A") }},
 		{"long after a crash", "unaccounted", "", func(g *group) { g.send("A"); crash(g); g.consumeFor(3 * time.Hour) }},
 		{"forgotten", "cannot_tell", "operator", func(g *group) {
 			g.complete(g.send("A"), 1)
@@ -340,6 +375,7 @@ func TestAnAuditNamesWhatItCouldNotRead(t *testing.T) {
 		"no permission":  func(g *auditedGroup) { g.refused = "orders" },
 		"master is down": func(g *auditedGroup) { g.Err = errors.New("a master is down") },
 		"has deleted":    func(g *auditedGroup) { g.oldest = 1 },
+		"compaction":     func(g *auditedGroup) { g.compacted = 1 },
 		"recreated": func(g *auditedGroup) {
 			g.put(report.Reset{Application: "billing", Topic: "shop%orders", Cause: report.Recreated}.Metadata())
 		},

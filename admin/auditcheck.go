@@ -20,9 +20,9 @@ const auditReaders = 8
 // dead-letter queue and the consumers' reports.
 type traces struct {
 	messages   map[inventory.ID]messageTrace
-	incomplete bool          // the retry topic or the dead-letter queue could not be read
-	overflow   bool          // the inventory lacks retrying messages
-	sinceCrash time.Duration // age of the last report of the consumer that crashed last; 0 if none has crashed
+	incomplete bool      // the retry topic or the dead-letter queue could not be read
+	overflow   bool      // the inventory lacks retrying messages
+	crash      time.Time // of the last report of the consumer that crashed last; zero if none has crashed
 }
 
 type messageTrace struct {
@@ -141,7 +141,7 @@ func (tr *traces) judge(it *auditItem, k *keyTrace) (status, reason string) {
 func (tr *traces) explain(it *auditItem) (status, reason string) {
 	status, reason = it.queue.topic.explain(it)
 	delay := it.queue.topic.brokerDelay()
-	crashed := tr.sinceCrash > 0 && tr.sinceCrash < delay+clockMargin
+	crashed := time.Since(tr.crash) < delay+clockMargin && it.stored.Before(tr.crash.Add(2*clockMargin))
 	switch {
 	case status != "":
 		return status, reason
@@ -173,8 +173,8 @@ func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
 	au.readGroupTopic(ctx, DeadLetterTopic, tr)
 	nodes, err := au.reader.latestReports(ctx)
 	for _, n := range nodes {
-		if !n.Ended && !n.Alive() {
-			tr.sinceCrash = min(n.Age, cmp.Or(tr.sinceCrash, n.Age))
+		if last := time.Now().Add(-n.Age); !n.Ended && !n.Alive() && last.After(tr.crash) {
+			tr.crash = last
 		}
 	}
 	return tr, err
@@ -281,12 +281,13 @@ func (au *auditor) checkEarlierDuplicates(ctx context.Context) {
 }
 
 // readOldMessages sets those keys in found to true that also occur in a message whose record may be gone. It begins at
-// the oldest message, because a lag or a replay lets a message run long after it was stored.
+// the oldest message, because a lag or a replay lets a message run long after it was stored. It also reads the
+// audited messages again, because their records may have expired during the audit.
 func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found map[store.Key]bool) (complete bool) {
 	var ranges []Range
 	for _, q := range t.queues {
-		ranges = append(ranges, Range{Queue: q.Queue, From: q.Oldest, To: q.oldUntil})
-		t.unread += q.oldUntil - q.Oldest
+		ranges = append(ranges, Range{Queue: q.Queue, From: q.Oldest, To: q.End})
+		t.unread += q.End - q.Oldest
 	}
 	return au.readRanges(ctx, ranges, func(m Message) bool {
 		it := t.observe(&m)
@@ -298,22 +299,21 @@ func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found m
 }
 
 // reachesBack reports whether the broker still has all messages of the duplicateWindow before since. Only then can the
-// audit rule out that a message was skipped as a duplicate of an earlier one. It is false if some offsets had no
-// message, because compaction may have removed them.
+// audit rule out that a message was skipped as a duplicate of an earlier one.
 func (au *auditor) reachesBack(ctx context.Context, t *auditedTopic, since time.Time) bool {
 	window := t.duplicateWindow(since)
 	if window == 0 {
 		return true
 	}
+	var ranges []Range
 	for _, q := range t.queues {
-		if q.Oldest == 0 {
-			continue
-		}
 		offset, err := au.broker.OffsetAt(ctx, q.Queue, since.Add(-window-clockMargin))
 		au.noteUnseen(err)
-		if err != nil || offset == q.Oldest {
+		if err != nil {
 			return false
 		}
+		ranges = append(ranges, Range{Queue: q.Queue, From: offset})
 	}
-	return !t.incomplete && t.unread == 0
+	trimmed := slices.ContainsFunc(ranges, func(r Range) bool { return r.MayBeTrimmed(ranges) })
+	return !trimmed && !t.incomplete && !t.lacksMessages()
 }

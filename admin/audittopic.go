@@ -24,6 +24,7 @@ type auditedTopic struct {
 	withJava   bool
 	queues     map[string]*auditedQueue
 	incomplete bool  // a queue cannot be read, or has lost messages
+	compacted  bool  // see Queue.Compacted
 	unread     int64 // the number of offsets to read, minus the number of messages read
 
 	history history.Topic
@@ -54,6 +55,10 @@ func (t *auditedTopic) observe(m *Message) auditItem {
 	}
 	return it
 }
+
+// lacksMessages reports whether compaction may have removed some of the requested messages. Without compaction, an
+// offset that has no message belongs to a transaction marker or an aborted transaction.
+func (t *auditedTopic) lacksMessages() bool { return t.compacted && t.unread > 0 }
 
 // explain returns the status of a committed message without a record, retry or dead letter, or "" if the topic's
 // history does not explain that.

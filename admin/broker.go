@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -24,6 +26,7 @@ type Broker interface {
 	Queues(ctx context.Context, topic string) ([]Queue, error)
 
 	// OffsetAt returns the offset of the first message that was stored at or after t, or q.End if there is none.
+	// It fails where an optional [Range] would be left out.
 	OffsetAt(ctx context.Context, q Queue, t time.Time) (int64, error)
 
 	// Read passes the messages in the ranges to visit, one at a time, until visit returns false. Give at most one range
@@ -78,6 +81,9 @@ type Queue struct {
 	Oldest int64  // the offset of the oldest message that the broker still has
 	End    int64  // the offset that the next new message gets
 
+	// Compacted means that Kafka may remove messages between Oldest and End, or that the account may not ask.
+	Compacted bool
+
 	Committed    int64 // the offset of the next message that the group reads; -1 if it has none or it is unknown
 	CommittedErr error // why Committed is unknown; the messages can still be read
 }
@@ -87,9 +93,20 @@ type Range struct {
 	Queue    Queue // only Topic and Name are needed
 	From, To int64
 
-	// Optional leaves the range out if the account could read it only as the consumer group. On RocketMQ 5, such a read
-	// cancels an offset reset that the running consumers have not received yet.
+	// Optional leaves the range out, with an error, if reading it could cancel an offset reset. That is so on RocketMQ 5
+	// if the account can read only as the consumer group, and the group has members.
 	Optional bool
+}
+
+// MayBeTrimmed reports whether retention may have deleted messages that belong to r. The ranges in all, r among them,
+// must begin at the offsets that Broker.OffsetAt has returned for one time. A RocketMQ broker keeps all its queues in
+// one log, so an older message in any of them shows that nothing later was deleted.
+func (r Range) MayBeTrimmed(all []Range) bool {
+	log, _, shared := strings.Cut(r.Queue.Name, "/")
+	return r.Queue.Oldest > 0 && r.From == r.Queue.Oldest && !slices.ContainsFunc(all, func(other Range) bool {
+		otherLog, _, _ := strings.Cut(other.Queue.Name, "/")
+		return shared && otherLog == log && other.From > other.Queue.Oldest
+	})
 }
 
 // Message is a message that a [Broker] has found.

@@ -82,6 +82,9 @@ func (a *analysis) run(ctx context.Context, bar *progress) error {
 	if err != nil {
 		return fmt.Errorf("set TMPDIR to a writable directory with more space: %w", err)
 	}
+	if a.unseen == nil && a.Messages < total && a.ranges[0].Queue.Compacted {
+		a.unseen = errors.New("compaction may have removed duplicates: if the topic is not compacted, grant DescribeConfigs")
+	}
 	a.Complete = a.unseen == nil
 	for _, p := range slices.Concat(a.Latest, a.LatestConflicts) {
 		if e := a.example(ctx, p); !slices.Contains(a.Examples, e) {
@@ -104,11 +107,12 @@ func (a *analysis) findRanges(ctx context.Context) (total int64) {
 			continue
 		case from > q.Oldest:
 			a.From = since
-		case q.Oldest > 0:
-			errDeleted = errors.New("the broker has deleted messages that may belong to this period: try a shorter --since")
 		}
-		a.ranges = append(a.ranges, admin.Range{Queue: q, From: from, To: q.End})
+		a.ranges = append(a.ranges, admin.Range{Queue: q, From: from, To: q.End, Optional: true})
 		total += q.End - from
+	}
+	if slices.ContainsFunc(a.ranges, func(r admin.Range) bool { return r.MayBeTrimmed(a.ranges) }) {
+		errDeleted = errors.New("the broker has deleted messages that may belong to this period: try a shorter --since")
 	}
 	a.unseen = errors.Join(errQueues, errOffset, errDeleted)
 	return total

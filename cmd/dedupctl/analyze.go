@@ -93,7 +93,7 @@ func (fl *analyzeFlags) configuration(file string) (config.Config, error) {
 		given.Kafka.Brokers = fl.kafka
 	}
 	c := config.Default()
-	c.Application = "analyze"
+	c.Application = "dedupctl-analyze"
 	c.Store.Type = "memory" // it is never opened
 	c.Topics = []config.Topic{fl.topic}
 	k := given.Kafka
@@ -103,7 +103,7 @@ func (fl *analyzeFlags) configuration(file string) (config.Config, error) {
 		return c, usageError("analyze: give either --name-server HOST:PORT or --kafka HOST:PORT")
 	case len(k.Brokers) > 0:
 		c.Kafka.Brokers = k.Brokers
-		c.Kafka.Group = "dedupctl-analyze" // it is never joined
+		c.Kafka.Group = c.Application // it is never joined
 		c.Kafka.TLS = k.TLS
 		c.Kafka.SASL = k.SASL
 	default:

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
@@ -128,6 +130,41 @@ func TestAnAuditOnlyReadsEveryKindOfStore(t *testing.T) {
 		t.Parallel()
 		audit(t, newFixture(t).withLayers(t, "redis"), unaccounted)
 	})
+}
+
+func TestKafkaRecordsThatCannotBeSeenAreReported(t *testing.T) {
+	t.Parallel()
+	s := onKafka(t, newFixtureWithoutTopic(t, "", nil))
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	connect := func(more ...kgo.Opt) *kgo.Client {
+		client, err := kgo.NewClient(append(more, kgo.SeedBrokers(s.address), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		must(err)
+		t.Cleanup(client.Close)
+		return client
+	}
+	send := func(client *kgo.Client, partition int32, at time.Time) {
+		must(client.ProduceSync(t.Context(), &kgo.Record{Topic: s.topic, Partition: partition, Key: []byte("K"), Timestamp: at}).FirstErr())
+	}
+	analyze := "analyze -o=json --key=keys --topic=" + s.topic
+	client := connect(kgo.TransactionalID(s.topic), kgo.TransactionTimeout(10*time.Minute))
+	must(client.BeginTransaction())
+	send(client, 0, time.Now().Add(-10*time.Minute))
+	matches(t, s.ctl(t, 4, "audit", "-o=json"), "wait for an open transaction")
+	s.answers(t, "stuck", "wait for an open transaction")
+
+	// Neither a transaction marker nor a recent open transaction is a reason for doubt.
+	must(client.EndTransaction(t.Context(), kgo.TryCommit))
+	must(client.BeginTransaction())
+	send(client, 0, time.Now())
+	s.answers(t, analyze, `"complete":true`, `"messages":1,`)
+
+	send(connect(), 1, time.UnixMilli(-1))
+	matches(t, s.ctl(t, 4, "audit", "-o=json"), "no valid timestamps")
 }
 
 func TestAnAuditRefusesWrongFlags(t *testing.T) {

@@ -114,16 +114,22 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 }
 
 // sizeLimit returns max.message.bytes of a topic, or 0 if Kafka does not tell it.
-func (b *Broker) sizeLimit(ctx context.Context, topic string) (limit int) {
+func (b *Broker) sizeLimit(ctx context.Context, topic string) int {
+	limit, _ := strconv.Atoi(b.topicSetting(ctx, topic, "max.message.bytes")) // 0 without a value
+	return limit
+}
+
+// topicSetting returns a setting of a topic, or "" if Kafka does not tell it.
+func (b *Broker) topicSetting(ctx context.Context, topic, name string) string {
 	configs, _ := b.admin.DescribeTopicConfigs(ctx, topic) // the user may lack this optional right
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
-			if c.Key == "max.message.bytes" {
-				limit, _ = strconv.Atoi(c.MaybeValue()) // 0 if Kafka hides the value
+			if c.Key == name {
+				return c.MaybeValue()
 			}
 		}
 	}
-	return limit
+	return ""
 }
 
 func (b *Broker) members(ctx context.Context) []dedup.Finding {

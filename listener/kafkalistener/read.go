@@ -34,7 +34,9 @@ func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _
 	}
 	committed, errCommitted := fetchOffsets(ctx, b.admin, b.listener.group) // read first, so that none is past the end
 	starts, errStarts := b.admin.ListStartOffsets(ctx, name)
+	written, _ := b.admin.ListEndOffsets(ctx, name) // the next request reports a partition that does not answer
 	ends, errEnds := b.admin.ListCommittedOffsets(ctx, name)
+	compacted := b.topicSetting(ctx, name, "cleanup.policy") != "delete"
 	for _, p := range topics[name].Partitions.Sorted() {
 		start, hasStart := starts.Lookup(name, p.Partition)
 		end, hasEnd := ends.Lookup(name, p.Partition)
@@ -45,14 +47,32 @@ func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _
 		}
 		q := admin.Queue{
 			Topic: topic, Name: strconv.Itoa(int(p.Partition)), Oldest: start.Offset, End: end.Offset,
-			Committed: -1, CommittedErr: errCommitted,
+			Committed: -1, CommittedErr: errCommitted, Compacted: compacted,
 		}
 		if c, ok := committed.Lookup(name, p.Partition); ok {
 			q.Committed = c.At
 		}
 		all = append(all, q)
+		if last, _ := written.Lookup(name, p.Partition); err == nil && last.Offset > q.End {
+			err = b.checkOpenTransaction(ctx, topicPartition{name, p.Partition}, q.End)
+		}
 	}
 	return all, err
+}
+
+// longTransaction is the age from which an open transaction is reported. Younger ones are normal.
+const longTransaction = 5 * time.Minute
+
+// checkOpenTransaction returns an error if the open transaction that begins at an offset is old. Consumers get no
+// record behind it, not even one of another producer.
+func (b *Broker) checkOpenTransaction(ctx context.Context, at topicPartition, offset int64) error {
+	recent, err := b.firstOffsetSince(ctx, at, time.Now().Add(-longTransaction))
+	if err != nil || (recent >= 0 && recent <= offset) {
+		return err
+	}
+	return fmt.Errorf("%w: in partition %d of %s, all records from offset %d on wait for an open transaction with a "+
+		"timestamp older than %v: see kafka-transactions.sh", admin.ErrIncomplete, at.partition, at.topic, offset,
+		longTransaction)
 }
 
 // topicName returns the name under which Kafka knows a topic.
@@ -80,6 +100,25 @@ func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int6
 	if err != nil {
 		return 0, err
 	}
+	offset, err := b.firstOffsetSince(ctx, at, t)
+	switch {
+	case err != nil:
+		return 0, err
+	case offset >= 0:
+		return min(max(offset, q.Oldest), q.End), nil
+	case q.Oldest == q.End:
+		return q.End, nil
+	}
+	// Old clients send the timestamp -1, and a timestamp in seconds is read as one of 1970.
+	offset, err = b.firstOffsetSince(ctx, at, time.Unix(0, 0).AddDate(1, 0, 0))
+	if err == nil && offset < 0 {
+		err = leftOut(at, errors.New("its records have no valid timestamps: set message.timestamp.type=LogAppendTime"))
+	}
+	return q.End, err
+}
+
+// firstOffsetSince returns the offset of the first record, committed or not, with a timestamp from t on, or else -1.
+func (b *Broker) firstOffsetSince(ctx context.Context, at topicPartition, t time.Time) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Partition = at.partition
 	partition.Timestamp = max(t.UnixMilli(), 0) // negative values have other meanings
@@ -97,11 +136,11 @@ func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int6
 				return 0, leftOut(at, err)
 			}
 			if p.Offset >= 0 {
-				return min(max(p.Offset, q.Oldest), q.End), nil
+				return p.Offset, nil
 			}
 		}
 	}
-	return q.End, nil
+	return -1, nil
 }
 
 // LookUp implements [admin.Broker]. Kafka has no index, so it finds only IDs of the form partition@offset.

@@ -90,6 +90,7 @@ func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.Queu
 func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
+	reader.KeepResets = true
 	set, id, err := b.locate(ctx, q, routes{})
 	if err != nil {
 		return 0, incomplete(ctx, []error{err})

@@ -104,9 +104,7 @@ func (b *Broker) pullAll(ctx context.Context, waiting <-chan *cursor, pulled cha
 
 // pull gets the next messages of the range. It goes on after deleted messages, and ends the range after an error.
 func (c *cursor) pull(ctx context.Context, reader rmq.GroupClient) {
-	if c.Optional {
-		reader = reader.AsTool()
-	}
+	reader.KeepResets = c.Optional
 	body, next, err := reader.Read(ctx, c.set, c.id, c.From, min(c.To-c.From, pullSize))
 	switch {
 	case err != nil:

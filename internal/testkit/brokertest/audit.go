@@ -33,6 +33,9 @@ func auditAfterReset(f *Fixture) {
 	skipped := f.SendOrders("skipped", distance)
 	f.SendOrders("after", total-before-len(skipped))
 	f.Consume()
+	if d, ok := f.Driver.(interface{ AllowAudits() }); ok { // Without members, the rights of a consumer were enough.
+		d.AllowAudits()
+	}
 	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
 	entries := f.awaitAudit(total-len(skipped), skipped...)
 

@@ -25,6 +25,7 @@ type GroupClient struct {
 	Client
 	Group       string // with its namespace
 	Orderly     bool
+	KeepResets  bool // Read fails if it could cancel an offset reset
 	Health      *health.Reporter
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
 	toolRefused *atomic.Bool // Read had to use the listener's group; nil unless the client is Pooled
@@ -36,7 +37,9 @@ const requestTimeout = 10 * time.Second
 // NewGroupClient returns a client for the consumer group of a listener.
 func NewGroupClient(c Client, s Settings) GroupClient {
 	c.Timeout = requestTimeout
-	return GroupClient{c, s.QualifiedGroup(), s.Orderly, s.Health, new(atomic.Bool), nil}
+	return GroupClient{
+		Client: c, Group: s.QualifiedGroup(), Orderly: s.Orderly, Health: s.Health, behindProxy: new(atomic.Bool),
+	}
 }
 
 // Pooled returns a client for many reads in a row, which keeps its connections. Close its Pool afterwards.
@@ -189,12 +192,29 @@ func (g GroupClient) Read(ctx context.Context, s QueueSet, id int, from, n int64
 		if !IsRefused(err) {
 			return body, next, err
 		}
+		if g.KeepResets && g.pullCancelsReset(ctx, s) {
+			return nil, 0, fmt.Errorf("while %s has members, the account needs the group %s: %w",
+				g.Group, settings.ToolsGroup, err)
+		}
 	}
 	body, next, err = g.pull(ctx, s, id, from, n, consumer.MessageSelector{})
 	if g.toolRefused != nil {
 		g.toolRefused.Store(err == nil)
 	}
 	return body, next, err
+}
+
+// pullCancelsReset reports whether a pull as the listener's group may cancel an offset reset. RocketMQ 5 reports a
+// reset only to the first pull, and a member that has missed it commits its old offset again.
+func (g GroupClient) pullCancelsReset(ctx context.Context, s QueueSet) bool {
+	if g.Group == settings.ToolsGroup || s.Topic == DeadLetterPrefix+g.Group {
+		return false
+	}
+	if v4, _ := g.isV4(ctx, s); v4 { // after an error it may be RocketMQ 5
+		return false
+	}
+	_, err := g.Call(ctx, s.Master, remoting.GetConnections, map[string]string{"consumerGroup": g.Group})
+	return !HasCode(err, remoting.NotOnline)
 }
 
 // pull reads up to n messages without committing or waiting. An answer without messages is no error.

@@ -7,12 +7,13 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// rights are the topics and the group that an account may consume. "*" stands for the name of a driver.
-type rights struct{ name, topics, group string }
+// rights are the topics and the groups that an account may consume. "*" stands for the name of a driver.
+type rights struct{ name, topics, groups string }
 
 var (
 	leastRights     = rights{"consumer", "*", "*"}
 	withDeadLetters = rights{"operator", "*,%DLQ%*", "*"}
+	withToolsGroup  = rights{"operator", "*,%DLQ%*", "*,TOOLS_CONSUMER"}
 	withoutTopic    = rights{"no-topic", "other", "*"}
 	withoutGroup    = rights{"no-group", "*", "other"}
 )
@@ -27,7 +28,10 @@ func (d *driver) account(r rights) primitive.Credentials {
 	}
 	const entry = `{"resource":"%s:%s","actions":["Sub","Get"],"decision":"Allow"}`
 	user := d.name + "-" + r.name
-	entries := []string{fmt.Sprintf(entry, "Group", r.group)}
+	var entries []string
+	for group := range strings.SplitSeq(r.groups, ",") {
+		entries = append(entries, fmt.Sprintf(entry, "Group", group))
+	}
 	for topic := range strings.SplitSeq(r.topics, ",") {
 		entries = append(entries, fmt.Sprintf(entry, "Topic", topic))
 	}

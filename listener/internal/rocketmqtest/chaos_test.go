@@ -173,6 +173,7 @@ func (f *fleet) wantAllAccounted() {
 	defer client.Close()
 	records, err := redisstore.New(client, redisstore.Options{})
 	f.must(err)
+	f.AllowAudits()
 	brokertest.WantAllAccounted(f.T, records, f.Operator(records, brokertest.Options{Key: key.Keys()}), f.name, f.name)
 }
 

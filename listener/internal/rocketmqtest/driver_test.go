@@ -440,6 +440,9 @@ type member struct {
 
 func (m member) Stop() error { return m.stop() }
 
+// AllowAudits gives later consumers and operators the rights that an audit needs.
+func (d *driver) AllowAudits() { d.credentials = d.account(withToolsGroup) }
+
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)
 	d.must(err)

@@ -57,6 +57,7 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 		{"a dead letter is replayed without its original", all, false, replayFromDeadLetters},
 		{"a key's message is listed with its retries and its dead letter", all, false, listedMessages},
 		{"a consumer that can get nothing does not start", all, false, refusedAtStart},
+		{"an audit never pulls as a group that has members", []deployment{v5, proxy}, false, auditWithoutToolsGroup},
 		{"a group is deleted under a consumer", []deployment{v5}, false, groupDeleted},
 		{"a master is down", direct, true, masterDown},
 		{"a master without a slave is down", direct, true, masterVanishes},
@@ -304,6 +305,21 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 	d.credentials = d.account(withDeadLetters)
 	if m, err := list(); err != nil || !m.Dead {
 		f.Errorf("got %+v, %v; want a dead letter", m, err)
+	}
+}
+
+// auditWithoutToolsGroup checks that an audit cannot take an offset reset away from the consumers.
+func auditWithoutToolsGroup(f *brokertest.Fixture, d *driver) {
+	f.Create(orders, 1)
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("order", 1)...)
+	a, err := admin.New(f.Store, admin.Options{
+		Application: d.name, Topics: []string{d.Name(orders)}, Broker: d.Operator(f.Store, f.Options),
+	})
+	f.Must(err)
+	got, err := a.Audit(f.Context(), admin.AuditOptions{Since: time.Unix(1, 0)})
+	if err != nil || got.Done+got.Pending > 0 || !strings.Contains(strings.Join(got.Unseen, ""), "needs the group TOOLS_CONSUMER") {
+		f.Errorf("got %+v, %v; want no message, and the missing right", got, err)
 	}
 }
 
