@@ -14,7 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// MessageRef names the message that an [Entry] stands for. To replay a message of your choice, set ID and its position.
+// MessageRef names the message that an [Entry] stands for. To replay a message of your choice, set ID, its position
+// and Entry.Key.
 type MessageRef struct {
 	ID string `json:"id"` // see Message.ID; several messages can have the same
 
@@ -100,13 +101,19 @@ type letter struct {
 	queued   Message // its last copy in the dead-letter queue, without Body and Send; zero if none was seen
 }
 
-// entry returns the letter as it is listed. queueRead says that the whole dead-letter queue was read.
-func (l *letter) entry(queueRead bool) Entry {
+// name returns a short text that no other letter has.
+func (l *letter) name() string {
 	digest := fnv.New64a()
 	fmt.Fprint(digest, l.ID())
-	name := fmt.Sprintf("%016x", digest.Sum64())
+	return fmt.Sprintf("%016x", digest.Sum64())
+}
+
+func (l *letter) messageID() string { return printable(cmp.Or(l.queued.ID, l.MessageID, l.name()), "") }
+
+// entry returns the letter as it is listed. queueRead says that the whole dead-letter queue was read.
+func (l *letter) entry(queueRead bool) Entry {
 	m := &MessageRef{
-		ID: printable(cmp.Or(l.queued.ID, l.MessageID, name), ""), Name: name, letter: l.ID(),
+		ID: l.messageID(), Name: l.name(), letter: l.ID(),
 		Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
 	}
 	k := l.Key
@@ -130,8 +137,31 @@ func (l *letter) entry(queueRead bool) Entry {
 // letterSet has all known dead letters, and says why each of the two sources may have more.
 type letterSet struct {
 	byID               map[inventory.ID]*letter
-	hadSteps           map[store.Key]bool // the keys of unresolved dead letters that had steps
+	byKey              map[store.Key]keyLetters // without the resolved ones
 	errStore, errQueue error
+}
+
+func (set letterSet) add(l *letter) {
+	set.byID[l.ID()] = l
+	if l.State != inventory.Resolved {
+		ofKey := set.byKey[l.Key.Bounded()]
+		ofKey.add(l)
+		set.byKey[l.Key.Bounded()] = ofKey
+	}
+}
+
+// keyLetters sums up the dead letters of one key, which share its steps.
+type keyLetters struct {
+	hadSteps, stepsUnknown bool
+	open                   *letter // any open one, or nil
+}
+
+func (k *keyLetters) add(l *letter) {
+	k.hadSteps = k.hadSteps || l.Steps
+	k.stepsUnknown = k.stepsUnknown || l.StepsUnknown || !l.recorded
+	if l.State == inventory.Open {
+		k.open = l
+	}
 }
 
 // letterReader merges the dead letters that the store lists with those in the broker's dead-letter queue.
@@ -153,20 +183,17 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 	if err != nil {
 		return letterSet{}, err
 	}
-	set := letterSet{byID: map[inventory.ID]*letter{}, hadSteps: map[store.Key]bool{}, errQueue: errQueue}
+	set := letterSet{byID: map[inventory.ID]*letter{}, byKey: map[store.Key]keyLetters{}, errQueue: errQueue}
 	if list.MissingDead > 0 {
 		set.errStore = fmt.Errorf("the store's list lacks up to %d dead letters, so they are shown only while the "+
 			"dead-letter queue has them", list.MissingDead)
 	}
 	for _, e := range list.Entries {
-		if e.Steps && e.State != inventory.Resolved {
-			set.hadSteps[e.Key.Bounded()] = true
-		}
 		m, inQueue := queued[e.ID()]
 		if inQueue || e.Dead() {
 			l := &letter{Entry: e, recorded: e.Dead(), queued: m}
 			l.Died = cmp.Or(e.Died, m.Stored)
-			set.byID[e.ID()] = l
+			set.add(l)
 		}
 	}
 	var unlisted []inventory.Entry
@@ -181,7 +208,7 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 		return letterSet{}, err
 	}
 	for _, e := range unlisted {
-		set.byID[e.ID()] = &letter{Entry: e, queued: queued[e.ID()]}
+		set.add(&letter{Entry: e, queued: queued[e.ID()]})
 	}
 	return set, nil
 }

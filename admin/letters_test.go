@@ -17,6 +17,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -46,6 +47,27 @@ func (f *letterFixture) check(err error) {
 	if err != nil {
 		f.Fatal(err)
 	}
+}
+
+// watch reports to the store as a consumer does, which has noticed a loss of records unless that time is zero.
+func (f *letterFixture) watch(loss time.Time) {
+	f.check(report.NewWriter(f.store, "g", store.NewOwner()).SaveCoverage(f.Context(), loss, nil))
+}
+
+// complete makes the key of m done for an hour.
+func (f *letterFixture) complete(m admin.Message, fingerprint store.Fingerprint) {
+	f.check(single.Of(f.store).CompleteWith(f.Context(), m.Key, store.NewOwner().For(m.Number), time.Hour, fingerprint))
+}
+
+func (f *letterFixture) get(m admin.Message) admin.Entry {
+	e, err := f.admin.Get(f.Context(), m.Key)
+	f.check(err)
+	return e
+}
+
+// atOffsetZero returns the entry that an audit gives the first message of the topic.
+func atOffsetZero(m admin.Message) admin.Entry {
+	return admin.Entry{Key: m.Key, Message: &admin.MessageRef{ID: m.ID, Topic: "t", Queue: "0"}}
 }
 
 // add gives the broker a message like m, and lists it in the store like e unless e is nil.
@@ -102,6 +124,7 @@ func TestADeadLetterIsOpenUntilItHasRunAndNeedsForceIfItsPastIsUnknown(t *testin
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newLetterFixture(t)
+				f.watch(time.Time{})
 				m := f.add("A", admin.Message{Dead: c.inQueue}, c.entry)
 				f.broker.Messages = append(f.broker.Messages, m) // a second copy
 				time.Sleep(72 * time.Hour)
@@ -191,6 +214,132 @@ func TestOrderedDeadLettersAreNotReplayedInParts(t *testing.T) {
 		f.broker.Messages = f.broker.Messages[1:]
 		if err := f.apply(admin.Replay, false, f.list().Open...); !errors.Is(err, admin.ErrNoMessage) || len(f.sent) > 0 {
 			t.Errorf("got %v and the runs %v, want none without the first message", err, f.sent)
+		}
+	})
+}
+
+func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
+	dead := admin.Message{Dead: true}
+	ordered := admin.Message{Dead: true, Ordered: true}
+	for name, c := range map[string]struct {
+		want  string // in the error; "" for none
+		stage func(*letterFixture) admin.Entry
+	}{
+		"a corrected message has run and expired": {"older than the retention", func(f *letterFixture) admin.Entry {
+			f.watch(time.Time{})
+			f.complete(f.add("A", admin.Message{Dead: true, Fingerprint: 1}, &inventory.Entry{Fingerprint: 1}), 2)
+			time.Sleep(72 * time.Hour)
+			return f.list().Open[0]
+		}},
+		"a resend has run and expired without Watch": {"older than the retention", func(f *letterFixture) admin.Entry {
+			f.complete(f.add("A", dead, &inventory.Entry{}), 0)
+			time.Sleep(72 * time.Hour)
+			return f.list().Open[0]
+		}},
+		"the broker gave up a duplicate": {"whether it had steps", func(f *letterFixture) admin.Entry {
+			f.add("A", dead, &inventory.Entry{})
+			time.Sleep(time.Second)
+			f.add("A", dead, nil)
+			return f.list().Open[0]
+		}},
+		"records were lost after it died": {"may be lost", func(f *letterFixture) admin.Entry {
+			f.add("A", dead, &inventory.Entry{})
+			time.Sleep(time.Minute)
+			f.watch(time.Now())
+			return f.list().Open[0]
+		}},
+		"records were lost before it was sent": {"", func(f *letterFixture) admin.Entry {
+			f.watch(time.Now())
+			time.Sleep(time.Minute)
+			return atOffsetZero(f.add("A", admin.Message{}, nil))
+		}},
+		"the store was emptied after the audit": {"may be lost", func(f *letterFixture) admin.Entry {
+			m := f.add("A", admin.Message{}, nil)
+			time.Sleep(time.Minute)
+			f.watch(time.Time{})
+			return atOffsetZero(m)
+		}},
+		"the key of a conflict": {"not the dead letter m2", func(f *letterFixture) admin.Entry {
+			m := f.add("A", admin.Message{Fingerprint: 1}, nil)
+			f.complete(m, 1)
+			f.add("A", admin.Message{Dead: true, Fingerprint: 2}, &inventory.Entry{Conflict: true, Fingerprint: 2})
+			return f.get(m)
+		}},
+		"a later message": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {
+			f.add("created", ordered, &inventory.Entry{})
+			time.Sleep(time.Second)
+			f.add("closed", ordered, &inventory.Entry{})
+			return f.list().Open[1]
+		}},
+		"a later key without its steps": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {
+			f.add("created", ordered, &inventory.Entry{})
+			return f.get(f.add("closed", ordered, &inventory.Entry{Steps: true}))
+		}},
+		"the broker has deleted the earlier one": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {
+			f.add("created", admin.Message{Ordered: true}, &inventory.Entry{MessageID: "m1"})
+			time.Sleep(time.Second)
+			return f.get(f.add("closed", ordered, &inventory.Entry{}))
+		}},
+		"the first open one of its order": {"", func(f *letterFixture) admin.Entry {
+			f.add("created", ordered, &inventory.Entry{})
+			f.check(f.apply(admin.Dismiss, false, f.list().Open...))
+			f.add("other", admin.Message{Dead: true, Ordered: true, OrderKey: "other"}, &inventory.Entry{})
+			m := f.add("paid", ordered, &inventory.Entry{})
+			f.add("closed", ordered, &inventory.Entry{})
+			return f.get(m)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newLetterFixture(t)
+				e := c.stage(f)
+				err := f.apply(admin.Replay, false, e)
+				if c.want != "" {
+					if !errors.Is(err, admin.ErrNeedsForce) || !strings.Contains(err.Error(), c.want) || len(f.sent) > 0 {
+						t.Fatalf("got %v and the runs %v, want none and %q", err, f.sent, c.want)
+					}
+					err = f.apply(admin.Replay, true, e)
+				}
+				if err != nil || len(f.sent) != 1 {
+					t.Errorf("got %v and the runs %v, want one", err, f.sent)
+				}
+			})
+		})
+	}
+}
+
+func TestAKeyDoesNotOvertakeOneWhoseMessageIsMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLetterFixture(t)
+		first := f.get(f.add("created", admin.Message{Dead: true, Ordered: true}, &inventory.Entry{}))
+		second := f.get(f.add("closed", admin.Message{Dead: true, Ordered: true}, &inventory.Entry{}))
+		f.broker.Messages = f.broker.Messages[1:]
+		if err := f.apply(admin.Replay, false, first, second); !errors.Is(err, admin.ErrNoMessage) || len(f.sent) > 0 {
+			t.Errorf("got %v and the runs %v, want none", err, f.sent)
+		}
+	})
+}
+
+func TestAMessageWithAnotherKeyThanItsEntryIsNotSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLetterFixture(t)
+		e := atOffsetZero(f.add("A", admin.Message{}, nil))
+		e.Key.ID = "B"
+		if err := f.apply(admin.Replay, true, e); err == nil || len(f.sent) > 0 {
+			t.Errorf("got %v and the runs %v, want an error", err, f.sent)
+		}
+	})
+}
+
+func TestADeadLetterStaysOpenIfAConflictingMessageOvertakesItsReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLetterFixture(t)
+		m := f.add("A", admin.Message{Dead: true, Fingerprint: 1}, &inventory.Entry{Fingerprint: 1})
+		f.broker.Messages[0].Send = func(ctx context.Context) error {
+			return single.Of(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 2)
+		}
+		if err := f.apply(admin.Replay, false, f.list().Open...); !errors.Is(err, admin.ErrRunFailed) || len(f.list().Open) != 1 {
+			t.Errorf("got %v and %+v, want a failed run and the letter", err, f.list())
 		}
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,10 +88,10 @@ func nextRound(changes []keyChange) (now, later []keyChange) {
 // stoppedGroups has the order groups and topics in which a replay has failed. Their later messages are not sent.
 type stoppedGroups map[string]bool
 
-// addMissing stops the topic of each named message that was not found, because its order group is unknown.
+// addMissing stops the topic of each unfinished message that was not found, because its order group is unknown.
 func (g stoppedGroups) addMissing(changes []keyChange) {
 	for _, s := range changes {
-		if s.Entry.Message != nil && s.message == nil {
+		if s.Entry.Status != Done && s.message == nil {
 			g[s.Entry.Key.Topic] = true
 		}
 	}
@@ -111,4 +113,52 @@ func (g stoppedGroups) refuse(changes []keyChange) {
 			s.Err = errEarlierUnfinished
 		}
 	}
+}
+
+// leftOutLetters has the first of the open dead letters that a replay does not send.
+type leftOutLetters struct {
+	byGroup map[string]*letter
+	byTopic map[report.Scope]*letter // those that were not seen in the dead-letter queue, whose group is unknown
+}
+
+func leftOutBy(selected []Entry, all letterSet) leftOutLetters {
+	ids := map[inventory.ID]bool{}
+	keys := map[store.Key]bool{}
+	for _, e := range selected {
+		if e.Message != nil && e.Message.letter != "" {
+			ids[e.Message.letter] = true
+		} else {
+			keys[e.Key.Bounded()] = true
+		}
+	}
+	left := leftOutLetters{byGroup: map[string]*letter{}, byTopic: map[report.Scope]*letter{}}
+	for id, l := range all.byID {
+		if l.State != inventory.Open || ids[id] || keys[l.Key.Bounded()] {
+			continue
+		}
+		group := l.queued.orderGroup()
+		if first := left.byGroup[group]; first == nil || l.queued.Sequence < first.queued.Sequence {
+			left.byGroup[group] = l
+		}
+		topic := topicOf(l.Key)
+		if first := left.byTopic[topic]; !l.queued.Dead && (first == nil || l.Died.Before(first.Died)) {
+			left.byTopic[topic] = l
+		}
+	}
+	return left
+}
+
+// before returns a letter that the message of a change may overtake, or nil.
+func (left leftOutLetters) before(s *keyChange) *letter {
+	if s.orderGroup == "" {
+		return nil
+	}
+	if l := left.byGroup[s.orderGroup]; l != nil && l.queued.Sequence < s.sequence {
+		return l
+	}
+	l := left.byTopic[topicOf(s.message.Key)]
+	if l != nil && (s.letter == nil || l.Died.Before(s.letter.Died)) {
+		return l
+	}
+	return nil
 }

@@ -62,7 +62,7 @@ func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
 		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "forget the key"},
 		"replay of a conflict with steps":   {dedup.Permanent(errBug), admin.Change{Action: admin.Replay, MessageID: "m2"}, "--message-id"},
 		"replay of the dead letter":         {dedup.Permanent(errBug), replay, "made dead again"},
-		"a replay that is taken back":       {nil, replay, "made done again"},
+		"a replay that is taken back":       {nil, admin.Change{Action: admin.Replay, MessageID: "m1"}, "made done again"},
 		"mark-done of a key that has steps": {errBug, admin.Change{Action: admin.MarkDone}, "<nil>"},
 	} {
 		inShop(t, func(s *shop) {

@@ -64,6 +64,9 @@ func (l language) word(v any) string {
 	if zh, ok := words[en]; ok && l == chinese {
 		return zh
 	}
+	if _, isError := v.(error); isError && l == chinese {
+		return errorTranslator.Replace(en)
+	}
 	return en
 }
 
@@ -144,25 +147,18 @@ var words = map[string]string{
 
 	admin.Dismiss.Effect(): "这些死信会从列表中移除，不会执行。幂等键和已保存的步骤保持不变，消息仍留在死信队列中。",
 
-	"the dead-letter queue was not read":           "没有读取死信队列",
 	"has no readable key":                          "无法读取业务键",
 	"may differ from another message with its key": "内容可能与同一幂等键的其他消息不同",
 	"not in the dead-letter queue":                 "不在死信队列中",
 	"not listed by a consumer, so it may have run": "消费者没有登记这条死信，可能已经执行过",
 
-	"its saved steps are gone; " + admin.ErrNeedsForce.Error(): "步骤记录已丢失，重新执行会重复全部步骤，包括扣款这类 StepOnce。" +
-		"请先核实，再忽略这条消息或强制执行",
-
 	"it is done already": "已经是已完成状态",
 	"a consumer is running it: wait until it has finished, or release it first": "正在消费中，请等待消费结束或先释放",
 
-	admin.ErrNotRun.Error():  "已发送，尚未执行",
 	errBusy.Error():          "其他查找正在进行，请刷新页面",
 	errReadOnly.Error():      "你只有只读权限",
 	errStale.Error():         "这些幂等键的状态已经变化，本次未做任何修改，请刷新后重试",
 	admin.ErrChanged.Error(): "记录已经变化，请刷新后重试",
-
-	admin.ErrOtherConsumer.Error(): "这个幂等键的应用或 Topic 属于其他消费者，请使用那个消费者的配置",
 }
 
 const sameStepKey = "业务键和 StepKey 不会改变，下游见过它们就会跳过这次调用，退款之后也是如此。要按修正后的金额扣款，请用新的业务键发送消息。"

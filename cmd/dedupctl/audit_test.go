@@ -66,6 +66,8 @@ func TestAnAuditListsUnaccountedMessagesForReplay(t *testing.T) {
 		otherKey := s.variant(t, "other.yaml", "key: keys", "key: default")
 		matches(t, otherKey.ctl(t, 4, "audit"), "unaccounted: +0", `consumers have used the key "keys"`)
 		list := s.write(t, "audit.json", s.ctl(t, 1, "audit", "--recheck=1ms", "-o=json"))
+		edited := s.write(t, "edited.json", strings.ReplaceAll(s.read("audit.json"), ":K-2", ":K-9"))
+		s.says(t, 1, "replay -y --reason=r --from "+edited, "0 of 1 done")
 		s.ctl(t, 0, "replay", "--from", list, "-y", "--reason=r")
 		matches(t, s.ctl(t, 0, "audit", "-o=json"), `^{"done":4,.*"cannot_tell":0,"unaccounted":0,`)
 		if got := s.read("got"); strings.Count(got, "K-2") != 2 || strings.Count(got, "K-") != 5 {

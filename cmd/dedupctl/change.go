@@ -51,7 +51,7 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 		c.Long = short + ". Name a message or a business ID, or select dead letters by flags.\n" + action.Effect()
 	case admin.Replay:
 		f.StringVar(&o.from, "from", "", "send the unaccounted messages in `FILE`, from audit -o json; - for standard input")
-		f.BoolVar(&o.Force, "force", false, "also send messages whose record or steps are gone, so that all steps run again")
+		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat all their steps, or overtake a dead letter")
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")

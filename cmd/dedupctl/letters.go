@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -64,11 +66,11 @@ func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*adm
 	var names []string
 	for _, e := range letters.Open {
 		if o.keys.ID != "" && e.Message.ID == o.keys.ID {
-			names = append(names, e.Message.Name)
+			names = append(names, fmt.Sprintf("%s (%v)", e.Message.Name, e.Key))
 		}
 	}
 	if len(names) > 1 {
-		return nil, nil, usageError("several messages have this ID, so give one of these: " + strings.Join(names, " "))
+		return nil, nil, usageError("several messages have this ID, so give one of these: " + strings.Join(names, ", "))
 	}
 	return a, letters.Open, nil
 }
@@ -128,6 +130,7 @@ func (o *changeFlags) selectFromFile(
 // Limits of the file of --from.
 const (
 	maxListed    = 100_000
+	maxNameBytes = 4 << 10  // topic, queue, message ID and key of a line together
 	maxLineBytes = 16 << 20 // The summary of an audit names every queue.
 )
 
@@ -144,21 +147,24 @@ func readUnaccounted(input io.Reader) (entries []admin.Entry, _ error) {
 	lines.Buffer(nil, maxLineBytes)
 	seen := map[admin.MessageRef]bool{}
 	for n := 1; lines.Scan(); n++ {
-		var m auditedLine
+		m := auditedLine{Offset: -1}
 		if len(bytes.TrimSpace(lines.Bytes())) > 0 && json.Unmarshal(lines.Bytes(), &m) != nil {
 			return nil, fmt.Errorf("line %d is not such a JSON object", n)
 		}
 		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
+		names := m.Topic + m.Queue + m.MessageID + m.Key
 		switch {
 		case m.MessageID == "" || (m.Status != "" && m.Status != "unaccounted") || seen[ref]:
 			continue
-		case m.Topic == "" || m.Queue == "" || m.Offset < 0:
+		case m.Topic == "" || m.Queue == "" || m.Offset < 0 || m.Offset == math.MaxInt64:
 			return nil, fmt.Errorf("line %d lacks topic, queue or offset", n)
+		case len(names) > maxNameBytes || strings.ContainsFunc(m.Topic+m.Queue, unicode.IsControl):
+			return nil, fmt.Errorf("line %d has a control character or a name that is too long", n)
 		case len(entries) == maxListed:
 			return nil, fmt.Errorf("it lists more than %d messages: split the file", maxListed)
 		}
 		seen[ref] = true
-		k, _ := store.ParseKey(m.Key) // The key is optional, because the replay computes it from the message.
+		k, _ := store.ParseKey(m.Key) // The replay refuses a message that has another key or none.
 		k.Topic = m.Topic
 		entries = append(entries, admin.Entry{Key: k, Status: admin.Absent, Message: &ref})
 	}

@@ -90,6 +90,7 @@ func TestAReplayKeepsTheOrderOfAnOrderedConsumer(t *testing.T) {
 		s.consume(t, `case $DEDUP_KEY in *created) test -e fixed;; *) test -e half;; esac || exit 65; echo $DEDUP_KEY >>ran`)
 		s.awaitLetters(t, 20)
 		s.write(t, "half", "")
+		s.says(t, 1, "replay -y --reason=r O-3-closed", "the earlier dead letter")
 		s.says(t, 1, "replay --status dead -y --reason=r", "an earlier message is not done")
 		s.write(t, "fixed", "")
 		s.says(t, 0, "replay --status dead -y --reason=r", "20 of 20 done")

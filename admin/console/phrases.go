@@ -1,0 +1,63 @@
+package console
+
+import "strings"
+
+var errorTranslator = strings.NewReplacer(errorPhrases...)
+
+// errorPhrases has parts of the errors of package admin, each followed by its Chinese text. Those errors are translated
+// in parts, because they are combined with each other, with IDs and with the errors of servers.
+var errorPhrases = []string{
+	"its saved steps are gone", "步骤记录已丢失",
+	"its record is damaged", "记录已损坏",
+	"its record may be lost, like all from before ", "记录可能已丢失，丢失时间不晚于 ",
+	"its key has no record, and the store cannot tell whether it had steps",
+	"幂等键没有记录，无法确定是否执行过步骤",
+	"it conflicts with a message that has run, and whose record is gone",
+	"它与一条已执行的消息冲突，而那条消息的记录已不存在",
+	"it is older than the retention, so its key may have been done and have expired",
+	"消息已超过保留期，幂等键可能完成过，只是记录已过期",
+	"check the key setting, because its consumer ran it with another key, ",
+	"请检查业务键配置，消费者当时用的是另一个幂等键 ",
+	"the whole handler would run again with every step, also a StepOnce such as a payment",
+	"重新执行会重复全部步骤，包括扣款这类 StepOnce",
+	"this would repeat the message that has run, not the dead letter ", "这样会重复执行已完成的消息，而不是死信 ",
+	"the consumer keeps order, so first replay or dismiss the earlier dead letter ",
+	"该消费者按顺序消费，请先重新执行或忽略更早的死信 ",
+	"check what has happened; to send it anyway, use --force", "请先核实，确需执行时选择“强制重新执行”",
+	"not sent, because the consumer keeps order and an earlier message is not done: ",
+	"未发送：该消费者按顺序消费，更早的消息还没有完成，",
+	"replay or dismiss that one first", "请先重新执行或忽略那条消息",
+	"its key or fingerprint cannot be computed, so it would not run: ", "算不出业务键或指纹，消息无法执行：",
+	"correct that setting in the consumers and here, or dismiss the message",
+	"请修正消费者和本页面的配置，或忽略这条消息",
+	" has another fingerprint than the message that ran: ", " 的指纹与已执行的消息不同：",
+	"to run it, undo the earlier work, forget the key and repeat the replay",
+	"如需执行，请先撤销之前的业务操作，删除记录后再重新执行",
+	"to replay another message, use --message-id. ",
+	"要执行其他消息，请用 dedupctl replay --message-id。",
+	"it is not an open dead letter", "它不是待处理的死信",
+	"no consumer would run it", "没有消费者会执行它",
+	"the key has another application or topic than this consumer: use the configuration of its own consumer",
+	"这个幂等键的应用或 Topic 属于其他消费者，请使用那个消费者的配置",
+	"its message was not found", "没有找到消息",
+	"at its offset", "（已按位点查找）",
+	"in the dead-letter queue or the topic", "（已查找死信队列和 Topic）",
+	": have the producer send it again", "，请让生产者重发",
+	"sent, not yet run", "已发送，尚未执行",
+	" to its end: a consumer is running it", "完毕，正在消费中",
+	"sent, but its run failed", "已发送，但执行失败",
+	" and will be retried", "，稍后会重试",
+	", and it is a dead letter", "，已成为死信",
+	", because a message with another fingerprint ran first", "：指纹不同的另一条消息先执行了",
+	"none of the messages has run so far, so no more were sent", "已发送的消息都还没有执行，因此没有继续发送",
+	"the dead-letter queue was not read", "没有读取死信队列",
+	" in full: ", "的全部消息：",
+	"the broker is configured for another application", "Broker 配置属于其他应用",
+	"each application has its own, so use the configuration of each",
+	"每个应用有各自的死信队列，请分别使用各自的配置",
+	"not everything could be searched", "部分数据无法读取",
+	"no consumer has confirmed that the queue has moved", "还没有消费者确认队列已恢复",
+	"; ", "；",
+	"The business key and StepKey stay the same, so a service that has seen them skips the call, " +
+		"even after a refund. To charge a corrected amount, send a message with a new business key.", sameStepKey,
+}

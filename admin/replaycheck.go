@@ -1,0 +1,192 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ErrNeedsForce is wrapped when a Replay could repeat work unexpectedly, or overtake an earlier dead letter of a
+// consumer that keeps order. See Change.Force.
+var ErrNeedsForce = errors.New("check what has happened; to send it anyway, use --force")
+
+const runsAgain = "; the whole handler would run again with every step, also a StepOnce such as a payment"
+
+// replayChecker decides, just before they are sent, whether the messages of one Replay may run.
+type replayChecker struct {
+	admin    *Admin
+	change   Change
+	selected []Entry
+
+	// These fields are read when they are first needed.
+	letters  letterSet
+	leftOut  leftOutLetters
+	coverage map[report.Scope]Coverage
+}
+
+// checkAll skips or refuses changes. It lists the dead letters among the others with their present keys.
+func (rc *replayChecker) checkAll(ctx context.Context, changes []keyChange) error {
+	var corrected []inventory.Entry
+	for i := range changes {
+		s := &changes[i]
+		if s.Err != nil {
+			continue
+		}
+		check := rc.checkUnfinished
+		if s.Entry.Status == Done && s.Entry.Message == nil {
+			check = rc.checkDone
+		}
+		if err := check(ctx, s); err != nil {
+			return err
+		}
+		if s.Err == nil && !s.Skipped && !rc.change.DryRun && s.letter != nil && !s.letter.tracks(s.message) {
+			corrected = append(corrected, s.letter.withKeyOf(s.message))
+		}
+	}
+	return inventory.Save(ctx, rc.admin.monitor, corrected...)
+}
+
+// load reads the dead letters and the coverage of a key's topic, each once.
+func (rc *replayChecker) load(ctx context.Context, k store.Key) (err error) {
+	if rc.coverage == nil {
+		if rc.letters, err = rc.admin.letters.read(ctx); err != nil {
+			return err
+		}
+		rc.leftOut = leftOutBy(rc.selected, rc.letters)
+		rc.coverage = map[report.Scope]Coverage{}
+	}
+	if _, known := rc.coverage[topicOf(k)]; !known {
+		rc.coverage[topicOf(k)], err = rc.admin.Coverage(ctx, k.Application, k.Topic)
+	}
+	return err
+}
+
+// checkDone refuses a done key that has a conflict among the dead letters, because the operator probably means that
+// message and not the one that has run. It returns only errors of the store.
+func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
+	if rc.change.Force || rc.change.MessageID != "" || s.message.Fingerprint == 0 {
+		return nil
+	}
+	err := rc.load(ctx, s.Entry.Key)
+	if l := rc.letters.byKey[s.Entry.Key.Bounded()].open; l != nil && l.Number != s.message.Number {
+		s.Err = needsForce("this would repeat the message that has run, not the dead letter " + l.messageID())
+	}
+	return err
+}
+
+// checkUnfinished checks a named message, or a key that was not done when it was selected. It returns only errors of
+// the store.
+func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) error {
+	if err := rc.load(ctx, s.Entry.Key); err != nil {
+		return err
+	}
+	s.letter = rc.letters.byID[inventory.IDOf(s.message.Key, s.message.Number)]
+	var risks []string
+	if _, hasLetters := rc.letters.byKey[s.Entry.Key.Bounded()]; hasLetters || s.letter != nil || s.Entry.Message != nil {
+		now, err := rc.admin.get(ctx, s.Entry.Key)
+		if err != nil {
+			return err
+		}
+		if s.Entry.Message != nil {
+			now.Message = s.Entry.Message
+			s.Entry = now
+			s.checkNamed(rc.change.Force)
+		}
+		if why := rc.whyMayRepeat(s, now); why != "" {
+			risks = append(risks, why+runsAgain)
+		}
+	}
+	if l := rc.leftOut.before(s); l != nil {
+		risks = append(risks, "the consumer keeps order, so first replay or dismiss the earlier dead letter "+l.messageID())
+	}
+	if s.Err == nil && !s.Skipped && !rc.change.Force && len(risks) > 0 {
+		s.Err = needsForce(risks...)
+	}
+	return nil
+}
+
+// needsForce returns an error that names all risks, because Change.Force accepts them all.
+func needsForce(risks ...string) error {
+	return fmt.Errorf("%s; %w", strings.Join(risks, "; "), ErrNeedsForce)
+}
+
+// checkNamed checks the replay of an entry with a Message against the current record of its key. It skips the message
+// if the key is done, and sets an error if the message must not run.
+func (s *keyChange) checkNamed(force bool) {
+	r := s.Entry.Record
+	differs := s.letter != nil && s.letter.Conflict && s.message.Fingerprint != r.Fingerprint
+	otherKey := s.letter != nil && s.letter.Key.ID != "" && s.letter.Key.Bounded() != s.message.Key.Bounded()
+	switch {
+	case otherKey && !force:
+		s.Err = needsForce("check the key setting, because its consumer ran it with another key, " +
+			s.letter.Key.String() + runsAgain)
+	case s.Entry.Status == Done && (differs || s.message.conflictsWith(r)):
+		s.Err = conflictError(s.message)
+	case s.Entry.Status == Done:
+		s.Skipped = true
+	case s.letter != nil && s.letter.State != inventory.Open:
+		s.Err = errNotOpen
+	default:
+		s.Err = cmp.Or(refusal(Replay, s.Entry.Status), s.caches.refusal(Replay, s.Entry))
+	}
+}
+
+// whyMayRepeat says why the record or the steps of an earlier run of a message may be gone, or returns "".
+func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
+	r := now.Record
+	l := s.letter
+	ofKey := rc.letters.byKey[now.Key.Bounded()]
+	if l != nil { // It may be listed with another key, or as resolved.
+		ofKey.add(l)
+	}
+	coverage := rc.coverage[topicOf(s.message.Key)]
+	lost := coverage.Loss
+	if l == nil && !coverage.Complete && coverage.Since.After(lost) { // An emptied store has no letter either.
+		lost = coverage.Since
+	}
+	forgotten := strings.HasPrefix(now.Operator, string(Forget))
+	// Only consumers that use Watch close a letter when its key is done, and not if it has another fingerprint.
+	neverDone := l.tracks(s.message) && !coverage.Since.IsZero() && l.Fingerprint == 0
+	switch {
+	case r.Steps != "":
+	case ofKey.hadSteps:
+		return "its saved steps are gone"
+	case r.Status == store.StatusCorrupt:
+		return "its record is damaged"
+	case r.Status != 0:
+	case s.message.Sent.Before(lost):
+		return "its record may be lost, like all from before " + report.FormatTime(lost)
+	case ofKey.stepsUnknown:
+		return "its key has no record, and the store cannot tell whether it had steps"
+	case l != nil && l.Conflict && l.Fingerprint != 0 && !forgotten:
+		return "it conflicts with a message that has run, and whose record is gone"
+	case !neverDone && time.Since(s.message.Sent) > s.message.Policy.WithDefaults().Retention:
+		return "it is older than the retention, so its key may have been done and have expired"
+	}
+	return ""
+}
+
+// tracks reports whether the store lists the letter as open, with the key and the fingerprint of m. Only then do
+// consumers notice when that key is done. The letter may be nil.
+func (l *letter) tracks(m *Message) bool {
+	return l != nil && l.recorded && l.State == inventory.Open &&
+		l.Key.Bounded() == m.Key.Bounded() && l.Fingerprint == cmp.Or(m.Fingerprint, l.Fingerprint)
+}
+
+// withKeyOf returns the letter's entry with the key and the fingerprint that its message has now.
+func (l *letter) withKeyOf(m *Message) inventory.Entry {
+	e := l.Entry
+	e.Key = m.Key
+	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)
+	e.Conflict = e.Conflict && l.Fingerprint != 0 // Without a fingerprint, the conflict was only assumed.
+	e.MessageID = m.ID
+	e.StepsUnknown = e.StepsUnknown || !l.recorded
+	return e
+}
