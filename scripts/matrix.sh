@@ -86,7 +86,7 @@ run_tests() {
 # test_entry starts the servers of the current entry, runs its tests and stops those servers again.
 test_entry() (
   case $entry in
-    mysql-* | lowest-drivers | rocketmq-4.* | proxy-*) use_servers || return 1 ;; # These tests need the usual servers, too.
+    mysql-* | lowest-drivers | rocketmq-4.* | proxy-*) use_servers || return 1 ;; # These need the usual servers, too.
   esac
   if [ "$entry" != lowest-drivers ]; then
     trap 'services down' EXIT
