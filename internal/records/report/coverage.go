@@ -63,6 +63,9 @@ func readCoverage(ctx context.Context, s store.Monitor, application string) (map
 // refreshEvery is how often a running process saves its coverage and its scopes again, so that they do not expire.
 const refreshEvery = time.Hour
 
+// lossDrift is how much the times that slow processes compute for one loss can differ.
+const lossDrift = 10 * time.Second
+
 // SaveCoverage keeps the application's [Coverage] up to date. Call it after each heartbeat, with the time of the latest
 // loss, if any, and with the ID of the server process of each part of the store. It calls the store only the first
 // time, after a loss or a change of servers, and once an hour.
@@ -91,6 +94,11 @@ func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[s
 	since, found := saved[kindSince]
 	if !found {
 		since = coverageEntry{Application: application, Kind: kindSince, Time: now}
+	}
+	// A Since that is not before Loss shows that the store was emptied. That must remain so if a slow answer of the
+	// store has made the same loss seem later.
+	if known := saved[kindLoss].Time; !since.Time.Before(known) && loss.After(since.Time) && loss.Sub(known) < lossDrift {
+		since.Time = loss
 	}
 	entries = append(entries, since.metadata(limits.SuspectedLossRetention))
 	list := coverageEntry{Application: application, Kind: kindServers, Servers: servers}
