@@ -76,10 +76,6 @@ func (s *Stats) Findings() []dedup.Finding {
 	all := []dedup.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
 			"start a consumer; in Go code use l.Run, or run l.Watch beside it"), s.Coverage.finding()}
-	if open := s.Gauges["open_dead_letters"]; open > 0 { // 0 proves nothing, because consumers do not see all of them
-		all = append(all, diag.Found("dead letters", "%.0f were open when consumers last counted", open).
-			If(true, diag.Warning, "their orders are not handled", "dedupctl stuck"))
-	}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
 			If(true, diag.Warning, "duplicates are counted, but they run", "set mode: enforce; see docs/rollout.md"))
@@ -122,7 +118,7 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 		"read the errors in the consumers' log"},
 	{"orphaned", "handlers", "%.0f ignore their cancelled context", "they can overlap with the next run of their key",
 		"restart the consumer, and give each call of the handler a timeout"},
-	{"blocked_queues", "queues", "%.0f are blocked", "the broker refuses a retry or a dead letter",
+	{"blocked_queues", "queues", "%.0f wait for the broker to accept a retry or a dead letter", "they are blocked",
 		"search the consumers' log for 'could not be sent'"},
 	{"broker_problems", "consumers", "%.0f problems with the broker", "they cannot get some or all of their messages",
 		"read the errors in the consumers' log"},

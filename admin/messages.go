@@ -50,7 +50,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message
 	}
 	if keyless > 0 {
 		err = errors.Join(err, fmt.Errorf("dead letters and retries with no readable key, which may be this order's; "+
-			"look at them with the broker's tools: %d", keyless))
+			"dedupctl stuck lists the open dead letters among them: %d", keyless))
 	}
 	return found, err
 }

@@ -28,8 +28,22 @@ const maxOldest = 10
 
 // Survey reads what the consumers have reported. It leaves out running and retrying keys that are younger than
 // olderThan, unless their claim is held by a consumer that is gone. A topic of "" means all.
+//
+// If keys are retrying, it also reads the dead-letter queue, and leaves out the messages that it finds there. The store
+// still has a message as retrying if the broker gave it up, or if its consumer could not save the result.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
-	return a.reader.survey(ctx, Selection{Topic: topic, OlderThan: olderThan})
+	selection := Selection{Topic: topic, OlderThan: olderThan}
+	s, err := a.reader.survey(ctx, selection, nil)
+	if err != nil || s.Retrying.Count == 0 {
+		return s, err
+	}
+	reading, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	dead, _ := a.letters.readQueue(reading) // DeadLetters reports a queue that cannot be read.
+	if len(dead) == 0 {
+		return s, nil
+	}
+	return a.reader.survey(ctx, selection, dead)
 }
 
 func (g *Group) add(e Entry) {

@@ -22,11 +22,12 @@ type surveyor struct {
 	selection Selection                 // only Topic and OlderThan
 	nodes     map[string]*report.Report // the latest report of each process
 	listed    map[string]bool           // the keys that are in the survey
+	dead      map[inventory.ID]Message  // the messages in the dead-letter queue
 }
 
 // survey returns the running and retrying keys that a selection's Topic and OlderThan select.
-func (rd reader) survey(ctx context.Context, selection Selection) (Survey, error) {
-	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}}
+func (rd reader) survey(ctx context.Context, selection Selection, dead map[inventory.ID]Message) (Survey, error) {
+	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}, dead: dead}
 	s.Began = report.Local(time.Now())
 	var err error
 	if s.nodes, err = rd.latestReports(ctx); err != nil {
@@ -63,6 +64,7 @@ func (s *surveyor) addRuns(ctx context.Context, n *report.Report) error {
 		}
 		owned := e.Record.Owner.Node() == n.Node
 		switch {
+		case !n.Alive() && s.dead[inventory.IDOf(k, e.Record.Owner.Message())].Dead:
 		case owned && e.Status == Running:
 			s.add(&s.Running, e)
 		case n.Alive() && e.Status == Absent: // The record of a transaction is invisible until its commit.
@@ -94,6 +96,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	messages = slices.DeleteFunc(messages, func(m inventory.Entry) bool { return s.dead[m.ID()].Dead })
 	if missing > 0 {
 		s.Unseen = append(s.Unseen, "more messages have failed than the consumers could list: "+
 			"use dedupctl ls --status retrying")

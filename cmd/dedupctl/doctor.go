@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -21,7 +22,9 @@ func (t *tool) doctor() *cobra.Command {
 		func(ctx context.Context, op *operator, _ []string) error {
 			var problem string
 			var unseen error
-			checks := []func(context.Context) []dedup.Finding{op.checkFile, op.checkStore, op.checkBroker, op.checkLag}
+			checks := []func(context.Context) []dedup.Finding{
+				op.checkFile, op.checkStore, op.checkBroker, op.checkLag, op.checkDeadLetters,
+			}
 			for _, check := range checks {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 				findings := check(ctx)
@@ -107,6 +110,26 @@ func (op *operator) checkBroker(ctx context.Context) []dedup.Finding {
 		return []dedup.Finding{diag.Unchecked("broker", err)}
 	}
 	return op.broker.Examine(ctx)
+}
+
+func (op *operator) checkDeadLetters(ctx context.Context) (all []dedup.Finding) {
+	const check = "dead letters"
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil // checkStore has reported why
+	}
+	letters, err := a.DeadLetters(ctx, admin.Selection{})
+	unseen := errors.Join(err, letters.Unseen)
+	if n := len(letters.Open); n > 0 || unseen == nil {
+		all = append(all, diag.Found(check, "%d open", n).
+			If(n > 0, diag.Warning, "their orders are not handled", "dedupctl stuck"))
+	}
+	if unseen != nil { // This is only a warning, because a consumer's account need not read the dead-letter queue.
+		all = append(all, diag.Found(check, "some may be missing: %v", unseen).
+			If(true, diag.Warning, "their orders would go unnoticed",
+				"correct the findings above; otherwise see the permissions in docs/brokers.md"))
+	}
+	return all
 }
 
 func (op *operator) checkLag(ctx context.Context) (all []dedup.Finding) {

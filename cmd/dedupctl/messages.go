@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -18,6 +19,9 @@ type messageList struct {
 	Messages []listedMessage `json:"messages"`
 	Complete bool            `json:"complete"`
 	Error    string          `json:"error,omitempty"` // why the list is not complete
+
+	// OpenLetters is how many of the key's dead letters are open. It is nil if none was found, or if that is unknown.
+	OpenLetters *int `json:"open_dead_letters,omitempty"`
 }
 
 type listedMessage struct {
@@ -52,6 +56,9 @@ func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) 
 	for _, m := range found {
 		list.Messages = append(list.Messages, g.listed(m))
 	}
+	if slices.ContainsFunc(found, func(m admin.Message) bool { return m.Dead }) {
+		list.OpenLetters = g.countOpenLetters(ctx, op, k)
+	}
 	if err := op.print(list, func(w io.Writer) { printMessages(w, list) }); err != nil {
 		return err
 	}
@@ -65,6 +72,18 @@ func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) 
 		}
 	}
 	return nil
+}
+
+// countOpenLetters returns how many open dead letters have the key, or nil if that is unknown.
+func (g *getFlags) countOpenLetters(ctx context.Context, op *operator, k store.Key) *int {
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
+	_, letters, err := op.deadLetters(ctx, admin.Selection{Topic: k.Topic, ID: k.ID})
+	if err != nil || letters.Unseen != nil {
+		return nil
+	}
+	otherTag := func(e admin.Entry) bool { return k.Tag != "" && e.Key.Bounded().Tag != k.Bounded().Tag }
+	return new(len(slices.DeleteFunc(letters.Open, otherTag)))
 }
 
 // cannotSearch returns why the broker cannot be searched with this configuration file, or "" if it can.
@@ -124,6 +143,14 @@ func printMessages(w io.Writer, list messageList) {
 		if m.Conflict {
 			fmt.Fprintf(w, "\nConflict: %s has another fingerprint than the record of its key. Compare with --body.\n", m.ID)
 		}
+	}
+	switch {
+	case list.OpenLetters == nil:
+	case *list.OpenLetters == 0:
+		fmt.Fprintln(w, "\nThese dead letters need no replay: they were dismissed, or their key was done since.")
+	default:
+		fmt.Fprintf(w, "\nThis order has open dead letters: %d. They get no more retries, whatever the status of the key "+
+			"is: see dedupctl stuck.\n", *list.OpenLetters)
 	}
 	switch {
 	case !list.Complete:

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
@@ -87,12 +88,13 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 			printFinding(w, l.Finding())
 		}
 		op.printBlocked(w, r.Blocked)
-		op.printSurvey(w, r.Survey)
+		op.printSurvey(w, r.Survey, len(r.Blocked.Queues) > 0)
 		o.printDeadLetters(w, op, letters)
 		switch {
 		case r.problems() != "":
 		case r.Complete:
 			fmt.Fprintf(w, "No dead letter is open, and no key has been running or retrying for %v.\n", o.olderThan)
+			fmt.Fprintln(w, "To find messages that no consumer has received: dedupctl audit -c", shellQuote(op.file))
 		default:
 			fmt.Fprintln(w, "Nothing was found in the sources that could be read.")
 		}
@@ -119,13 +121,16 @@ func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *admin.Admin, 
 	return err
 }
 
-func (op *operator) printSurvey(w io.Writer, survey admin.Survey) {
+func (op *operator) printSurvey(w io.Writer, survey admin.Survey, anyBlocked bool) {
 	group := func(g admin.Group, what, when, verb string) {
 		if g.Count == 0 {
 			return
 		}
 		fmt.Fprintf(w, "%d %s\n", g.Count, what)
 		printSome(w, g.Oldest, g.Count)
+		if anyBlocked {
+			when += ", and it blocks no queue"
+		}
 		op.printRemedy(w, when, verb, "KEY")
 		fmt.Fprintln(w)
 	}
@@ -146,7 +151,10 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 			g.Oldest = g.Oldest[:min(g.Count, lettersShown)]
 		}
 		printSome(w, g.Oldest, g.Count)
-		if !letters.ReplayTogether {
+		switch {
+		case g.Error == dedup.ClassOf(dedup.ErrConflict): // A replay would only cause the same conflict again.
+			fmt.Fprintf(w, "  to compare the messages of a key: dedupctl get -c %s KEY --body\n", shellQuote(op.file))
+		case !letters.ReplayTogether:
 			op.printRemedy(w, "these are dead letters; when the cause is fixed", "replay",
 				"--status dead --error "+shellQuote(g.Error)+o.scope(op, g.Oldest[0]))
 		}
