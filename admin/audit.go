@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -151,6 +152,8 @@ type auditor struct {
 	undecided   []*auditItem
 	explained   int // how many of undecided count against maxExplained
 	read, total int
+
+	openLetters map[inventory.ID]bool // the open dead letters that the store listed before the first pass
 }
 
 // auditItem is a message without its body.
@@ -192,7 +195,8 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 
 func (au *auditor) run(ctx context.Context) error {
 	recheck := time.Now().Add(cmp.Or(au.options.Recheck, settings.AuditRecheck))
-	for _, step := range []func(context.Context) error{au.loadHistory, au.noteOmissions, au.firstPass, au.check} {
+	steps := []func(context.Context) error{au.loadHistory, au.noteOmissions, au.loadOpenLetters, au.firstPass, au.check}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -208,6 +212,19 @@ func (au *auditor) run(ctx context.Context) error {
 		au.decide(it, auditUnaccounted, "")
 	}
 	return nil
+}
+
+// loadOpenLetters lets triage tell a dead letter from a pending message. The offset cannot, because an earlier message
+// of the queue may hold it back.
+func (au *auditor) loadOpenLetters(ctx context.Context) error {
+	list, err := inventory.Read(ctx, au.database, au.reader.application)
+	au.openLetters = map[inventory.ID]bool{}
+	for _, e := range list.Entries {
+		if e.Dead() && e.State == inventory.Open {
+			au.openLetters[e.ID()] = true
+		}
+	}
+	return err
 }
 
 // noteOmissions reports the messages that the audit should check but will not read.
@@ -349,7 +366,7 @@ func (au *auditor) triage(it *auditItem, q store.DoneQuery) {
 		au.decide(it, auditFiltered, "")
 	case done && !it.fingerprint.ConflictsWith(q.Fingerprint):
 		au.decide(it, auditDone, "")
-	case it.queue.Committed >= 0 && it.offset >= it.queue.Committed:
+	case it.queue.Committed >= 0 && it.offset >= it.queue.Committed && !au.openLetters[it.inventoryID()]:
 		au.decide(it, auditPending, "")
 	case done && t.skipsConflicts(it):
 		au.decide(it, auditDone, "its key is done with another fingerprint")

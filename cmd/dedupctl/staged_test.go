@@ -301,6 +301,18 @@ var stagedIncidents = []stagedIncident{
 
 	// Messages that are late.
 	{
+		name: "a dead letter is behind a handler that hangs",
+		stage: func(w *world) {
+			w.start()
+			w.reach("running", "hang")
+			w.send("reject", "--count=4")
+		},
+		truth:  truth{pending: 1, running: 1, dead: 4, counted: 4},
+		stuck:  answer{1, `4 dead: exit status 65`},
+		doctor: answer{0, `warning +dead letters`},
+		get:    answer{0, `status: +running`},
+	},
+	{
 		name: "a key fails again and again",
 		stage: func(w *world) {
 			w.start()
