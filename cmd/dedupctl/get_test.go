@@ -39,10 +39,10 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.says(t, 4, "get 订单2 --depth 1", "only the latest 1 ")
 
 		s.consume(t, `test $DEDUP_KEY != 订单1 || test -e fixed`)
-		s.answers(t, "get 订单1", `status: +dead since`, ` 1 +yes +\S+::订单1\n$`)
+		s.answers(t, "get 订单1", `status: +dead since`, ` 1 +yes +\S+::订单1\n\n.*open dead letters: 1\..*\n$`)
 		s.write(t, "fixed", "")
 		s.produce(t, "K", "--body", body+"\u009b\x7f\u202e\U000e0041"+`"}`)
-		s.answers(t, "get 订单1", `status: +done since`, ` 1 +yes .*\n.* 0 +no .*\n$`)
+		s.answers(t, "get 订单1", `status: +done since`, ` 1 +yes .*\n.* 0 +no .*\n\n.*need no replay.*\n$`)
 		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70038 bytes:\n`+body+`\\u009b2J\\xff"\}`)
 		matches(t, s.ctl(t, 0, "get", "订单1", "--body", "-o", "json"), `"status":"done".*\n\{"messages":`,
 			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`,
