@@ -30,7 +30,7 @@ const (
 
 // sameStepKey warns that running a key again does not repeat a call that has an idempotency key.
 const sameStepKey = "The business key and StepKey stay the same, so a service that has seen them skips the call, " +
-	"even after a refund. To charge a corrected amount, send a message with a new business key."
+	"even after a refund."
 
 // Effect tells the person who confirms the action what it does. It is "" for an unknown action.
 func (a Action) Effect() string {

@@ -21,9 +21,9 @@ func (m *Message) conflictsWith(r store.Record) bool {
 // conflictError refuses the replay of a conflicting message. The replay would replace the record of another message,
 // or continue its steps, and the operator may not know that.
 func conflictError(m *Message) error {
-	return fmt.Errorf("message %s has another fingerprint than the message that ran: to run it, undo the earlier "+
-		"work, forget the key and repeat the replay; to replay another message, use --message-id. %s",
-		printable(m.ID, ""), sameStepKey)
+	return fmt.Errorf("message %s has another fingerprint than the message that ran: if it is wrong, dismiss it; "+
+		"if it is right, undo the earlier work, send a message with a new business key, and dismiss this one; "+
+		"to replay another message, use --message-id", printable(m.ID, ""))
 }
 
 // markConflicts sets Conflict in each message that has another fingerprint than the record of its key.

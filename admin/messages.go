@@ -37,6 +37,7 @@ var ErrOtherConsumer = errors.New("the key has another application or topic than
 func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 
 // Messages searches the broker for the messages with the business key k.ID, and returns up to 100, the oldest first.
+// It also returns those whose message ID is k.ID, even if they have no key.
 // The other parts of k narrow the search if they are set. It reads the latest depth messages of each queue; 0 means
 // 100,000. That can take minutes, so give ctx a deadline. Only Options.Topics are searched or, if there are none, the
 // topics that the consumers report. Any other topic or application is [ErrOtherConsumer].
@@ -60,6 +61,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message
 // those found so far with an error that wraps [ErrIncomplete].
 func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
 	messages, _, incomplete := a.finder.search(ctx, k, depth) // a message without a key has no record
+	messages = slices.DeleteFunc(messages, func(m Message) bool { return !m.has(k) })
 	const remedy = "the tags in this store cannot be listed, so give the whole key"
 	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
 		return nil, errors.Join(fmt.Errorf("no message tells the tag; %s: %w", remedy, errors.ErrUnsupported), incomplete)
@@ -104,7 +106,7 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 	search := query{keys: keys, depth: cmp.Or(depth, settings.ReplayDepth), all: true}
 	topics := search.topics()
 	withoutKey := map[uint64]bool{}
-	var full, foreign bool
+	var full, foreign, byMessageID bool
 	err = mf.scan(ctx, search, func(m Message) bool {
 		switch {
 		case k.Application != "" && m.Key.Bounded().Application != k.Bounded().Application:
@@ -112,6 +114,8 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 			return false
 		case !slices.Contains(topics, m.Key.Topic):
 			return true
+		case m.ID == k.ID && m.Key.ID != k.ID:
+			byMessageID = true
 		case m.Key.ID == "" && (m.Dead || m.Retries > 0):
 			withoutKey[m.Number] = true
 			return true
@@ -138,6 +142,9 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("the time is over; the broker is down or slow, or has many messages: %w", err)
+	}
+	if byMessageID {
+		clear(withoutKey) // They have other message IDs.
 	}
 	if full {
 		err = errors.Join(err, fmt.Errorf("more than %d messages have this key", maxMessages))

@@ -58,8 +58,8 @@ func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
 		change  admin.Change
 		want    string // in the error
 	}{
-		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, MessageID: "m2"}, "forget the key"},
-		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "forget the key"},
+		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, MessageID: "m2"}, "new business key"},
+		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "new business key"},
 		"replay of a conflict with steps":   {dedup.Permanent(errBug), admin.Change{Action: admin.Replay, MessageID: "m2"}, "--message-id"},
 		"replay of the dead letter":         {dedup.Permanent(errBug), replay, "made dead again"},
 		"a replay that is taken back":       {nil, admin.Change{Action: admin.Replay, MessageID: "m1"}, "made done again"},

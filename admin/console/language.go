@@ -161,4 +161,4 @@ var words = map[string]string{
 	admin.ErrChanged.Error(): "记录已经变化，请刷新后重试",
 }
 
-const sameStepKey = "业务键和 StepKey 不会改变，下游见过它们就会跳过这次调用，退款之后也是如此。要按修正后的金额扣款，请用新的业务键发送消息。"
+const sameStepKey = "业务键和 StepKey 不会改变，下游见过它们就会跳过这次调用，退款之后也是如此。"

@@ -31,10 +31,11 @@ var errorPhrases = []string{
 	"correct that setting in the consumers and here, or dismiss the message",
 	"请修正消费者和本页面的配置，或忽略这条消息",
 	" has another fingerprint than the message that ran: ", " 的指纹与已执行的消息不同：",
-	"to run it, undo the earlier work, forget the key and repeat the replay",
-	"如需执行，请先撤销之前的业务操作，删除记录后再重新执行",
-	"to replay another message, use --message-id. ",
-	"要执行其他消息，请用 dedupctl replay --message-id。",
+	"if it is wrong, dismiss it", "如果它有误，请忽略它",
+	"if it is right, undo the earlier work, send a message with a new business key, and dismiss this one",
+	"如果以它为准，请先撤销之前的业务操作，用新的业务键重发，再忽略这一条",
+	"to replay another message, use --message-id",
+	"要执行其他消息，请用 dedupctl replay --message-id",
 	"it is not an open dead letter", "它不是待处理的死信",
 	"no consumer would run it", "没有消费者会执行它",
 	"the key has another application or topic than this consumer: use the configuration of its own consumer",
@@ -59,5 +60,5 @@ var errorPhrases = []string{
 	"no consumer has confirmed that the queue has moved", "还没有消费者确认队列已恢复",
 	"; ", "；",
 	"The business key and StepKey stay the same, so a service that has seen them skips the call, " +
-		"even after a refund. To charge a corrected amount, send a message with a new business key.", sameStepKey,
+		"even after a refund.", sameStepKey,
 }

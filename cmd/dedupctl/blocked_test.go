@@ -21,6 +21,9 @@ func TestDeadLetterFreesTheQueueThatStuckShows(t *testing.T) {
 				out, _ := exec.Command(binary, "stuck", "--older-than", "1s", "-c", s.file).CombinedOutput()
 				return string(out)
 			}, "queue "+s.topic+`\S+ is blocked since`, why)
+			if body == `{}` {
+				s.answers(t, "doctor", "warning +order: blocked queues: 1")
+			}
 			line := "dead-letter " + strings.ReplaceAll(hint.FindStringSubmatch(listed)[1], "'", "")
 			s.says(t, 2, line, "add --yes")
 			s.says(t, 0, line+" --dry-run", why)

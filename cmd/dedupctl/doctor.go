@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
@@ -23,7 +24,7 @@ func (t *tool) doctor() *cobra.Command {
 			var problem string
 			var unseen error
 			checks := []func(context.Context) []dedup.Finding{
-				op.checkFile, op.checkStore, op.checkBroker, op.checkLag, op.checkDeadLetters,
+				op.checkFile, op.checkStore, op.checkBroker, op.checkLag, op.checkBlocked, op.checkDeadLetters,
 			}
 			for _, check := range checks {
 				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -110,6 +111,23 @@ func (op *operator) checkBroker(ctx context.Context) []dedup.Finding {
 		return []dedup.Finding{diag.Unchecked("broker", err)}
 	}
 	return op.broker.Examine(ctx)
+}
+
+// checkBlocked warns of the ordered queues that "dedupctl stuck" lists.
+func (op *operator) checkBlocked(ctx context.Context) []dedup.Finding {
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil // checkStore has reported why
+	}
+	blocked, err := a.Blocked(ctx, "", settings.BlockedAfter)
+	if err != nil {
+		return []dedup.Finding{diag.Unchecked("order", err)}
+	}
+	if len(blocked.Queues) == 0 {
+		return nil
+	}
+	return []dedup.Finding{diag.Found("order", "blocked queues: %d", len(blocked.Queues)+blocked.More).
+		If(true, diag.Warning, "their later messages wait", "dedupctl stuck")}
 }
 
 func (op *operator) checkDeadLetters(ctx context.Context) (all []dedup.Finding) {

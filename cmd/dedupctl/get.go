@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -31,7 +32,7 @@ type getFlags struct {
 
 func (t *tool) get() *cobra.Command {
 	var g getFlags
-	c, _ := t.inspect("get [ID|KEY]", "Show what happened to an order: its record and its messages", g.run)
+	c, _ := t.inspect("get [ID|KEY|MESSAGE-ID]", "Show what happened to an order: its record and its messages", g.run)
 	c.Example = "  dedupctl get -c consumer.yaml A42\n  dedupctl get -c consumer.yaml billing:orders:paid:A42 --body"
 	g.keys.keyFlags(c)
 	g.keys.tagFlag(c)
@@ -42,7 +43,7 @@ func (t *tool) get() *cobra.Command {
 	return c
 }
 
-// run prints the record before it contacts the broker, which may be slow or down.
+// run prints an existing record before it contacts the broker, which may be slow or down.
 func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	args, err := g.keys.takeID(args)
 	switch {
@@ -76,23 +77,36 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 		}
 	}
 	if len(entries) == 0 || (entries[0].Status == admin.Absent && entries[0].Cached == "") {
-		result = op.explainNoRecord(ctx, a, k)
-	} else if err := op.printRecords(entries); err != nil {
+		return g.showWithoutRecord(ctx, op, a, k)
+	}
+	if err := op.printRecords(entries); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent }) {
 		op.warn(op.checkCoverage(ctx, a, k.Application, "")) // the key may have run before a loss, too
 	}
-	if g.timeout == 0 {
-		return result
-	}
-	return cmp.Or(g.listMessages(ctx, op, k), result)
+	_, err = g.listMessages(ctx, op, k)
+	return cmp.Or(err, result)
 }
 
-// explainNoRecord says that k has no record, and why it may have run anyway. It returns errNoRecord only if the store
-// would have the record of a run within the retention.
-func (op *operator) explainNoRecord(ctx context.Context, a *admin.Admin, k store.Key) error {
-	if doubt := op.checkCoverage(ctx, a, k.Application, k.Topic); doubt != nil {
+// showWithoutRecord lists the messages of k. Unless k.ID turns out to be a message ID, it then says that k has no
+// record, and why it may have run anyway. It returns errNoRecord only if the store would have the record of a run
+// within the retention.
+func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin.Admin, k store.Key) error {
+	doubt := op.checkCoverage(ctx, a, k.Application, k.Topic)
+	found, err := g.listMessages(ctx, op, k)
+	hasKey := func(m admin.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }
+	switch {
+	case err != nil:
+		return err
+	case len(found) > 0 && !slices.ContainsFunc(found, hasKey):
+		fmt.Fprintln(op.stderr, "dedupctl: this is a message ID. If the message has a KEY, get that to see its record.")
+		return nil
+	case len(found) == 0:
+		fmt.Fprintln(op.stderr, "dedupctl: the ID is taken as a business key. If it is a message ID, "+
+			"the following says nothing about that message.")
+	}
+	if doubt != nil {
 		fmt.Fprintf(op.stderr, "dedupctl: no record in this store, but %v. "+
 			"A record may have expired: a done key is kept for %s.\n",
 			doubt, describeRetentions(a.Retentions(k.Topic)))
@@ -158,7 +172,11 @@ func describe(w io.Writer, e admin.Entry) {
 	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", report.FormatTime(e.LeaseEnds), rounded(r.LeaseLeft))
-	line(e.Error != "", "last error", "%s", e.Error)
+	if e.Status == admin.Done && e.Error == dedup.ClassOf(dedup.ErrConflict) {
+		line(true, "conflict", "another message with this key had another fingerprint")
+	} else {
+		line(e.Error != "", "last error", "%s", e.Error)
+	}
 	line(e.ErrorText != "", "error text", "%s", e.ErrorText)
 	for _, s := range e.Steps() {
 		line(true, "step", "%s", describeStep(s))

@@ -34,7 +34,7 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.produce(t, "K", "--body", body+"\u009b2J\xff\"}"+strings.Repeat(" ", 70_000))
 		s.produce(t, "K", "--count", "4", "--body", `{"no":"{key}"}`)
 		s.says(t, 4, "get 订单1", "expired: a done key is kept for 24h0m0s in "+s.topic) // no consumer has reported yet
-		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n.*may have run\n$`)
+		s.answers(t, "get 订单1", `no record`, ` UTC\S* +0 +no +\S+::订单1\n.*no record.*\n.*may have run\n$`)
 		s.says(t, 4, "get 订单2", "has no message")
 		s.says(t, 4, "get 订单2 --depth 1", "only the latest 1 ")
 
@@ -79,7 +79,7 @@ func TestGetAndThePageShowAConflict(t *testing.T) {
 		s.produce(t, "K", "--body", `{"amount":10}`)
 		s.answers(t, "get K", `status: +done`)
 		s.produce(t, "K", "--body", `{"amount":99}`)
-		s.answers(t, "get K", `status: +done`, `last error: +conflict`, ` yes +\S+::K\n\nConflict: \S+ has another fingerprint`)
+		s.answers(t, "get K", `status: +done`, `conflict: +another message`, ` yes +\S+::K\n\nConflict: \S+ has another fingerprint`)
 		matches(t, s.ctl(t, 0, "get", "K", "-o", "json"), `"dead_letter":false,"body_bytes".*"dead_letter":true,"conflict":true`)
 		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)in the dead-letter queue.*its fingerprint differs`)

@@ -62,6 +62,10 @@ func TestEveryKindOfDeadLetterIsListedAndCanBeReplayedOrDismissed(t *testing.T) 
 		}
 		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		shows(t, func() string { return v.text(http.Get(v.site + "letters")) }, append(open["C"], keyless...)...)
+		s.says(t, 1, "stuck", "these cannot run without a key")
+		s.says(t, 0, "get --timeout 2m --body "+keyless[0], `{"number":"N-`)
+		s.says(t, 0, "get --timeout 2m "+open["C"][0], "this is a message ID")
+		shows(t, func() string { return v.text(http.Get(v.site + "find?q=" + keyless[0])) }, "has no readable key")
 		s.says(t, 1, "replay -y --reason=r --message-id "+open["C"][0], "another fingerprint")
 		s.says(t, 0, "dismiss -y --reason=r "+open["C"][0], "1 of 1 changed")
 		s.says(t, 1, "dismiss -y --reason=r "+open["C"][0], "no open dead letter")

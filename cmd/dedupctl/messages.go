@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,17 +38,20 @@ type listedMessage struct {
 	Truncated  bool      `json:"body_truncated,omitempty"`
 }
 
-// listMessages prints the messages that the broker has with a key. It returns an error only if the output fails,
+// listMessages prints and returns the broker's messages with a key. It returns an error only if the output fails,
 // because the exit code of "dedupctl get" tells about the record.
-func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) error {
+func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) ([]admin.Message, error) {
+	if g.timeout == 0 {
+		return nil, nil
+	}
 	if why := op.cannotSearch(); why != "" {
 		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed: "+why)
-		return nil
+		return nil, nil
 	}
 	found, err := g.search(ctx, op, k)
 	if errors.Is(err, admin.ErrOtherConsumer) {
 		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed:", err)
-		return nil
+		return nil, nil
 	}
 	list := messageList{Messages: []listedMessage{}, Complete: err == nil}
 	if err != nil {
@@ -60,18 +64,18 @@ func (g *getFlags) listMessages(ctx context.Context, op *operator, k store.Key) 
 		list.OpenLetters = g.countOpenLetters(ctx, op, k)
 	}
 	if err := op.print(list, func(w io.Writer) { printMessages(w, list) }); err != nil {
-		return err
+		return nil, err
 	}
 	if !g.bodies || op.format == "json" {
-		return nil
+		return found, nil
 	}
 	for _, m := range found { // not through op.print, which would replace the tabs of a body
 		_, err := fmt.Fprintf(op.stdout, "\nbody of %s, %d of %d bytes:\n%s\n", m.ID, len(m.Body), m.Size, m.Text())
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // countOpenLetters returns how many open dead letters have the key, or nil if that is unknown.
@@ -116,6 +120,9 @@ func (g *getFlags) listed(m admin.Message) listedMessage {
 		ID: m.ID, Key: m.Key.String(), Sent: report.Local(m.Sent), Retries: m.Retries, DeadLetter: m.Dead, Size: m.Size,
 		Conflict: m.Conflict, Truncated: g.bodies && len(m.Body) < m.Size,
 	}
+	if m.Key.ID == "" {
+		l.Key = ""
+	}
 	switch {
 	case g.bodies && utf8.Valid(m.Body):
 		l.Text = string(m.Body)
@@ -126,6 +133,9 @@ func (g *getFlags) listed(m admin.Message) listedMessage {
 }
 
 func printMessages(w io.Writer, list messageList) {
+	if slices.ContainsFunc(list.Messages, func(m listedMessage) bool { return m.Retries > 0 }) {
+		fmt.Fprintln(w, "\nRETRIES counts the broker's redeliveries of one message; attempts counts the runs of the key.")
+	}
 	if len(list.Messages) > 0 {
 		fmt.Fprintln(w, "\nMESSAGE ID\tSENT\tRETRIES\tDEAD LETTER\tKEY")
 	}
@@ -137,7 +147,7 @@ func printMessages(w io.Writer, list messageList) {
 		case !list.Complete:
 			dead = "not seen"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, report.FormatTime(m.Sent), m.Retries, dead, m.Key)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, report.FormatTime(m.Sent), m.Retries, dead, cmp.Or(m.Key, "-"))
 	}
 	for _, m := range list.Messages {
 		if m.Conflict {

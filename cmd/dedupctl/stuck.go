@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -147,6 +148,7 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 	}
 	for _, g := range letters.Groups() {
 		fmt.Fprintf(w, "%d dead: %s\n", g.Count, g.Error)
+		anyKey := slices.ContainsFunc(g.Oldest, func(e admin.Entry) bool { return e.Key.ID != "" })
 		if !o.all {
 			g.Oldest = g.Oldest[:min(g.Count, lettersShown)]
 		}
@@ -154,6 +156,9 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 		switch {
 		case g.Error == dedup.ClassOf(dedup.ErrConflict): // A replay would only cause the same conflict again.
 			fmt.Fprintf(w, "  to compare the messages of a key: dedupctl get -c %s KEY --body\n", shellQuote(op.file))
+		case !anyKey:
+			fmt.Fprintf(w, "  these cannot run without a key; to read one: dedupctl get -c %s MESSAGE-ID --body\n",
+				shellQuote(op.file))
 		case !letters.ReplayTogether:
 			op.printRemedy(w, "these are dead letters; when the cause is fixed", "replay",
 				"--status dead --error "+shellQuote(g.Error)+o.scope(op, g.Oldest[0]))
@@ -165,7 +170,7 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 	if letters.ReplayTogether {
 		op.printRemedy(w, "to keep their order, replay them together", "replay", "--status dead"+scope)
 	}
-	op.printRemedy(w, "to run one", "replay", "--message-id MESSAGE-ID"+scope)
+	op.printRemedy(w, "to run one that has a key and no conflict", "replay", "--message-id MESSAGE-ID"+scope)
 	op.printRemedy(w, "if one need not run", "dismiss", "MESSAGE-ID"+scope)
 }
 

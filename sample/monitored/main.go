@@ -80,7 +80,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	for n := 0; ctx.Err() == nil; n++ {
 		order := n - n/5 // every fifth message is a duplicate
 		k := store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
-		d := dedup.Delivery{Key: k}
+		d := dedup.Delivery{Key: k, MessageID: fmt.Sprint("M", n)}
 		result := l.Deliver(ctx, d, func(context.Context) error { return charge(order) })
 		if result.Dead() {
 			l.MarkDead(ctx, d, result)

@@ -182,7 +182,7 @@ func replayConflict(f *Fixture, id string) {
 		f.Must(a.Apply(f.Context(), c, []admin.Entry{e}, func(r admin.Result) { failed = r.Err }))
 		return failed
 	}
-	if err := apply(admin.Replay, admin.Done); err == nil || !strings.Contains(err.Error(), "forget the key") {
+	if err := apply(admin.Replay, admin.Done); err == nil || !strings.Contains(err.Error(), "new business key") {
 		f.Fatalf("replay of a conflict: got %v, want a refusal", err)
 	}
 	f.Must(apply(admin.Forget, admin.Done))
