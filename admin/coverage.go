@@ -100,8 +100,7 @@ func (c Coverage) Warning() string {
 // consumers ran, because only that loss is certain.
 func (c Coverage) finding() dedup.Finding {
 	level := diag.Unknown
-	// Each consumer computes Loss from an age that the store reports, so a slow reply can move it past Since.
-	if !c.Loss.IsZero() && c.Loss.Sub(c.Since) < callTimeout {
+	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
 		level = diag.Problem
 	}
 	fix := "ask your own database before you replay an older order; this finding ends after one retention"
