@@ -425,8 +425,9 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*3 {
-			t.Errorf("got %d scans, want 5 each for the survey, dead letters and keys, and none after the visitors have left", s.scans.Load())
+		if time.Sleep(time.Hour); s.scans.Load() != 5*4 {
+			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters and keys, "+
+				"and none after the visitors have left", s.scans.Load())
 		}
 	})
 }

@@ -95,6 +95,7 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 		case r.problems() != "":
 		case r.Complete:
 			fmt.Fprintf(w, "No dead letter is open, and no key has been running or retrying for %v.\n", o.olderThan)
+			fmt.Fprintln(w, "Dead letters that are over 14 days old and deleted from the broker cannot be seen.")
 			fmt.Fprintln(w, "To find messages that no consumer has received: dedupctl audit -c", shellQuote(op.file))
 		default:
 			fmt.Fprintln(w, "Nothing was found in the sources that could be read.")
