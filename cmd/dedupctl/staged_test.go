@@ -549,6 +549,10 @@ func (in stagedIncident) check(w *world) {
 	command("stuck --older-than 0s", in.stuck, map[string]int{
 		`open dead letters: (\d+)`: in.dead, `running for long: (\d+)`: in.running, `retrying: (\d+)`: in.failing,
 	})
+	if w.broker == "proxy" && w.consumer != nil && in.doctor.code == 0 {
+		in.doctor.code = 4
+		command("doctor", answer{4, "a proxy never tells them"}, map[string]int{`\nunknown `: 1})
+	}
 	command("doctor", in.doctor, map[string]int{`dead letters: (\d+) open`: in.dead})
 	command("get K", in.get, nil)
 

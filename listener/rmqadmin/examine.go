@@ -124,7 +124,11 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
 	for id := range ids {
 		subscriptions[id], err = b.subscriptions(ctx, master, group, id)
 		if err != nil {
-			return []dedup.Finding{names, diag.Unchecked("subscriptions", err)}
+			unchecked := diag.Unchecked("subscriptions", err)
+			if rmq.HasCode(err, remoting.NotSupported) {
+				unchecked.Fix = "a proxy never tells them: check that all consumers have the same topics and tags"
+			}
+			return []dedup.Finding{names, unchecked}
 		}
 	}
 	return []dedup.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
