@@ -341,7 +341,7 @@ var stagedIncidents = []stagedIncident{
 			w.edit("kafka: {", "kafka: {session_timeout: 10s, ")
 			w.start()
 			w.send("hang")
-			w.await("stuck --older-than 0s", "1 running")
+			w.await("stuck --older-than 0s", "::K +running") // A report names a run only after its first second.
 			w.stop(syscall.SIGKILL)
 		},
 		truth:  truth{pending: 1, failing: 1},

@@ -59,7 +59,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &fixture{records: &fakeStore{Store: mem}}
+	b := &fixture{records: &fakeStore{Store: mem, get: mem.Get}}
 	b.l, err = listener.NewDedupConcurrentListener("shop", b.records, listener.Options{
 		Key:   key.Keys(),
 		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&b.log, nil))},
