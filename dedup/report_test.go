@@ -40,7 +40,7 @@ func TestOperatorsSeeTheCountsAndTheLastErrorOfAKey(t *testing.T) {
 			for range 2 {
 				b.Do(t.Context(), first.Key, dedup.Policy{Mode: dedup.Shadow}, succeed)
 			}
-		}, report.Counts{Ran: 2, Prevented: 1}, ""},
+		}, report.Counts{Ran: 2, Prevented: 1, Shadow: 2}, ""},
 		"a dead letter comes again": {func(t *testing.T, b *fixture) {
 			for range 2 {
 				b.Deliver(t.Context(), first, returning(dedup.Permanent(bug)))
