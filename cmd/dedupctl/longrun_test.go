@@ -26,6 +26,7 @@ import (
 )
 
 // The long form is: go test ./cmd/dedupctl -run AmongManyMessages -messages 1000000 -parallel 1 -v
+// On two cores it misses the rate on Kafka, where computing a key takes longer than fetching a record.
 var longRun = flag.Int("messages", 3000, "how many messages the long runs read; a million checks memory and rate too")
 
 var silenceClients = sync.OnceFunc(func() { open.LogTo(slog.New(slog.DiscardHandler)) })
