@@ -414,6 +414,21 @@ func TestASelectionOfTheLongestKeysIsAccepted(t *testing.T) {
 	}
 }
 
+func TestAKeyCountsAsChangedEvenIfItsQueueMayStillWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "ann") // Its consumer has more blocked queues than it lists.
+		s.add(t, store.StatusDead, order("A1"))
+		form := "action=mark-done&reason=r&key=" + order("A1").String()
+		_, body := s.ask(t.Context(), "POST", "/confirm", form)
+		_, seen, _ := strings.Cut(body, `name="seen" value="`)
+		seen, _, _ = strings.Cut(seen, `"`)
+		_, body = s.ask(t.Context(), "POST", "/change", form+"&seen="+seen)
+		if !strings.Contains(body, "1 of 1 changed") || !strings.Contains(body, admin.ErrStillBlocked.Error()) {
+			t.Errorf("got %s, want the change and a warning about the queue", body)
+		}
+	})
+}
+
 func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")

@@ -127,9 +127,10 @@ func (c *console) change(ctx context.Context, v *view) error {
 	defer c.letters.expire()
 	defer c.lists.expire()
 	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) {
-		if r.Err == nil {
+		if r.Err == nil || errors.Is(r.Err, admin.ErrStillBlocked) { // The key has changed even if its queue still waits.
 			v.Change.Made++
-		} else if len(v.Change.Failed) < maxShown {
+		}
+		if r.Err != nil && len(v.Change.Failed) < maxShown {
 			v.Change.Failed = append(v.Change.Failed, r)
 		}
 	})
