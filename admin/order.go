@@ -106,7 +106,7 @@ func (g stoppedGroups) addFailed(changes []keyChange) {
 	}
 }
 
-// refuse sets an error on each change whose group is stopped.
+// refuse sets an error on each replay that would overtake an earlier message whose own replay has not finished.
 func (g stoppedGroups) refuse(changes []keyChange) {
 	for i := range changes {
 		if s := &changes[i]; s.Err == nil && s.orderGroup != "" && (g[s.orderGroup] || g[s.Entry.Key.Topic]) {
