@@ -40,7 +40,7 @@ func (nativeFormat) layout() *layout {
 }
 
 func (nativeFormat) newScopes(metadata *metadataStore) scopeRegistry {
-	s := &hashedScopes{metadata: metadata}
+	s := &hashedScopes{metadata: metadata, saving: make(chan struct{}, 1)}
 	s.cache.Store(new(scopeCache))
 	return s
 }

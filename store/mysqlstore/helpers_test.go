@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -139,4 +140,27 @@ func renewals(all []store.Claim) (held []store.Renewal) {
 		held = append(held, store.Renewal{Key: c.Key, Owner: c.Owner})
 	}
 	return held
+}
+
+// holding executes statements that take locks, and keeps the locks until unlock or the end of the test.
+func holding(t testing.TB, db *sql.DB, statements ...string) (unlock func()) {
+	t.Helper()
+	conn, err := db.Conn(within(t, ample))
+	if err != nil {
+		t.Fatal(err)
+	}
+	execute := func(statements ...string) {
+		for _, statement := range statements {
+			if _, err := conn.ExecContext(context.Background(), statement); err != nil {
+				t.Errorf("%s: %v", statement, err)
+			}
+		}
+	}
+	unlock = sync.OnceFunc(func() {
+		defer conn.Close()
+		execute("ROLLBACK", "UNLOCK TABLES")
+	})
+	t.Cleanup(unlock)
+	execute(statements...)
+	return unlock
 }

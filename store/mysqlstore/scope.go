@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -42,6 +43,11 @@ type scopeCache struct {
 	refreshing atomic.Bool // a caller is reading a newer copy, so the others need not
 }
 
+// covers reports whether the cache has the names of all scopes in which the calls may insert records.
+func (s *scopeCache) covers(calls []*call) bool {
+	return !slices.ContainsFunc(calls, func(c *call) bool { return lacksScope(s.names, c) })
+}
+
 // scopeRegistry keeps the names of the scopes of a table.
 type scopeRegistry interface {
 	// register makes sure that the table has the names of the scopes in which the calls may insert records. It returns
@@ -61,18 +67,19 @@ func (noScopes) read(context.Context) (map[string]scopeNames, error) { return ni
 type hashedScopes struct {
 	metadata *metadataStore
 	cache    atomic.Pointer[scopeCache]
+	saving   chan struct{} // holds a value while a caller reads and saves names
 }
 
 func (s *hashedScopes) register(ctx context.Context, calls []*call) []*call {
 	cache := s.cache.Load()
-	if !slices.ContainsFunc(calls, func(c *call) bool { return lacksScope(cache.names, c) }) {
+	if cache.covers(calls) {
 		if time.Since(cache.readAt) < scopeRefresh || !slices.ContainsFunc(calls, (*call).mayInsert) ||
 			!cache.refreshing.CompareAndSwap(false, true) {
 			return calls
 		}
 		defer cache.refreshing.Store(false)
 	}
-	if err := s.save(ctx, calls); err != nil {
+	if err := s.saveInTurn(ctx, calls, cache); err != nil {
 		setErrors(calls, err)
 	}
 	return batcher.Filter(calls, func(c *call) bool { return c.err == nil })
@@ -81,6 +88,21 @@ func (s *hashedScopes) register(ctx context.Context, calls []*call) []*call {
 // lacksScope reports whether the call may insert a record whose scope is not among the known ones.
 func lacksScope(known map[string]scopeNames, c *call) bool {
 	return c.mayInsert() && known[c.columns[0]] != scopeNames{c.parts.Application, c.parts.Topic}
+}
+
+// saveInTurn lets one caller at a time save, unless another one has replaced the cache that it saw and has saved its
+// names. Otherwise the first calls of a scope would all write the same row, and wait for each other's commits.
+func (s *hashedScopes) saveInTurn(ctx context.Context, calls []*call, seen *scopeCache) error {
+	select {
+	case s.saving <- struct{}{}:
+	case <-ctx.Done():
+		return neterr.NotSent(ctx.Err())
+	}
+	defer func() { <-s.saving }()
+	if cache := s.cache.Load(); cache != seen && cache.covers(calls) {
+		return nil
+	}
+	return s.save(ctx, calls)
 }
 
 // save adds the names that the table lacks for the calls, and renews the cache. It sets the error of each call

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,4 +144,39 @@ func rowsRead(t *testing.T, db *sql.DB) (n int) {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// Another consumer has written the names of the scope, and its commit is slow.
+func TestATransactionIsBusyWhileTheNamesOfItsScopeAreLocked(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
+		k := newKey()
+		if err := over(t, b.db, strings.Trim(b.s.Table(), "`")).SaveScope(t.Context(), k, k.Application, k.Topic); err != nil {
+			t.Fatal(err)
+		}
+		executes(t, b.db, "UPDATE %s SET expire_time = 0", b.s.Table())
+		unlock := holding(t, b.db, "BEGIN", "UPDATE "+b.s.Table()+" SET expire_time = 1")
+		b.answersTx(k, store.Busy)
+		unlock()
+		b.answersTx(k, store.Claimed)
+	})
+}
+
+func TestOneCallerAtATimeSavesTheNamesOfAScope(t *testing.T) {
+	t.Parallel()
+	const save = "'METADATA',X''"
+	onFake(t, "the first one hangs", script{save: {silence{}, 1}}, func(t *testing.T, f *fakeServer) {
+		nothing := func(*sql.Tx) error { return nil }
+		first, cancel := context.WithCancel(t.Context())
+		go f.transact(first, nothing)
+		f.wantSent(save, 1)
+		for range 8 {
+			go f.transact(t.Context(), nothing)
+		}
+		f.wantSent(save, 1)
+		cancel()
+		f.wantSent(save, 2)
+		f.wantSent(sqlInsert, 8)
+	})
 }

@@ -35,6 +35,9 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
 	}
 	if len(tr.scopes.register(ctx, []*call{&x.record})) == 0 {
+		if isLockTimeout(x.record.err) { // Another consumer may be saving the names of the same scope.
+			return lockedResult(), nil
+		}
 		return store.ClaimResult{}, tr.pool.transactFailed(x.record.err, store.NotApplied)
 	}
 	v, err := tr.beginWithRecord(ctx, x)
