@@ -19,10 +19,14 @@ go_test() { go test -json -vet=off -count=1 -timeout 20m "$@"; }
 # summarize FLAG... turns the output of go_test into a line for each package, the failures and a total.
 summarize() { scripts/tool.sh gotestsum --format-hide-empty-pkg --hide-summary skipped "$@" --raw-command -- cat; }
 
-# use_servers starts the servers that are not running, and exports their addresses.
+# use_servers starts the servers that are not running, and exports their addresses. If a server does not start,
+# the reason goes into the table of verdicts, because a long log is often cut at the top.
 use_servers() {
-  local exports
-  scripts/services.sh up || return 1
+  local exports log=$results/services-$BASHPID.log
+  if ! scripts/services.sh up 2>&1 | tee "$log" >&2; then
+    tail -n 30 "$log" | sed 's/^/    /' >>"$verdicts"
+    return 1
+  fi
   exports=$(scripts/services.sh env strict) || return 1
   eval "$exports"
 }

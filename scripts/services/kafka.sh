@@ -2,6 +2,7 @@
 # The Kafka node of services.sh, which reads this file.
 
 kafka_lib=$downloads/kafka-$(sed -n 's/.*<kafka.version>\(.*\)<.*/\1/p' "$conf/kafka.xml")
+kafka_cluster_id=ZGVkdXAtdGVzdC1rYWZrYQ # Any 16 bytes in Base64 will do, unless the text begins with "-".
 
 start_kafka() {
   local controller=127.0.0.1:$((kafka_port + 1)) folder=$data/kafka java
@@ -16,7 +17,7 @@ start_kafka() {
   # Kafka stores its ports in the data folder, and they may have changed. No test needs the old records.
   rm -rf "$folder/data"
   logged kafka-format "$java" -cp "$kafka_lib/*" kafka.tools.StorageTool format --standalone \
-    -t "$(head -c 16 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=')" -c "$folder/kafka.conf"
+    -t "$kafka_cluster_id" -c "$folder/kafka.conf"
   launch kafka "$java" -Xmx512m -XX:+UseSerialGC -cp "$kafka_lib/*" kafka.Kafka "$folder/kafka.conf"
 }
 
