@@ -25,7 +25,7 @@ func auditAfterReset(f *Fixture) {
 	c := f.Consume()
 	before := len(f.SendOrders("before", total/2))
 	f.Await("the first half", func() bool { return len(f.Runs()) == before })
-	f.Must(c.Stop())
+	f.stopAtTheEnd(c)
 	f.awaitAudit(before)
 
 	distance := max(total/1000, 5)

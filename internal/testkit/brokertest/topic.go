@@ -92,8 +92,17 @@ func consumeAndStop(f *Fixture, n int) (finished []string) {
 	c := f.Consume()
 	finished = f.SendOrders("finished", n)
 	f.AwaitRuns(1, finished...)
-	f.Must(c.Stop())
+	f.stopAtTheEnd(c)
 	return finished
+}
+
+// stopAtTheEnd stops a consumer that has run all messages of the first queue, and leaves the offset at the queue's end.
+func (f *Fixture) stopAtTheEnd(c Consumer) {
+	f.Helper()
+	if d, ok := f.Driver.(interface{ AwaitCommit() }); ok {
+		d.AwaitCommit()
+	}
+	f.Must(c.Stop())
 }
 
 func trimmedWhileDown(f *Fixture) {

@@ -335,6 +335,16 @@ func TestClientDoesNotWaitForAHeartbeatInShutdown(t *testing.T) {
 	t.Error("Shutdown has waited for the heartbeat every time")
 }
 
+func TestClientDoesNotWaitForItsLastCommit(t *testing.T) {
+	f := newFixture(t, "A-1")
+	for range 3 { // On a busy machine, a shutdown may take that long for other reasons.
+		if !f.waitsForCommit(push.Stopper.Shutdown) {
+			return
+		}
+	}
+	t.Error("Shutdown has waited for the commit every time")
+}
+
 func TestClientStaysInItsGroupAfterShutdown(t *testing.T) {
 	f := newFixture(t)
 	instance := store.NewOwner().String()

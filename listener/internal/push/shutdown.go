@@ -7,9 +7,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
@@ -39,8 +43,9 @@ func AwaitOffsets() { time.Sleep(100 * time.Millisecond) }
 // Shutdown stops a push consumer, and makes the brokers give its queues to the other members at once.
 func Shutdown(c Stopper) error {
 	endHeartbeats(c)
-	err := c.Shutdown()
-	return errors.Join(err, leaveGroup(c))
+	errCommit := commitOffsets(c)
+	errShutdown := c.Shutdown()
+	return errors.Join(errCommit, errShutdown, leaveGroup(c))
 }
 
 // heartbeatSender is the part of the client that all consumers and producers with one instance name share.
@@ -77,6 +82,47 @@ func endHeartbeats(c any) {
 	}
 }
 
+// commitOffsets commits the offsets of a push consumer's queues and waits for the answers. It removes each confirmed
+// offset from the client's cache, so that the client's Shutdown sends only the others. For other types it does nothing.
+//
+// Client bug: Shutdown closes the connections without waiting for its last commits, so a busy broker misses some, and
+// acknowledged messages come again (TestClientDoesNotWaitForItsLastCommit).
+func commitOffsets(c any) (err error) {
+	offsets := pointerTo[map[primitive.MessageQueue]int64](privateField(c, "defaultConsumer", "storage", "OffsetTable"))
+	if offsets == nil || isShutDown(c) {
+		return nil
+	}
+	defer recoverUnsupported("commit the offsets", &err)
+	client := privateField(c, "defaultConsumer", "client")
+	assigned := pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
+	mu := pointerTo[sync.RWMutex](privateField(c, "defaultConsumer", "storage", "mutex"))
+	mu.Lock()
+	defer mu.Unlock()
+
+	confirmed := make(chan primitive.MessageQueue, len(*offsets))
+	var requests backport.WaitGroup
+	for q, offset := range *offsets {
+		if _, ok := assigned.Load(q); !ok {
+			continue
+		}
+		send := newRequest(client, q.BrokerName, remoting.UpdateOffset, map[string]string{
+			"consumerGroup": GroupOf(c), "topic": q.Topic, "queueId": strconv.Itoa(q.QueueId),
+			"commitOffset": strconv.FormatInt(offset, 10),
+		})
+		requests.Go(func() {
+			if send() {
+				confirmed <- q
+			}
+		})
+	}
+	requests.Wait()
+	close(confirmed)
+	for q := range confirmed {
+		delete(*offsets, q)
+	}
+	return nil
+}
+
 // isShutDown reports whether the Shutdown of a push consumer has been called.
 func isShutDown(c any) bool {
 	done := pointerTo[chan struct{}](privateField(c, "done"))
@@ -101,30 +147,46 @@ func leaveGroup(c any) (err error) {
 	if !client.IsValid() {
 		return nil
 	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("leave the group: this version of rocketmq-client-go is not supported: %v", v)
-		}
-	}()
+	defer recoverUnsupported("leave the group", &err)
 	id := client.Interface().(interface{ ClientID() string }).ClientID()
-	routes := client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(interface{ FindBrokerAddrByName(string) string })
-	for key := range pointerTo[sync.Map](privateField(routes, "brokerAddressesMap")).Range {
-		broker := key.(string)
-		fields := map[string]string{"clientID": id, "consumerGroup": GroupOf(c), "bname": broker}
-		unregister(client, routes.FindBrokerAddrByName(broker), fields)
+	for broker := range pointerTo[sync.Map](privateField(routesOf(client), "brokerAddressesMap")).Range {
+		// The result does not matter. The request fails at once if the client has closed its connections, and a broker
+		// that cannot be reached removes the member after two minutes.
+		fields := map[string]string{"clientID": id, "consumerGroup": GroupOf(c)}
+		send := newRequest(client, broker.(string), remoting.UnregisterClient, fields)
+		send()
 	}
 	return nil
 }
 
-// unregister sends the request to leave a group. It ignores the result: the request fails at once if the client has
-// closed its connections, and a broker that cannot be reached removes the member after two minutes.
-func unregister(client reflect.Value, address string, fields map[string]string) {
+// recoverUnsupported turns a panic of reflection on the client into an error. It must be deferred.
+func recoverUnsupported(action string, err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("%s: this version of rocketmq-client-go is not supported: %v", action, v)
+	}
+}
+
+// routes is the client's cache of the answers of the name servers.
+type routes interface{ FindBrokerAddrByName(name string) string }
+
+func routesOf(client reflect.Value) routes {
+	return client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(routes)
+}
+
+// newRequest prepares a request to the master of a broker. The returned function sends it over the client's own
+// connection, and reports whether the master has confirmed it within heartbeatTimeout.
+func newRequest(client reflect.Value, broker string, code int64, fields map[string]string) (send func() bool) {
+	fields["bname"] = broker
+	address := routesOf(client).FindBrokerAddrByName(broker)
 	invoke := client.MethodByName("InvokeSync")
 	request := reflect.New(invoke.Type().In(2).Elem())
-	request.Elem().FieldByName("Code").SetInt(remoting.UnregisterClient)
+	request.Elem().FieldByName("Code").SetInt(code)
 	request.Elem().FieldByName("Opaque").SetInt(-1 - rand.Int64N(math.MaxInt32)) // The client's own IDs count up from 1.
 	request.Elem().FieldByName("ExtFields").Set(reflect.ValueOf(fields))
-	invoke.Call([]reflect.Value{
-		reflect.ValueOf(context.Background()), reflect.ValueOf(address), request, reflect.ValueOf(heartbeatTimeout),
-	})
+	return func() bool {
+		response := invoke.Call([]reflect.Value{
+			reflect.ValueOf(context.Background()), reflect.ValueOf(address), request, reflect.ValueOf(heartbeatTimeout),
+		})[0]
+		return !response.IsNil() && response.Elem().FieldByName("Code").Int() == remoting.Success
+	}
 }

@@ -2,10 +2,12 @@ package push_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -17,6 +19,26 @@ func TestAHeartbeatDuringAShutdownDoesNotJoinTheGroupAgain(t *testing.T) {
 	f.must(push.LeaveGroup(c))
 	push.SendHeartbeat(c)
 	f.wantMember("billing", instance, false)
+}
+
+func TestShutdownWaitsForTheLastCommit(t *testing.T) {
+	if f := newFixture(t, "A-1"); !f.waitsForCommit(push.Shutdown) {
+		t.Error("Shutdown has returned before the broker answered")
+	}
+}
+
+// waitsForCommit starts a consumer, and reports whether its shutdown lasts until a slow broker answers the commit.
+func (f *fixture) waitsForCommit(shutdown func(push.Stopper) error) bool {
+	const delay = 2 * time.Second
+	f.broker.ClearFaults()
+	c := f.start(succeed)
+	f.awaitOffset(c, 1)
+	push.StopPulling(c)
+	push.AwaitOffsets()
+	f.broker.DelayReplies(rmqtest.UpdateOffset, -1, delay)
+	began := time.Now()
+	f.must(shutdown(c))
+	return time.Since(began) >= delay
 }
 
 func TestShutdownSparesOtherConsumersOfTheSameInstance(t *testing.T) {

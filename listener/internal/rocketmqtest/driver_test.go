@@ -359,13 +359,18 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 	return all
 }
 
-// Commit waits for the last offset of the stopped consumer, which the client sends without waiting.
 func (d *driver) Commit(offset int64) {
 	d.Helper()
-	d.await("the group's last commit", func() bool {
+	d.commit(0, offset)
+}
+
+// AwaitCommit waits until a running consumer has committed the end of the first queue. The commit of a shutdown can
+// lack the last message on a busy machine, because the client has no signal for its updates of the offsets.
+func (d *driver) AwaitCommit() {
+	d.Helper()
+	d.await("the commit of the last message", func() bool {
 		return d.offset(queryOffset, brokertest.Orders, 0) == d.offset(maxOffset, brokertest.Orders, 0)
 	})
-	d.commit(0, offset)
 }
 
 func (d *driver) commit(queue int, offset int64) {
