@@ -77,6 +77,8 @@ func (l *Listener) check(c *call) error {
 	switch {
 	case c.message.Topic == "":
 		return errors.New("Message.Topic is empty: set it to the topic of the message")
+	case c.message.mayBeMarker():
+		return c.message.markerError()
 	case c.handler == nil && c.txHandler == nil:
 		return errors.New("the handler is nil")
 	case c.txHandler != nil:
@@ -121,6 +123,7 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 		c.message.restore(&original)
 		if action == consumer.DeadLetter {
 			c.head.Publishing()
+			c.message.retries = c.retries
 			return l.deadLetter(ctx, c.message, cause)
 		}
 	}

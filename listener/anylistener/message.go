@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
@@ -19,12 +20,19 @@ type Message struct {
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
 
 	// ID must be the same for every delivery of this message, and different for all other messages of the topic.
-	// With Kafka, join partition, offset and timestamp. If it is empty, Policy.MaxAttempts counts only within one
+	// With Kafka, use [KafkaID]. If it is empty, Policy.MaxAttempts counts only within one
 	// call of Handle, and a message without a business key runs again when it is redelivered.
 	ID string
 
 	// Source is optional. Put your client's message here if Options.DeadLetter needs it. It is not copied.
 	Source any
+
+	// NoMarkers says that your client never delivers the markers of Kafka transactions, as kafka-go's Reader does.
+	// Without it, a message whose Key and Body look like a marker ends Run with an error.
+	NoMarkers bool
+
+	// retries is how often the message was retried before it became a dead letter.
+	retries int
 
 	// identity equals ID, or is a random string if ID is empty, so that two messages without an ID are not treated as
 	// duplicates.
@@ -47,7 +55,7 @@ func (m *Message) number() uint64 {
 // origin returns the topic that a dead letter came from, or "" for any other message. RocketMQ and package
 // kafkalistener each name it in a header.
 func (m *Message) origin() string {
-	topic := m.Headers["dedup-topic"]
+	topic := m.Headers[kafkaheader.Topic]
 	if strings.HasPrefix(m.Topic, "%DLQ%") {
 		topic = m.Headers["RETRY_TOPIC"]
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
@@ -29,7 +30,8 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	to.Redelivered = it.retries > 0
 	to.Last = it.retries >= len(l.options.Retries)
 	if r.Topic == l.options.RetryTopic {
-		to.Err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic lacks the header " + headerTopic))
+		to.Err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic lacks the header " +
+			kafkaheader.Topic))
 	}
 }
 

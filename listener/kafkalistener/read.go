@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
@@ -349,7 +350,7 @@ func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
 	retries := 0
 	if dead || q.Topic == admin.RetryTopic { // restore the original position, from which the default key is made
 		_, added := splitHeaders(stored)
-		retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0
+		retries, _ = strconv.Atoi(added[kafkaheader.Retries]) // a malformed header counts as 0
 		r = original(stored)
 	}
 	d, err := consumer.DeliveryOf(b.listener.consumer, &item{record: r})

@@ -3,7 +3,6 @@ package kafkalistener
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 )
 
 // Record is what key functions find in key.Message.Source.
@@ -41,10 +41,9 @@ func positionKey(m *key.Message) (string, error) {
 	return r.position(), nil
 }
 
-// position identifies a record within its topic by partition, offset and timestamp. The timestamp tells apart
-// records with equal offsets in a topic that was recreated.
+// position identifies a record within its topic by partition, offset and timestamp.
 func (r Record) position() string {
-	return fmt.Sprintf("%d@%d@%s", r.Partition, r.Offset, strconv.FormatInt(r.Timestamp.UnixMilli(), 36))
+	return kafkaheader.FormatPosition(r.Partition, r.Offset, r.Timestamp)
 }
 
 // messageNumber returns a hash of the record's position, which is the same for every redelivery of the record.
@@ -58,7 +57,7 @@ func (r Record) messageNumber() uint64 {
 func (r Record) origin() string {
 	var topics []string
 	for _, h := range r.Headers {
-		if h.Key != headerTopic {
+		if h.Key != kafkaheader.Topic {
 			continue
 		}
 		topic := string(h.Value)
@@ -84,19 +83,6 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	return &c
 }
 
-// The headers of records in the retry topic and in the dead-letter topic. They follow the
-// record's own headers, which may have the same names, and headerTopic is the first of them.
-const (
-	headerTopic    = "dedup-topic"   // the record's original topic
-	headerPosition = "dedup-place"   // the original partition, offset and timestamp
-	headerRetries  = "dedup-retries" // the number of retries so far
-	headerPause    = "dedup-pause"   // the retry delay, counted from the timestamp of the retry record
-	headerError    = "dedup-error"   // the error that made the record a dead letter
-)
-
-// maxErrorBytes limits the error text in the header of a dead letter.
-const maxErrorBytes = 500
-
 // forwardedRecord copies a record for the retry topic or the dead-letter topic. It adds headers with the original
 // position, the retry count, and either the retry delay or the error.
 func forwardedRecord(r *kgo.Record, topic string, retries int, pause time.Duration, cause error) *kgo.Record {
@@ -104,15 +90,10 @@ func forwardedRecord(r *kgo.Record, topic string, retries int, pause time.Durati
 	add := func(name, value string) {
 		c.Headers = append(c.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
-	add(headerTopic, r.Topic)
-	add(headerPosition, Record{r}.position())
-	add(headerRetries, strconv.Itoa(retries))
+	kafkaheader.Write(add, r.Topic, Record{r}.position(), retries, cause)
 	if cause == nil {
-		add(headerPause, pause.String())
-		return c
+		add(kafkaheader.Pause, pause.String())
 	}
-	text := cause.Error()
-	add(headerError, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], ""))
 	return c
 }
 
@@ -120,7 +101,7 @@ func forwardedRecord(r *kgo.Record, topic string, retries int, pause time.Durati
 func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]string) {
 	first := len(r.Headers)
 	for i, h := range r.Headers {
-		if h.Key == headerTopic {
+		if h.Key == kafkaheader.Topic {
 			first = i
 		}
 	}
@@ -128,7 +109,7 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 	added = map[string]string{}
 	for _, h := range r.Headers[first:] {
 		switch h.Key {
-		case headerTopic, headerPosition, headerRetries, headerPause, headerError:
+		case kafkaheader.Topic, kafkaheader.Position, kafkaheader.Retries, kafkaheader.Pause, kafkaheader.Error:
 			added[h.Key] = string(h.Value)
 		default:
 			own = append(own, h)
@@ -141,9 +122,9 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 func original(r *kgo.Record) *kgo.Record {
 	c := *r
 	own, added := splitHeaders(r)
-	c.Topic = cmp.Or(added[headerTopic], r.Topic)
+	c.Topic = cmp.Or(added[kafkaheader.Topic], r.Topic)
 	c.Headers = own
-	position := strings.Split(added[headerPosition], "@")
+	position := strings.Split(added[kafkaheader.Position], "@")
 	if len(position) != 3 {
 		return &c
 	}
@@ -164,14 +145,14 @@ func original(r *kgo.Record) *kgo.Record {
 func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration) {
 	o = original(r)
 	_, added := splitHeaders(r)
-	if _, dead := added[headerError]; dead {
+	if _, dead := added[kafkaheader.Error]; dead {
 		o.Partition = r.Partition
 		o.Offset = r.Offset
 		o.Timestamp = r.Timestamp
 		return o, 0, 0
 	}
-	retries, _ = strconv.Atoi(added[headerRetries]) // a malformed header counts as 0
-	pause, _ = time.ParseDuration(added[headerPause])
+	retries, _ = strconv.Atoi(added[kafkaheader.Retries]) // a malformed header counts as 0
+	pause, _ = time.ParseDuration(added[kafkaheader.Pause])
 	// Kafka rounds timestamps down to a millisecond. Rounding up here keeps the retry from running early.
 	sent := r.Timestamp.Add(time.Millisecond)
 	return o, max(retries, 0), min(pause, time.Until(sent.Add(pause)))

@@ -1,0 +1,38 @@
+// Package kafkaheader defines the headers that are added to a Kafka record when it is retried or becomes a dead letter.
+package kafkaheader
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// These headers follow the record's own headers, which may have the same names. Topic is the first of them.
+const (
+	Topic    = "dedup-topic"   // the record's original topic
+	Position = "dedup-place"   // the original partition, offset and timestamp
+	Retries  = "dedup-retries" // the number of retries so far
+	Pause    = "dedup-pause"   // the retry delay, counted from the timestamp of the retry record
+	Error    = "dedup-error"   // the error that made the record a dead letter
+)
+
+// maxErrorBytes limits the error text in the header of a dead letter.
+const maxErrorBytes = 500
+
+// FormatPosition identifies a record within its topic. The timestamp tells apart records with equal offsets in a
+// topic that was recreated.
+func FormatPosition(partition int32, offset int64, timestamp time.Time) string {
+	return fmt.Sprintf("%d@%d@%s", partition, offset, strconv.FormatInt(timestamp.UnixMilli(), 36))
+}
+
+// Write calls add for Topic, Position and Retries, and for Error unless cause is nil.
+func Write(add func(name, value string), topic, position string, retries int, cause error) {
+	add(Topic, topic)
+	add(Position, position)
+	add(Retries, strconv.Itoa(retries))
+	if cause != nil {
+		text := cause.Error()
+		add(Error, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], ""))
+	}
+}

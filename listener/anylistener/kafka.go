@@ -1,0 +1,63 @@
+package anylistener
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
+)
+
+// header matches the header types of kafka-go, confluent-kafka-go, franz-go and Sarama.
+type header interface {
+	~struct {
+		Key   string
+		Value []byte
+	} | ~struct{ Key, Value []byte }
+}
+
+// KafkaID returns the Message.ID of a Kafka record.
+func KafkaID[P int | int32](partition P, offset int64, timestamp time.Time) string {
+	return kafkaheader.FormatPosition(int32(partition), offset, timestamp)
+}
+
+// KafkaDeadLetterHeaders returns the headers for a dead letter, given the arguments of Options.DeadLetter. They are
+// m.Headers, followed by those that package kafkalistener writes: the topic, the position (m.ID), the number of retries
+// and the error. H is the header type of your client, such as kafka.Header or sarama.RecordHeader.
+func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
+	var headers []H
+	add := func(name, value string) {
+		var h H
+		fields := reflect.ValueOf(&h).Elem() // Go cannot select a field of a type parameter.
+		fields.Field(0).Set(reflect.ValueOf(name).Convert(fields.Field(0).Type()))
+		fields.Field(1).SetBytes([]byte(value))
+		headers = append(headers, h)
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+		add(name, m.Headers[name])
+	}
+	kafkaheader.Write(add, m.Topic, m.ID, m.retries, cause)
+	return headers
+}
+
+// mayBeMarker reports whether m has the form of the control record that ends a Kafka transaction. Its key is the
+// version 0 and the type, in two bytes each. Its value is the version 0 and a four-byte epoch. An ordinary record can
+// have the same bytes, so such a message must never be skipped.
+func (m *Message) mayBeMarker() bool {
+	const (
+		abort  = "\x00\x00\x00\x00"
+		commit = "\x00\x00\x00\x01"
+	)
+	if m.NoMarkers || (m.Key != abort && m.Key != commit) {
+		return false
+	}
+	return len(m.Headers) == 0 && len(m.Body) == 6 && string(m.Body[:2]) == "\x00\x00"
+}
+
+func (m *Message) markerError() error {
+	return fmt.Errorf("a message of topic %q (ID %q) looks like the marker that ends a Kafka transaction, so aborted "+
+		"records before it may have run: read this topic with Sarama or kafkalistener, not with kafka-go or kq "+
+		"(see docs/clients.md); if it is an ordinary message, set Message.NoMarkers", m.Topic, m.ID)
+}
