@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # The real servers behind the integration tests: RocketMQ in two clusters; Redis as a single server, as a cluster of
-# three masters, and as a master with a replica under three sentinels; MariaDB with a database "dedup"; Kafka.
-# Prometheus and Chromium are only installed: tests start their own. All come from the distribution's packages or
-# from their makers' Maven artifacts.
+# three masters, and as a master with a replica under three sentinels; MariaDB with a database "dedup"; Kafka;
+# RabbitMQ. Prometheus and Chromium are only installed: tests start their own. All come from the distribution's
+# packages or from their makers' Maven artifacts.
 #
 # Each RocketMQ cluster has its own name server. The open cluster is one broker without access control. Cluster 5
 # is RocketMQ 5 with ACL 2.0, and cluster 4 of the version matrix is RocketMQ 4 with ACL 1.0. These two have the
@@ -24,9 +24,9 @@
 #
 # The servers write only to .services/ in this tree, and listen on loopback. Their ports begin at
 # DEDUP_SERVICES_PORT (name server +0, broker +9 +11 +12, Redis +20, cluster +30 to +35, master and
-# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, Kafka +60 +61, RocketMQ 4 +70 to +78,
-# RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block from 21000 if that is not set.
-# Servers that are already there are never touched.
+# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, Kafka +60 +61, RabbitMQ +65 to +67,
+# RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block from 21000 if that
+# is not set. Servers that are already there are never touched.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 
@@ -39,7 +39,7 @@ prometheus=$downloads/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
 # The services, in the order in which they start. They start concurrently unless "prerequisite" says otherwise.
-services=(redis cluster sentinel namesrv namesrv5 broker5 broker kafka mariadb)
+services=(redis cluster sentinel epmd namesrv namesrv5 broker5 broker kafka rabbitmq mariadb)
 
 say() { printf 'services: %s\n' "$*" >&2; }
 die() { say "$@"; exit 1; }
@@ -51,6 +51,8 @@ unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 . "$conf/rocketmq.sh"
 # shellcheck source=scripts/services/kafka.sh
 . "$conf/kafka.sh"
+# shellcheck source=scripts/services/rabbitmq.sh
+. "$conf/rabbitmq.sh"
 # shellcheck source=scripts/services/mysql.sh
 . "$conf/mysql.sh"
 # shellcheck source=scripts/services/entry.sh
@@ -61,7 +63,7 @@ entry=${DEDUP_SERVICES_ENTRY:-}
 
 use_base() {
   base=$1 namesrv_port=$1 broker_port=$(($1 + 11)) redis_port=$(($1 + 20))
-  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51))
+  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51)) rabbitmq_port=$(($1 + 65)) epmd_port=$(($1 + 67))
   kafka_port=$(($1 + 60)) namesrv4_port=$(($1 + 70)) namesrv5_port=$(($1 + 80)) proxy5_port=$(($1 + 90))
 }
 
@@ -95,6 +97,7 @@ prerequisite() {
   case $1 in
     broker*) echo "namesrv$(cluster_of "$1")" ;;
     proxy5) echo broker5 ;;
+    rabbitmq) echo epmd ;;
   esac
 }
 
@@ -117,7 +120,7 @@ listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 block_is_free() {
   local offset
-  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 60 61 {70..78} {80..88} 90 91; do
+  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 60 61 {65..67} {70..78} {80..88} 90 91; do
     ! listening $(($1 + offset)) || return 1
   done
 }
@@ -246,17 +249,24 @@ install_missing() {
   install_packages "${missing[@]}"
 }
 
+# unpack_packages FOLDER PACKAGE... replaces the folder with the files of these packages of the distribution.
+unpack_packages() {
+  local folder=$1 file
+  rm -rf "$folder"
+  mkdir "$folder"
+  (cd "$folder" && logged apt apt-get download "${@:2}")
+  for file in "$folder"/*.deb; do dpkg -x "$file" "$folder"; done
+  rm "$folder"/*.deb
+}
+
 # fetch_prometheus unpacks the distribution's package. Installing it would start a server.
 fetch_prometheus() {
-  local part=$prometheus.part packages=(prometheus) file
+  local part=$prometheus.part packages=(prometheus)
   [ ! -d "$prometheus" ] || return 0
   say "fetching Prometheus (about 30 MB, once)"
-  rm -rf "$part"
-  mkdir "$part"
   logged apt as_root apt-get update -qq
   [ -z "$(apt-cache show promtool 2>/dev/null)" ] || packages+=(promtool) # a package of its own from Debian 13 on
-  (cd "$part" && logged apt apt-get download "${packages[@]}")
-  for file in "$part"/*.deb; do dpkg -x "$file" "$part"; done
+  unpack_packages "$part" "${packages[@]}"
   mv "$part/usr/bin" "$prometheus"
   rm -r "$part"
 }
@@ -295,6 +305,7 @@ fetch() {
   fetch_rocketmq "$open_lib"
   fetch_rocketmq "$managed_lib"
   fetch_jars "$kafka_lib" kafka.xml
+  fetch_rabbitmq
   fetch_prometheus
 }
 
@@ -319,8 +330,8 @@ down() {
   exec 9>"$downloads/lock"
   flock -w 600 9 || die "a 'services.sh up' has been running for ten minutes"
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
-  stop kafka proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql
-  stop namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
+  stop kafka rabbitmq proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql
+  stop epmd namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
 }
 
 alone() {
@@ -365,7 +376,7 @@ pids() {
 # variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
 variables_of() {
   case $1 in
-    redis | namesrv | kafka | mariadb) echo "${1^^}=$(addresses "$1")" ;;
+    redis | namesrv | kafka | rabbitmq | mariadb) echo "${1^^}=$(addresses "$1")" ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
     broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
@@ -393,6 +404,7 @@ version_of() {
     redis) redis-server --version | sed -E 's/ server v=([0-9.]+).*/ \1/' ;;
     broker*) lib_of "$1" | sed 's/.*-/RocketMQ /' ;;
     kafka) echo "Kafka ${kafka_lib##*-}" ;;
+    rabbitmq) rabbitmq_home | sed 's/.*-/RabbitMQ /' ;;
     mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
     mysql) echo "MySQL $(sql_version "$mysql_port" | cut -d - -f 1)" ;;
   esac
