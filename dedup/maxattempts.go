@@ -151,7 +151,9 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.claimTimeout)
 	defer cancel()
-	if l.countFailure(ctx, a) >= maxAttempts {
+	// If the store does not answer, the count is 0, because the outage has then probably caused the failure.
+	count, _ := single.Of(l.store).Increment(ctx, a.key.OfMessage(a.message), a.machine.Config.AttemptRetention)
+	if count >= maxAttempts {
 		result.Outcome = protocol.Failed
 		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts is used up: %w", result.Err))
 	}
@@ -159,20 +161,4 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 		// If this fails, the permanent error still makes the message a dead letter.
 		_ = l.deadLetters.markKey(ctx, a.key, l.owners.next(a.message).AsDead(), a.machine.Config.Retention, true)
 	}
-}
-
-// countFailure adds a finished run to the message's attempt count, and returns the count. It returns 0 if the store
-// does not answer, because the outage has then probably caused the failure.
-func (l *attemptLimiter) countFailure(ctx context.Context, a *attempt) int {
-	one := single.Of(l.store)
-	claim := store.Claim{
-		Key: a.key.OfMessage(a.message), Owner: store.NewOwner(), Lease: limits.MinDuration,
-		AttemptRetention: a.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
-	}
-	count, err := one.Claim(ctx, claim)
-	if err != nil || count.State != store.Claimed {
-		return 0
-	}
-	_ = one.Release(ctx, claim.Key, claim.Owner, true) // If this fails, the very short lease frees the record.
-	return count.Attempt
 }

@@ -46,6 +46,10 @@ type Broker[M any] struct {
 	// Ordered says that the listener keeps order, so a dead letter must not run after a rewind. See also [Head].
 	Ordered bool
 
+	// OneTry says that the listener calls [Consumer.Try]. It keeps no order, but its dead letters have records of their
+	// own, like ordered ones.
+	OneTry bool
+
 	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.
 	KeyAlias func(name string) string
 }

@@ -73,7 +73,7 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *key.Topic) 
 	d.Message = m.Number
 	d.Properties = m.Properties
 	d.MaxRetryAfter = c.broker.MaxRetryAfter
-	d.Ordered = c.broker.Ordered && r.Policy.Mode != dedup.Shadow
+	d.Ordered = (c.broker.Ordered || c.broker.OneTry) && r.Policy.Mode != dedup.Shadow
 	if m.Err != nil && m.Last {
 		return dedup.Permanent(dedup.WithClass(undecodable, m.Err))
 	}

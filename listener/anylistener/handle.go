@@ -21,9 +21,10 @@ const (
 	deadLetterPause = time.Second
 )
 
-// call is the state of one call of Handle or HandleTx.
+// call is the state of one call of Handle, HandleTx, Try or TryTx.
 type call struct {
 	message Message
+	oneTry  bool // it is a call of Try or TryTx
 	retries int
 	head    *consumer.Head
 
@@ -50,34 +51,42 @@ type call struct {
 // If handler changes the bytes of m.Body or the entries of m.Headers and fails, Handle undoes that before the retry or
 // the dead letter. Do not reuse their memory until Handle returns. Other changes to your client's message remain.
 func (l *Listener) Handle(ctx context.Context, m Message, handler func(context.Context) error) error {
-	return l.handle(ctx, &call{message: m, handler: handler})
+	return l.handle(ctx, &call{message: m, handler: handler}, l.retry)
 }
 
 // HandleTx is [Listener.Handle] with a handler that runs in a transaction. Write through tx and return nil: your
 // changes and the record of the key are then committed together. Never commit or roll back yourself. The store must
 // be a [store.Transactor], such as mysqlstore. [dedup.Guard.DoTx] tells which fields of the policy count.
 func (l *Listener) HandleTx(ctx context.Context, m Message, handler func(context.Context, *sql.Tx) error) error {
-	return l.handle(ctx, &call{message: m, txHandler: handler})
+	return l.handle(ctx, &call{message: m, txHandler: handler}, l.retry)
 }
 
-func (l *Listener) handle(ctx context.Context, c *call) error {
+func (l *Listener) handle(ctx context.Context, c *call, work func(context.Context, *call) error) error {
 	if err := l.check(c); err != nil {
 		err = fmt.Errorf("%s: handle: %w", name, err)
 		l.stopCalls(err) // Some clients discard the error, so Run reports it, too.
 		return err
 	}
-	if err := l.retry(ctx, c); err != nil {
+	if err := l.whileRunning(ctx, c, work); err != nil {
 		return fmt.Errorf("%s: handle: %w", name, err)
 	}
 	return nil
 }
 
-// check returns an error if the arguments of Handle or HandleTx are wrong.
+// check returns an error if the arguments of a call are wrong.
 func (l *Listener) check(c *call) error {
 	switch {
+	case c.oneTry && !l.options.OneTry:
+		return errors.New("Options.OneTry is not set: set it, or call Handle instead of Try")
+	case !c.oneTry && l.options.OneTry:
+		return errors.New("Options.OneTry is set: call Try instead of Handle")
+	case !c.oneTry && (c.message.KeepAlive != nil || c.message.Redelivered):
+		return errors.New("Message.KeepAlive and Message.Redelivered are only for Try: set Options.OneTry and call Try")
+	case c.message.KeepAliveInterval < 0, c.message.KeepAliveInterval > 0 && c.message.KeepAlive == nil:
+		return errors.New("Message.KeepAliveInterval: want 0, or a positive duration and Message.KeepAlive")
 	case c.message.Topic == "":
 		return errors.New("Message.Topic is empty: set it to the topic of the message")
-	case c.message.mayBeMarker():
+	case !c.oneTry && c.message.mayBeMarker():
 		return c.message.markerError()
 	case c.handler == nil && c.txHandler == nil:
 		return errors.New("the handler is nil")
@@ -87,8 +96,9 @@ func (l *Listener) check(c *call) error {
 	return nil
 }
 
-// retry delivers a message until it may be acknowledged, or until ctx ends or the listener stops.
-func (l *Listener) retry(ctx context.Context, c *call) error {
+// whileRunning waits for Run, and calls work with a context that also ends when the listener stops. The drain waits for
+// work.
+func (l *Listener) whileRunning(ctx context.Context, c *call, work func(context.Context, *call) error) error {
 	if !l.enter() {
 		return context.Cause(l.stopping)
 	}
@@ -101,6 +111,11 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 	if c.message.ID == "" {
 		c.message.identity = rand.Text()
 	}
+	return work(ctx, c)
+}
+
+// retry delivers a message until it may be acknowledged, or until ctx ends.
+func (l *Listener) retry(ctx context.Context, c *call) error {
 	c.head = l.consumer.NewHead(consumer.Position{Topic: c.message.Topic, Queue: -1, MessageID: c.message.identity})
 	if err := l.deliverUntilFinished(ctx, c); err != nil {
 		c.head.Drop()
@@ -163,6 +178,9 @@ func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.
 	if c.txHandler != nil {
 		it.Delivery.Tx = c.run
 	}
+	if c.oneTry {
+		return l.tryItem(delivery, it)
+	}
 	it.BeforeDelivery(c.head)
 	l.consumer.Process(delivery, batch.Items, 1)
 	it.AfterDelivery(c.head)
@@ -185,7 +203,7 @@ func (c *call) pause(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// run calls the user's handler. tx is nil outside HandleTx.
+// run calls the user's handler. tx is nil outside HandleTx and TryTx.
 func (c *call) run(ctx context.Context, tx *sql.Tx) error {
 	if !c.detach() {
 		return dedup.NotStarted(context.Canceled)

@@ -49,8 +49,8 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	}
 	l := &Listener{options: o, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
-		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: true,
+		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
+		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: !o.OneTry, OneTry: o.OneTry,
 	}, s, shared)
 	if err != nil {
 		return nil, err

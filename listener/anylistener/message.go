@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
@@ -22,7 +23,17 @@ type Message struct {
 	// ID must be the same for every delivery of this message, and different for all other messages of the topic.
 	// With Kafka, use [KafkaID]. If it is empty, Policy.MaxAttempts counts only within one
 	// call of Handle, and a message without a business key runs again when it is redelivered.
+	// Try then counts the attempts of all messages with the same Key and Body together.
 	ID string
+
+	// Redelivered is only for Try. Set it if the broker says that it has delivered this message before. A dead letter then
+	// stays dead, because the broker has missed its rejection. Otherwise it counts as moved back, and runs again.
+	Redelivered bool
+
+	// KeepAlive is optional, and only for Try. It must tell the broker that the message is still being worked on, and must
+	// have a timeout. Try calls it from another goroutine after each KeepAliveInterval, and never after it has returned.
+	KeepAlive         func() error
+	KeepAliveInterval time.Duration // 0: 5 seconds
 
 	// Source is optional. Put your client's message here if Options.DeadLetter needs it. It is not copied.
 	Source any
@@ -46,8 +57,16 @@ func (m *Message) GetProperty(name string) string { return m.Headers[name] }
 func defaultKey(m *key.Message) (string, error) { return m.Source.(*Message).identity, nil }
 
 // number returns a hash of the message's identity, for use as dedup.Delivery.Message.
-func (m *Message) number() uint64 {
+// Try must recognize a message without an ID in its next call, so it hashes the content. That leaves out the headers,
+// because brokers add some.
+func (c *call) number() uint64 {
+	m := &c.message
 	h := fnv.New64a()
+	if c.oneTry && m.ID == "" {
+		_, _ = h.Write([]byte(m.Key + "\x00")) // It never fails.
+		_, _ = h.Write(m.Body)
+		return h.Sum64()
+	}
 	_, _ = h.Write([]byte(m.identity)) // It never fails.
 	return h.Sum64()
 }
@@ -98,9 +117,9 @@ func (l *Listener) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
 	to.Topic = m.Topic
-	to.Number = m.number()
+	to.Number = c.number()
 	to.Properties = m
 	to.Origin = m.origin()
-	to.Redelivered = c.retries > 0
-	to.Last = c.retries >= len(l.options.Retries)
+	to.Redelivered = m.Redelivered || c.retries > 0
+	to.Last = !c.oneTry && c.retries >= len(l.options.Retries)
 }

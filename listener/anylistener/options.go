@@ -14,10 +14,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Options are the settings of a listener. Key and DeadLetter are required.
+// Options are the settings of a listener. Key is required, and so is either DeadLetter or OneTry.
 type Options struct {
 	// Key finds the business key of a message. It may be nil if every entry of Topics has a Key.
 	Key key.Func
+
+	// OneTry is for brokers that redeliver by themselves, such as RabbitMQ and JetStream. Call [Listener.Try] instead of
+	// Handle, and leave DeadLetter nil.
+	OneTry bool
 
 	// DeadLetter gets a message that has used up its retries or whose error is [dedup.Permanent] or
 	// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when
@@ -27,6 +31,7 @@ type Options struct {
 
 	// Retries are the pauses before a failed message runs again. Handle blocks meanwhile.
 	// nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none.
+	// Try returns them as Result.Delay, and repeats the last one if Policy.MaxAttempts allows more runs.
 	Retries []time.Duration
 
 	// Application is the first part of every key. Leave it empty: it is then the consumer group. Two groups with
@@ -57,7 +62,10 @@ func (o Options) shared(group string) consumer.Options {
 }
 
 // fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
-func fitPolicy(p dedup.Policy) dedup.Policy {
+func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
+	if o.OneTry && (p.MaxAttempts == 0 || p.Mode == dedup.Shadow) {
+		p.MaxAttempts = len(o.Retries) + 1
+	}
 	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
 	return p.WithDefaults()
 }
@@ -69,9 +77,16 @@ func (o Options) validate(shared consumer.Options, s store.Store) error {
 		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no"), `+
 			"or to key.MessageID() to skip only redeliveries", name, topic))
 	}
-	if o.DeadLetter == nil {
+	if _, ok := store.As[store.Inspector](s); o.OneTry && s != nil && !ok {
+		errs = append(errs, errors.New(name+": Options.OneTry needs a store that is a store.Inspector, to read attempts"))
+	}
+	if o.OneTry && o.DeadLetter != nil {
+		errs = append(errs, errors.New(name+": Options.DeadLetter is never called with OneTry: leave it out, and move "+
+			"the message when Try returns Result.DeadLetter"))
+	}
+	if !o.OneTry && o.DeadLetter == nil {
 		errs = append(errs, errors.New(name+": Options.DeadLetter is nil: set a function that saves the messages "+
-			"which keep failing"))
+			"which keep failing, or set OneTry if your broker redelivers by itself"))
 	}
 	return errors.Join(errs...)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -44,6 +45,18 @@ func (o Caller) Release(ctx context.Context, k store.Key, t store.Owner, ran boo
 func (o Caller) DeadLetter(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) error {
 	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.DeadLetter, Retention: retention})
 	return err
+}
+
+// Increment adds a finished run to the record that counts the runs of a message, and returns the count. It returns 0 if
+// the run could not be counted.
+func (o Caller) Increment(ctx context.Context, counter store.Key, retention time.Duration) (int, error) {
+	claim := store.Claim{Key: counter, Owner: store.NewOwner(), Lease: limits.MinDuration, AttemptRetention: retention}
+	count, err := o.Claim(ctx, claim)
+	if err != nil || count.State != store.Claimed {
+		return 0, err
+	}
+	_ = o.Release(ctx, counter, claim.Owner, true) // If this fails, the very short lease frees the record.
+	return count.Attempt, nil
 }
 
 func (o Caller) settle(ctx context.Context, s store.Settlement) (store.CompleteResult, error) {

@@ -1,0 +1,155 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// RedeliveryPause is the shortest delay before a broker delivers a message again that has not used up an attempt.
+const RedeliveryPause = time.Second
+
+// Try delivers a message once, for a broker that redelivers by itself. It returns what the broker must do next, and
+// after which pause; the item's Result says why. The last of pauses is repeated until Policy.MaxAttempts is reached.
+// That limit must be set, and the store must be a [store.Inspector].
+//
+// A dead letter stays dead if it is Redelivered, because the broker has then missed the rejection. Otherwise somebody
+// has moved it back, and it gets all its attempts again.
+func (c *Consumer[M]) Try(ctx context.Context, it *Item[M], pauses []time.Duration) (Action, time.Duration) {
+	c.Process(ctx, []*Item[M]{it}, 1)
+	action, pause, err := c.concludeTry(ctx, it, pauses)
+	if err != nil {
+		it.Result.Err = errors.Join(it.Result.Err, fmt.Errorf("%s: update the attempts: %w", c.broker.Name, err))
+		return Wait, max(RedeliveryPause, RequestedDelay(&it.Result))
+	}
+	return action, pause
+}
+
+// concludeTry decides what follows a delivery, and records a dead letter. Its error comes from the store.
+func (c *Consumer[M]) concludeTry(
+	ctx context.Context, it *Item[M], pauses []time.Duration,
+) (Action, time.Duration, error) {
+	r := &it.Result
+	if r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrDeadLettered) {
+		recorded, err := c.Guard.IsDeadLetter(ctx, it.Delivery)
+		if err != nil || (recorded && it.Delivery.Redelivered) {
+			return DeadLetter, 0, err
+		}
+		if recorded {
+			if err := c.reopen(ctx, it); err != nil {
+				return Wait, 0, err
+			}
+			c.Process(ctx, []*Item[M]{it}, 1)
+		}
+	}
+	// Without pauses, NextAction answers DeadLetter for every failure that uses up an attempt.
+	action, pause := NextAction(r, c.Interrupted(ctx, it), nil, new(int))
+	switch {
+	case action == Acknowledge:
+		return Acknowledge, 0, nil
+	case r.Unrecorded:
+		return Wait, max(RedeliveryPause, r.RetryAfter), nil
+	case action != DeadLetter:
+		return Wait, max(RedeliveryPause, pause), nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer cancel()
+	if !r.Dead() {
+		used, err := c.usedAttempts(ctx, it)
+		if err != nil || used < it.Delivery.Policy.MaxAttempts {
+			return Retry, max(pauseAfter(used, pauses), RequestedDelay(r)), err
+		}
+	}
+	return DeadLetter, 0, c.recordDead(ctx, it)
+}
+
+// usedAttempts returns how many attempts a message has used, including the one that has just failed.
+func (c *Consumer[M]) usedAttempts(ctx context.Context, it *Item[M]) (int, error) {
+	if !it.countedByGuard() {
+		return single.Of(c.store).Increment(ctx, it.counterKey(), it.Delivery.Policy.AttemptRetention)
+	}
+	inspector, _ := store.As[store.Inspector](c.store)
+	counter, err := inspector.Get(ctx, it.counterKey())
+	if errors.Is(err, store.ErrNoRecord) {
+		return 0, nil
+	}
+	return counter.Attempt, err
+}
+
+// recordDead reports a dead letter. If the guard would not recognize the message again, its count starts over.
+func (c *Consumer[M]) recordDead(ctx context.Context, it *Item[M]) error {
+	d := c.DeadDelivery(it)
+	if it.countedByGuard() {
+		return c.Guard.RecordDead(ctx, d, it.Result)
+	}
+	d.Ordered = false
+	c.Guard.MarkDead(ctx, d, it.Result)
+	_ = c.forget(ctx, it.counterKey()) // If this fails, the message has fewer attempts after it is moved back.
+	return nil
+}
+
+// reopen lets a dead letter run again, with all its attempts and its saved steps. The dead-letter record is deleted
+// last, so that the next delivery can finish the work after an error.
+func (c *Consumer[M]) reopen(ctx context.Context, it *Item[M]) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer cancel()
+	d := &it.Delivery
+	if err := c.forget(ctx, it.counterKey()); err != nil {
+		return err
+	}
+	one := single.Of(c.store)
+	other := store.NewOwner().For(d.Message + 1) // Only a different message may claim a dead key.
+	claim, err := one.Claim(ctx, store.Claim{
+		Key: d.Key, Owner: other, Lease: limits.MinDuration, AttemptRetention: d.Policy.AttemptRetention, NoTakeOver: true,
+	})
+	if err != nil {
+		return err
+	}
+	if claim.State == store.Claimed {
+		_ = one.Release(ctx, d.Key, other, false) // If this fails, the very short lease frees the key.
+	}
+	return c.forget(ctx, d.Key.OfDeadLetter(d.Message))
+}
+
+func (c *Consumer[M]) forget(ctx context.Context, k store.Key) error {
+	inspector, _ := store.As[store.Inspector](c.store)
+	if err := inspector.Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
+		return err
+	}
+	return nil
+}
+
+// countedByGuard reports whether the guard counts the failures of this delivery towards Policy.MaxAttempts. It counts
+// only handlers that run with a claim, and only under a key that the next delivery has, too.
+func (it *Item[M]) countedByGuard() bool {
+	r := &it.Result
+	refused := it.Delivery.Err != nil || r.Conflict || (r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrCorrupt))
+	return !refused && !r.Shadow && !r.Unprotected && !it.hasRandomKey()
+}
+
+// hasRandomKey reports whether the message has neither a business key nor an ID.
+func (it *Item[M]) hasRandomKey() bool { return it.Delivery.Fallback && it.message.Fields.ID == "" }
+
+// counterKey returns the key of the record that counts the message's attempts.
+func (it *Item[M]) counterKey() store.Key {
+	k := it.Delivery.Key
+	if k.ID == "" || it.hasRandomKey() {
+		k.ID = "#none"
+	}
+	return k.OfMessage(it.Delivery.Message)
+}
+
+// pauseAfter returns the pause that follows an attempt. Attempts count from 1.
+func pauseAfter(attempt int, pauses []time.Duration) time.Duration {
+	if len(pauses) == 0 {
+		return RedeliveryPause
+	}
+	return pauses[min(cmp.Or(attempt, 1), len(pauses))-1]
+}
