@@ -2,16 +2,11 @@ package clients_test
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/clients"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 func TestEachRecipePassesTheScenarios(t *testing.T) {
@@ -123,40 +118,4 @@ func joinDuringRun(f *brokertest.Fixture, d *driver) {
 	close(finish)
 	f.AwaitRuns(1, ids...)
 	f.AwaitRuns(1, append(f.SendOrders("later", 10, 0, 1), "slow")...)
-}
-
-// view has the methods of the gRPC client's message that the recipe calls.
-type view struct {
-	id  string
-	tag *string
-}
-
-func (v view) GetMessageId() string           { return v.id }
-func (view) GetTopic() string                 { return "orders" }
-func (v view) GetTag() *string                { return v.tag }
-func (view) GetKeys() []string                { return []string{"A1"} }
-func (view) GetBody() []byte                  { return nil }
-func (view) GetProperties() map[string]string { return nil }
-
-func TestAViewRunsOnceForEachKeyAndTag(t *testing.T) {
-	records, err := memstore.New(memstore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := anylistener.New("billing", records, anylistener.Options{Key: key.Keys(), DeadLetter: new(driver).deadLetter})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ran []string
-	err = l.Run(t.Context(), func(ctx context.Context) error {
-		for _, v := range []view{{"1", nil}, {"2", nil}, {"3", new("paid")}, {"4", new("paid")}} {
-			if err := clients.HandleView(ctx, v, l, func(context.Context) error { ran = append(ran, v.id); return nil }); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if got := fmt.Sprint(ran); err != nil || got != "[1 3]" {
-		t.Errorf("got the runs %s and %v, want [1 3]", got, err)
-	}
 }

@@ -3,6 +3,7 @@ package clients
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 )
@@ -15,17 +16,40 @@ type View interface {
 	GetKeys() []string
 	GetBody() []byte
 	GetProperties() map[string]string
+	GetDeliveryAttempt() int32
 }
 
-// HandleView charges the order of a message that a SimpleConsumer has received. Acknowledge the message if it
-// returns nil.
-func HandleView(ctx context.Context, v View, l *anylistener.Listener, charge func(context.Context) error) error {
+// SimpleConsumer is the part of golang.SimpleConsumer that the recipe needs.
+type SimpleConsumer[V View] interface {
+	Ack(context.Context, V) error
+	ChangeInvisibleDuration(V, time.Duration) error
+}
+
+// GRPC handles the messages of a SimpleConsumer. V is *golang.MessageView.
+type GRPC[V View] struct {
+	Consumer       SimpleConsumer[V]
+	Listener       *anylistener.Listener
+	Charge         func(context.Context, V) error
+	SaveDeadLetter func(ctx context.Context, v V, cause error) error
+}
+
+// Handle tries a message once. After an error, the message comes again when its invisible duration ends.
+func (g GRPC[V]) Handle(ctx context.Context, v V) error {
 	m := anylistener.Message{
 		Topic: v.GetTopic(), ID: v.GetMessageId(), Key: strings.Join(v.GetKeys(), " "),
-		Body: v.GetBody(), Headers: v.GetProperties(),
+		Body: v.GetBody(), Headers: v.GetProperties(), Redelivered: v.GetDeliveryAttempt() > 1,
+		KeepAlive: func() error { return g.Consumer.ChangeInvisibleDuration(v, 30*time.Second) },
 	}
 	if tag := v.GetTag(); tag != nil {
 		m.Tag = *tag
 	}
-	return l.Handle(ctx, m, charge)
+	answer := g.Listener.Try(ctx, m, func(ctx context.Context) error { return g.Charge(ctx, v) })
+	if answer.DeadLetter {
+		if err := g.SaveDeadLetter(ctx, v, answer.Err); err != nil {
+			return err
+		}
+	} else if !answer.Ack {
+		return g.Consumer.ChangeInvisibleDuration(v, answer.Delay)
+	}
+	return g.Consumer.Ack(context.WithoutCancel(ctx), v)
 }
