@@ -4,7 +4,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -105,14 +104,7 @@ func (c MySQL) checkDSN(r *report) {
 	case "skip-verify", "preferred":
 		r.warn(path+".dsn", "its tls=%s does not verify the server; better store.mysql.tls", params.Get("tls"))
 	}
-	if seconds, err := strconv.Atoi(params.Get("innodb_lock_wait_timeout")); err == nil && seconds > maxLockWait {
-		r.wrong(path+".dsn", "", "innodb_lock_wait_timeout is %d seconds, longer than a request may take: want 1 to %d, "+
-			"or leave it out for 1", seconds, maxLockWait)
-	}
 }
-
-// maxLockWait is the highest innodb_lock_wait_timeout that package mysqlstore accepts, in seconds.
-const maxLockWait = 5
 
 var mysqlURL = regexp.MustCompile(`^(jdbc:)?(mysql|mariadb)://`)
 

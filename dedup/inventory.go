@@ -104,6 +104,8 @@ func resultClass(r *Result) string {
 		return inventory.ClassCrashed
 	case errors.Is(r.Err, ErrCorrupt):
 		return "damaged record"
+	case errors.Is(r.Err, protocol.ErrGapLocked):
+		return inventory.ClassGapLock
 	case errors.Is(r.Err, ErrBusy):
 		return inventory.ClassBusy
 	case ofStore:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -183,7 +184,7 @@ func (e *Event) level() slog.Level {
 		return slog.LevelDebug
 	case e.Unrecorded && !e.Unprotected, e.ExpiryRestored, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
 		return slog.LevelError
-	case e.Outcome == Failed, e.Unprotected, e.Cancelled,
+	case e.Outcome == Failed, e.Unprotected, e.Cancelled, errors.Is(e.Err, protocol.ErrGapLocked),
 		e.Outcome == Deferred && !errors.Is(e.Err, ErrBusy):
 		return slog.LevelWarn
 	}

@@ -95,7 +95,7 @@ var (
 
 // Reasons for which a delivery is deferred or failed, in [Result].Err.
 var (
-	// ErrBusy is wrapped when another consumer is running the key.
+	// ErrBusy is wrapped when another consumer is running the key, or a lock in the database holds up its record.
 	ErrBusy = protocol.ErrBusy
 	// ErrDeadLettered says that the message went to the dead-letter queue and does not run again.
 	ErrDeadLettered = protocol.ErrDeadLettered

@@ -238,7 +238,7 @@ func onRedis() store.Store {
 }
 
 func onMySQL(ctx context.Context) {
-	dsn := "dedup:password@tcp(127.0.0.1:3306)/orders?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=10s&writeTimeout=5s"
+	dsn := "dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s&readTimeout=10s&writeTimeout=5s"
 	db, err := sql.Open("mysql", dsn)
 	if err != nil {
 		log.Fatal("the DSN is malformed") // err can contain the password

@@ -100,7 +100,7 @@ func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*s
 func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
 	where := s.MySQL
 	if !strings.Contains(where, "/") {
-		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1" // mysqlstore requires this timeout
+		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" // saves round trips
 	}
 	cfg, err := mysql.ParseDSN(where)
 	if err != nil {

@@ -103,9 +103,9 @@ func migrate(ctx context.Context, c config.MySQL) error {
 }
 
 // sessionDefaults are the MySQL variables that each connection sets unless the DSN overrides them: a short wait for
-// row locks, autocommit, and no limit on the rows of a query.
+// locks, autocommit, and no limit on the rows of a query.
 var sessionDefaults = map[string]string{
-	"innodb_lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",
+	"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",
 	"sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
 }
 
@@ -177,7 +177,6 @@ func mysqlCauses(c config.MySQL) []cause {
 		password = own + "dsn"
 	}
 	return append([]cause{
-		{mysqlProblem("innodb_lock_wait_timeout"), own + "dsn", "requests would wait too long for a lock"},
 		{mysqlProblem("sql_select_limit"), own + "dsn", "queries could leave out records"},
 		{mysqlProblem("autocommit"), own + "dsn", "autocommit is off, so nothing would be saved"},
 		{mysqlProblem("read_only"), address, "the server is a replica"},

@@ -264,7 +264,7 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 	}
 	kept := driver("u:p@tcp(db:3306)/d?timeout=7s&readTimeout=8s&writeTimeout=9s&INNODB_lock_wait_timeout=2")
 	if kept.Timeout != 7*time.Second || kept.ReadTimeout != 8*time.Second || kept.WriteTimeout != 9*time.Second ||
-		len(kept.Params) != 4 || kept.Params["INNODB_lock_wait_timeout"] != "2" {
+		len(kept.Params) != 5 || kept.Params["INNODB_lock_wait_timeout"] != "2" {
 		t.Errorf("got %v, %v, %v and %v, want what the DSN says", kept.Timeout, kept.ReadTimeout, kept.WriteTimeout,
 			kept.Params)
 	}

@@ -260,6 +260,8 @@ func whyUnfinished(d *dedup.Delivery, r *dedup.Result) string {
 		return blocked.CannotRun
 	case r.Outcome == dedup.Failed:
 		return blocked.Fails
+	case errors.As(r.Err, new(interface{ GapLocked() })): // No handler holds the key.
+		return blocked.Deferred
 	case errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded:
 		return blocked.Busy
 	case errors.Is(r.Err, dedup.ErrCorrupt):

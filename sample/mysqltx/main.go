@@ -22,7 +22,7 @@ import (
 )
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
-const dsn = "root@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=10s&writeTimeout=5s"
+const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s&readTimeout=10s&writeTimeout=5s"
 
 // saveOrder writes only through tx. Returning nil commits the order together with its record.
 func saveOrder(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {

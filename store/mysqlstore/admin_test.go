@@ -106,9 +106,9 @@ func TestCheckAcceptsSettingsUpToTheirLimits(t *testing.T) {
 		isolation string
 		want      []string
 	}{
-		"at the limits": {resultSet{{"shop", true, false, 5, 100_000}}, "READ-COMMITTED", []string{"table records"}},
-		"beyond them": {resultSet{{nil, false, true, 6, 99_999}}, "READ-UNCOMMITTED", []string{
-			"DSN", "autocommit", "completion_type", "innodb_lock_wait_timeout", "sql_select_limit", "tx_isolation",
+		"at the limits": {resultSet{{"shop", true, false, 100_000}}, "READ-COMMITTED", []string{"table records"}},
+		"beyond them": {resultSet{{nil, false, true, 99_999}}, "READ-UNCOMMITTED", []string{
+			"DSN", "autocommit", "completion_type", "sql_select_limit", "tx_isolation",
 			"table records",
 		}},
 	} {
@@ -178,7 +178,7 @@ func TestCheckSuggestsMigrateOnlyIfThatWouldAlterTheTable(t *testing.T) {
 	} {
 		replies := javaTable("utf8")
 		replies[".STATISTICS"] = []any{c.indexes}
-		replies["SELECT DATABASE()"] = []any{resultSet{{"shop", true, false, 1, 1_000_000}}}
+		replies["SELECT DATABASE()"] = []any{resultSet{{"shop", true, false, 1_000_000}}}
 		replies["SHOW VARIABLES"] = []any{resultSet{{"tx_isolation", "READ-COMMITTED"}}}
 		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
 			s, err := c.open(f.db, mysqlstore.Options{})

@@ -16,9 +16,6 @@ func newProblem(field, text, remedy string) *store.Problem {
 	return &store.Problem{Driver: "mysqlstore", Field: field, Text: text, Remedy: remedy}
 }
 
-// maxLockWait is the highest innodb_lock_wait_timeout, in seconds, that Check accepts.
-const maxLockWait = 5
-
 // minSelectLimit is the lowest sql_select_limit that Check accepts. It is far more than any query of the Store returns.
 const minSelectLimit = 100_000
 
@@ -75,11 +72,10 @@ func asProblem(err error) error {
 func checkSettings(ctx context.Context, conn *sql.Conn) (problems, err error) {
 	var database sql.NullString
 	var autocommit, chain bool
-	var wait int
 	var selectLimit uint64
 	err = conn.QueryRowContext(ctx,
-		"SELECT DATABASE(), @@autocommit, @@completion_type = 'CHAIN', @@innodb_lock_wait_timeout, @@sql_select_limit").
-		Scan(&database, &autocommit, &chain, &wait, &selectLimit)
+		"SELECT DATABASE(), @@autocommit, @@completion_type = 'CHAIN', @@sql_select_limit").
+		Scan(&database, &autocommit, &chain, &selectLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -94,11 +90,6 @@ func checkSettings(ctx context.Context, conn *sql.Conn) (problems, err error) {
 	if chain {
 		errs = append(errs, newProblem("completion_type", "it is CHAIN, so what follows a transaction would not be committed",
 			"add completion_type=0 to the DSN, or remove what sets it"))
-	}
-	if wait > maxLockWait {
-		errs = append(errs, newProblem("innodb_lock_wait_timeout",
-			fmt.Sprintf("it is %d s, so the server may still execute a call long after its caller has given up", wait),
-			"add innodb_lock_wait_timeout=1 to the DSN of this pool"))
 	}
 	if selectLimit < minSelectLimit {
 		errs = append(errs, newProblem("sql_select_limit",

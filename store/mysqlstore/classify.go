@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// noConnection marks an error that occurred while getting a connection from the pool, so nothing was sent.
+// noConnection marks an error that occurred while getting or examining a connection, so no record has changed.
 type noConnection struct{ error }
 
 func (e noConnection) Unwrap() error { return e.error }
@@ -138,7 +138,7 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 		return store.NotApplied, true
 	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
 		return store.MaybeApplied, false
-	case neterr.IsNotSent(err):
+	case neterr.IsNotSent(err), errors.Is(err, errTableLocked):
 		return store.NotApplied, false
 	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), isPoolClosed(err):
 		return store.NotRetryable, false

@@ -39,7 +39,7 @@ type place struct{ address, name string }
 
 func newPlace(t testing.TB, address string) place {
 	t.Helper()
-	db := pool(t, address, "innodb_lock_wait_timeout=50")
+	db := pool(t, address, "innodb_lock_wait_timeout=50&lock_wait_timeout=50")
 	name := "test_" + store.NewOwner().String()
 	must(t, db, "CREATE DATABASE "+name)
 	t.Cleanup(func() { drop(t, db, "DATABASE "+name) })

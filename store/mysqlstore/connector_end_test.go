@@ -61,6 +61,7 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 				b.through.SetMaxOpenConns(1)
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 				fails(t, "transact", err, store.NotApplied)
+				b.awaitEnd(k)
 				b.sold(k, 0)
 				b.answersTx(k, store.Claimed)
 				b.sold(k, 1)

@@ -18,7 +18,7 @@ func TestContract(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for i, params := range []string{
 			"",
-			"clientFoundRows=true&tx_isolation=%27READ-COMMITTED%27",
+			longWaits + "&clientFoundRows=true&tx_isolation=%27READ-COMMITTED%27",
 			"interpolateParams=true&parseTime=true&loc=Asia%2FShanghai&time_zone=%27%2B08%3A00%27&columnsWithAlias=true&multiStatements=true&charset=latin1&sql_mode=%27ANSI%2CNO_BACKSLASH_ESCAPES%27",
 		} {
 			t.Run("with the options "+params, func(t *testing.T) {

@@ -2,22 +2,24 @@
 // MariaDB 10.4 or later, or of a compatible server. Use this when consumers run on
 // several machines and records must survive whatever your database survives.
 //
-// Start with [New]. Give it a pool of its own, with the driver
+// Start with [New]. Give it your service's pool or a new one, with the driver
 // github.com/go-sql-driver/mysql; you close the pool:
 //
-//	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders"+
-//		"?autocommit=1&innodb_lock_wait_timeout=1&timeout=5s&readTimeout=10s&writeTimeout=5s")
+//	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s&readTimeout=10s&writeTimeout=5s")
 //	db.SetMaxOpenConns(16)
 //	db.SetMaxIdleConns(16) // the default of 2 would open and close connections all the time
 //	records, err := mysqlstore.New(db, mysqlstore.Options{})
 //	err = records.Migrate(ctx) // makes the table; or run records.Schema() with your own tool
 //	err = records.Check(ctx)   // tests the server and the table
 //
-// Give the pool at least four connections. Do not use it in handlers, except for
-// transactions: a handler that holds the last connection waits for itself. Set
+// Give the pool at least four connections. If handlers use it, too, it needs two more
+// than they hold at once; otherwise leases cannot be renewed. Set
 // readTimeout to more than your longest statement takes; without it, a transaction
 // whose answer is lost waits until its context ends. Other parameters of the DSN, such
 // as character set and time zone, do not matter.
+//
+// The Store's statements wait at most a second for a lock, and yours keep their timeouts. Switching between the two
+// takes two round trips. A pool with innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves them.
 //
 // MySQL 5.7, 8.4 and 9.6 and MariaDB 10.11 are tested. For other servers, [Store.Check]
 // runs every statement on test records and reports wrong answers.
@@ -36,7 +38,7 @@
 //
 // If your transactions lock a record's row for long, set CallTimeout and ClaimTimeout
 // of the guard to 5 s; otherwise it takes the lock for an outage. A claim of such a row
-// is Busy after innodb_lock_wait_timeout, in a batch after twice that time; MySQL 5.6
+// is Busy after a second, in a batch after twice that time; MySQL 5.6
 // checks it once a second only. Other keys do not wait for the lock; docs/stores.md names
 // the exceptions.
 //

@@ -16,7 +16,7 @@ import (
 
 // New connects to nothing and reports everything that is wrong at once.
 func ExampleNew() {
-	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders?innodb_lock_wait_timeout=1")
+	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func ExampleStore_Migrate() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	db, err := sql.Open("mysql", "root@tcp("+address+")/dedup?innodb_lock_wait_timeout=1")
+	db, err := sql.Open("mysql", "root@tcp("+address+")/dedup")
 	if err != nil {
 		log.Fatal(err)
 	}

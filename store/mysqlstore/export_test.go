@@ -22,6 +22,7 @@ func (s *Store) Where(k store.Key) string {
 // What the tests of classify need.
 var (
 	Classify      = classify
+	IsLockTimeout = isLockTimeout
 	ErrContention = errContention
 )
 

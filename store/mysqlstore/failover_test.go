@@ -129,7 +129,7 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	var primary atomic.Value
 	primary.Store(first)
 	c := mysql.NewConfig()
-	c.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
+	c.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	c.User = user
 	c.Net = "tcp"
 	c.Addr = "primary:3306"

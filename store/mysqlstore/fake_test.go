@@ -102,6 +102,9 @@ func (f *fakeServer) play(replies script) {
 func (f *fakeServer) reply(query string) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if strings.HasPrefix(query, "SELECT @@innodb_lock_wait_timeout") { // The pool has short lock timeouts.
+		return resultSet{{false}}
+	}
 	f.log = append(f.log, query)
 	for text, replies := range f.script {
 		if strings.Contains(query, text) {

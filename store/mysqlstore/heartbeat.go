@@ -20,41 +20,38 @@ type heartbeats struct {
 // send writes a heartbeat, and tries again after a deadlock. A heartbeat that reports a loss writes two rows, so it can
 // deadlock with a statement that locks the gap between them.
 func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (reply store.HeartbeatReply, err error) {
-	err = retryDeadlocks(ctx, func() (err error) {
-		reply, err = h.sendOnce(ctx, p)
-		return err
+	err = h.pool.withConn(ctx, func(conn *sql.Conn) error {
+		send := func() (err error) {
+			reply, err = h.sendOnce(ctx, conn, p)
+			return err
+		}
+		// Without READ WRITE, a read-only session refuses heartbeats as it refuses records.
+		return retryDeadlocks(ctx, func() error { return inTransaction(ctx, conn, "START TRANSACTION", send) })
 	})
-	return reply, err
+	return reply, h.pool.checkTableLock(ctx, err)
 }
 
-// sendOnce queries the values for the [store.HeartbeatReply] and writes the heartbeat, in one transaction.
-func (h *heartbeats) sendOnce(ctx context.Context, p store.Heartbeat) (b store.HeartbeatReply, err error) {
-	tx, err := h.pool.db.BeginTx(ctx, nil)
-	if err != nil {
-		return b, h.pool.noConn(err)
-	}
-	defer tx.Rollback() // This does nothing after the commit.
-	if _, err := tx.ExecContext(ctx, disableChaining); err != nil {
-		return b, err
-	}
-	if err := checkWritable(ctx, tx); err != nil {
+// sendOnce queries the values for the [store.HeartbeatReply], writes the heartbeat and commits the open transaction.
+func (h *heartbeats) sendOnce(
+	ctx context.Context, conn *sql.Conn, p store.Heartbeat,
+) (b store.HeartbeatReply, err error) {
+	if err := checkWritable(ctx, conn); err != nil {
 		return b, err
 	}
 	own := h.rowOf(p.Application, p.Node.String())
 	loss := h.rowOf(p.Application, "loss")
 	if p.LossSuspected {
-		if err := h.write(ctx, tx, loss, p.Number, limits.SuspectedLossRetention); err != nil {
+		if err := h.write(ctx, conn, loss, p.Number, limits.SuspectedLossRetention); err != nil {
 			return b, err
 		}
 	}
-	if err := h.readReply(ctx, tx, own, loss, &b); err != nil {
+	if err := h.readReply(ctx, conn, own, loss, &b); err != nil {
 		return b, err
 	}
-	if err := h.write(ctx, tx, own, p.Number, limits.HeartbeatRetention); err != nil {
+	if err := h.write(ctx, conn, own, p.Number, limits.HeartbeatRetention); err != nil {
 		return b, err
 	}
-	// COMMIT is sent as a statement, because sql.Tx.Commit takes no context.
-	_, err = tx.ExecContext(ctx, "COMMIT")
+	_, err = conn.ExecContext(ctx, "COMMIT AND NO CHAIN NO RELEASE")
 	return b, err
 }
 
@@ -67,18 +64,18 @@ func (h *heartbeats) rowOf(application, id string) *call {
 }
 
 // write inserts or updates a heartbeat row with the heartbeat's sequence number.
-func (h *heartbeats) write(ctx context.Context, tx *sql.Tx, c *call, number int64, retention time.Duration) error {
+func (h *heartbeats) write(ctx context.Context, conn *sql.Conn, c *call, number int64, retention time.Duration) error {
 	fragments := h.table.statements.heartbeat
 	q := newStatement(fragments[0])
 	h.table.addKeyValues(q, c)
 	q.add(fragments[1], number, retention.Milliseconds(), retention.Milliseconds())
-	_, err := tx.ExecContext(ctx, q.String())
+	_, err := conn.ExecContext(ctx, q.String())
 	return err
 }
 
 // readReply queries the server's identity and clock, the sequence number of this consumer's previous
 // heartbeat, and how long ago a consumer last suspected that the store had lost records.
-func (h *heartbeats) readReply(ctx context.Context, tx *sql.Tx, own, loss *call, b *store.HeartbeatReply) error {
+func (h *heartbeats) readReply(ctx context.Context, conn *sql.Conn, own, loss *call, b *store.HeartbeatReply) error {
 	fragments := h.table.statements.heartbeatReply
 	q := newStatement(fragments[0])
 	h.table.addKey(q, h.table.keyValues(own))
@@ -88,7 +85,7 @@ func (h *heartbeats) readReply(ctx context.Context, tx *sql.Tx, own, loss *call,
 	var micros int64
 	var id, host, port string
 	var since sql.NullInt64
-	if err := tx.QueryRowContext(ctx, q.String()).Scan(&micros, &id, &host, &port, &b.Before, &since); err != nil {
+	if err := conn.QueryRowContext(ctx, q.String()).Scan(&micros, &id, &host, &port, &b.Before, &since); err != nil {
 		return err
 	}
 	b.Time = time.UnixMicro(micros)
@@ -99,7 +96,7 @@ func (h *heartbeats) readReply(ctx context.Context, tx *sql.Tx, own, loss *call,
 	b.Server = host + ":" + port
 	b.Run = id + " " + b.Server
 	var name, cluster string
-	err := tx.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(&name, &cluster)
+	err := conn.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(&name, &cluster)
 	switch {
 	case err == nil && strings.Trim(cluster, "0-") != "": // All nodes of a Galera cluster have the same records.
 		b.Run = cluster

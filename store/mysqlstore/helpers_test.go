@@ -106,10 +106,15 @@ func fails(t testing.TB, what string, err error, want store.ErrorClass) {
 	}
 }
 
-// executes runs a statement behind the store.
+// executes runs a statement behind the store. It waits for locks for longer than the one second of the pool.
 func executes(t testing.TB, db *sql.DB, format string, args ...any) {
 	t.Helper()
-	if _, err := db.ExecContext(within(t, ample), fmt.Sprintf(format, args...)); err != nil {
+	ctx := within(t, ample)
+	_, err := db.ExecContext(ctx, fmt.Sprintf(format, args...))
+	for mysqlstore.IsLockTimeout(err) {
+		_, err = db.ExecContext(ctx, fmt.Sprintf(format, args...))
+	}
+	if err != nil {
 		t.Fatalf("%s: %v", fmt.Sprintf(format, args...), err)
 	}
 }

@@ -52,11 +52,11 @@ func (in *inspector) forget(ctx context.Context, k store.Key) error {
 	q := newStatement(in.table.statements.forget[0])
 	in.table.addKey(q, in.table.keyValues(&c))
 	q.add(in.table.statements.forget[1])
-	result, err := execute(ctx, in.pool.db, q.String())
+	deleted, err := in.pool.exec(ctx, q)
 	if err != nil {
 		return in.pool.storeError("forget", err)
 	}
-	if n, err := result.RowsAffected(); err == nil && n > 0 {
+	if deleted > 0 {
 		return nil
 	}
 	r, err := in.get(ctx, k)

@@ -29,6 +29,9 @@ func rounds(usual, long int) int {
 	return usual
 }
 
+// longWaits are the DSN parameters of a service's own pool. No test lasts as long as they allow.
+const longWaits = "innodb_lock_wait_timeout=5000&lock_wait_timeout=6000"
+
 // pool connects to a server. params are of the driver's DSN.
 func pool(t testing.TB, address, params string) *sql.DB {
 	t.Helper()
@@ -51,7 +54,7 @@ func connectorTo(t testing.TB, address, params string) driver.Connector {
 	if params != "" {
 		params = "&" + params
 	}
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1" + params)
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" + params)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +97,7 @@ func drop(t testing.TB, db *sql.DB, what string) {
 		return
 	}
 	defer conn.Raw(func(any) error { return driver.ErrBadConn }) // nobody else is to wait that long
-	for _, statement := range []string{"SET SESSION innodb_lock_wait_timeout = 50", "DROP " + what} {
+	for _, statement := range []string{"SET SESSION innodb_lock_wait_timeout = 50, lock_wait_timeout = 50", "DROP " + what} {
 		if _, err := conn.ExecContext(context.Background(), statement); err != nil {
 			t.Errorf("%s: %v", statement, err)
 		}

@@ -33,7 +33,7 @@ func (m *metadataStore) put(ctx context.Context, items []store.Metadata) error {
 		}
 		slices.Sort(rows) // Two statements that lock rows in different orders can deadlock.
 		fragments := m.table.statements.putMetadata
-		if _, err := execute(ctx, m.pool.db, fragments[0]+strings.Join(rows, ",")+fragments[1]); err != nil {
+		if _, err := m.pool.exec(ctx, newStatement(fragments[0]+strings.Join(rows, ",")+fragments[1])); err != nil {
 			return err
 		}
 	}

@@ -98,7 +98,7 @@ func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 		b.answersTx(newKey(), store.Claimed) // which prepares
 		connected(t, b.through, 2)
 		_, err := b.transact(k, func(ctx context.Context, _ *sql.Tx, _ int) error {
-			wantErrorText(t, shortly(k), "set innodb_lock_wait_timeout below")
+			wantErrorText(t, shortly(k), "another transaction may have locked the record")
 			_, err := b.transact(newKey(), func(context.Context, *sql.Tx, int) error {
 				wantErrorText(t, shortly(newKey()), "transactions hold 2 of the pool's 4 connections")
 				b.through.SetMaxOpenConns(2)

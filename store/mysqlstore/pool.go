@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -18,38 +19,53 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
-// pool sends statements through the user's connection pool, and repairs or closes connections after errors. It knows
-// nothing of the table. The methods that keep reads on the primary are in primary.go.
+// pool sends statements through the user's connection pool, and repairs or closes connections after errors. The methods
+// that keep reads on the primary are in primary.go, and those that limit lock waits are in lockwait.go.
 type pool struct {
 	db       *sql.DB
 	prepared preparedStatements
 	resets   neterr.ResetLimiter
+
+	tableLockProbe string               // a statement that waits for locks on the whole table, but for no row
+	longLockWaits  atomic.Pointer[bool] // nil if it is not known
 }
 
 // send calls use with a sender for the statement, and again after a deadlock.
 func (p *pool) send(ctx context.Context, q *statement, use func(sender) error) error {
-	if stmt := p.prepared.get(ctx, p.db, q); stmt != nil {
+	if stmt := p.prepare(ctx, q); stmt != nil {
 		err := retryDeadlocks(ctx, func() error { return use(sender{stmt: stmt, args: q.args}) })
 		if !p.prepared.refused(err) {
-			return err
+			return p.checkTableLock(ctx, err)
 		}
 	}
-	conn, err := p.db.Conn(ctx)
-	if err != nil {
-		return p.noConn(err)
+	err := p.withConn(ctx, func(conn *sql.Conn) error {
+		return retryDeadlocks(ctx, func() error { return use(sender{conn: conn, text: q.String()}) })
+	})
+	return p.checkTableLock(ctx, err)
+}
+
+// prepare returns the prepared form of q, or nil if the caller must send SQL text. It prepares only in a pool with
+// short lock timeouts, because database/sql chooses the connection of a prepared statement.
+func (p *pool) prepare(ctx context.Context, q *statement) *sql.Stmt {
+	if long := p.longLockWaits.Load(); long == nil || *long {
+		return nil
 	}
-	defer conn.Close()
-	return retryDeadlocks(ctx, func() error { return use(sender{conn: conn, text: q.String()}) })
+	return p.prepared.get(ctx, p.db, q)
+}
+
+// exec executes a statement and returns the number of rows that it has changed.
+func (p *pool) exec(ctx context.Context, q *statement) (changed int64, err error) {
+	err = p.send(ctx, q, func(on sender) (err error) {
+		changed, err = rowsAffected(on.exec(ctx))
+		return err
+	})
+	return changed, err
 }
 
 // update executes a statement that should change one row for each call. If it changes fewer, update returns all
 // calls, because the server does not say which rows it has changed.
 func (p *pool) update(ctx context.Context, q *statement, calls []*call) (pending []*call, err error) {
-	var changed int64
-	err = p.send(ctx, q, func(on sender) (err error) {
-		changed, err = rowsAffected(on.exec(ctx))
-		return err
-	})
+	changed, err := p.exec(ctx, q)
 	if err != nil || changed == int64(len(calls)) {
 		return nil, err
 	}
@@ -93,6 +109,7 @@ func (p *pool) closeIdleConns(err error) {
 	if !isConnectionError(err) || (!isReadOnly(err) && !p.resets.Allow(errorNumber(err) != 0)) {
 		return
 	}
+	p.longLockWaits.Store(nil) // New connections may have other settings.
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
@@ -167,20 +184,6 @@ func rowsAffected(result sql.Result, err error) (int64, error) {
 		return 0, err
 	}
 	return result.RowsAffected()
-}
-
-// execer is a [sql.DB] or a [sql.Conn].
-type execer interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
-
-// execute executes a statement and retries it after a deadlock.
-func execute(ctx context.Context, on execer, text string) (result sql.Result, err error) {
-	err = retryDeadlocks(ctx, func() (err error) {
-		result, err = on.ExecContext(ctx, text)
-		return err
-	})
-	return result, err
 }
 
 func retryDeadlocks(ctx context.Context, execute func() error) error {

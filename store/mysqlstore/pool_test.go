@@ -69,7 +69,7 @@ func TestAnUnsafeSettingIsResetOnAllIdleConnections(t *testing.T) {
 	t.Parallel()
 	// A transaction also turns chaining off before it rolls back.
 	for name, rollbacks := range map[string]int{
-		"claim": 0, "load steps": 0, "transact": 1, "transact step": 1, "heartbeat": 1,
+		"claim": 0, "load steps": 0, "transact": 1, "transact step": 1, "heartbeat": 0,
 	} {
 		onFake(t, name, nil, func(t *testing.T, f *fakeServer) {
 			held := request(newKey(), store.NewOwner())

@@ -17,19 +17,24 @@ const beginOnPrimary = "START TRANSACTION READ WRITE"
 // onPrimary calls read inside a transaction on conn, so that proxies send the queries of read to the primary.
 // The transaction is rolled back afterwards.
 func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
-	_, err := conn.ExecContext(ctx, beginOnPrimary)
+	return inTransaction(ctx, conn, beginOnPrimary, read)
+}
+
+// inTransaction executes the statement begin, calls do, and rolls back whatever do has not committed.
+func inTransaction(ctx context.Context, conn *sql.Conn, begin string, do func() error) error {
+	_, err := conn.ExecContext(ctx, begin)
 	if isPrepareRefused(err) { // A driver wrapper prepares every statement, but MySQL cannot prepare this one.
 		var tx *sql.Tx
-		tx, err = conn.BeginTx(ctx, nil)
+		tx, err = conn.BeginTx(context.WithoutCancel(ctx), nil) // The caller uses conn even after ctx has ended.
 		if err == nil {
 			defer tx.Rollback()
-			return read()
+			return do()
 		}
 	}
 	if err != nil {
 		return err
 	}
-	err = read()
+	err = do()
 	if _, errEnd := conn.ExecContext(ctx, "ROLLBACK AND NO CHAIN NO RELEASE"); errEnd != nil {
 		discard(conn) // Later statements would otherwise run inside the open transaction.
 	}
@@ -67,10 +72,8 @@ func readFromPrimary[T any](ctx context.Context, p *pool, read func(*sql.Conn) (
 
 // withPrimary takes a connection from the pool and runs read in a transaction, which proxies send to the primary.
 func (p *pool) withPrimary(ctx context.Context, read func(*sql.Conn) error) error {
-	conn, err := p.db.Conn(ctx)
-	if err != nil {
-		return p.noConn(err)
-	}
-	defer conn.Close()
-	return onPrimary(ctx, conn, func() error { return read(conn) })
+	err := p.withConn(ctx, func(conn *sql.Conn) error {
+		return onPrimary(ctx, conn, func() error { return read(conn) })
+	})
+	return p.checkTableLock(ctx, err)
 }

@@ -81,6 +81,25 @@ func (rr *rowReader) readUnlocked(ctx context.Context, calls []*call, suffix str
 	})
 }
 
+// lockedResult returns the result of a claim whose write has timed out waiting for a lock. If the key has no row, not
+// even an uncommitted one, then the lock was not on the key.
+func (rr *rowReader) lockedResult(ctx context.Context, c *call) store.ClaimResult {
+	q := newStatement("SELECT COUNT(*) = 0 FROM " + rr.table.quotedName() + " WHERE ")
+	rr.table.addKey(q, rr.table.keyValues(c))
+	result := lockedResult()
+	_ = rr.pool.withConn(ctx, func(conn *sql.Conn) error { // After an error the result is only less precise.
+		_, err := conn.ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
+		if err == nil {
+			err = onPrimary(ctx, conn, func() error { return conn.QueryRowContext(ctx, q.String()).Scan(&result.GapLocked) })
+		}
+		if err != nil {
+			discard(conn) // The user's next transaction could otherwise get this isolation level.
+		}
+		return err
+	})
+	return result
+}
+
 func (rr *rowReader) scanRows(ctx context.Context, query sender, calls []*call) error {
 	rows, err := query.query(ctx)
 	if err != nil {

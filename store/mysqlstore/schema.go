@@ -40,10 +40,10 @@ func (s *schema) migrate(ctx context.Context) error {
 	if err != nil || len(plan) == 0 {
 		return err
 	}
-	// Strict mode makes ALTER TABLE fail instead of truncating a key. The lock timeout is raised because
+	// Strict mode makes ALTER TABLE fail instead of truncating a key. The lock timeouts are long because
 	// schema changes to other tables can delay this one.
 	if _, err := conn.ExecContext(ctx, "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES'),"+
-		" SESSION innodb_lock_wait_timeout = 50"); err != nil {
+		" SESSION innodb_lock_wait_timeout = 50, SESSION lock_wait_timeout = 50"); err != nil {
 		return err
 	}
 	defer discard(conn) // The changed session settings must not return to the pool.

@@ -287,11 +287,10 @@ func TestCheckFindsSettingsThatWouldLoseRecords(t *testing.T) {
 		name := strings.Trim(migrated(t, pool(t, address, ""), mysqlstore.Options{}).Table(), "`")
 		isolation := isolationName(t, address)
 		for what, c := range map[string]struct{ dsn, field, remedy string }{
-			"autocommit off":   {"/dedup?innodb_lock_wait_timeout=1&autocommit=0", "autocommit", "autocommit=1"},
-			"few rows":         {"/dedup?innodb_lock_wait_timeout=1&sql_select_limit=100", "sql_select_limit", "sql_select_limit=1000000"},
-			"chained":          {"/dedup?innodb_lock_wait_timeout=1&completion_type=1", "completion_type", "completion_type=0"},
-			"a patient server": {"/dedup?innodb_lock_wait_timeout=50", "innodb_lock_wait_timeout", "innodb_lock_wait_timeout=1"},
-			"no database":      {"/?innodb_lock_wait_timeout=1", "DSN", "/database"},
+			"autocommit off": {"/dedup?innodb_lock_wait_timeout=1&autocommit=0", "autocommit", "autocommit=1"},
+			"few rows":       {"/dedup?innodb_lock_wait_timeout=1&sql_select_limit=100", "sql_select_limit", "sql_select_limit=1000000"},
+			"chained":        {"/dedup?innodb_lock_wait_timeout=1&completion_type=1", "completion_type", "completion_type=0"},
+			"no database":    {"/?innodb_lock_wait_timeout=1", "DSN", "/database"},
 			"no isolation": {"/dedup?innodb_lock_wait_timeout=1&" + isolation + "=%27READ-UNCOMMITTED%27",
 				isolation, "READ-COMMITTED"},
 		} {

@@ -15,7 +15,7 @@ func ExampleNewSharded() {
 	regions := []string{"north", "south"}
 	var shards []*mysqlstore.Store
 	for _, region := range regions {
-		db, err := sql.Open("mysql", "dedup:password@tcp("+region+".example:3306)/orders?innodb_lock_wait_timeout=1")
+		db, err := sql.Open("mysql", "dedup:password@tcp("+region+".example:3306)/orders")
 		if err != nil {
 			fmt.Println(err)
 			return

@@ -280,14 +280,14 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 func TestProblemsNameTheirShard(t *testing.T) {
 	t.Parallel()
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
-	slow := pool(t, testserver.SharedSQL(t), "innodb_lock_wait_timeout=50")
-	missing, err := mysqlstore.New(slow, mysqlstore.Options{Table: table(t, slow)})
+	limited := pool(t, testserver.SharedSQL(t), "sql_select_limit=50")
+	missing, err := mysqlstore.New(limited, mysqlstore.Options{Table: table(t, limited)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := newSharded(t, byID(2), migrated(t, db, mysqlstore.Options{}), missing)
 	err = s.Check(within(t, ample))
-	wantMentions(t, err, "shard 1: innodb_lock_wait_timeout", "shard 1: table")
+	wantMentions(t, err, "shard 1: sql_select_limit", "shard 1: table")
 	var f *store.Problem
 	if !errors.As(err, &f) {
 		t.Errorf("got %v, want problems", err)

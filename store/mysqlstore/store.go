@@ -43,8 +43,8 @@ var (
 	_ store.JavaSharer     = (*Store)(nil)
 )
 
-// New returns a Store that uses db. Use this pool for nothing else: a handler that
-// holds its last connection would wait for itself. You close it. New does no I/O and
+// New returns a Store that uses db. It can be your service's own pool, whose
+// statements keep their lock timeouts. You close it. New does no I/O and
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {
@@ -76,8 +76,8 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 	if err := errors.Join(missing, o.validate(f)); err != nil {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
-	p := &pool{db: db}
 	t := newTable(o.Table, f)
+	p := &pool{db: db, tableLockProbe: "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE"}
 	reader := &rowReader{pool: p, table: t}
 	steps := &stepStore{pool: p, table: t}
 	metadata := &metadataStore{pool: p, table: t}
@@ -102,7 +102,7 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 
 // Claim asks for the right to run each key. Every 128 new keys take one INSERT. If a key has a record,
 // the rows are read, and takeovers share one UPDATE. The answer is Busy if the record's row stays locked for
-// longer than innodb_lock_wait_timeout.
+// longer than a second.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	calls := make([]call, len(claims))
 	for i := range claims {
@@ -183,8 +183,7 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 // Transact runs do in a transaction that also writes the record. Your tables must be
 // reachable through the Store's pool, which needs one connection for each do that runs
 // at the same time, and two more for other calls. With a smaller pool, transactions wait
-// for each other. Other claims of the key wait while do runs, and get Busy after
-// innodb_lock_wait_timeout.
+// for each other. Other claims of the key wait while do runs, and get Busy after a second.
 //
 // do must return the errors of its statements. If it hides a deadlock, after which the
 // server has undone the transaction, Transact still notices and commits nothing. For
@@ -221,8 +220,8 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 // cancelled call. If ctx ends first, Wait returns its error.
 func (s *Store) Wait(ctx context.Context) error { return s.dispatcher.background.Wait(ctx) }
 
-// lockWait is the longest that a claim waits for a locked row with the recommended innodb_lock_wait_timeout of one
-// second: once in a multi-row statement, and once more when it is retried alone.
+// lockWait is the longest that a claim waits for a locked row: a second in a multi-row statement, and another
+// second when it is retried alone.
 const lockWait = 2 * time.Second
 
 // LockTimeout returns how long a claim can wait for a locked row before it answers that the key is busy.

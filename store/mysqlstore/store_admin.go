@@ -78,7 +78,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 }
 
 // Sweep reads the next limit rows in the order of the key, without locks, and deletes the expired ones, up to 500 in
-// one statement. If a transaction has locked one of them for longer than innodb_lock_wait_timeout, Sweep leaves the
+// one statement. If a transaction has locked one of them for longer than a second, Sweep leaves the
 // expired rows that it has not yet deleted for the next pass.
 func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.SweepResult, error) {
 	if limit < 1 {

@@ -21,13 +21,8 @@ type sweeper struct {
 }
 
 func (s *sweeper) sweep(ctx context.Context, after []string, limit int) (result store.SweepResult, err error) {
-	conn, err := s.pool.db.Conn(ctx)
-	if err != nil {
-		return result, s.pool.noConn(err)
-	}
-	defer conn.Close()
 	var expired []*call
-	err = onPrimary(ctx, conn, func() (err error) {
+	err = s.pool.withPrimary(ctx, func(conn *sql.Conn) (err error) {
 		result, expired, err = s.findExpired(ctx, conn, after, limit)
 		return err
 	})
@@ -38,15 +33,15 @@ func (s *sweeper) sweep(ctx context.Context, after []string, limit int) (result 
 	for keys := range slices.Chunk(expired, maxDeleteRows) {
 		q := newStatement(fragments[0])
 		s.table.addKeys(q, keys)
-		deleted, err := execute(ctx, conn, q.String()+fragments[1]+strconv.Itoa(len(keys)))
+		q.add(fragments[1] + strconv.Itoa(len(keys)))
+		deleted, err := s.pool.exec(ctx, q)
 		if isLockTimeout(err) {
 			break
 		}
 		if err != nil {
 			return result, err
 		}
-		n, _ := deleted.RowsAffected() // The driver always knows the number.
-		result.Removed += int(n)
+		result.Removed += int(deleted)
 	}
 	return result, nil
 }

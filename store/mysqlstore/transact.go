@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // transactor runs handlers and steps in transactions that also write their records.
@@ -36,7 +37,7 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	}
 	if len(tr.scopes.register(ctx, []*call{&x.record})) == 0 {
 		if isLockTimeout(x.record.err) { // Another consumer may be saving the names of the same scope.
-			return lockedResult(), nil
+			return tr.reader.lockedResult(ctx, &x.record), nil
 		}
 		return store.ClaimResult{}, tr.pool.transactFailed(x.record.err, store.NotApplied)
 	}
@@ -48,8 +49,11 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		return v, nil
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	if err := do(ctx, x.tx.SQL, v.Attempt); err != nil {
+	if err := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, v.Attempt) }); err != nil {
 		return v, x.abort(ctx, err)
+	}
+	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
+		return v, tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
 	}
 	ending, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
@@ -75,8 +79,10 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 			return c.claim.Result, c.err
 		}
 		q := tr.table.writeStatement([]*call{c})
-		stmt := tr.pool.prepared.get(ctx, tr.pool.db, q) // Preparing needs a connection, and the pool may have only one.
-		err := x.begin(ctx, func(ctx context.Context) error { return x.write(ctx, q, stmt) })
+		stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
+		err := x.begin(ctx, func(ctx context.Context) error {
+			return x.tx.withShortLockWaits(ctx, func() error { return x.write(ctx, q, stmt) })
+		})
 		if err == nil {
 			return c.claim.Result, nil
 		}
@@ -85,10 +91,10 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 		}
 		switch {
 		case isLockTimeout(err):
-			return lockedResult(), nil
+			return tr.reader.lockedResult(ctx, c), nil
 		case err != nil && ctx.Err() != nil:
 			return store.ClaimResult{}, fmt.Errorf("%w: another transaction may have locked the record;"+
-				" set innodb_lock_wait_timeout below the deadline of this call", err)
+				" give this call at least 3 s to find out", err)
 		case err != nil:
 			return store.ClaimResult{}, err
 		}
@@ -110,9 +116,15 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 		return tr.pool.transactFailed(err, store.NotApplied)
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	x.record.steps, err = do(ctx, x.tx.SQL)
+	err = x.tx.runHandler(ctx, func() (err error) {
+		x.record.steps, err = do(ctx, x.tx.SQL)
+		return err
+	})
 	if err != nil {
 		return x.abort(ctx, err)
+	}
+	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
+		return tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
 	}
 	ending, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
@@ -127,6 +139,7 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 	if maybeCommitted || errorNumber(err) == erNoSavepoint {
 		return errStepEnded
 	}
+	err = tr.pool.checkTableLock(ctx, err)
 	return tr.pool.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 }
 
@@ -150,11 +163,13 @@ func (tr *transactor) saveSteps(ctx context.Context, x *transaction) error {
 		return err
 	}
 	calls := []*call{&x.record}
-	if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
-		return err
-	}
-	if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
-		return err
-	}
-	return x.record.err
+	return x.tx.withShortLockWaits(ctx, func() error {
+		if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
+			return err
+		}
+		if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
+			return err
+		}
+		return x.record.err
+	})
 }

@@ -90,6 +90,13 @@ func (b *shop) sold(k store.Key, want int64) {
 	}
 }
 
+// awaitEnd waits until the server has ended the transaction of k. After a cancellation or a lost connection, that
+// happens in the background, and may take longer than a claim waits for a lock.
+func (b *shop) awaitEnd(k store.Key) {
+	b.t.Helper()
+	executes(b.t, b.db, "SELECT 1 FROM %s WHERE %s FOR UPDATE", b.s.Table(), b.s.Where(k))
+}
+
 func (b *shop) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	b.t.Helper()
 	return b.s.Transact(within(b.t, ample), store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, do)
@@ -217,7 +224,7 @@ func wrappedNetwork(t testing.TB, address string, wrap func(net.Conn) net.Conn) 
 	config.Net = "tcp"
 	config.Addr = address
 	config.DBName = "dedup"
-	config.Params = map[string]string{"innodb_lock_wait_timeout": "1"}
+	config.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return wrap(conn), err
@@ -254,6 +261,7 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 			return err
 		})
 		fails(t, "transact", err, store.NotApplied)
+		b.awaitEnd(k)
 		b.sold(k, 0)
 		b.answersTx(k, store.Claimed)
 		b.sold(k, 1)
@@ -285,6 +293,7 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 				return b.sell(k)(ctx, tx, attempt)
 			})
 		fails(t, "transact", err, store.NotApplied)
+		b.awaitEnd(k)
 		b.sold(k, 0)
 		b.answersTx(k, store.Claimed)
 		b.sold(k, 1)

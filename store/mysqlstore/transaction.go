@@ -9,7 +9,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // transaction is a user's transaction that also writes the record of a key.
@@ -17,7 +16,7 @@ type transaction struct {
 	pool   *pool
 	table  *table
 	record call // the call that inserts the done record, or saves the steps
-	tx     *txwatch.Tx
+	tx     userTx
 }
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
@@ -55,16 +54,16 @@ func (x *transaction) abort(ctx context.Context, failure error) error {
 // fails, begin rolls back. After a deadlock or an unsafe session setting it then tries again.
 func (x *transaction) begin(ctx context.Context, setUp func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
-		x.tx, err = txwatch.Begin(ctx, x.pool.db)
+		x.tx, err = x.pool.beginUserTx(ctx)
 		if err != nil {
-			return x.pool.noConn(err)
+			return err
 		}
 		err = setUp(ctx)
 		if err != nil {
 			disableChainingIfNeeded(ctx, x.tx.SQL, err)
 			x.rollback(ctx)
 		}
-		return err
+		return x.pool.checkTableLock(ctx, err)
 	})
 }
 

@@ -63,3 +63,18 @@ var (
 	ErrNoResult   = errors.New("dedup: the store returned neither a result nor an error")
 	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
 )
+
+// ErrGapLocked is handled like ErrBusy, which it wraps. Its text differs, because no consumer has the key.
+var ErrGapLocked error = gapLockedError{}
+
+type gapLockedError struct{}
+
+// GapLocked lets the listeners recognize the error, although they cannot import this package.
+func (gapLockedError) GapLocked() {}
+
+func (gapLockedError) Unwrap() error { return ErrBusy }
+
+func (gapLockedError) Error() string {
+	return "dedup: no consumer has this key, but another transaction kept its record from being inserted," +
+		" probably with a gap lock after a rollback: keep transactions short"
+}

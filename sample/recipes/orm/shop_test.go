@@ -34,7 +34,7 @@ const items = 10 // in stock
 func open(t *testing.T) *fixture {
 	t.Helper()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1")
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,8 +31,13 @@ type Tx struct {
 // txKey is the context key under which Begin passes the Tx through database/sql to the connection.
 type txKey struct{}
 
+// Beginner is a [sql.DB] or a [sql.Conn].
+type Beginner interface {
+	BeginTx(ctx context.Context, o *sql.TxOptions) (*sql.Tx, error)
+}
+
 // Begin starts a transaction. As with [sql.DB.BeginTx], the end of ctx rolls it back.
-func Begin(ctx context.Context, db *sql.DB) (_ *Tx, err error) {
+func Begin(ctx context.Context, db Beginner) (_ *Tx, err error) {
 	t := new(Tx)
 	t.SQL, err = db.BeginTx(context.WithValue(ctx, txKey{}, t), nil)
 	if err != nil {
