@@ -30,6 +30,9 @@ func (w *writer) check(o Options, now int64) error {
 		return storeError("check", store.NotRetryable, err)
 	}
 	var errs []error
+	if err := checkAdditions(ctx, w.conn, o.Table); err != nil {
+		errs = append(errs, storeError("check", store.NotRetryable, err))
+	}
 	want := map[string]string{"FULL": "2", "NORMAL": "1"}
 	for pragma, want := range map[string]string{"journal_mode": "wal", "synchronous": want[o.Synchronous]} {
 		var got string

@@ -1,10 +1,12 @@
 package sqlitestore_test
 
 import (
+	"errors"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -96,6 +98,22 @@ func TestCheckFindsWhatWasDoneToTheTable(t *testing.T) {
 			t.Errorf("got %v, want it to say %q", err, want)
 		}
 		execute(t, db, `DROP TRIGGER x`)
+	}
+	execute(t, db, `ALTER TABLE dedup_record ADD remark TEXT; ALTER TABLE dedup_record_notes ADD remark TEXT`)
+	note := []store.Metadata{{Group: "g", Name: "n", Text: "text", Retention: time.Hour}}
+	if err := errors.Join(s.Check(t.Context()), s.PutMetadata(t.Context(), note)); err != nil {
+		t.Errorf("with more columns: %v", err)
+	}
+	for _, c := range []struct{ statement, want string }{
+		{`CREATE UNIQUE INDEX by_id ON dedup_record (id)`, `"by_id" could make`},
+		{`CREATE UNIQUE INDEX by_name ON dedup_record_notes (name)`, `"by_name" could make`},
+		{`DROP INDEX dedup_record_unfinished`, `_unfinished" is missing`},
+		{`DROP TABLE dedup_record_notes; CREATE TABLE dedup_record_notes (n INTEGER PRIMARY KEY)`, "(board, name)"},
+	} {
+		execute(t, db, c.statement)
+		if err := s.Check(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want it to say %q", err, c.want)
+		}
 	}
 	execute(t, db, `ALTER TABLE dedup_record DROP COLUMN fence`)
 	if err := s.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "fence is missing") {

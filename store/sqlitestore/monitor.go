@@ -31,7 +31,8 @@ func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error
 		_, err = w.conn.ExecContext(ctx, `DELETE FROM `+s.metadataTable()+` WHERE expire_time <= ?`, now)
 		for i := 0; i < len(entries) && err == nil; i++ {
 			n := &entries[i]
-			_, err = w.conn.ExecContext(ctx, `REPLACE INTO `+s.metadataTable()+` VALUES (?, ?, ?, ?, ?)`,
+			_, err = w.conn.ExecContext(ctx,
+				`REPLACE INTO `+s.metadataTable()+` (board, name, text, post_time, expire_time) VALUES (?, ?, ?, ?, ?)`,
 				[]byte(n.Group), n.Name, []byte(n.Text), now, now+n.Retention.Milliseconds())
 		}
 		return true, err

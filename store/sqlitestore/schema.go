@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	_ "embed"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -78,6 +79,31 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 		return fmt.Errorf("table %q has the wrong columns: %s; %s", table, strings.Join(wrong, ", "), remedy(table))
 	}
 	return nil
+}
+
+// checkAdditions reports the changes to the tables that a single test record does not show: another unique index,
+// another primary key of the metadata, or the loss of the index that scans name.
+func checkAdditions(ctx context.Context, c *sql.Conn, table string) error {
+	const query = `SELECT name FROM pragma_index_list(?) WHERE "unique" AND origin <> 'pk'`
+	notes := table + "_notes"
+	var errs []error
+	for _, checked := range []string{table, notes} {
+		var name string
+		err := sqlrows.ForEach(ctx, c, query, []any{&name}, func() {
+			errs = append(errs, fmt.Errorf("the unique index %q could make two rows of %q collide; drop it", name, checked))
+		}, checked)
+		errs = append(errs, err)
+	}
+	found, err := columnsOf(ctx, c, notes)
+	if err == nil && found[primaryKey] != "board, name" {
+		err = fmt.Errorf("table %q lacks the primary key (board, name); rename it, and open the store again", notes)
+	}
+	errs = append(errs, err)
+	kinds, err := objectTypes(ctx, c, table)
+	if err == nil && len(kinds) < len(schemaObjects) {
+		err = fmt.Errorf("the index %q is missing; open the store again, which creates it", table+"_unfinished")
+	}
+	return errors.Join(append(errs, err)...)
 }
 
 // primaryKey is the map key under which columnsOf returns the primary key. No column has this name.
