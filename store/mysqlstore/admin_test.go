@@ -62,6 +62,9 @@ func TestAHeartbeatNamesItsServerOrItsGaleraCluster(t *testing.T) {
 		replies := script{
 			"@@hostname": {resultSet{{1234, "7", "db", "3306", 41, -5}}}, // The clock has gone back since a loss.
 			"wsrep":      {resultSet{{"name", cluster}}},
+			".STATISTICS": {resultSet{
+				{"PRIMARY", true, "scope", true, nil}, {"PRIMARY", true, "tag", true, nil}, {"PRIMARY", true, "id", true, nil},
+			}},
 		}
 		onFake(t, "cluster "+cluster, replies, func(t *testing.T, f *fakeServer) {
 			got := sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 42})
@@ -166,7 +169,7 @@ func TestAFailedUpgradeBlamesLongKeysOnlyForTheirErrors(t *testing.T) {
 
 func TestCheckSuggestsMigrateOnlyIfThatWouldAlterTheTable(t *testing.T) {
 	t.Parallel()
-	uniqueTag := resultSet{{"by_tag", true, false, "tag"}}
+	uniqueTag := resultSet{{"by_tag", true, "tag", true, nil}}
 	for name, c := range map[string]struct {
 		open    constructor
 		indexes resultSet

@@ -34,6 +34,10 @@ func (w *claimWriter) claim(ctx context.Context, calls []*call) {
 	if len(calls) == 0 {
 		return
 	}
+	if err := w.table.allowClaims(ctx, w.pool); err != nil {
+		setErrors(calls, err)
+		return
+	}
 	pending := calls
 	for _, c := range calls {
 		c.row = row{}
@@ -51,7 +55,7 @@ func (w *claimWriter) claim(ctx context.Context, calls []*call) {
 
 // renew renews the calls' claims with one statement. It returns all calls if any row was not changed.
 func (w *claimWriter) renew(ctx context.Context, calls []*call) (pending []*call, err error) {
-	return w.pool.update(ctx, w.table.ownedStatement(w.table.statements.renew, calls...), calls)
+	return w.pool.update(ctx, w.table.ownedStatement(w.table.statementsFor(calls).renew, calls...), calls)
 }
 
 // complete marks the calls' own claims as done with one statement. It returns all calls if any row was not changed.

@@ -47,6 +47,8 @@ const (
 	erPacketTooLarge   = 1153
 	erBinlogFormat     = 1665
 	erSafeUpdates      = 1175
+	erNoIndex          = 1176
+	erNeedsPrimaryKey  = 3750
 )
 
 // serverErrors classifies MySQL errors by their number. Every statement of this package is its own
@@ -78,6 +80,8 @@ var serverErrors = map[uint16]struct {
 	1135:              {store.NotApplied, true},   // no thread for a connection
 	1615:              {store.NotApplied, true},   // the table has changed: the statement must be prepared anew
 	erManyPrepared:    {store.NotApplied, true},   // the next try sends the statement unprepared
+	erNoIndex:         {store.NotApplied, true},   // the next try has no index hint
+	1412:              {store.NotApplied, true},   // the table was rebuilt during the transaction
 	1637:              {store.NotApplied, true},   // too many transactions
 	1969:              {store.NotApplied, false},  // MariaDB: took longer than max_statement_time
 	1053:              {store.MaybeApplied, true}, // the server is shutting down
@@ -101,6 +105,7 @@ var serverErrors = map[uint16]struct {
 	erNoVariable:       {store.NotRetryable, false},
 	erBinlogFormat:     {store.NotRetryable, false},
 	erSafeUpdates:      {store.NotRetryable, false},
+	erNeedsPrimaryKey:  {store.NotRetryable, false},
 	1347:               {store.NotRetryable, false}, // not a table
 	1364:               {store.NotRetryable, false}, // a column without a default
 	1048:               {store.NotRetryable, false}, // a column that cannot be NULL
@@ -138,7 +143,7 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 		return store.NotApplied, true
 	case neterr.As[*mysql.MySQLError](err): // The error number is unknown.
 		return store.MaybeApplied, false
-	case neterr.IsNotSent(err), errors.Is(err, errTableLocked):
+	case neterr.IsNotSent(err), errors.Is(err, errTableLocked), errors.Is(err, errNoUniqueKey):
 		return store.NotApplied, false
 	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), isPoolClosed(err):
 		return store.NotRetryable, false
@@ -252,11 +257,12 @@ func safeMessage(e *mysql.MySQLError) string {
 
 // remedies tells users how to fix the MySQL errors that a skipped setup step causes.
 var remedies = map[uint16]string{
-	erNoTable:      "call Migrate, or run the statement of Schema",
-	erNoDatabase:   "name a database after the / in the DSN",
-	erBinlogFormat: rowFormat,
-	erSafeUpdates:  "add sql_safe_updates=0 to the DSN",
-	erNoVariable:   "remove the DSN parameter that this server does not know",
+	erNoTable:         "call Migrate, or run the statement of Schema",
+	erNoDatabase:      "name a database after the / in the DSN",
+	erBinlogFormat:    rowFormat,
+	erNeedsPrimaryKey: "run the statement yourself, and add the column row_id BIGINT AUTO_INCREMENT PRIMARY KEY",
+	erSafeUpdates:     "add sql_safe_updates=0 to the DSN",
+	erNoVariable:      "remove the DSN parameter that this server does not know",
 }
 
 const rowFormat = "set binlog_format to ROW or MIXED on the server, or use REPEATABLE READ"

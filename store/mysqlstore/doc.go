@@ -84,6 +84,9 @@
 // appended, and their inserts read no pages, however large the table. Random keys such as UUIDs cost a page read and a
 // page write each once the table is larger than the buffer pool.
 //
+// You may add a BIGINT AUTO_INCREMENT primary key and keep (scope, tag, id) as a unique key; docs/stores.md has the
+// statement and its costs.
+//
 // A scope is the first 8 bytes of a hash of application and topic. The two names are saved once, in a
 // row with the status METADATA, which is kept for 100 years. A Store refuses a second pair of names with
 // the same hash. If you delete that row, scans omit the scope's records until a consumer has saved it again, which
@@ -95,8 +98,8 @@
 // # Scans
 //
 // To find running, retrying or dead records, the server reads all records of the application. If you
-// do that often in a large table, with package reconcile or with dedupctl, add this index, which
-// scans then use:
+// do that often in a large table, with package reconcile or with dedupctl, add this index under any name.
+// Scans then use it:
 //
 //	ALTER TABLE dedup_record ADD KEY by_status (status)
 //

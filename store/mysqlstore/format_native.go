@@ -22,7 +22,6 @@ func (nativeFormat) layout() *layout {
 	return &layout{
 		schemaFile:   "native",
 		keyColumns:   []string{"scope", "tag", "id"},
-		useKey:       " FORCE INDEX (PRIMARY)",
 		extraColumns: []string{"fingerprint"},
 		expiryMargin: "retention_ms",
 		leaseEnd:     "(expire_time - retention_ms)",

@@ -48,6 +48,9 @@ func (h *heartbeats) sendOnce(
 	if err := h.readReply(ctx, conn, own, loss, &b); err != nil {
 		return b, err
 	}
+	if err := h.table.checkUniqueKey(ctx, conn); err != nil {
+		return b, err
+	}
 	if err := h.write(ctx, conn, own, p.Number, limits.HeartbeatRetention); err != nil {
 		return b, err
 	}
@@ -65,12 +68,37 @@ func (h *heartbeats) rowOf(application, id string) *call {
 
 // write inserts or updates a heartbeat row with the heartbeat's sequence number.
 func (h *heartbeats) write(ctx context.Context, conn *sql.Conn, c *call, number int64, retention time.Duration) error {
+	if h.table.key.secondary.Load() {
+		updated, err := h.updateExisting(ctx, conn, c, number, retention)
+		if updated || err != nil {
+			return err
+		}
+	}
 	fragments := h.table.statements.heartbeat
 	q := newStatement(fragments[0])
 	h.table.addKeyValues(q, c)
 	q.add(fragments[1], number, retention.Milliseconds(), retention.Milliseconds())
 	_, err := conn.ExecContext(ctx, q.String())
 	return err
+}
+
+// updateExisting updates a heartbeat row if it exists. If the unique key is not the primary key, an upsert of an
+// existing row makes MySQL 8 block all new keys until the commit. The row is read first, because an UPDATE that finds
+// nothing locks a gap.
+func (h *heartbeats) updateExisting(
+	ctx context.Context, conn *sql.Conn, c *call, number int64, retention time.Duration,
+) (updated bool, err error) {
+	where := newStatement(" WHERE ")
+	h.table.addKey(where, h.table.keyValues(c))
+	var rows int64
+	err = conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+h.table.quotedName()+where.String()).Scan(&rows)
+	if err != nil || rows == 0 {
+		return false, err
+	}
+	q := newStatement("UPDATE " + h.table.quotedName())
+	q.add(" SET fencing_token = ?, expire_time = ? + ?", number, sqlText(nowIfSafeSession), retention.Milliseconds())
+	rows, err = rowsAffected(conn.ExecContext(ctx, q.String()+where.String()))
+	return rows > 0, err
 }
 
 // readReply queries the server's identity and clock, the sequence number of this consumer's previous

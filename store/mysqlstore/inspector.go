@@ -103,24 +103,24 @@ func (in *inspector) scan(ctx context.Context, q store.Query, after []string) (p
 func (in *inspector) planPage(
 	ctx context.Context, conn *sql.Conn, q store.Query, after []string, application string,
 ) (clauses string, last []string, err error) {
+	all, err := in.table.lookUpIndexes(ctx, conn)
+	if err != nil {
+		return "", nil, err
+	}
+	hint := forceIndex(all.uniqueKey(in.table.layout))
 	r := keyRange{after: after}
 	statuses := in.table.layout.scanStatuses[q.Status]
 	if statuses == nil || q.Status == store.StatusDone { // Nearly all records are done.
-		return in.table.layout.useKey + " WHERE " + application + " AND " + in.table.rangeCondition(r), nil, nil
+		return hint + " WHERE " + application + " AND " + in.table.rangeCondition(r), nil, nil
 	}
-	info := tableInfo{indexes: map[string]*index{}}
-	hint := " FORCE INDEX (" + statusIndex + ")"
-	err = info.readIndexes(ctx, conn, in.table.whereTable())
-	if err == nil && info.indexes[statusIndex] == nil {
-		hint = in.table.layout.useKey
-		r, err = in.table.nextRange(ctx, conn, after, in.rangeRows, application)
+	if name := all.byStatus(in.table.layout); name != "" {
+		hint = forceIndex(name)
+	} else {
+		r, err = in.table.nextRange(ctx, conn, hint, after, in.rangeRows, application)
 	}
 	return hint + " WHERE " + application + " AND " + in.table.rangeCondition(r) +
 		" AND status IN ('" + strings.Join(statuses, "','") + "')", r.last, err
 }
-
-// statusIndex is the name of the optional index on the column status, which the user may add.
-const statusIndex = "by_status"
 
 // applicationCondition returns an SQL condition for the rows of an application, or for all rows if it is "".
 func (in *inspector) applicationCondition(application string, scopes map[string]scopeNames) string {

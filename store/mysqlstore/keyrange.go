@@ -20,9 +20,9 @@ type keyRange struct {
 // nextRange returns the range of the n rows that follow the key after and meet an SQL condition on the first key
 // column. It locks nothing.
 func (t *table) nextRange(
-	ctx context.Context, from sqlrows.Querier, after []string, n int, condition string,
+	ctx context.Context, from sqlrows.Querier, hint string, after []string, n int, condition string,
 ) (keyRange, error) {
-	query := "SELECT " + t.keyList() + " FROM " + t.quotedName() + t.layout.useKey + " WHERE " + condition + " AND " +
+	query := "SELECT " + t.keyList() + " FROM " + t.quotedName() + hint + " WHERE " + condition + " AND " +
 		t.rangeCondition(keyRange{after: after}) + " ORDER BY " + t.keyList() + " LIMIT 1 OFFSET " + strconv.Itoa(n-1)
 	last := make([]string, len(t.layout.keyColumns))
 	err := from.QueryRowContext(ctx, query).Scan(sqlrows.Targets(last)...)

@@ -18,7 +18,6 @@ const now = "(UNIX_TIMESTAMP()*1000 + MICROSECOND(UTC_TIME(6)) DIV 1000)"
 type layout struct {
 	schemaFile   string   // the name of the file with the CREATE TABLE statement
 	keyColumns   []string // the columns of the unique key, in its order
-	useKey       string   // an index hint that keeps an UPDATE from scanning, and so locking, a small table
 	extraColumns []string // the columns that only this format has; sql/insert.sql writes the first, sql/swap.sql all
 	expiryMargin string   // SQL for the time from the end of a lease to expire_time
 	leaseEnd     string   // SQL for the end of a claim's lease
@@ -75,8 +74,8 @@ func (l *layout) fill(text, table string) string {
 	}, l.extraColumns...)
 	replacer := strings.NewReplacer(
 		"{table}", table, "{keyColumns}", strings.Join(l.keyColumns, ", "),
-		"{sameKey}", joinEach(l.keyColumns, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = new_?", ", "),
-		"{useKey}", l.useKey, "{extraColumn}", l.extraColumns[0],
+		"{sameKey}", joinEach(l.keyColumns, "t.? = n.?", " AND "), "{assignments}", joinEach(swapped, "? = n.new_?", ", "),
+		"{extraColumn}", l.extraColumns[0],
 		"{expiryMargin}", l.expiryMargin, "{leaseEnd}", l.leaseEnd,
 		"{state}", l.state, "{expiry}", l.expiry, "{absent}", "{expiry} <= {now}", "{fingerprint}", l.fingerprint,
 		"{hasDurations}", l.hasDurations,
@@ -109,18 +108,19 @@ func compactSQL(source string) string {
 	return strings.Join(lines, " ")
 }
 
-func (l *layout) statements(table string) statements {
+// statements returns the statements for a table. Those that update rows get the index hint, which may be empty.
+func (l *layout) statements(table, hint string) statements {
 	return statements{
 		insert:         l.render("insert", table, "{rows}"),
-		complete:       l.render("complete", table, "{retention}", "{retention}{setFingerprint}", "{owned}"),
+		complete:       l.render("complete", table+hint, "{retention}", "{retention}{setFingerprint}", "{owned}"),
 		read:           l.render("read", table, "{keys}"),
-		swap:           l.render("swap", table, "{rows}"),
-		renew:          l.render("renew", table, "{owned}"),
-		saveSteps:      l.render("save_steps", table, "{steps}", "{owned}"),
+		swap:           l.render("swap", table+" t"+hint, "{rows}"),
+		renew:          l.render("renew", table+hint, "{owned}"),
+		saveSteps:      l.render("save_steps", table+hint, "{steps}", "{owned}"),
 		loadSteps:      l.render("load_steps", table, "{owned}"),
 		scan:           l.render("scan", table, "{steps}", "{where}"),
 		forget:         l.render("forget", table, "{keys}"),
-		findExpired:    l.render("find_expired", table, "{range}", "{limit}"),
+		findExpired:    l.render("find_expired", table, "{useKey}", "{range}", "{limit}"),
 		sweep:          l.render("sweep", table, "{keys}", "{limit}"),
 		heartbeat:      l.render("heartbeat", table, "{key}"),
 		putMetadata:    l.render("put_metadata", table, "{rows}"),

@@ -25,6 +25,7 @@ type pool struct {
 	db       *sql.DB
 	prepared preparedStatements
 	resets   neterr.ResetLimiter
+	observe  func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
 
 	tableLockProbe string               // a statement that waits for locks on the whole table, but for no row
 	longLockWaits  atomic.Pointer[bool] // nil if it is not known
@@ -56,7 +57,7 @@ func (p *pool) prepare(ctx context.Context, q *statement) *sql.Stmt {
 // exec executes a statement and returns the number of rows that it has changed.
 func (p *pool) exec(ctx context.Context, q *statement) (changed int64, err error) {
 	err = p.send(ctx, q, func(on sender) (err error) {
-		changed, err = rowsAffected(on.exec(ctx))
+		changed, err = rowsAffected(p.observe(on.exec(ctx)))
 		return err
 	})
 	return changed, err

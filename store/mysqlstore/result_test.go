@@ -56,7 +56,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 	t.Parallel()
 	extras := map[string]string{
 		"nothing":                 "DO 0",
-		"a counter":               "ALTER TABLE {t} ADD n INT AUTO_INCREMENT, ADD KEY (n)",
+		"a counter":               "ALTER TABLE {t} ADD n BIGINT AUTO_INCREMENT, ADD KEY (n)",
 		"a trigger before insert": "CREATE TRIGGER {t} BEFORE INSERT ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 		"a trigger after insert":  "CREATE TRIGGER {t} AFTER INSERT ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",
 		"a trigger before update": "CREATE TRIGGER {t} BEFORE UPDATE ON {t} FOR EACH ROW INSERT INTO {log} VALUES ()",

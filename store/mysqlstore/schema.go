@@ -52,7 +52,8 @@ func (s *schema) migrate(ctx context.Context) error {
 			return s.rules.explain(statementError{err, statement}, s.table)
 		}
 	}
-	return nil
+	_, err = s.table.lookUpIndexes(ctx, conn)
+	return err
 }
 
 // statementError is an error together with the statement that caused it. The statement must contain no keys,
@@ -166,7 +167,7 @@ func (s *schema) check(ctx context.Context, conn *sql.Conn) (problems, err error
 // inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.
 func (s *schema) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error) {
 	where := s.table.whereTable()
-	l := &tableInfo{columns: map[string]columnInfo{}, indexes: map[string]*index{}}
+	l := &tableInfo{columns: map[string]columnInfo{}}
 	err := conn.QueryRowContext(ctx, "SELECT COALESCE(ENGINE, SPACE(0)), TABLE_TYPE = 'VIEW'"+
 		" FROM information_schema.TABLES"+where).Scan(&l.engine, &l.view)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -178,5 +179,6 @@ func (s *schema) inspect(ctx context.Context, conn *sql.Conn) (*tableInfo, error
 	if err := l.readColumns(ctx, conn, where); err != nil {
 		return nil, err
 	}
-	return l, l.readIndexes(ctx, conn, where)
+	l.indexes, err = s.table.lookUpIndexes(ctx, conn)
+	return l, err
 }

@@ -46,7 +46,11 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 		"another primary key":       {"DROP PRIMARY KEY, ADD PRIMARY KEY (id)", "no primary key (scope, tag, id)"},
 		"primary key of a prefix":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (scope, tag, id(4))", "no primary key (scope, tag, id)"},
 		"more in the primary key":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (scope, tag, id, status)", "no primary key (scope, tag, id)"},
-		"a counter as primary key":  {"DROP PRIMARY KEY, ADD n INT AUTO_INCREMENT PRIMARY KEY", "no primary key (scope, tag, id)"},
+		"a counter as primary key":  {"DROP PRIMARY KEY, ADD n INT AUTO_INCREMENT PRIMARY KEY", "no unique key (scope, tag, id)"},
+		"too small a counter":       {strings.Replace(addSurrogate, "BIGINT", "INT", 1), "would run out of values"},
+		"a reordered unique key":    {"DROP PRIMARY KEY, " + addRowID + ", ADD UNIQUE KEY dedup_uniq_key (id, scope, tag)", "in this order"},
+		"a colliding primary key":   {"DROP PRIMARY KEY, ADD PRIMARY KEY (id), ADD UNIQUE KEY (scope, tag, id)", "PRIMARY could make"},
+		"harmless: a counter":       {"ADD n BIGINT AUTO_INCREMENT UNIQUE", ""},
 		"another unique key":        {"ADD UNIQUE KEY `by ``id` (id)", "could make two records collide"},
 		"unique prefix of the key":  {"ADD UNIQUE KEY prefix (scope, tag, id(8))", "its unique key prefix could"},
 		"column without a default":  {"ADD COLUMN `my ``note` VARCHAR(20) NOT NULL", "has no default"},
@@ -164,7 +168,7 @@ func TestMigrateKeepsThePrimaryKeyOfAJavaTable(t *testing.T) {
 		if err := s.Migrate(within(t, ample)); err != nil {
 			t.Fatal(err)
 		}
-		executes(t, db, "ALTER TABLE %s DROP INDEX uniq_key, ADD n INT AUTO_INCREMENT PRIMARY KEY", s.Table())
+		executes(t, db, "ALTER TABLE %s DROP INDEX uniq_key, ADD n BIGINT AUTO_INCREMENT PRIMARY KEY", s.Table())
 		plan, err := s.Plan(within(t, ample))
 		if err != nil || len(plan) != 1 || strings.Contains(plan[0], "PRIMARY") {
 			t.Errorf("got %q, %v, want one statement that leaves the primary key alone", plan, err)

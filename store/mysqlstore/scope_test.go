@@ -127,7 +127,7 @@ func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 				}
 				scan(store.StatusDone, 99, rows-len(running), 21, 2*rows)
 				scan(store.StatusRunning, 100, len(running), 11, 3*rows)
-				executes(t, db, "ALTER TABLE %s ADD KEY by_status (status)", s.Table())
+				executes(t, db, "ALTER TABLE %s ADD KEY idx_status (status)", s.Table())
 				scan(store.StatusRunning, 3, len(running), 2, rows/10)
 				if err := s.Check(within(t, ample)); err != nil {
 					t.Errorf("with the index: %v", err)
@@ -137,11 +137,15 @@ func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 	})
 }
 
-// rowsRead returns how many index entries the pool's only session has read.
+// rowsRead returns how many rows and index entries the pool's only session has read.
 func rowsRead(t *testing.T, db *sql.DB) (n int) {
 	t.Helper()
-	if err := db.QueryRowContext(t.Context(), "SHOW SESSION STATUS LIKE 'Handler_read_next'").Scan(new(string), &n); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"Handler_read_next", "Handler_read_rnd_next"} {
+		var rows int
+		if err := db.QueryRowContext(t.Context(), "SHOW SESSION STATUS LIKE '"+name+"'").Scan(&name, &rows); err != nil {
+			t.Fatal(err)
+		}
+		n += rows
 	}
 	return n
 }

@@ -30,7 +30,7 @@ func (s *stepStore) save(ctx context.Context, calls []*call) (pending []*call, e
 // two calls may be for the same claim.
 func (s *stepStore) saveStatement(calls []*call) *statement {
 	slices.SortFunc(calls, func(a, b *call) int { return cmp.Compare(b.steps, a.steps) })
-	fragments := s.table.statements.saveSteps
+	fragments := s.table.statementsFor(calls).saveSteps
 	q := newStatement(fragments[0])
 	for _, c := range calls {
 		q.add(" WHEN ")

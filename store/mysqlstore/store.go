@@ -78,6 +78,7 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 	}
 	t := newTable(o.Table, f)
 	p := &pool{db: db, tableLockProbe: "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE"}
+	p.observe = t.key.observe
 	reader := &rowReader{pool: p, table: t}
 	steps := &stepStore{pool: p, table: t}
 	metadata := &metadataStore{pool: p, table: t}

@@ -50,14 +50,19 @@ func (s *sweeper) sweep(ctx context.Context, after []string, limit int) (result 
 func (s *sweeper) findExpired(
 	ctx context.Context, conn *sql.Conn, after []string, limit int,
 ) (result store.SweepResult, expired []*call, err error) {
-	r, err := s.table.nextRange(ctx, conn, after, limit, "TRUE")
+	all, err := s.table.lookUpIndexes(ctx, conn)
+	if err != nil {
+		return result, nil, err
+	}
+	hint := forceIndex(all.uniqueKey(s.table.layout))
+	r, err := s.table.nextRange(ctx, conn, hint, after, limit, "TRUE")
 	if err != nil {
 		return result, nil, err
 	}
 	var key rowKey
 	fragments := s.table.statements.findExpired
 	targets := sqlrows.Targets(key[:len(s.table.layout.keyColumns)])
-	query := fragments[0] + s.table.rangeCondition(r) + fragments[1] + strconv.Itoa(limit) + fragments[2]
+	query := fragments[0] + hint + fragments[1] + s.table.rangeCondition(r) + fragments[2] + strconv.Itoa(limit)
 	err = sqlrows.ForEach(ctx, conn, query, targets, func() { expired = append(expired, &call{columns: key}) })
 	if err != nil {
 		return result, nil, err
@@ -65,7 +70,7 @@ func (s *sweeper) findExpired(
 	if r.last != nil {
 		return store.SweepResult{Examined: limit, Next: sqlrows.FormatCursor(r.last...)}, expired, nil
 	}
-	count := "SELECT COUNT(*) FROM " + s.table.quotedName() + " WHERE " + s.table.rangeCondition(r)
+	count := "SELECT COUNT(*) FROM " + s.table.quotedName() + hint + " WHERE " + s.table.rangeCondition(r)
 	err = conn.QueryRowContext(ctx, count).Scan(&result.Examined)
 	result.Examined = max(result.Examined, len(expired)) // Under READ COMMITTED the two queries may see different rows.
 	return result, expired, err

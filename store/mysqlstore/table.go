@@ -7,17 +7,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// table builds the SQL statements for the table of records. It has no connection, and never changes.
+// table builds the SQL statements for the table of records. It has no connection.
 type table struct {
 	name       string
 	format     format
 	layout     *layout
-	statements statements
+	statements statements // without index hints
+	key        keyIndex
 }
 
 func newTable(name string, f format) *table {
 	l := f.layout()
-	return &table{name: name, format: f, layout: l, statements: l.statements(quoted(name))}
+	return &table{name: name, format: f, layout: l, statements: l.statements(quoted(name), "")}
 }
 
 func (t *table) quotedName() string { return "`" + t.name + "`" }
@@ -119,7 +120,7 @@ func (t *table) addForEach(q *statement, calls []*call, value func(*call) any) {
 // completeStatement returns sql/complete.sql for the calls.
 func (t *table) completeStatement(calls []*call) *statement {
 	q := &statement{prepare: len(calls) == 1}
-	fragments := t.statements.complete
+	fragments := t.statementsFor(calls).complete
 	for _, fragment := range fragments[:2] {
 		q.add(fragment)
 		t.addForEach(q, calls, func(c *call) any { return c.settlement.Retention.Milliseconds() })
@@ -165,7 +166,8 @@ func (t *table) insertStatement(calls []*call) *statement {
 
 // swapStatement returns sql/swap.sql for the calls.
 func (t *table) swapStatement(calls []*call) *statement {
-	q := newStatement(t.statements.swap[0])
+	fragments := t.statementsFor(calls).swap
+	q := newStatement(fragments[0])
 	for i, c := range calls {
 		v := t.format.valuesOf(&c.record)
 		key := &c.columns
@@ -185,7 +187,7 @@ func (t *table) swapStatement(calls []*call) *statement {
 			q.add(name)
 		}
 	}
-	q.add(t.statements.swap[1])
+	q.add(fragments[1])
 	return q
 }
 

@@ -14,7 +14,7 @@ type tableInfo struct {
 	engine  string
 	view    bool
 	columns map[string]columnInfo
-	indexes map[string]*index
+	indexes indexes
 }
 
 type columnInfo struct {
@@ -36,12 +36,6 @@ type change struct{ problem, clause string }
 // obstacle is a problem of the table that Migrate does not fix, with the remedy for the user.
 type obstacle struct{ problem, remedy string }
 
-type index struct {
-	unique  bool
-	partial bool // the index covers only a prefix of a column
-	columns []string
-}
-
 // satisfies reports whether the existing column can be used in place of the expected one. A longer column can.
 func (c columnInfo) satisfies(want column) bool {
 	if c.nullable != want.nullable || c.unsigned || (want.hasDefault && !c.hasDefault && !c.nullable) {
@@ -61,7 +55,8 @@ func (c columnInfo) satisfies(want column) bool {
 func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where string) error {
 	query := "SELECT COLUMN_NAME, LOWER(DATA_TYPE), COALESCE(CHARACTER_OCTET_LENGTH, 0)," +
 		" COLUMN_TYPE, LOCATE('unsigned', COLUMN_TYPE) > 0, IS_NULLABLE = 'YES'," +
-		" COLUMN_DEFAULT IS NOT NULL OR LENGTH(EXTRA) > 0, LOCATE('auto_increment', EXTRA) > 0," +
+		" COLUMN_DEFAULT IS NOT NULL OR (LENGTH(EXTRA) > 0 AND EXTRA <> 'INVISIBLE')," +
+		" LOCATE('auto_increment', EXTRA) > 0," +
 		" COALESCE(CHARACTER_SET_NAME, SPACE(0)), COALESCE(CHARACTER_MAXIMUM_LENGTH, 0)" +
 		" FROM information_schema.COLUMNS" + where
 	var name string
@@ -71,22 +66,6 @@ func (l *tableInfo) readColumns(ctx context.Context, conn *sql.Conn, where strin
 		&c.charset, &c.chars,
 	}
 	return sqlrows.ForEach(ctx, conn, query, targets, func() { l.columns[strings.ToLower(name)] = c })
-}
-
-func (l *tableInfo) readIndexes(ctx context.Context, conn *sql.Conn, where string) error {
-	query := "SELECT INDEX_NAME, NON_UNIQUE = 0, SUB_PART IS NOT NULL, LOWER(COLUMN_NAME)" +
-		" FROM information_schema.STATISTICS" + where + " ORDER BY INDEX_NAME, SEQ_IN_INDEX"
-	var name, column string
-	var unique, partial bool
-	return sqlrows.ForEach(ctx, conn, query, []any{&name, &unique, &partial, &column}, func() {
-		i := l.indexes[name]
-		if i == nil {
-			i = &index{unique: unique}
-			l.indexes[name] = i
-		}
-		i.partial = i.partial || partial
-		i.columns = append(i.columns, column)
-	})
 }
 
 // problem describes in words how the table differs from the expected schema. A nil receiver stands for a
@@ -133,66 +112,99 @@ func (c columnInfo) String() string {
 
 // keyChanges returns the change that adds the table's unique key, if that is missing.
 func (l *tableInfo) keyChanges(want *layout, rules schemaRules) []change {
-	for _, i := range l.indexes {
-		if i.isUniqueKey(want) {
-			return nil
-		}
+	if l.hasUniqueKey(want) {
+		return nil
 	}
 	list := " (" + strings.Join(want.keyColumns, ", ") + ")"
-	if rules.replacesPrimaryKey() {
-		return []change{{"it has no primary key" + list, l.dropPrimary() + "ADD PRIMARY KEY" + list}}
+	if !l.needsPrimaryKey(want, rules) {
+		return []change{{"it has no unique key" + list, "ADD UNIQUE KEY " + l.unusedIndexName() + list}}
 	}
-	return []change{{"it has no unique key" + list, "ADD UNIQUE KEY dedup_uniq_key" + list}}
+	clause := "ADD PRIMARY KEY" + list
+	if l.indexes[primaryKey] != nil {
+		clause = "DROP PRIMARY KEY, " + clause
+	}
+	return []change{{"it has no primary key" + list, clause}}
 }
 
-// isUniqueKey reports whether the index is the unique key that a layout needs.
-func (i *index) isUniqueKey(want *layout) bool {
-	return i.unique && !i.partial && slices.Equal(i.columns, want.keyColumns)
+func (l *tableInfo) hasUniqueKey(want *layout) bool {
+	for _, i := range l.indexes {
+		if i.isUniqueKey(want) {
+			return true
+		}
+	}
+	return false
 }
 
-// dropPrimary returns the clauses that drop the existing primary key, if there is one. An AUTO_INCREMENT
-// column gets another index, because MySQL requires one.
-func (l *tableInfo) dropPrimary() string {
-	primary, found := l.indexes["PRIMARY"]
-	if !found {
-		return ""
+// needsPrimaryKey reports whether Migrate makes the key columns the primary key. It keeps an AUTO_INCREMENT one.
+func (l *tableInfo) needsPrimaryKey(want *layout, rules schemaRules) bool {
+	return rules.replacesPrimaryKey() && !l.hasUniqueKey(want) && !l.isSurrogate(l.indexes[primaryKey], want)
+}
+
+// isSurrogate reports whether the index exists and has an additional AUTO_INCREMENT column, so that no two rows can
+// collide in it.
+func (l *tableInfo) isSurrogate(i *index, want *layout) bool {
+	return i != nil && slices.ContainsFunc(i.columns, func(name string) bool {
+		return l.columns[name].autoIncrement && !slices.Contains(want.keyColumns, name)
+	})
+}
+
+func (l *tableInfo) unusedIndexName() string {
+	name := "dedup_uniq_key"
+	for l.indexes[name] != nil {
+		name += "_"
 	}
-	if first := primary.columns[0]; l.columns[first].autoIncrement {
-		return "DROP PRIMARY KEY, ADD KEY dedup_counter (" + quoted(first) + "), "
-	}
-	return "DROP PRIMARY KEY, "
+	return name
 }
 
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// obstacles returns the schema problems that Migrate leaves to the user: additional unique keys, and additional
-// columns that have no default and would make every INSERT fail.
+// obstacles returns the schema problems that Migrate leaves to the user, because they are in the user's own additions.
 func (l *tableInfo) obstacles(want *layout, rules schemaRules, table string) []obstacle {
-	alter := "run: ALTER TABLE " + table + " "
-	var found []obstacle
-	for name, i := range l.indexes {
-		// A primary key does no harm if Migrate replaces it, or if it begins with an AUTO_INCREMENT column.
-		replaced := name == "PRIMARY" && (rules.replacesPrimaryKey() || l.columns[i.columns[0]].autoIncrement)
-		if !i.unique || replaced || i.isUniqueKey(want) {
-			continue
-		}
-		drop := "DROP INDEX " + quoted(name)
-		if name == "PRIMARY" {
-			drop = "DROP PRIMARY KEY"
-		}
-		found = append(found, obstacle{"its unique key " + name + " could make two records collide", alter + drop})
+	found := rules.obstacles(l, want)
+	for _, c := range append(l.indexObstacles(want, rules), l.columnObstacles(want)...) {
+		found = append(found, obstacle{c.problem, "run: ALTER TABLE " + table + " " + c.clause})
 	}
-	ours := map[string]bool{}
-	for _, c := range want.columns() {
-		ours[c.name] = true
-	}
-	for name, c := range l.columns {
-		if !ours[name] && !c.nullable && !c.hasDefault {
-			found = append(found, obstacle{"column " + name + " is not ours and has no default, so new records would fail",
-				alter + "MODIFY COLUMN " + quoted(name) + " " + c.declared + " NULL"})
-		}
-	}
-	found = append(found, rules.obstacles(l, want)...)
 	slices.SortFunc(found, func(a, b obstacle) int { return strings.Compare(a.problem, b.problem) })
+	return found
+}
+
+// indexObstacles reports additional unique keys, and our own unique key if it is invisible.
+func (l *tableInfo) indexObstacles(want *layout, rules schemaRules) (found []change) {
+	for name, i := range l.indexes {
+		problem := "its unique key " + name + " could make two records collide"
+		if slices.Equal(slices.Sorted(slices.Values(i.columns)), slices.Sorted(slices.Values(want.keyColumns))) {
+			problem = "its unique key " + name + " could not replace ours, which has the whole columns (" +
+				strings.Join(want.keyColumns, ", ") + ") in this order, ascending, in a B-tree"
+		}
+		switch {
+		case i.isUniqueKey(want) && l.indexes.uniqueKey(want) == "":
+			found = append(found, change{"its unique key " + name + " is invisible, so each message would scan the table",
+				"ALTER INDEX " + quoted(name) + " " + i.makeVisible})
+		case !i.unique, i.isUniqueKey(want), l.isSurrogate(i, want):
+		case name != primaryKey:
+			found = append(found, change{problem, "DROP INDEX " + quoted(name)})
+		case !l.needsPrimaryKey(want, rules):
+			found = append(found, change{problem, "DROP PRIMARY KEY"})
+		}
+	}
+	return found
+}
+
+// columnObstacles reports additional columns that make an INSERT fail, now or later.
+func (l *tableInfo) columnObstacles(want *layout) (found []change) {
+	ours := want.columns()
+	for name, c := range l.columns {
+		modify := "MODIFY COLUMN " + quoted(name) + " "
+		switch {
+		case slices.ContainsFunc(ours, func(our column) bool { return our.name == name }):
+		case c.autoIncrement && c.kind != "bigint":
+			found = append(found, change{"its AUTO_INCREMENT column " + name + " is " + c.declared +
+				" and would run out of values, because messages and their duplicates each use some",
+				modify + "BIGINT UNSIGNED NOT NULL AUTO_INCREMENT"})
+		case !c.nullable && !c.hasDefault:
+			found = append(found, change{"column " + name + " is not ours and has no default, so new records would fail",
+				modify + c.declared + " NULL"})
+		}
+	}
 	return found
 }

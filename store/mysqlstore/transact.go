@@ -19,7 +19,14 @@ type transactor struct {
 	steps   *stepStore
 	scopes  scopeRegistry
 	limiter atomic.Pointer[txLimiter] // shards with the same pool share it
+
+	readsFirst atomic.Int64 // how many more transactions read their row before they begin
 }
+
+// readsAfterDuplicate is how many transactions read their row first after one has met an existing row in a table whose
+// unique key is not the primary key. There, a failed INSERT blocks other keys until its transaction has been rolled
+// back: on MySQL 8 all new keys, and elsewhere those just before its own.
+const readsAfterDuplicate = 1000
 
 // transact writes the done record, runs do and commits. The request must be valid.
 func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
@@ -71,18 +78,25 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 // transaction: the failed INSERT holds a shared lock, so two such transactions would deadlock, and reading a row that
 // was just deleted would lock its gap against new keys while the handler runs.
 func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (store.ClaimResult, error) {
+	if err := tr.table.allowClaims(ctx, tr.pool); err != nil {
+		return store.ClaimResult{}, err
+	}
 	c := &x.record
-	for range maxContentionRetries {
+	for try := range maxContentionRetries {
+		if c.row.exists() && tr.table.key.secondary.Load() {
+			tr.readsFirst.Store(readsAfterDuplicate)
+		}
 		c.decide(tr.table.format)
 		if c.err != nil || c.claim.Result.State != store.Claimed {
 			c.claim.Result.ExpiryRestored = false // The restored expiry is not written here.
 			return c.claim.Result, c.err
 		}
-		q := tr.table.writeStatement([]*call{c})
-		stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
-		err := x.begin(ctx, func(ctx context.Context) error {
-			return x.tx.withShortLockWaits(ctx, func() error { return x.write(ctx, q, stmt) })
-		})
+		err := errContention // If the write is skipped, the row is read below.
+		if try == 0 && tr.readsFirst.Load() > 0 {
+			tr.readsFirst.Add(-1)
+		} else {
+			err = tr.beginAndWrite(ctx, x)
+		}
 		if err == nil {
 			return c.claim.Result, nil
 		}
@@ -100,6 +114,15 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 		}
 	}
 	return store.ClaimResult{}, errContention
+}
+
+// beginAndWrite starts the transaction and writes its record. After an error it leaves no transaction open.
+func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction) error {
+	q := tr.table.writeStatement([]*call{&x.record})
+	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
+	return x.begin(ctx, func(ctx context.Context) error {
+		return x.tx.withShortLockWaits(ctx, func() error { return x.write(ctx, q, stmt) })
+	})
 }
 
 // transactStep runs do, saves the steps that it returns and commits. The key and the owner must be valid.

@@ -35,6 +35,9 @@ func newShop(t *testing.T, address string, through driver.Connector) *shop {
 	db := pool(t, address, "")
 	b := &shop{t: t, db: db, sales: table(t, db), through: poolOver(t, through)}
 	b.s = migrated(t, b.through, mysqlstore.Options{})
+	if *withSurrogate {
+		executes(t, db, "ALTER TABLE %s %s", b.s.Table(), addSurrogate)
+	}
 	executes(t, db, "CREATE TABLE %s (id INT AUTO_INCREMENT PRIMARY KEY, what VARBINARY(64) NOT NULL) ENGINE=InnoDB", b.sales)
 	return b
 }
@@ -373,4 +376,35 @@ func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 		b.answersTx(k, store.Claimed)
 		b.sold(k, 1)
 	})
+}
+
+func TestAHandlerReadsThroughASmallPoolBesideItsTransaction(t *testing.T) {
+	t.Parallel()
+	address := testserver.SharedSQL(t)
+	b := newShop(t, address, connectorTo(t, address, ""))
+	sellAndRead := func(k store.Key, patience time.Duration) (seen int, err error) {
+		_, err = b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
+			if err := b.sell(k)(ctx, tx, attempt); err != nil {
+				return err
+			}
+			query := "SELECT COUNT(*) FROM " + b.sales + " WHERE what = ?"
+			return b.through.QueryRowContext(within(t, patience), query, k.ID).Scan(&seen)
+		})
+		return seen, err
+	}
+	b.answersTx(newKey(), store.Claimed) // This saves the scope's names, for which concurrent calls could time out.
+	for _, size := range []int{4, 2} {
+		b.through.SetMaxOpenConns(size)
+		together(8, 16, func() {
+			if seen, err := sellAndRead(newKey(), ample); err != nil || seen != 0 {
+				t.Errorf("a pool of %d: got %d rows, %v, want a read that misses the handler's own row", size, seen, err)
+			}
+		})
+	}
+	b.through.SetMaxOpenConns(1)
+	k := newKey()
+	if _, err := sellAndRead(k, 100*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a pool of 1: got %v, want a wait until the deadline", err)
+	}
+	b.sold(k, 0)
 }

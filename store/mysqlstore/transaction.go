@@ -86,10 +86,10 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 func (x *transaction) write(ctx context.Context, q *statement, stmt *sql.Stmt) (err error) {
 	var changed int64
 	if stmt != nil {
-		changed, err = rowsAffected(x.tx.SQL.StmtContext(ctx, stmt).ExecContext(ctx, q.args...))
+		changed, err = rowsAffected(x.pool.observe(x.tx.SQL.StmtContext(ctx, stmt).ExecContext(ctx, q.args...)))
 	}
 	if stmt == nil || x.pool.prepared.refused(err) {
-		changed, err = rowsAffected(x.tx.SQL.ExecContext(ctx, q.String()))
+		changed, err = rowsAffected(x.pool.observe(x.tx.SQL.ExecContext(ctx, q.String())))
 	}
 	if err == nil && changed == 0 {
 		return errContention

@@ -1,7 +1,8 @@
 -- Marks the callers' own claims as done.
+-- IF keeps the server from choosing, and locking a range of, an index on status or expire_time.
 --
 -- Result: the number of changed rows. If it is too low, the rows are read to find out why.
-UPDATE {table}{useKey}
+UPDATE {table}
 SET status = 'CONSUMED', lease_ms = NULL, data = NULL, retention_ms = {retention},
 expire_time = {nowIfAutocommit} + {retention}{setFingerprint}
-WHERE ({owned}) AND {state} = 'CONSUMING' AND {expiry} > {clock}
+WHERE ({owned}) AND IF({state} = 'CONSUMING' AND {expiry} > {clock}, 1, 0)

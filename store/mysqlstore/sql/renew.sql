@@ -1,5 +1,6 @@
 -- Restarts the stored lease of claims, including expired claims that nobody has taken over.
+-- IF keeps the server from choosing, and locking a range of, an index on status or expire_time.
 --
 -- Result: the number of changed rows. If it is too low, the rows are read to find out why.
-UPDATE {table}{useKey} SET expire_time = {now} + lease_ms + {expiryMargin}
-WHERE ({owned}) AND {state} = 'CONSUMING' AND {expiry} > {clock}
+UPDATE {table} SET expire_time = {now} + lease_ms + {expiryMargin}
+WHERE ({owned}) AND IF({state} = 'CONSUMING' AND {expiry} > {clock}, 1, 0)

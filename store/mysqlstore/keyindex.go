@@ -1,0 +1,105 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+)
+
+var errNoUniqueKey = errors.New("the table's unique key was dropped, changed or made invisible:" +
+	" Check or dedupctl doctor shows the statement that restores it")
+
+// keyIndex is the Store's knowledge of the unique index on the key columns. A DBA may rename or replace that index at
+// any time, so checks, heartbeats, scans and sweeps look it up by its columns.
+//
+// Only statements for several rows name the index, because the server might otherwise scan, and so lock, a small table.
+// A wrong name would make it scan a table of any size, so the name is left out whenever it is in doubt.
+type keyIndex struct {
+	hinted    atomic.Pointer[hintedStatements] // nil if the index's name is unknown
+	secondary atomic.Bool                      // the table has been seen with an AUTO_INCREMENT or other primary key
+	missing   atomic.Bool                      // a heartbeat has found no usable index
+}
+
+// hintedStatements are statements that force the server to use an index.
+type hintedStatements struct {
+	statements
+	index string
+}
+
+// observe returns the result of a write unchanged, and forgets the index's name if the result shows that the table was
+// altered. An insert ID means that the primary key may now be an AUTO_INCREMENT column.
+func (k *keyIndex) observe(result sql.Result, err error) (sql.Result, error) {
+	if err != nil {
+		if errorNumber(err) == erNoIndex {
+			k.hinted.Store(nil)
+		}
+		return nil, err
+	}
+	if id, _ := result.LastInsertId(); id != 0 { // A driver that does not know the ID returns 0.
+		k.secondary.Store(true)
+		if h := k.hinted.Load(); h != nil && h.index == primaryKey {
+			k.hinted.CompareAndSwap(h, nil)
+		}
+	}
+	return result, nil
+}
+
+// statementsFor returns the statements that update the rows of the calls.
+func (t *table) statementsFor(calls []*call) *statements {
+	if h := t.key.hinted.Load(); h != nil && len(calls) > 1 {
+		return &h.statements
+	}
+	return &t.statements
+}
+
+// lookUpIndexes reads the table's indexes, and remembers which of them is the unique key.
+func (t *table) lookUpIndexes(ctx context.Context, from sqlrows.Querier) (indexes, error) {
+	all, err := readIndexes(ctx, from, t.whereTable())
+	if err != nil {
+		return nil, err
+	}
+	name := all.uniqueKey(t.layout)
+	if name == "" {
+		t.key.hinted.Store(nil)
+		return all, nil
+	}
+	t.key.missing.Store(false)
+	if name != primaryKey && all[primaryKey] != nil {
+		t.key.secondary.Store(true)
+	}
+	if h := t.key.hinted.Load(); h == nil || h.index != name {
+		t.key.hinted.Store(&hintedStatements{t.layout.statements(t.quotedName(), forceIndex(name)), name})
+	}
+	return all, nil
+}
+
+// checkUniqueKey returns errNoUniqueKey if the table has no usable unique key.
+func (t *table) checkUniqueKey(ctx context.Context, from sqlrows.Querier) error {
+	all, err := t.lookUpIndexes(ctx, from)
+	if err == nil && all.uniqueKey(t.layout) == "" {
+		t.key.missing.Store(true)
+		return errNoUniqueKey
+	}
+	return err
+}
+
+// allowClaims returns an error for as long as the unique key is known to be missing, because the INSERT of a duplicate
+// would succeed. It asks the server only in that state.
+func (t *table) allowClaims(ctx context.Context, p *pool) error {
+	if !t.key.missing.Load() {
+		return nil
+	}
+	return p.withPrimary(ctx, func(conn *sql.Conn) error { return t.checkUniqueKey(ctx, conn) })
+}
+
+// forceIndex returns the hint for an index. It returns "" for no name, and for one that looks like a placeholder.
+func forceIndex(name string) string {
+	if name == "" || strings.ContainsAny(name, "?{") {
+		return ""
+	}
+	return " FORCE INDEX (" + quoted(name) + ")"
+}
