@@ -42,7 +42,7 @@ import (
 // They are compiled and never run.
 var _ = []any{
 	topics, wrap, configured, keys, afterPrefix, tags,
-	inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
+	afterTx, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
@@ -110,6 +110,20 @@ func idempotent(bank interface {
 		run, _ := dedup.FromContext(ctx)
 		return bank.Charge(ctx, run.Key.ID, m.Body)
 	}
+}
+
+func afterTx(ctx context.Context, cache *redis.Client) error {
+	_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+		if end == dedup.TxRolledBack {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		if err := cache.Del(ctx, "stock:7").Err(); err != nil {
+			slog.Warn("the cached stock is stale until it expires", "error", err)
+		}
+	})
+	return err
 }
 
 func inTransaction(l *listener.DedupConcurrentListener, c rocketmq.PushConsumer) {

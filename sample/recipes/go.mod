@@ -3,6 +3,7 @@ module github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes
 go 1.26.0
 
 require (
+	entgo.io/ent v0.14.6
 	github.com/IBM/sarama v1.62.0
 	github.com/apache/rocketmq-client-go/v2 v2.1.3-0.20251226070945-2173d070fd1b
 	github.com/go-sql-driver/mysql v1.10.2

@@ -1,6 +1,6 @@
 // Package orm has handlers that write with sqlx, GORM or plain database/sql, in one
 // transaction with the record of the message. Use this when your code uses one of them and
-// must save each order exactly once: copy [SQLX] or [GORM].
+// must save each order exactly once: copy [SQLX] or [GORM], or [Ent] for ent.
 //
 // With every library:
 //

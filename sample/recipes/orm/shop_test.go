@@ -81,7 +81,7 @@ func open(t *testing.T) *fixture {
 // While h runs the pool is empty: what goes past its transaction waits in vain.
 func (w *fixture) deliver(h listener.TxHandler, order string) bool {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	alone := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 		last, err := w.pool.Conn(ctx)

@@ -203,6 +203,9 @@ func (s *scenario) checkEffects(end ending) {
 	if s.sql() && s.is("handler", "transaction", "StepTx") {
 		must(s.t, s.db.QueryRow("SELECT COUNT(*) FROM effects WHERE consumer_group = ?", s.group).Scan(&got))
 	}
+	if s.is("handler", "transaction") && s.count(commits) < got {
+		s.t.Error("AfterTx has not reported the commit")
+	}
 	want := min(s.count(runs+subject), 1)
 	switch {
 	case s.is("handler", "single", "batch"), s.stepIsUnsupported(), s.is("handler", "transaction") && end != done:

@@ -215,6 +215,7 @@ const (
 	outageAction  = "deliveries that met the outage with "
 	refusedClaims = "refused claims"
 	stepCalls     = "calls of the step"
+	commits       = "commits that AfterTx has reported"
 	keyCalls      = "calls of the key function"
 	verifierCalls = "calls of the Verifier"
 	hookCalls     = "calls of the client's hook"

@@ -177,7 +177,14 @@ func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
 	}
 	switch {
 	case s.is("handler", "transaction"):
-		_, err = insert(ctx, tx)
+		_, err = dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+			if end != dedup.TxRolledBack {
+				s.record(commits)
+			}
+		})
+		if err == nil {
+			_, err = insert(ctx, tx)
+		}
 	case s.is("handler", "Step"):
 		_, err = dedup.Step(ctx, "pay", step)
 	case s.is("handler", "StepOnce"):
