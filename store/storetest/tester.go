@@ -160,8 +160,12 @@ func (x *tester) complete(k store.Key, t store.Owner, retention time.Duration, w
 	if x.err != nil {
 		return
 	}
+	began := time.Now()
 	got, err := x.one.Complete(x.ctx, k, t, retention)
-	if !x.failed("complete", err) && got != want {
+	// A store may read its write back. If the call outlasts the retention, it finds that record expired. Stores round
+	// times to milliseconds.
+	outlasted := !x.h.FakeTime && got == store.Recreated && time.Since(began)+time.Millisecond >= retention
+	if !x.failed("complete", err) && got != want && !outlasted {
 		x.failf("complete: got %v, want %v", got, want)
 	}
 }
