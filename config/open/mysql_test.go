@@ -258,7 +258,7 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
 	if filled.Timeout != m.DialTimeout || filled.ReadTimeout != m.ReadTimeout || filled.WriteTimeout != 5*time.Second ||
 		filled.Params["innodb_lock_wait_timeout"] != "1" || filled.Params["time_zone"] != "'+08:00'" ||
-		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 5 {
+		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 6 {
 		t.Errorf("got %v, %v, %v and %v, want what the configuration says", filled.Timeout, filled.ReadTimeout,
 			filled.WriteTimeout, filled.Params)
 	}

@@ -90,7 +90,9 @@ func (rr *rowReader) lockedResult(ctx context.Context, c *call) store.ClaimResul
 	_ = rr.pool.withConn(ctx, func(conn *sql.Conn) error { // After an error the result is only less precise.
 		_, err := conn.ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
 		if err == nil {
-			err = onPrimary(ctx, conn, func() error { return conn.QueryRowContext(ctx, q.String()).Scan(&result.GapLocked) })
+			err = onPrimary(ctx, conn, func() error {
+				return conn.QueryRowContext(ctx, q.String()).Scan(&result.GapLocked)
+			})
 		}
 		if err != nil {
 			discard(conn) // The user's next transaction could otherwise get this isolation level.
