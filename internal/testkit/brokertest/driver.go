@@ -91,7 +91,8 @@ type Broker struct {
 	New func(t *testing.T, trims bool) Driver
 
 	// UsersClient says that the listener works inside a client of the user's, and handles one message of a queue at
-	// a time. The scenarios about offsets and parallel handlers are left out.
+	// a time. The client starts at the oldest message whenever it has no valid offset, and the listener reports nothing
+	// about topics and offsets. The scenarios about the retry topic, the audit and parallel handlers are left out.
 	UsersClient bool
 	// Ordered says that the listener handles one message of a queue at a time, and retries it in place. The scenarios
 	// about parallel handlers are left out.

@@ -31,9 +31,10 @@ type scenario struct {
 
 // Run runs the scenarios as parallel subtests. They wait most of the time, so give go test a high -parallel.
 func Run(t *testing.T, b Broker) {
-	all := slices.Concat(messageScenarios(b), limitScenarios(), deadLetterScenarios(), outageScenarios())
+	all := slices.Concat(topicScenarios(b), groupTopicScenarios(b),
+		messageScenarios(b), limitScenarios(), deadLetterScenarios(), outageScenarios())
 	if !b.UsersClient {
-		all = slices.Concat(topicScenarios(b), groupTopicScenarios(b), auditScenarios(), all)
+		all = slices.Concat(auditScenarios(), all)
 	}
 	if !b.UsersClient && !b.Ordered {
 		all = append(all, parallelScenarios()...)
@@ -44,7 +45,9 @@ func Run(t *testing.T, b Broker) {
 		if s.short || !b.Short {
 			t.Run(s.name, func(t *testing.T) {
 				t.Parallel()
-				s.run(NewFixture(t, b.New(t, s.trims)))
+				f := NewFixture(t, b.New(t, s.trims))
+				f.usersClient = b.UsersClient
+				s.run(f)
 			})
 		}
 	}
@@ -67,6 +70,8 @@ type Fixture struct {
 
 	// Handle is called for every run with its number for that key, from 1. Nil means success.
 	Handle func(ctx context.Context, m Message, run int) error
+
+	usersClient bool // see Broker.UsersClient
 
 	mu   sync.Mutex // guards what follows
 	runs map[string]int
@@ -241,6 +246,9 @@ func (f *Fixture) AwaitDeadLetter(id string) (found Message) {
 // WantProblem checks that dedupctl doctor finds a problem at the broker with all these parts.
 func (f *Fixture) WantProblem(parts ...string) {
 	f.Helper()
+	if f.usersClient {
+		return
+	}
 	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
 }
 
@@ -254,6 +262,9 @@ func (f *Fixture) wantFinding(all []dedup.Finding, level string, parts ...string
 // WantReset checks that c has reported one reset, by that many offsets: in the log, the metrics and the store.
 func (f *Fixture) WantReset(c Consumer, t Topic, cause report.ResetCause, offsets int) {
 	f.Helper()
+	if f.usersClient {
+		return
+	}
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
 	f.AwaitGauge(c, "offset_reset_distance_total", float64(offsets))

@@ -9,7 +9,7 @@ import (
 )
 
 // topicScenarios create, resize, trim and delete the subscribed topic, and check that no message is skipped
-// unreported.
+// unreported. The names describe our own clients; Broker.UsersClient tells how the others differ.
 func topicScenarios(b Broker) []scenario {
 	all := []scenario{
 		{name: "a first start skips old messages, a restart skips none", short: true, trims: true, run: firstStart},
@@ -17,7 +17,6 @@ func topicScenarios(b Broker) []scenario {
 		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
 		{name: "a topic grows and is trimmed while the group is down", short: true, trims: true, run: growsWhileDown},
 		{name: "retention removes unread messages", short: true, trims: true, run: trimmedWhileDown},
-		{name: "reading a range tells what was deleted and changes nothing", short: true, trims: true, run: readRanges},
 		{name: "an offset past the end does not rewind", short: true, run: pastTheEnd},
 		{name: "a topic is created again with fewer messages", short: true, run: recreatedUnderConsumer(20)},
 		{name: "a topic is created again with more messages", short: true, run: recreatedUnderConsumer(50)},
@@ -25,6 +24,11 @@ func topicScenarios(b Broker) []scenario {
 		{name: "a member joins just after a topic was created again", short: true, run: joinAfterRecreation},
 		{name: "a topic is missing at the start", short: true, run: missingAtStart},
 		{name: "a topic is deleted under a consumer", run: deletedUnderConsumer},
+	}
+	if !b.UsersClient {
+		all = append(all, scenario{
+			name: "reading a range tells what was deleted and changes nothing", short: true, trims: true, run: readRanges,
+		})
 	}
 	if b.Shrinks {
 		all = append(all, scenario{name: "a topic shrinks over unread messages", short: true, run: shrinks})
@@ -41,13 +45,39 @@ func createOldTopic(f *Fixture) (old []string) {
 	return f.SendOrders("old", 10, 0, 1)
 }
 
+// awaitOld checks that the messages from before the first start were skipped, or have run with a client of the user's.
+func awaitOld(f *Fixture, old []string) {
+	f.Helper()
+	runs := 0
+	if f.usersClient {
+		runs = 1
+	}
+	f.AwaitRuns(runs, old...)
+}
+
+// awaitTopicError waits until the listener logs an error about the subscribed topic, if it can see the broker.
+func awaitTopicError(f *Fixture, text string) {
+	f.Helper()
+	if !f.usersClient {
+		f.AwaitLog("level=ERROR", f.Driver.Name(Orders), text)
+	}
+}
+
+// awaitProblems waits until c counts n problems at the broker, if it can see the broker.
+func awaitProblems(f *Fixture, c Consumer, n float64) {
+	f.Helper()
+	if !f.usersClient {
+		f.AwaitGauge(c, "broker_problems", n)
+	}
+}
+
 func firstStart(f *Fixture) {
 	old := createOldTopic(f)
 	f.Must(f.Consume().Stop())
 	waiting := f.SendOrders("waiting", 10, 0, 1)
 	f.Consume()
 	f.AwaitRuns(1, waiting...)
-	f.AwaitRuns(0, old...)
+	awaitOld(f, old)
 	f.WantNoReset()
 }
 
@@ -61,7 +91,7 @@ func concurrentFirstStarts(f *Fixture) {
 	starts.Wait()
 	f.Must(errors.Join(errs...))
 	f.AwaitRuns(1, f.SendOrders("new", 10, 0, 1)...)
-	f.AwaitRuns(0, old...)
+	awaitOld(f, old)
 }
 
 func growsUnderConsumer(f *Fixture) {
@@ -123,8 +153,13 @@ func pastTheEnd(f *Fixture) {
 	f.WantProblem(f.Driver.Name(Orders), "by 7,")
 	c := f.Consume()
 	f.WantReset(c, Orders, report.Truncated, 7)
+	runs := 1
+	if f.usersClient { // The client rewinds, and the records have expired.
+		runs = 2
+		f.AwaitRuns(runs, finished...)
+	}
 	f.AwaitRuns(1, f.SendOrders("new", 20)...)
-	f.AwaitRuns(1, finished...)
+	f.AwaitRuns(runs, finished...)
 }
 
 func recreatedUnderConsumer(n int) func(*Fixture) {
@@ -135,7 +170,7 @@ func recreatedUnderConsumer(n int) func(*Fixture) {
 		f.Delete(Orders)
 		f.Create(Orders, 1)
 		f.AwaitRuns(1, f.SendOrders("after", n)...)
-		f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "cause="+string(report.Recreated))
+		awaitTopicError(f, "cause="+string(report.Recreated))
 		f.Must(c.Stop())
 		waiting := f.SendOrders("waiting", 5)
 		f.Consume()
@@ -150,7 +185,7 @@ func recreatedWhileDown(f *Fixture) {
 	waiting := f.SendOrders("waiting", 20)
 	f.Consume()
 	f.AwaitRuns(1, waiting...)
-	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "cause="+string(report.Recreated))
+	awaitTopicError(f, "cause="+string(report.Recreated))
 }
 
 func joinAfterRecreation(f *Fixture) {
@@ -176,11 +211,11 @@ func missingAtStart(f *Fixture) {
 		f.Create(Orders, 2)
 		c = f.Consume()
 	} else {
-		f.AwaitGauge(c, "broker_problems", 1)
+		awaitProblems(f, c, 1)
 		f.Create(Orders, 2)
 	}
 	f.AwaitRuns(1, f.SendOrders("first", 20, 0, 1)...)
-	f.AwaitGauge(c, "broker_problems", 0)
+	awaitProblems(f, c, 0)
 }
 
 func deletedUnderConsumer(f *Fixture) {
@@ -188,11 +223,11 @@ func deletedUnderConsumer(f *Fixture) {
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("before", 3)...)
 	f.Delete(Orders)
-	f.AwaitGauge(c, "broker_problems", 1)
-	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "does not exist")
+	awaitProblems(f, c, 1)
+	awaitTopicError(f, "does not exist")
 	f.Create(Orders, 1)
 	f.AwaitRuns(1, f.SendOrders("after", 5)...)
-	f.AwaitGauge(c, "broker_problems", 0)
+	awaitProblems(f, c, 0)
 }
 
 func shrinks(f *Fixture) {
@@ -202,17 +237,20 @@ func shrinks(f *Fixture) {
 	f.Resize(Orders, 2)
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("readable", 4, 0, 1)...)
-	f.AwaitGauge(c, "broker_problems", 1)
-	f.AwaitLog("level=ERROR", f.Driver.Name(Orders), "7 messages")
+	awaitProblems(f, c, 1)
+	awaitTopicError(f, "7 messages")
 	f.WantProblem(f.Driver.Name(Orders), "7 messages")
 	f.Resize(Orders, 4)
 	f.AwaitRuns(1, cutOff...)
-	f.AwaitGauge(c, "broker_problems", 0)
+	awaitProblems(f, c, 0)
 }
 
 // groupTopicScenarios check that retries and dead letters work after their topic is resized, trimmed or deleted.
 func groupTopicScenarios(b Broker) (all []scenario) {
 	for _, t := range []Topic{Retries, DeadLetters} {
+		if t == Retries && b.UsersClient {
+			continue
+		}
 		add := func(name string, trims bool, change func(*Fixture, Consumer)) {
 			all = append(all, scenario{name: string(t) + " " + name, trims: trims, run: func(f *Fixture) {
 				f.Handle = FailByKey
@@ -254,7 +292,11 @@ func groupTopicScenarios(b Broker) (all []scenario) {
 // failMessages sends messages whose handler fails, and checks that they are retried and one becomes a dead letter.
 func failMessages(f *Fixture, when string) {
 	f.Helper()
-	retried := f.SendOrders("retry "+when, 8)
+	n := 8
+	if f.usersClient { // There are no retry queues to fill, and the pauses add up.
+		n = 2
+	}
+	retried := f.SendOrders("retry "+when, n)
 	dead := f.SendOrders("dead "+when, 1)
 	f.AwaitRuns(2, retried...)
 	f.AwaitDeadLetter(dead[0])

@@ -15,13 +15,22 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 		t.Run(client, func(t *testing.T) {
 			t.Parallel()
 			brokertest.Run(t, brokertest.Broker{
-				New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t, client) },
+				New: func(t *testing.T, _ bool) brokertest.Driver {
+					d := newDriver(t, client)
+					d.transactional = *transactional && client == "Sarama"
+					return d
+				},
 				UsersClient: true, EmptyBodies: true, MaxBody: 1_000_000, MaxHeaders: 100_000,
 			})
 			for name, scenario := range map[string]func(*brokertest.Fixture, *driver){
-				"one poison record among 1,000":                         poisonRecord,
-				"a stop between two tries commits no later record":      stopBetweenTries,
-				"a member joins while a handler runs and loses nothing": joinDuringRun,
+				"one poison record among 1,000":                          poisonRecord,
+				"a stop between two tries commits no later record":       stopBetweenTries,
+				"a member joins while a handler runs and loses nothing":  joinDuringRun,
+				"the offset does not fall when a paused partition moves": moveDuringPause,
+				"a dead letter has its topic, position and cause":        deadLetterHeaders,
+				"no aborted order runs":                                  abortThenCommit,
+				"no order runs before its transaction has ended":         openTransaction,
+				"a marker is skipped, and a record like it runs":         markerAndSimilarRecord,
 			} {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
@@ -29,23 +38,6 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 					scenario(brokertest.NewFixture(t, d), d)
 				})
 			}
-		})
-	}
-}
-
-// Both clients are set to ReadCommitted. If a new kafka-go fails this test, remove the warning from docs/clients.md.
-func TestSaramaSkipsAbortedRecordsAndKafkaGoDoesNot(t *testing.T) {
-	for client, wantRuns := range map[string]int{"Sarama": 0, "kafka-go": 1} {
-		t.Run(client, func(t *testing.T) {
-			t.Parallel()
-			d := newDriver(t, client)
-			f := brokertest.NewFixture(t, d)
-			f.Create(brokertest.Orders, 1)
-			d.sendAborted("aborted")
-			behind := f.SendOrders("behind", 1)
-			f.Consume()
-			f.AwaitRuns(1, behind...)
-			f.AwaitRuns(wantRuns, "aborted", "") // The marker that ends the transaction arrives without a key.
 		})
 	}
 }

@@ -4,9 +4,14 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
+	"log"
+	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,20 +29,45 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+var transactional = flag.Bool("transactional", false, "send all orders of Sarama's shared scenarios in transactions")
+
+// recipeLog has the lines that the recipes have logged, as keys.
+type recipeLog struct{ sync.Map }
+
+var logged recipeLog
+
+func (l *recipeLog) Write(line []byte) (int, error) {
+	l.Store(string(line), nil)
+	return os.Stderr.Write(line)
+}
+
+func (l *recipeLog) has(text string) bool {
+	for line := range l.Range {
+		if strings.Contains(line.(string), text) {
+			return true
+		}
+	}
+	return false
+}
+
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", testserver.KafkaParallel) // The command line can override this.
+	log.SetOutput(&logged)
 	os.Exit(m.Run())
 }
 
-// recipe runs a listener on the orders of a driver with one client, until ctx ends.
+// recipe runs a listener on the orders of a driver with one client, until ctx ends. The client notices changes sooner
+// than by default, and tolerates longer stalls. Its ID gives a single partition to the newest member.
 type recipe func(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error
 
 var recipes = map[string]recipe{"Sarama": withSarama, "kafka-go": withKafkaGo}
 
 func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
-	config := sarama.NewConfig()
-	config.Consumer.Offsets.Initial = sarama.OffsetOldest
-	config.Consumer.IsolationLevel = sarama.ReadCommitted
+	config := clients.SaramaConfig()
+	config.ClientID = fmt.Sprint(999 - d.started.Add(1))
+	config.Metadata.RefreshFrequency = time.Second
+	config.Metadata.Full = false
+	config.Consumer.Group.Session.Timeout = 30 * time.Second
 	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
 	group, err := sarama.NewConsumerGroup([]string{d.address}, d.group, config)
 	if err != nil {
@@ -51,52 +81,86 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		}
 		return h(ctx, m)
 	}}
-	return l.Run(ctx, func(ctx context.Context) (err error) {
-		for err == nil && ctx.Err() == nil {
-			err = group.Consume(ctx, []string{d.Name(brokertest.Orders)}, handler)
-		}
-		return err
-	})
+	return l.Run(ctx, func(ctx context.Context) error { return handler.Consume(ctx, group, d.Name(brokertest.Orders)) })
 }
 
 func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
-	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group,
-		IsolationLevel: kafka.ReadCommitted,
-		MaxWait:        time.Second, MaxBytes: 10 << 20, HeartbeatInterval: 500 * time.Millisecond,
-	})
-	defer reader.Close()
-	charge := func(ctx context.Context, r kafka.Message) error {
-		m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
-		for _, header := range r.Headers {
-			m.Headers[header.Key] = string(header.Value)
-		}
-		return h(ctx, m)
+	group := kafka.ConsumerGroupConfig{
+		Brokers: []string{d.address}, Topics: []string{d.Name(brokertest.Orders)}, ID: d.group,
+		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, Timeout: time.Minute,
+		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))}, StartOffset: d.startOffset,
 	}
-	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, reader, l, charge) })
+	charge := func(ctx context.Context, r kafka.Message) error { return h(ctx, messageOf(r)) }
+	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, group, l, charge) })
 }
 
-// driver is the real Kafka and one recipe for package brokertest. The dead letters are those that the hook has got.
-type driver struct {
-	brokertest.Driver // is nil: the scenarios that call its other methods do not apply
+// withReader is the loop around a kafka.Reader that docs/clients.md warns of.
+func withReader(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group,
+		IsolationLevel: kafka.ReadCommitted, MaxWait: time.Second,
+		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
+	})
+	defer reader.Close()
+	return l.Run(ctx, func(ctx context.Context) error {
+		for ctx.Err() == nil {
+			r, err := reader.FetchMessage(ctx)
+			if err != nil {
+				continue
+			}
+			m := anylistener.Message{Topic: r.Topic, Key: string(r.Key), Body: r.Value, Headers: messageOf(r).Headers}
+			if err := l.Handle(ctx, m, func(ctx context.Context) error { return h(ctx, messageOf(r)) }); err != nil {
+				return err
+			}
+			_ = reader.CommitMessages(ctx, r) // After a failure the record comes again.
+		}
+		return nil
+	})
+}
 
+func messageOf(r kafka.Message) brokertest.Message {
+	m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
+	for _, header := range r.Headers {
+		m.Headers[header.Key] = string(header.Value)
+	}
+	return m
+}
+
+// driver is the real Kafka and one recipe for package brokertest.
+type driver struct {
 	t                      *testing.T
 	client, address, group string
+	recipe                 recipe
 	kafka                  *kgo.Client
+	admin                  *kadm.Client
+	transactional          bool         // Send commits a transaction
+	startOffset            int64        // for kafka-go
+	started                atomic.Int64 // the number of clients so far
+	suspended              []*consumer  // the consumers that Delete has stopped
 
-	mu   sync.Mutex // guards dead
-	dead []brokertest.Message
+	mu        sync.Mutex // guards consumers
+	consumers []*consumer
 }
 
 func newDriver(t *testing.T, client string) *driver {
-	d := &driver{t: t, client: client, group: "billing-" + store.NewOwner().String()}
+	d := &driver{t: t, client: client, recipe: recipes[client], group: "billing-" + store.NewOwner().String()}
 	d.address = testserver.Shared(t, "DEDUP_TEST_KAFKA")
-	var err error
-	d.kafka, err = kgo.NewClient(kgo.SeedBrokers(d.address), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchMaxBytes(64<<20), kgo.MetadataMinAge(100*time.Millisecond))
-	d.must(err)
-	t.Cleanup(d.kafka.Close)
+	d.kafka = d.newClient()
+	d.admin = kadm.NewClient(d.kafka)
+	t.Cleanup(func() {
+		_, err := d.admin.DeleteTopics(context.Background(), d.Name(brokertest.Orders), d.Name(brokertest.DeadLetters))
+		d.must(err)
+	})
 	return d
+}
+
+// newClient returns a new client, which knows no deleted topic.
+func (d *driver) newClient(o ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(o, kgo.SeedBrokers(d.address), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchMaxBytes(64<<20), kgo.MetadataMinAge(10*time.Millisecond))...)
+	d.must(err)
+	d.t.Cleanup(c.Close)
+	return c
 }
 
 func (d *driver) must(errs ...error) {
@@ -106,29 +170,87 @@ func (d *driver) must(errs ...error) {
 	}
 }
 
-func (d *driver) Name(brokertest.Topic) string { return d.group + "-orders" }
+func (d *driver) Name(t brokertest.Topic) string { return d.group + "-" + strings.Fields(string(t))[0] }
 
-func (d *driver) Create(t brokertest.Topic, queues int) {
-	admin := kadm.NewClient(d.kafka)
-	_, err := admin.CreateTopic(d.t.Context(), int32(queues), 1, nil, d.Name(t))
-	d.must(err)
-	d.t.Cleanup(func() {
-		_, err := admin.DeleteTopic(context.Background(), d.Name(t))
-		d.must(err)
-	})
-	// A kafka-go reader that joins before the topic is visible gets no partitions, and never asks again.
-	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		ends, err := admin.ListEndOffsets(d.t.Context(), d.Name(t))
-		if err == nil && ends.Error() == nil && len(ends[d.Name(t)]) == queues {
-			return
-		}
+// ends returns the end of each partition of a topic that answers.
+func (d *driver) ends(t brokertest.Topic) map[int32]kadm.ListedOffset {
+	ends, _ := d.admin.ListEndOffsets(d.t.Context(), d.Name(t)) // a partition that fails is left out
+	maps.DeleteFunc(ends[d.Name(t)], func(_ int32, o kadm.ListedOffset) bool { return o.Err != nil })
+	return ends[d.Name(t)]
+}
+
+func (d *driver) await(what string, ok func() bool) {
+	d.t.Helper()
+	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
-			d.t.Fatalf("the new topic is not visible: %v", errors.Join(err, ends.Error()))
+			d.t.Fatalf("waited in vain for %s", what)
 		}
 	}
 }
 
+func (d *driver) Create(t brokertest.Topic, queues int) {
+	_, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, nil, d.Name(t))
+	if t == brokertest.DeadLetters && errors.Is(err, kerr.TopicAlreadyExists) { // The hook was quicker.
+		return
+	}
+	d.must(err)
+	d.await("the new topic", func() bool { return len(d.ends(t)) == queues })
+	for _, c := range d.suspended {
+		d.must(c.start())
+	}
+	d.suspended = nil
+}
+
+// Delete stops the consumers of a topic until it is created again, as docs/clients.md tells the user to.
+func (d *driver) Delete(t brokertest.Topic) {
+	for _, c := range d.consumers {
+		if t == brokertest.Orders && !c.hasEnded() {
+			d.must(c.Stop())
+			d.suspended = append(d.suspended, c)
+		}
+	}
+	_, err := d.admin.DeleteTopic(d.t.Context(), d.Name(t))
+	d.must(err)
+	if t == brokertest.Orders {
+		d.await("the topic and its offsets to go", func() bool { return len(d.ends(t)) == 0 && d.committed() == 0 })
+	}
+}
+
+func (d *driver) Resize(t brokertest.Topic, queues int) {
+	resized, err := d.admin.UpdatePartitions(d.t.Context(), queues, d.Name(t))
+	d.must(err, resized.Error())
+	d.await("the new partitions", func() bool { return len(d.ends(t)) == queues })
+}
+
+func (d *driver) Trim(t brokertest.Topic) {
+	deleted, err := d.admin.DeleteRecords(d.t.Context(), kadm.ListedOffsets{d.Name(t): d.ends(t)}.Offsets())
+	d.must(err, deleted.Error())
+}
+
+func (d *driver) Commit(offset int64) {
+	var o kadm.Offsets
+	o.AddOffset(d.Name(brokertest.Orders), 0, offset, -1)
+	// The commit fails while a new Kafka is still creating its topic for offsets.
+	d.await("the commit", func() bool { return d.admin.CommitAllOffsets(d.t.Context(), d.group, o) == nil })
+}
+
 func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
+	if d.transactional && t == brokertest.Orders {
+		d.must(d.begin(messages...).EndTransaction(d.t.Context(), kgo.TryCommit))
+		return
+	}
+	d.produce(d.newClient(), t, messages)
+}
+
+// begin sends orders in a transaction, and leaves the transaction open.
+func (d *driver) begin(orders ...brokertest.Message) *kgo.Client {
+	producer := d.newClient(kgo.TransactionalID(store.NewOwner().String()), kgo.TransactionTimeout(5*time.Minute))
+	d.must(producer.BeginTransaction())
+	d.produce(producer, brokertest.Orders, orders)
+	return producer
+}
+
+func (d *driver) produce(producer *kgo.Client, t brokertest.Topic, messages []brokertest.Message) {
 	var records []*kgo.Record
 	for _, m := range messages {
 		r := &kgo.Record{Topic: d.Name(t), Partition: int32(m.Queue), Value: m.Body}
@@ -137,67 +259,119 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 		}
 		records = append(records, r)
 	}
-	d.must(d.kafka.ProduceSync(d.t.Context(), records...).FirstErr())
+	d.must(producer.ProduceSync(d.t.Context(), records...).FirstErr())
 }
 
-// sendAborted sends an order in a transaction, and aborts the transaction.
-func (d *driver) sendAborted(id string) {
-	producer, err := kgo.NewClient(kgo.SeedBrokers(d.address), kgo.TransactionalID(d.group))
-	d.must(err)
-	defer producer.Close()
-	header := kgo.RecordHeader{Key: brokertest.IDHeader, Value: []byte(id)}
-	order := &kgo.Record{Topic: d.Name(brokertest.Orders), Value: []byte(id), Headers: []kgo.RecordHeader{header}}
-	d.must(producer.BeginTransaction())
-	d.must(producer.ProduceSync(d.t.Context(), order).FirstErr())
-	d.must(producer.EndTransaction(d.t.Context(), kgo.TryAbort))
-}
-
-func (d *driver) Read(brokertest.Topic) []brokertest.Message {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Clone(d.dead)
-}
-
-func (d *driver) deadLetter(_ context.Context, m anylistener.Message, _ error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.dead = append(d.dead, brokertest.Message{Body: m.Body, Headers: m.Headers})
-	return nil
+func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
+	starts, _ := d.admin.ListStartOffsets(d.t.Context(), d.Name(t)) // A missing topic has no ends.
+	n := 0
+	for p, end := range d.ends(t) {
+		n += int(end.Offset - max(starts[d.Name(t)][p].Offset, 0))
+	}
+	if n == 0 {
+		return nil
+	}
+	c := d.newClient(kgo.ConsumeTopics(d.Name(t)), kgo.FetchMaxWait(100*time.Millisecond))
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+	defer cancel()
+	for len(all) < n {
+		for _, r := range c.PollFetches(ctx).Records() {
+			m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
+			for _, h := range r.Headers {
+				m.Headers[h.Key] = string(h.Value)
+			}
+			all = append(all, m)
+		}
+		d.must(ctx.Err())
+	}
+	return all
 }
 
 func (d *driver) Operator(store.Store, brokertest.Options) brokertest.Operator { return nil }
 
+// consumer is a member of the group that can be started again after a stop.
 type consumer struct {
 	store.Gauger
-	stop func() error
+	start  func() error
+	cancel context.CancelFunc
+	ended  chan struct{}
+	err    error
 }
 
-func (c consumer) Stop() error { return c.stop() }
+func (c *consumer) Stop() error {
+	c.cancel()
+	<-c.ended
+	return c.err
+}
+
+func (c *consumer) hasEnded() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
+}
 
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
+	c := &consumer{}
+	c.start = func() error { return d.run(c, s, o, h) }
+	if err := c.start(); err != nil {
+		return nil, err
+	}
+	d.await("the topic, or a log line that it is missing", func() bool {
+		return len(d.ends(brokertest.Orders)) > 0 || logged.has(d.Name(brokertest.Orders))
+	})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.consumers = append(d.consumers, c)
+	return c, nil
+}
+
+// awaitFailure waits until the first consumer ends by itself, and returns its error, which Stop then omits.
+func (d *driver) awaitFailure() error {
+	c := d.consumers[0]
+	d.await("the consumer to stop", c.hasEnded)
+	err := c.err
+	c.err = nil
+	return err
+}
+
+// run gives c a new listener and client, and waits until the listener is ready.
+func (d *driver) run(c *consumer, s store.Store, o brokertest.Options, h brokertest.Handler) error {
 	l, err := anylistener.New(d.group, s, anylistener.Options{
-		Topics: []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}}, DeadLetter: d.deadLetter,
-		Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
+		Topics:     []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}},
+		DeadLetter: clients.KafkaGoDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters)),
+		Key:        o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
 		Retries: slices.Repeat([]time.Duration{500 * time.Millisecond}, o.Retries),
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- recipes[d.client](ctx, d, l, h) }()
+	c.Gauger = l
+	c.cancel = cancel
+	c.ended = make(chan struct{})
+	go func() {
+		defer close(c.ended)
+		c.err = d.recipe(ctx, d, l, h)
+	}()
 	select {
 	case <-l.Ready():
-		return consumer{l, func() error { cancel(); return <-ended }}, nil
-	case err := <-ended:
-		cancel()
-		return nil, err
+	case <-c.ended:
+	}
+	select {
+	case <-l.Ready(): // A consumer that has ended since then has still started.
+		return nil
+	default:
+		return c.Stop()
 	}
 }
 
 // committed returns the sum of the group's offsets.
 func (d *driver) committed() (sum int64) {
-	all, err := kadm.NewClient(d.kafka).FetchOffsets(d.t.Context(), d.group)
+	all, err := d.admin.FetchOffsets(d.t.Context(), d.group)
 	if errors.Is(err, kerr.CoordinatorNotAvailable) { // A new Kafka is still creating its topic for offsets.
 		return 0
 	}
@@ -208,7 +382,7 @@ func (d *driver) committed() (sum int64) {
 
 // members returns how many members the group has, including those that wait for a rebalance.
 func (d *driver) members() int {
-	groups, err := kadm.NewClient(d.kafka).DescribeGroups(d.t.Context(), d.group)
+	groups, err := d.admin.DescribeGroups(d.t.Context(), d.group)
 	d.must(err)
 	return len(groups[d.group].Members)
 }

@@ -24,24 +24,11 @@ func check(err error) {
 func ExampleConsumeKafkaGo() {
 	brokers := []string{"127.0.0.1:9092"}
 	charge := func(context.Context, kafka.Message) error { return nil }
-	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, GroupID: "billing", Topic: "orders"})
-	defer reader.Close()
+	group := kafka.ConsumerGroupConfig{Brokers: brokers, ID: "billing", Topics: []string{"orders"}}
 	consume := func(ctx context.Context, l *anylistener.Listener) error {
-		return clients.ConsumeKafkaGo(ctx, reader, l, charge)
+		return clients.ConsumeKafkaGo(ctx, group, l, charge)
 	}
-
-	dead := &kafka.Writer{
-		Addr: kafka.TCP(brokers...), Topic: "billing-dead", RequiredAcks: kafka.RequireAll,
-		BatchSize: 1, BatchBytes: 100 << 20, Compression: kafka.Zstd,
-	}
-	saveDeadLetter := func(ctx context.Context, m anylistener.Message, cause error) error {
-		r := kafka.Message{Key: []byte(m.Key), Value: m.Body}
-		for name, value := range m.Headers {
-			r.Headers = append(r.Headers, kafka.Header{Key: name, Value: []byte(value)})
-		}
-		r.Headers = append(r.Headers, kafka.Header{Key: "dedup-topic", Value: []byte(m.Topic)})
-		return dead.WriteMessages(ctx, r)
-	}
+	saveDeadLetter := clients.KafkaGoDeadLetter(brokers, "billing-dead")
 
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
 	check(err)

@@ -2,18 +2,43 @@ package clients
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"log"
+	"time"
 
 	"github.com/IBM/sarama"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 )
 
-// SaramaHandler charges each order once. Pass it to Consume of a sarama.ConsumerGroup, and call Consume again
-// whenever it returns, as it does at every rebalance.
+// SaramaHandler charges each order once.
 type SaramaHandler struct {
 	Listener *anylistener.Listener
 	Charge   func(context.Context, *sarama.ConsumerMessage) error
+}
+
+// SaramaConfig returns the settings that the consumer group needs.
+func SaramaConfig() *sarama.Config {
+	config := sarama.NewConfig()
+	config.Consumer.IsolationLevel = sarama.ReadCommitted // The default runs aborted orders.
+	config.Consumer.Offsets.Initial = sarama.OffsetOldest // The default skips the first records of a new partition.
+	config.Metadata.RefreshFrequency = 30 * time.Second   // The default finds a new partition after 10 minutes.
+	config.Metadata.AllowAutoTopicCreation = false        // The default creates a topic whose name is misspelled.
+	return config
+}
+
+// Consume joins the group again after every rebalance or error, until ctx ends or the group is closed.
+func (h SaramaHandler) Consume(ctx context.Context, group sarama.ConsumerGroup, topics ...string) error {
+	for {
+		err := group.Consume(ctx, topics, h)
+		if ctx.Err() != nil || errors.Is(err, sarama.ErrClosedConsumerGroup) {
+			return err
+		}
+		if err != nil {
+			log.Printf("sarama: consume %v: %v", topics, err)
+			time.Sleep(time.Second)
+		}
+	}
 }
 
 // Setup does nothing.
@@ -26,7 +51,8 @@ func (SaramaHandler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 func (h SaramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for r := range claim.Messages() {
 		m := anylistener.Message{Topic: r.Topic, Key: string(r.Key), Body: r.Value, Headers: map[string]string{}}
-		m.ID = fmt.Sprintf("%d@%d@%d", r.Partition, r.Offset, r.Timestamp.UnixMilli())
+		m.ID = anylistener.KafkaID(r.Partition, r.Offset, r.Timestamp)
+		m.NoMarkers = true
 		for _, header := range r.Headers {
 			m.Headers[string(header.Key)] = string(header.Value)
 		}
