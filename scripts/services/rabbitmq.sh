@@ -28,6 +28,8 @@ start_rabbitmq() {
   local folder=$data/rabbitmq
   # These flags also reach the short-lived nodes that RabbitMQ starts. The last three switch off busy waiting.
   local flags='-start_epmd false -kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none'
+  # The server checks consumer_timeout twice a second, and sends a dead letter that no queue took again after 15 s.
+  local timers='-rabbit channel_tick_interval 500 -rabbit dead_letter_worker_publisher_confirm_timeout 15000'
   rm -rf "$folder/data" # No test needs the old queues.
   {
     cat "$conf/rabbitmq.conf"
@@ -42,7 +44,7 @@ start_rabbitmq() {
     RABBITMQ_CONFIG_FILE="$folder/rabbitmq.conf" RABBITMQ_CONFIG_FILES="$folder/none" \
     RABBITMQ_ENABLED_PLUGINS_FILE="$folder/plugins" RABBITMQ_PLUGINS_DIR="$(rabbitmq_home)/plugins" \
     RABBITMQ_MNESIA_BASE="$folder/data" RABBITMQ_LOG_BASE="$folder" RABBITMQ_LOGS=- \
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS='-rabbit channel_tick_interval 500' \
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="$timers" \
     "$(rabbitmq_home)/sbin/rabbitmq-server"
 }
 
