@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -138,6 +139,7 @@ func TestChildProcess(t *testing.T) {
 		_, _ = io.Copy(io.Discard, os.Stdin) // The pipe ends when the parent dies.
 		os.Exit(1)
 	}()
+	logging.Disable() // go-redis would log every failed connection of the outage.
 	var c child
 	check(t, json.Unmarshal([]byte(os.Getenv(childVariable)), &c))
 	events := openJournal(t, c.Journal)
