@@ -108,7 +108,7 @@ func (r *rabbitMQ) consume(ctx context.Context, l *anylistener.Listener, h handl
 
 func (r *rabbitMQ) undelivered() int { return r.length(".retry") + r.length("") }
 func (r *rabbitMQ) deadLetters() int { return r.length(".dead") }
-func (r *rabbitMQ) moveBack()        { check(r.t, brokers.MoveBackRabbitMQ(r.ch, r.Queue)) }
+func (r *rabbitMQ) moveBack()        { check(r.t, brokers.MoveBackRabbitMQ(r.conn, r.Queue)) }
 
 func (r *rabbitMQ) declare()               { check(r.t, brokers.DeclareRabbitMQ(r.ch, r.Queue)) }
 func (r *rabbitMQ) deleteDeadLetterQueue() { r.delete(".dead") }

@@ -87,8 +87,13 @@ func (r RabbitMQ) handle(ctx context.Context, ch *amqp.Channel, returned chan am
 
 // DeclareRabbitMQ declares a queue with its retry queue and its dead-letter queue. It needs RabbitMQ 3.10 or newer.
 func DeclareRabbitMQ(ch *amqp.Channel, queue string) error {
+	_, err := ch.QueueDeclare(queue+".dead", true, false, false, false,
+		amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": math.MaxInt32})
+	if err != nil {
+		return err
+	}
 	// A message that is rejected or expires moves from the queue on the left to the queue on the right.
-	for from, to := range map[string]string{queue: queue + ".dead", queue + ".retry": queue, queue + ".dead": queue} {
+	for from, to := range map[string]string{queue: queue + ".dead", queue + ".retry": queue} {
 		_, err := ch.QueueDeclare(from, true, false, false, false, amqp.Table{
 			"x-queue-type":              "quorum",
 			"x-dead-letter-exchange":    "",
@@ -104,8 +109,18 @@ func DeclareRabbitMQ(ch *amqp.Channel, queue string) error {
 	return nil
 }
 
-// MoveBackRabbitMQ moves the present dead letters of a queue back into it.
-func MoveBackRabbitMQ(ch *amqp.Channel, queue string) error {
+// MoveBackRabbitMQ moves the present dead letters of a queue back into it. It publishes each one anew, because a dead
+// letter does not run if it arrives as a redelivery.
+func MoveBackRabbitMQ(conn *amqp.Connection, queue string) error {
+	ch, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	defer ch.Close()
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	returned := ch.NotifyReturn(make(chan amqp.Return, 1))
 	dead, err := ch.QueueDeclarePassive(queue+".dead", true, false, false, false, nil)
 	if err != nil {
 		return err
@@ -115,7 +130,16 @@ func MoveBackRabbitMQ(ch *amqp.Channel, queue string) error {
 		if !ok {
 			return err
 		}
-		if err := d.Reject(false); err != nil { // DeclareRabbitMQ routes it back.
+		delete(d.Headers, "CC")
+		confirm, err := ch.PublishWithDeferredConfirm("", queue, true, false, amqp.Publishing{
+			DeliveryMode: amqp.Persistent, Priority: d.Priority, Headers: d.Headers, Body: d.Body,
+			MessageId: d.MessageId, CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Type: d.Type, AppId: d.AppId,
+			ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Timestamp: d.Timestamp,
+		})
+		if err != nil || !confirm.Wait() || len(returned) > 0 {
+			return cmp.Or(err, fmt.Errorf("%s did not take a message: check that it exists and is not full", queue))
+		}
+		if err := d.Ack(false); err != nil {
 			return err
 		}
 	}
