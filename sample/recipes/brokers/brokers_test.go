@@ -227,7 +227,6 @@ func (j journal) consume(ctx context.Context, d driver, records store.Store, wor
 		return err
 	}
 	return l.Run(ctx, func(ctx context.Context) error {
-		j.add("ready")
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
 		var running sync.WaitGroup

@@ -49,7 +49,18 @@ func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 			}
 		}
 
-		for from := 0; from < 600; from += 200 {
+		// The poison message comes before the kills, because a killed run would change its number of runs.
+		kill := consumer.start(t)
+		sendOrders(0, 200)
+		events.await("run 199", 1)
+		records.Kill()
+		send("poison")
+		events.await("deferred poison", 1)
+		records.Restart()
+		awaitDeadLetters(t, d, 1)
+		kill()
+
+		for from := 200; from < 800; from += 200 {
 			interrupted := fmt.Sprint("interrupted-", from)
 			sendOrders(from, from+100)
 			send(interrupted)
@@ -61,16 +72,8 @@ func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 
 		consumer.start(t)
 		consumer.start(t)
-		events.await("ready", 5)
-		sendOrders(600, 800)
-		events.await("run 799", 1)
-		records.Kill()
-		send("poison")
-		events.await("deferred poison", 1)
-		records.Restart()
 		send("slow")
 		sendOrders(800, 1000)
-
 		for order, messages := range sent {
 			if order != "poison" {
 				events.await("done "+order, messages)
@@ -79,6 +82,7 @@ func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 		awaitDeadLetters(t, d, 1)
 		await(t, "an empty queue", func() bool { return d.undelivered() == 0 })
 		events.want("run poison", attempts)
+		events.want("run slow", 1)
 		events.add("fixed")
 		d.moveBack()
 		events.await("done poison", 1)
@@ -105,8 +109,8 @@ func checkOrderOfEvents(t *testing.T, events journal) {
 		seen[line]++
 		totals[event]++
 	}
-	t.Logf("%d runs, %d of the slow order; %d charges, of which %d repeat an unrecorded one; %d deferred deliveries",
-		totals["run"], seen["run slow"], totals["charged"], totals["repeated"], totals["deferred"])
+	t.Logf("%d runs; %d charges, of which %d repeat an unrecorded one; %d deferred deliveries",
+		totals["run"], totals["charged"], totals["repeated"], totals["deferred"])
 }
 
 // start starts a consumer process, and returns a function that sends it SIGKILL.
