@@ -12,12 +12,13 @@ import (
 )
 
 // Store keeps the records in a table of MySQL or MariaDB. Make one with [New]. It is
-// safe for concurrent use and needs no closing. Before you close its pool, call
+// safe for concurrent use. Only a Store from [Open] needs closing. Before you close your own pool, call
 // [Store.Wait] to let calls in the background finish.
 type Store struct {
 	pool           *pool
 	table          *table
 	sharesWithJava bool
+	ownsPool       bool // Open has made the pool
 
 	dispatcher *dispatcher
 	reader     *rowReader

@@ -1,0 +1,31 @@
+package settings
+
+import (
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// These are the defaults of a MySQL pool that the library opens itself.
+const (
+	MySQLMaxOpen      = 40 // enough for a transaction in each handler, with either broker
+	MySQLMaxLifetime  = 30 * time.Minute
+	MySQLDialTimeout  = 5 * time.Second
+	MySQLReadTimeout  = 10 * time.Second // the sweeper's timeout for one batch
+	MySQLWriteTimeout = 5 * time.Second
+)
+
+// MySQLSession returns the variables that each connection of such a pool sets: a short wait for locks, autocommit, and
+// no limit on the rows of a query. The variables of the DSN override them.
+func MySQLSession(fromDSN map[string]string) map[string]string {
+	variables := map[string]string{
+		"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",
+		"sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
+	}
+	for name, value := range fromDSN {
+		delete(variables, strings.ToLower(name))
+		variables[name] = value
+	}
+	return variables
+}

@@ -1,0 +1,76 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+)
+
+// closeTimeout is how long Close waits for the calls in the background.
+const closeTimeout = 2 * time.Second
+
+// errDSN replaces the driver's error, which can contain the password.
+var errDSN = errors.New("mysqlstore: open: the DSN is malformed: " +
+	"want user:password@tcp(host:port)/database, with parameters that go-sql-driver/mysql accepts")
+
+// Open returns a Store with a pool of its own, and calls [Store.Migrate]. You can pass your service's DSN unchanged.
+// Call [Store.Close] when the listeners have stopped.
+//
+// The pool has up to 40 connections and uses [Connector]. Unless the DSN says otherwise, its statements wait one second
+// for a lock and ten seconds for an answer; this includes those of transaction handlers. For another pool, use [New].
+func Open(ctx context.Context, dsn string, o Options) (*Store, error) {
+	db, err := openDB(dsn)
+	if err != nil {
+		return nil, err
+	}
+	s, err := New(db, o)
+	if err == nil {
+		err = s.Migrate(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	s.ownsPool = true
+	return s, nil
+}
+
+// Close waits up to two seconds for the calls in the background, and closes the pool if [Open] has made it.
+func (s *Store) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	_ = s.Wait(ctx) // At worst, an unreleased claim blocks its key for one lease.
+	if !s.ownsPool {
+		return nil
+	}
+	if err := s.pool.db.Close(); err != nil {
+		return fmt.Errorf("mysqlstore: close: %w", err)
+	}
+	return nil
+}
+
+func openDB(dsn string) (*sql.DB, error) {
+	c, err := mysql.ParseDSN(dsn)
+	if err != nil || dsn == "" {
+		return nil, errDSN
+	}
+	c.Timeout = cmp.Or(c.Timeout, settings.MySQLDialTimeout)
+	c.ReadTimeout = cmp.Or(c.ReadTimeout, settings.MySQLReadTimeout)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, settings.MySQLWriteTimeout)
+	c.Params = settings.MySQLSession(c.Params)
+	connector, err := mysql.NewConnector(c)
+	if err != nil {
+		return nil, errDSN
+	}
+	db := sql.OpenDB(Connector(connector))
+	db.SetMaxOpenConns(settings.MySQLMaxOpen)
+	db.SetMaxIdleConns(settings.MySQLMaxOpen)
+	db.SetConnMaxLifetime(settings.MySQLMaxLifetime)
+	return db, nil
+}
