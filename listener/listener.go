@@ -51,12 +51,15 @@ type (
 // implement it: it may get more methods.
 type Listener interface {
 	ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option
+	NewPushConsumer(...consumer.Option) (rocketmq.PushConsumer, error)
 	Subscribe(c Subscriber, topic string, selector consumer.MessageSelector, h Handler) error
 	SubscribeTx(c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler) error
 	Wrap(Callback) Callback
 	Each(Handler) Callback
 	Tx(TxHandler) Callback
 	Run(context.Context, rocketmq.PushConsumer) error
+	Start(context.Context, rocketmq.PushConsumer) error
+	Close() error
 	Ready() <-chan struct{}
 	Watch(context.Context) error
 	Shutdown(context.Context, Stopper) error

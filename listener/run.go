@@ -57,6 +57,9 @@ func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []
 // the key setting of a topic has changed; see [key.Topic].SameKeyAs. You can then call it again. It waits up to
 // 30 seconds for the brokers of each topic.
 func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
+	ctx, finished := l.core.UntilClosed(ctx)
+	defer finished()
+	c = unwrap(c)
 	managed := l.consumers.Current()
 	switch {
 	case c == nil || managed == nil:
@@ -164,6 +167,7 @@ func (l *base) Shutdown(ctx context.Context, c Stopper) error {
 		return errShutDown
 	}
 	defer close(l.done)
+	c = unwrap(c)
 	push.StopPulling(c)
 	errDrain := l.core.Drain(ctx, l.gate.runningCount, l.gate.idle)
 	errStop := l.stop(c)

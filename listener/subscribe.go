@@ -46,6 +46,7 @@ func (l *base) SubscribeTx(
 func (l *base) subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h *handler,
 ) error {
+	c = unwrap(c)
 	selector, err := push.BrokerSelector(selector)
 	if err == nil {
 		err = l.core.CheckHandler(topic, h)

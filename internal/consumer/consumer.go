@@ -80,6 +80,8 @@ type Consumer[M any] struct {
 
 	handlerContext context.Context
 	cancelHandlers context.CancelCauseFunc
+
+	lifecycle lifecycle
 }
 
 // New returns a consumer, and logs settings that are probably mistakes. The options must have passed

@@ -71,6 +71,8 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 // It returns the error of the check, that of consume unless ctx has ended, and how many handlers or unrecorded
 // successes are left. After a clean stop it returns nil. A listener can run only once.
 func (l *Listener) Run(ctx context.Context, consume func(context.Context) error) error {
+	ctx, finished := l.consumer.UntilClosed(ctx)
+	defer finished()
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New(name + ": run was called before")
 	}

@@ -40,6 +40,8 @@ type run struct {
 // error tells how many are left; their records come again. The error also tells how many
 // successes the store has not recorded. Otherwise Run returns nil. A listener can run only once.
 func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
+	ctx, finished := l.consumer.UntilClosed(ctx)
+	defer finished()
 	topics := l.consumer.Topics()
 	if len(topics) == 0 {
 		return errors.New("kafkalistener: run: call Subscribe first")

@@ -1,0 +1,52 @@
+package listener
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+)
+
+// Start calls [DedupConcurrentListener.Run] in the background. It returns nil when the consumer has started, or the
+// reason why it has not. The context limits only the start; call [DedupConcurrentListener.Close] to stop.
+func (l *base) Start(ctx context.Context, c rocketmq.PushConsumer) error {
+	return l.core.Start(ctx, l.ready, func(ctx context.Context) error { return l.Run(ctx, c) })
+}
+
+// Close stops the listener, and waits for the running handlers as Run does at its end. After Start, it returns the
+// error with which the listener ended. If you have called Run, that call ends and returns the error instead.
+// You may call Close at any time and more than once, but not from a handler. The store stays open.
+func (l *base) Close() error { return l.core.Close() }
+
+// NewPushConsumer replaces rocketmq.NewPushConsumer in a service that calls the consumer's Start and Shutdown. These
+// methods then call the listener's Start and Close. The options go through [DedupConcurrentListener.ConsumerOptions],
+// and must include the name servers or a resolver.
+//
+// Subscribe with the listener's Subscribe, or wrap your callback: a plain callback gets the duplicates, too.
+func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, o...)...)
+	if err != nil {
+		return nil, fmt.Errorf("listener: new push consumer: %w", err)
+	}
+	return &pushConsumer{PushConsumer: c, listener: l}, nil
+}
+
+// pushConsumer is a consumer that starts and stops through its listener.
+type pushConsumer struct {
+	rocketmq.PushConsumer
+	listener *base
+}
+
+func (c *pushConsumer) Start() error { return c.listener.Start(context.Background(), c.PushConsumer) }
+
+func (c *pushConsumer) Shutdown() error { return c.listener.Close() }
+
+// unwrap returns the client's own consumer if c comes from NewPushConsumer, and c otherwise. C is an interface that
+// rocketmq.PushConsumer satisfies.
+func unwrap[C any](c C) C {
+	if wrapper, ok := any(c).(*pushConsumer); ok {
+		c, _ = wrapper.PushConsumer.(C)
+	}
+	return c
+}
