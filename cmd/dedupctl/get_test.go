@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -182,6 +183,17 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		s.says(t, 0, "ls", claim.Key.ID)
 		s.says(t, 0, "stats", "consumers: 0")
 		s.says(t, 4, "doctor", "no broker")
+		guard, err := dedup.New(records, dedup.Options{CallTimeout: testTimeout, ClaimTimeout: testTimeout})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dead := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Message: 1}
+		guard.MarkDead(t.Context(), dead, dedup.Result{Outcome: dedup.Failed, Attempt: 1, Err: dedup.ErrExhausted})
+		if err := guard.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.says(t, 1, "stuck", "move the message back into its queue")
+		s.says(t, 0, "mark-done -y --reason=r "+dead.Key.ID, "1 of 1")
 		s.says(t, 2, "get -42", "use --id")
 		s.ctl(t, 2, "forget", "", "--topic", "t", "-y", "--reason=r")
 		v := visitor{t, "http://ann:a-long-password@" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",

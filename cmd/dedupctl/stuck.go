@@ -172,6 +172,10 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 		op.printRemedy(w, "to keep their order, replay them together", "replay", "--status dead"+scope)
 	}
 	op.printRemedy(w, "to run one that has a key and no conflict", "replay", "--message-id MESSAGE-ID"+scope)
+	if op.noBroker {
+		fmt.Fprintln(w, "  replay needs RocketMQ or Kafka in the file; with another broker or client, such as RabbitMQ, "+
+			"move the message back into its queue instead")
+	}
 	op.printRemedy(w, "if one need not run", "dismiss", "MESSAGE-ID"+scope)
 }
 
