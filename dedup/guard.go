@@ -111,7 +111,8 @@ type Delivery struct {
 
 	// Ordered is for a consumer that keeps order. After [Guard.MarkDead] this message then gets [ErrDeadLettered], so
 	// it cannot run after later messages when its offset is rewound. Other messages with its key still run. It costs
-	// one more store call for each attempt after the key's first. Leave it false in shadow mode.
+	// one more store call for each attempt after the key's first. Leave it false in shadow mode. A consumer
+	// without order can set it to recognize dead letters with [Guard.IsDeadLetter].
 	Ordered bool
 
 	// Properties is optional. It returns a property or header of the message, or "", for [Event.Property].

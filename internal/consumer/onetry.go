@@ -118,8 +118,13 @@ func (c *Consumer[M]) reopen(ctx context.Context, it *Item[M]) error {
 	return c.forget(ctx, d.Key.OfDeadLetter(d.Message))
 }
 
+// forget deletes a counter or a dead-letter record. It bypasses a cache, which never holds them and is slow to clear.
 func (c *Consumer[M]) forget(ctx context.Context, k store.Key) error {
-	inspector, _ := store.As[store.Inspector](c.store)
+	s := c.store
+	if layered, ok := store.As[store.Cacher](s); ok {
+		s = layered.Unwrap()
+	}
+	inspector, _ := store.As[store.Inspector](s)
 	if err := inspector.Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
@@ -140,7 +145,9 @@ func (it *Item[M]) hasRandomKey() bool { return it.Delivery.Fallback && it.messa
 // counterKey returns the key of the record that counts the message's attempts.
 func (it *Item[M]) counterKey() store.Key {
 	k := it.Delivery.Key
-	if k.ID == "" || it.hasRandomKey() {
+	// In shadow mode a message also runs while its key function fails, so its key may change between deliveries.
+	byID := it.Result.Shadow && it.message.Fields.ID != ""
+	if byID || k.ID == "" || it.hasRandomKey() {
 		k.ID = "#none"
 	}
 	return k.OfMessage(it.Delivery.Message)

@@ -1,5 +1,5 @@
-// Package anylistener makes a consumer idempotent that keeps its own client, such as Sarama, kafka-go
-// or the gRPC client of RocketMQ 5. It imports no client.
+// Package anylistener makes a consumer idempotent that keeps its own client, such as Sarama or that of RabbitMQ.
+// It imports no client.
 //
 // Create a [Listener] with [New], run your receiving loop in [Listener.Run], and pass each message to
 // [Listener.Handle]. Acknowledge the message if Handle returns nil, and otherwise stop:
@@ -13,4 +13,7 @@
 //
 // Offsets remain the business of your client. This package cannot notice that the client commits too early or skips
 // messages. docs/clients.md has a recipe for each client, with the settings that matter.
+//
+// Handle fits Kafka. If your broker acknowledges each message and redelivers by itself, as RabbitMQ, JetStream and the
+// gRPC client of RocketMQ 5 do, set [Options].OneTry and call [Listener.Try] instead; see docs/redelivery.md.
 package anylistener

@@ -62,3 +62,51 @@ func Example() {
 	// dead letter {"no":"A2"}: the card is refused
 	// commit offset 2
 }
+
+// The broker delivers A1 twice, and it is charged once. A2 fails in both of its attempts.
+func ExampleListener_Try() {
+	records, err := memstore.New(memstore.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	l, err := anylistener.New("billing", records, anylistener.Options{
+		OneTry:  true,
+		Key:     key.JSON("no"),
+		Retries: []time.Duration{time.Minute},
+		Guard:   dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = l.Run(context.Background(), func(ctx context.Context) error {
+		for _, order := range []string{"A1", "A1", "A2", "A2"} {
+			body := fmt.Appendf(nil, `{"no": %q}`, order)
+			charge := func(context.Context) error {
+				if order == "A2" {
+					return errors.New("card declined")
+				}
+				fmt.Println("charged", order)
+				return nil
+			}
+			answer := l.Try(ctx, anylistener.Message{Topic: "orders", Body: body}, charge)
+			switch {
+			case answer.Ack:
+				fmt.Println("acknowledge")
+			case answer.DeadLetter:
+				fmt.Println("move to the dead-letter queue:", answer.Err)
+			default:
+				fmt.Println("deliver again after", answer.Delay)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// charged A1
+	// acknowledge
+	// acknowledge
+	// deliver again after 1m0s
+	// move to the dead-letter queue: card declined
+}

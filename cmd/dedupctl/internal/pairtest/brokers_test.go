@@ -32,7 +32,7 @@ func newBroker(s *scenario) broker {
 	switch {
 	case s.rocketMQ():
 		return newRocketMQ(s)
-	case s.is("listener", "any client"):
+	case s.is("listener", "any client", "one try"):
 		queues := map[string]chan message{payments: make(chan message, 8), refunds: make(chan message, 8)}
 		return &anyClient{s: s, queues: queues}
 	}
@@ -264,6 +264,10 @@ func (b *anyClient) send(messages ...message) {
 
 func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	o := anylistener.Options{DeadLetter: b.deadLetter, Retries: retryPauses, Guard: b.s.guard(), NoWatch: true, NoSweep: true}
+	if b.s.is("listener", "one try") {
+		o.OneTry = true
+		o.DeadLetter = nil
+	}
 	subscribed := map[string]chan message{}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
@@ -297,10 +301,27 @@ func (b *anyClient) deliver(ctx context.Context, l *anylistener.Listener, sent m
 			clear(m.Body)
 		})
 	}
-	if b.s.is("handler", "transaction") {
+	withoutTx := func(ctx context.Context) error { return handle(ctx, nil) }
+	inTx := b.s.is("handler", "transaction")
+	var r anylistener.Result
+	switch {
+	case b.s.is("listener", "any client") && inTx:
 		return l.HandleTx(ctx, m, handle)
+	case b.s.is("listener", "any client"):
+		return l.Handle(ctx, m, withoutTx)
+	case inTx:
+		r = l.TryTx(ctx, m, handle)
+	default:
+		r = l.Try(ctx, m, withoutTx)
 	}
-	return l.Handle(ctx, m, func(ctx context.Context) error { return handle(ctx, nil) })
+	if r.DeadLetter {
+		return b.deadLetter(ctx, m, r.Err)
+	}
+	if !r.Ack {
+		sent.body = string(m.Body) // A retry queue gets the bytes that the handler has seen.
+		time.AfterFunc(r.Delay, func() { b.send(sent) })
+	}
+	return nil
 }
 
 func (b *anyClient) deadLetter(_ context.Context, m anylistener.Message, _ error) error {

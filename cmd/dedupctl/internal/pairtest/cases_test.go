@@ -29,7 +29,8 @@ var (
 // like the first value of its dimension.
 var dimensions = map[string][]string{
 	"listener": {
-		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered", "any client",
+		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
+		"any client", "one try",
 	},
 	"client hook": {"none", "passes", "fails once"},
 	"BatchSize":   {"1", "8"},
@@ -66,6 +67,12 @@ func TestEveryPairWorksOrIsRefused(t *testing.T) {
 			defer func() { <-semaphore }()
 			t.Run(name, func(t *testing.T) { newScenario(t, c, stores[c["store"]]).run() })
 		})
+	}
+	for name, b := range stores {
+		t.Run("moved back on "+name, func(t *testing.T) { testMovedBack(t, b, false) })
+		if b.db != nil {
+			t.Run("moved back in a transaction on "+name, func(t *testing.T) { testMovedBack(t, b, true) })
+		}
 	}
 	for i, c := range pairwiseCases() {
 		start(fmt.Sprint("pairs ", i), c)

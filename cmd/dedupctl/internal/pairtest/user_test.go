@@ -98,6 +98,9 @@ func (s *scenario) storeIsDown() bool {
 	if !s.down.Load() {
 		return false
 	}
+	if s.is("listener", "one try") && s.count(failed+subject) > 0 { // It counts failures only in the store.
+		return false
+	}
 	s.record(refusedClaims)
 	// With every setting, an ordered queue waits for the store before it publishes a dead letter.
 	waits := s.storeDownAction() == "wait" || (s.orderly() && s.count(failed+subject) > 0)

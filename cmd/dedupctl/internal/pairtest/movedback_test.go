@@ -1,0 +1,74 @@
+package pairtest
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// testMovedBack follows a poison message without an ID through anylistener's Try or TryTx: an outage, its attempts, a
+// duplicate, a lost rejection, and two moves back into its queue.
+func testMovedBack(t *testing.T, b backend, inTx bool) {
+	var down atomic.Bool
+	l, err := anylistener.New("g"+store.NewOwner().String(), withOutage(b.records, down.Load), anylistener.Options{
+		OneTry: true, Key: key.Keys(), Retries: []time.Duration{0, 0}, NoWatch: true, NoSweep: true,
+		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute, ClaimTimeout: time.Minute},
+	})
+	must(t, err)
+	var runCount, stepCount int
+	failure := errFailure
+	try := func(ctx context.Context, m anylistener.Message) anylistener.Result {
+		if inTx {
+			return l.TryTx(ctx, m, func(context.Context, *sql.Tx) error { runCount++; return failure })
+		}
+		return l.Try(ctx, m, func(ctx context.Context) error {
+			runCount++
+			if _, err := dedup.Step(ctx, "first", func(context.Context) (int, error) { stepCount++; return 0, nil }); err != nil {
+				return err
+			}
+			return failure
+		})
+	}
+	finish := func(what string, m anylistener.Message, wantRuns int) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		runCount = 0
+		r := try(ctx, m)
+		for !r.Ack && !r.DeadLetter && runCount <= wantRuns && sleep.For(ctx, r.Delay) {
+			r = try(ctx, m)
+		}
+		if runCount != wantRuns || r.Ack != (failure == nil) || r.DeadLetter == r.Ack {
+			t.Errorf("%s: got %+v after %d runs, want it to end after %d", what, r, runCount, wantRuns)
+		}
+	}
+	must(t, l.Run(t.Context(), func(ctx context.Context) error {
+		m := anylistener.Message{Topic: payments, Key: "A"}
+		down.Store(true)
+		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		if r := try(brief, m); r.Ack || r.DeadLetter {
+			t.Errorf("got %+v during the outage, want another delivery", r)
+		}
+		down.Store(false)
+		finish("the message", m, 3)
+		finish("a duplicate", anylistener.Message{Topic: payments, Key: "A", ID: "2"}, 3)
+		finish("after a lost rejection", anylistener.Message{Topic: payments, Key: "A", Redelivered: true}, 0)
+		finish("moved back too early", m, 3)
+		failure = nil
+		finish("moved back after the fix", m, 1)
+		finish("done", m, 0)
+		return nil
+	}))
+	if !inTx && stepCount != 1 {
+		t.Errorf("the step ran %d times, want once", stepCount)
+	}
+}
