@@ -165,10 +165,10 @@ func Default() Config {
 				Prefix:      settings.RedisPrefix,
 			},
 			MySQL: MySQL{
-				MaxOpen:     40, // enough for a transaction in each handler, with either broker
-				MaxLifetime: 30 * time.Minute,
-				DialTimeout: 5 * time.Second,
-				ReadTimeout: 10 * time.Second, // the sweeper's timeout for one batch
+				MaxOpen:     settings.MySQLMaxOpen,
+				MaxLifetime: settings.MySQLMaxLifetime,
+				DialTimeout: settings.MySQLDialTimeout,
+				ReadTimeout: settings.MySQLReadTimeout,
 				Skew:        settings.MySQLSkew,
 			},
 			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},

@@ -8,17 +8,14 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -31,12 +28,7 @@ func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error
 	if err := startMySQL(ctx, db, s, c.Store.MySQL); err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}
-	return s, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		_ = s.Wait(ctx) // at worst, an unreleased claim blocks its key for one lease
-		return db.Close()
-	}, nil
+	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }
 
 // newMySQL returns a connection pool and a store that uses the pool. It does not connect yet. The
@@ -102,16 +94,6 @@ func migrate(ctx context.Context, c config.MySQL) error {
 	return errors.Join(s.Migrate(ctx), db.Close())
 }
 
-// sessionDefaults are the MySQL variables that each connection sets unless the DSN overrides them: a short wait for
-// locks, autocommit, and no limit on the rows of a query.
-var sessionDefaults = map[string]string{
-	"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",
-	"sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
-}
-
-// mysqlWriteTimeout is how long sending a request may take, unless the DSN has a writeTimeout.
-const mysqlWriteTimeout = 5 * time.Second
-
 // driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in timeouts and
 // session variables. The result contains the password: never print it.
 func driverOptions(c config.MySQL) (*mysql.Config, error) {
@@ -135,13 +117,8 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	}
 	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
-	o.WriteTimeout = cmp.Or(o.WriteTimeout, mysqlWriteTimeout)
-	params := maps.Clone(sessionDefaults)
-	for name, value := range o.Params {
-		delete(params, strings.ToLower(name))
-		params[name] = value
-	}
-	o.Params = params
+	o.WriteTimeout = cmp.Or(o.WriteTimeout, settings.MySQLWriteTimeout)
+	o.Params = settings.MySQLSession(o.Params)
 	return o, nil
 }
 
