@@ -126,7 +126,7 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 
 func TestRandomDeliveries(t *testing.T) {
 	seeds := uint64(20)
-	if testing.Short() {
+	if testing.Short() || raceDetector { // scripts/test.sh also runs this package without the race detector.
 		seeds = 3
 	}
 	for seed := range seeds {
