@@ -23,7 +23,7 @@ func (l *base) Close() error { return l.core.Close() }
 // methods then call the listener's Start and Close. The options go through [DedupConcurrentListener.ConsumerOptions],
 // and must include the name servers or a resolver.
 //
-// Subscribe with the listener's Subscribe, or wrap your callback: a plain callback gets the duplicates, too.
+// Subscribe with the listener's Subscribe, or wrap your callback. A plain callback is not protected from duplicates.
 func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, o...)...)
 	if err != nil {

@@ -46,8 +46,8 @@ type Broker[M any] struct {
 	// Ordered says that the listener keeps order, so a dead letter must not run after a rewind. See also [Head].
 	Ordered bool
 
-	// OneTry says that the listener calls [Consumer.Try]. It keeps no order, but its dead letters have records of their
-	// own, like ordered ones.
+	// OneTry says that the listener calls [Consumer.Try]. As with Ordered, each dead letter gets a record in the store,
+	// so that it is recognized when it is delivered again.
 	OneTry bool
 
 	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.

@@ -13,15 +13,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// RedeliveryPause is the shortest delay before a broker delivers a message again that has not used up an attempt.
+// RedeliveryPause is the shortest redelivery delay after a delivery that used no attempt, as with a busy key.
 const RedeliveryPause = time.Second
 
 // Try delivers a message once, for a broker that redelivers by itself. It returns what the broker must do next, and
 // after which pause; the item's Result says why. The last of pauses is repeated until Policy.MaxAttempts is reached.
 // That limit must be set, and the store must be a [store.Inspector].
 //
-// A dead letter stays dead if it is Redelivered, because the broker has then missed the rejection. Otherwise somebody
-// has moved it back, and it gets all its attempts again.
+// If a dead letter arrives with Redelivered set, the broker has missed its rejection, so Try answers DeadLetter again.
+// Without that flag, somebody has moved the message back into its queue, and it gets all its attempts again.
 func (c *Consumer[M]) Try(ctx context.Context, it *Item[M], pauses []time.Duration) (Action, time.Duration) {
 	c.Process(ctx, []*Item[M]{it}, 1)
 	action, pause, err := c.concludeTry(ctx, it, pauses)
@@ -32,7 +32,8 @@ func (c *Consumer[M]) Try(ctx context.Context, it *Item[M], pauses []time.Durati
 	return action, pause
 }
 
-// concludeTry decides what follows a delivery, and records a dead letter. Its error comes from the store.
+// concludeTry decides whether a processed message is acknowledged, redelivered or dead-lettered, and records a dead
+// letter. It returns only errors of the store.
 func (c *Consumer[M]) concludeTry(
 	ctx context.Context, it *Item[M], pauses []time.Duration,
 ) (Action, time.Duration, error) {
@@ -83,7 +84,8 @@ func (c *Consumer[M]) usedAttempts(ctx context.Context, it *Item[M]) (int, error
 	return counter.Attempt, err
 }
 
-// recordDead reports a dead letter. If the guard would not recognize the message again, its count starts over.
+// recordDead reports a dead letter. If the guard has not counted its attempts, it gets no dead-letter record, and its
+// attempt counter is deleted so that it can run after it is moved back.
 func (c *Consumer[M]) recordDead(ctx context.Context, it *Item[M]) error {
 	d := c.DeadDelivery(it)
 	if it.countedByGuard() {
@@ -131,8 +133,8 @@ func (c *Consumer[M]) forget(ctx context.Context, k store.Key) error {
 	return nil
 }
 
-// countedByGuard reports whether the guard counts the failures of this delivery towards Policy.MaxAttempts. It counts
-// only handlers that run with a claim, and only under a key that the next delivery has, too.
+// countedByGuard reports whether the guard counts the failures of this delivery towards Policy.MaxAttempts. That
+// requires a handler that runs with a claim, and a key that is the same in every delivery.
 func (it *Item[M]) countedByGuard() bool {
 	r := &it.Result
 	refused := it.Delivery.Err != nil || r.Conflict || (r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrCorrupt))

@@ -77,8 +77,8 @@ func (c *Consumer[M]) Start(ctx context.Context, ready <-chan struct{}, run func
 	}
 }
 
-// reportEnd saves the result of a background run for Close. It also logs every end but a clean, requested one, because
-// the service may call Close much later or ignore its error.
+// reportEnd saves the result of a background run for Close. If the run has failed or stopped by itself, reportEnd also
+// logs that, because the service may call Close much later or ignore its error.
 func (c *Consumer[M]) reportEnd(ctx context.Context, err error) {
 	if err != nil || ctx.Err() == nil {
 		c.Log.Error("dedup: the listener has stopped, and handles no messages until the service is restarted",
@@ -89,7 +89,8 @@ func (c *Consumer[M]) reportEnd(ctx context.Context, err error) {
 	c.lifecycle.err = err
 }
 
-// Close ends the listener's run, also a future one, and waits for it. It returns the error of a run that Start began.
+// Close stops the listener and waits until Run has returned. A later call of Run ends at once. If Start has called Run,
+// Close returns the error of Run.
 func (c *Consumer[M]) Close() error {
 	l := &c.lifecycle
 	l.mu.Lock()

@@ -1,4 +1,4 @@
-// Package anylistener makes a consumer idempotent that keeps its own client, such as Sarama or that of RabbitMQ.
+// Package anylistener adds deduplication to a consumer that keeps its own client, such as Sarama or a RabbitMQ client.
 // It imports no client.
 //
 // Create a [Listener] with [New], run your receiving loop in [Listener.Run], and pass each message to

@@ -42,9 +42,9 @@ func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
 	return headers
 }
 
-// mayBeMarker reports whether m has the form of the control record that ends a Kafka transaction. Its key is the
-// version 0 and the type, in two bytes each. Its value is the version 0 and a four-byte epoch. An ordinary record can
-// have the same bytes, so such a message must never be skipped.
+// mayBeMarker reports whether m looks like a marker, the control record that ends a Kafka transaction. A marker's key
+// has two bytes each for version (0) and type. Its value has two bytes for the version (0) and four for the epoch. An
+// ordinary record can have the same bytes, so such a message must never be skipped.
 func (m *Message) mayBeMarker() bool {
 	const (
 		abort  = "\x00\x00\x00\x00"

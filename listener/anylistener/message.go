@@ -21,13 +21,15 @@ type Message struct {
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
 
 	// ID must be the same for every delivery of this message, and different for all other messages of the topic.
-	// With Kafka, use [KafkaID]. If it is empty, Policy.MaxAttempts counts only within one
-	// call of Handle, and a message without a business key runs again when it is redelivered.
-	// Try then counts the attempts of all messages with the same Key and Body together.
+	// With Kafka, use [KafkaID].
+	//
+	// Without an ID, a message that has no business key runs again when it is redelivered. Handle then applies
+	// Policy.MaxAttempts only within one call, and Try shares the attempts among messages with the same Key and Body.
 	ID string
 
-	// Redelivered is only for Try. Set it if the broker says that it has delivered this message before. A dead letter then
-	// stays dead, because the broker has missed its rejection. Otherwise it counts as moved back, and runs again.
+	// Redelivered is only for Try. Set it if the broker says that it has delivered this message before. If a dead
+	// letter arrives with this flag, Try answers DeadLetter again. Without the flag, Try assumes that you have moved
+	// the dead letter back into its queue, and runs it.
 	Redelivered bool
 
 	// KeepAlive is optional, and only for Try. It must tell the broker that the message is still being worked on, and must
@@ -38,8 +40,8 @@ type Message struct {
 	// Source is optional. Put your client's message here if Options.DeadLetter needs it. It is not copied.
 	Source any
 
-	// NoMarkers says that your client never delivers the markers of Kafka transactions, as kafka-go's Reader does.
-	// Without it, a message whose Key and Body look like a marker ends Run with an error.
+	// NoMarkers turns off the check for Kafka's transaction markers, which ends Run with an error if Key and Body look
+	// like a marker. Set it if your client filters markers, as Sarama does. kafka-go's Reader does not filter them.
 	NoMarkers bool
 
 	// retries is how often the message was retried before it became a dead letter.
@@ -57,8 +59,8 @@ func (m *Message) GetProperty(name string) string { return m.Headers[name] }
 func defaultKey(m *key.Message) (string, error) { return m.Source.(*Message).identity, nil }
 
 // number returns a hash of the message's identity, for use as dedup.Delivery.Message.
-// Try must recognize a message without an ID in its next call, so it hashes the content. That leaves out the headers,
-// because brokers add some.
+// For Try, a message without an ID is hashed by Key and Body, so that its next delivery gets the same number. The
+// headers are left out, because brokers add some.
 func (c *call) number() uint64 {
 	m := &c.message
 	h := fnv.New64a()

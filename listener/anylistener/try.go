@@ -28,7 +28,7 @@ type Result struct {
 //
 // Attempts are counted in the store. A busy key, a store outage and a shutdown use none. Try waits up to
 // Policy.BusyWait for a busy key, up to Policy.StoreWait for the store, and until [Listener.Run] has begun. If ctx has
-// ended or Run is ending, it asks for another delivery. A wrong argument does the same, and ends Run.
+// ended or Run is ending, it asks for another delivery. An invalid argument also ends Run with an error.
 //
 // The context of handler and its changes to m are treated as in [Listener.Handle].
 func (l *Listener) Try(ctx context.Context, m Message, handler func(context.Context) error) Result {

@@ -12,11 +12,12 @@
 //	err = records.Migrate(ctx) // makes the table; or run records.Schema() with your own tool
 //	err = records.Check(ctx)   // tests the server and the table
 //
-// Give the pool at least four connections. If handlers use it, too, it needs two more
-// than they hold at once; otherwise leases cannot be renewed. Set
-// readTimeout to more than your longest statement takes; without it, a transaction
-// whose answer is lost waits until its context ends. Other parameters of the DSN, such
-// as character set and time zone, do not matter.
+// [Open] takes a DSN instead, opens a pool of its own and creates the table.
+//
+// Give your pool at least four connections. If handlers use it, too, it needs two more than they hold at once;
+// otherwise leases cannot be renewed. Set readTimeout to more than your longest statement takes; without it, a
+// transaction whose answer is lost waits until its context ends. Other parameters of the DSN, such as character set and
+// time zone, do not matter.
 //
 // The Store's statements wait at most a second for a lock, and yours keep their timeouts. Switching between the two
 // takes two round trips. A pool with innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves them.

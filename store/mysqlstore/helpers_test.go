@@ -106,7 +106,7 @@ func fails(t testing.TB, what string, err error, want store.ErrorClass) {
 	}
 }
 
-// executes runs a statement behind the store. It waits for locks for longer than the one second of the pool.
+// executes runs a statement directly on the database, with a lock timeout above the pool's one second.
 func executes(t testing.TB, db *sql.DB, format string, args ...any) {
 	t.Helper()
 	ctx := within(t, ample)

@@ -19,11 +19,11 @@ type index struct {
 	unique      bool
 	columns     []string
 	ordered     int    // how many leading columns are indexed in full and in ascending order
-	makeVisible string // the words of ALTER INDEX that let queries use the index; empty if they can
+	makeVisible string // for a hidden index, the ALTER INDEX option VISIBLE or NOT IGNORED; otherwise empty
 }
 
-// readIndexes returns the indexes of a table. Only MySQL 8.0 and MariaDB 10.6 or later can hide an index from queries,
-// and only they execute the version comment that asks for it.
+// readIndexes returns the indexes of a table. Hidden indexes exist since MySQL 8.0 and MariaDB 10.6, so the query reads
+// their visibility inside version comments, which older servers skip.
 func readIndexes(ctx context.Context, from sqlrows.Querier, where string) (indexes, error) {
 	query := "SELECT INDEX_NAME, NON_UNIQUE = 0, LOWER(COLUMN_NAME)," +
 		" SUB_PART IS NULL AND INDEX_TYPE = 'BTREE' AND COALESCE(COLLATION, 'A') = 'A'," +

@@ -13,11 +13,11 @@ import (
 var errNoUniqueKey = errors.New("the table's unique key was dropped, changed or made invisible:" +
 	" Check or dedupctl doctor shows the statement that restores it")
 
-// keyIndex is the Store's knowledge of the unique index on the key columns. A DBA may rename or replace that index at
+// keyIndex caches the name and state of the unique index on the key columns. A DBA may rename or replace that index at
 // any time, so checks, heartbeats, scans and sweeps look it up by its columns.
 //
-// Only statements for several rows name the index, because the server might otherwise scan, and so lock, a small table.
-// A wrong name would make it scan a table of any size, so the name is left out whenever it is in doubt.
+// Multi-row statements use FORCE INDEX, because the server might otherwise scan a small table and lock all its rows.
+// Forcing the wrong index would scan even a large table, so the hint is left out if the name may be out of date.
 type keyIndex struct {
 	hinted    atomic.Pointer[hintedStatements] // nil if the index's name is unknown
 	secondary atomic.Bool                      // the table has been seen with an AUTO_INCREMENT or other primary key
@@ -87,8 +87,8 @@ func (t *table) checkUniqueKey(ctx context.Context, from sqlrows.Querier) error 
 	return err
 }
 
-// allowClaims returns an error for as long as the unique key is known to be missing, because the INSERT of a duplicate
-// would succeed. It asks the server only in that state.
+// allowClaims returns an error while the unique key is missing, because the INSERT of a duplicate would then succeed.
+// It queries the server only if an earlier check has found the key missing.
 func (t *table) allowClaims(ctx context.Context, p *pool) error {
 	if !t.key.missing.Load() {
 		return nil
@@ -96,7 +96,8 @@ func (t *table) allowClaims(ctx context.Context, p *pool) error {
 	return p.withPrimary(ctx, func(conn *sql.Conn) error { return t.checkUniqueKey(ctx, conn) })
 }
 
-// forceIndex returns the hint for an index. It returns "" for no name, and for one that looks like a placeholder.
+// forceIndex returns the FORCE INDEX clause for an index. It returns "" if the name is empty or contains ? or {, which
+// mark placeholders in our SQL.
 func forceIndex(name string) string {
 	if name == "" || strings.ContainsAny(name, "?{") {
 		return ""

@@ -292,7 +292,8 @@ func BenchmarkSurrogatePrimaryKey(b *testing.B) {
 	transactions := func(duplicatesInFive int64) func(testing.TB, *mysqlstore.Store) {
 		return func(t testing.TB, s *mysqlstore.Store) {
 			k := newKey()
-			if n := calls.Add(1); n%5 < duplicatesInFive {
+			n := calls.Add(1)
+			if n%5 < duplicatesInFive {
 				k.ID = fmt.Sprint(n % 100)
 			}
 			if _, err := emptyTransaction(t, s, k); err != nil {

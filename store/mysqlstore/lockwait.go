@@ -94,11 +94,11 @@ type userTx struct {
 	// These fields are used only if the pool has long lock timeouts.
 	conn   *sql.Conn                        // nil after it has been returned to the pool
 	cancel func()                           // makes database/sql roll the transaction back
-	repair func(context.Context, *sql.Conn) // if it is not nil, it must be called before conn returns to the pool
+	repair func(context.Context, *sql.Conn) // restores the timeouts or discards conn; nil if they are unchanged
 }
 
-// beginUserTx starts a transaction. With long lock timeouts, database/sql sees the end of ctx only during BEGIN and
-// runHandler. At other times it could return the connection to the pool with shortened timeouts.
+// beginUserTx starts a transaction. If the pool has long lock timeouts, cancelling ctx rolls it back only during BEGIN
+// and runHandler. Otherwise database/sql could return the connection to the pool before its timeouts are restored.
 func (p *pool) beginUserTx(ctx context.Context) (userTx, error) {
 	long, err := p.hasLongLockWaits(ctx)
 	if err != nil {

@@ -116,7 +116,7 @@ func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 	})
 }
 
-// hookedConnector calls before ahead of each statement without a result. An error of before fails the statement.
+// hookedConnector calls a hook before each statement that returns no rows. If the hook fails, the statement fails.
 type hookedConnector struct {
 	driver.Connector
 	before func(ctx context.Context) error
@@ -161,7 +161,8 @@ func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
 					var sent atomic.Int64
 					ctx, cancel := context.WithCancel(t.Context())
 					ctx = context.WithValue(ctx, hookKey{}, func() error {
-						if sent.Add(1) < n {
+						count := sent.Add(1)
+						if count < n {
 							return nil
 						}
 						if failure == nil {

@@ -67,7 +67,7 @@ func (noScopes) read(context.Context) (map[string]scopeNames, error) { return ni
 type hashedScopes struct {
 	metadata *metadataStore
 	cache    atomic.Pointer[scopeCache]
-	saving   chan struct{} // holds a value while a caller reads and saves names
+	saving   chan struct{} // a semaphore that lets one caller at a time save names
 }
 
 func (s *hashedScopes) register(ctx context.Context, calls []*call) []*call {
@@ -79,7 +79,7 @@ func (s *hashedScopes) register(ctx context.Context, calls []*call) []*call {
 		}
 		defer cache.refreshing.Store(false)
 	}
-	if err := s.saveInTurn(ctx, calls, cache); err != nil {
+	if err := s.saveSerially(ctx, calls, cache); err != nil {
 		setErrors(calls, err)
 	}
 	return batcher.Filter(calls, func(c *call) bool { return c.err == nil })
@@ -90,9 +90,9 @@ func lacksScope(known map[string]scopeNames, c *call) bool {
 	return c.mayInsert() && known[c.columns[0]] != scopeNames{c.parts.Application, c.parts.Topic}
 }
 
-// saveInTurn lets one caller at a time save, unless another one has replaced the cache that it saw and has saved its
-// names. Otherwise the first calls of a scope would all write the same row, and wait for each other's commits.
-func (s *hashedScopes) saveInTurn(ctx context.Context, calls []*call, seen *scopeCache) error {
+// saveSerially calls save for one caller at a time, and skips it if another caller has saved the names meanwhile.
+// Otherwise the first calls of a scope would all write the same row, and wait for each other's commits.
+func (s *hashedScopes) saveSerially(ctx context.Context, calls []*call, seen *scopeCache) error {
 	select {
 	case s.saving <- struct{}{}:
 	case <-ctx.Done():

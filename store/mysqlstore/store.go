@@ -11,9 +11,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Store keeps the records in a table of MySQL or MariaDB. Make one with [New]. It is
-// safe for concurrent use. Only a Store from [Open] needs closing. Before you close your own pool, call
-// [Store.Wait] to let calls in the background finish.
+// Store keeps the records in a table of MySQL or MariaDB. Make one with [New] or [Open]. It is safe for concurrent use.
+// Only a Store from Open needs closing. Before you close your own pool, call [Store.Wait] to let calls in the
+// background finish.
 type Store struct {
 	pool           *pool
 	table          *table
@@ -45,7 +45,7 @@ var (
 )
 
 // New returns a Store that uses db. It can be your service's own pool, whose
-// statements keep their lock timeouts. You close it. New does no I/O and
+// statements keep their lock timeouts. You must close db yourself. New does no I/O and
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {

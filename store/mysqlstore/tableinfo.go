@@ -135,7 +135,8 @@ func (l *tableInfo) hasUniqueKey(want *layout) bool {
 	return false
 }
 
-// needsPrimaryKey reports whether Migrate makes the key columns the primary key. It keeps an AUTO_INCREMENT one.
+// needsPrimaryKey reports whether Migrate must make the key columns the primary key. Migrate never replaces an
+// AUTO_INCREMENT primary key.
 func (l *tableInfo) needsPrimaryKey(want *layout, rules schemaRules) bool {
 	return rules.replacesPrimaryKey() && !l.hasUniqueKey(want) && !l.isSurrogate(l.indexes[primaryKey], want)
 }

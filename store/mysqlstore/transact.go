@@ -23,9 +23,9 @@ type transactor struct {
 	readsFirst atomic.Int64 // how many more transactions read their row before they begin
 }
 
-// readsAfterDuplicate is how many transactions read their row first after one has met an existing row in a table whose
-// unique key is not the primary key. There, a failed INSERT blocks other keys until its transaction has been rolled
-// back: on MySQL 8 all new keys, and elsewhere those just before its own.
+// readsAfterDuplicate is the number of transactions after a duplicate that read their row before they try an INSERT. It
+// applies only if our unique key is not the primary key. In such a table, a failed INSERT blocks other keys until its
+// rollback: all new keys on MySQL 8, and the keys that sort just before it on other servers.
 const readsAfterDuplicate = 1000
 
 // transact writes the done record, runs do and commits. The request must be valid.

@@ -64,7 +64,8 @@ var (
 	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
 )
 
-// ErrGapLocked is handled like ErrBusy, which it wraps. Its text differs, because no consumer has the key.
+// ErrGapLocked says that a database lock has blocked the insert of a key that no consumer holds. It wraps ErrBusy, and
+// the delivery is deferred in the same way.
 var ErrGapLocked error = gapLockedError{}
 
 type gapLockedError struct{}

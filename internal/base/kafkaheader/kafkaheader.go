@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// These headers follow the record's own headers, which may have the same names. Topic is the first of them.
+// These headers are appended to the record's own headers, which may have the same names. Topic is appended first.
 const (
 	Topic    = "dedup-topic"   // the record's original topic
 	Position = "dedup-place"   // the original partition, offset and timestamp

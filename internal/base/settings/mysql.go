@@ -16,8 +16,8 @@ const (
 	MySQLWriteTimeout = 5 * time.Second
 )
 
-// MySQLSession returns the variables that each connection of such a pool sets: a short wait for locks, autocommit, and
-// no limit on the rows of a query. The variables of the DSN override them.
+// MySQLSession returns the session variables for a pool that the library opens: short lock timeouts, autocommit, and no
+// limit on the rows of a query. The variables of the DSN override them.
 func MySQLSession(fromDSN map[string]string) map[string]string {
 	variables := map[string]string{
 		"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",

@@ -45,7 +45,7 @@ func createOldTopic(f *Fixture) (old []string) {
 	return f.SendOrders("old", 10, 0, 1)
 }
 
-// awaitOld checks that the messages from before the first start were skipped, or have run with a client of the user's.
+// awaitOld checks the messages that were sent before the first start. Our clients skip them; a user's client runs them.
 func awaitOld(f *Fixture, old []string) {
 	f.Helper()
 	runs := 0

@@ -50,7 +50,7 @@ func TestAFailingOrderIsOneDeadLetterAndRunsWhenMovedBack(t *testing.T) {
 		d.send("next")
 		events.await("done next", 1)
 
-		d.moveBack() // Before the fix, it gets all attempts again, and is not lost on its second way through the queues.
+		d.moveBack() // The handler still fails, so the order uses all attempts and becomes a dead letter again.
 		events.await("run poison", 2*attempts)
 		awaitDeadLetters(t, d, 1)
 

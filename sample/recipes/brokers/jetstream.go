@@ -83,7 +83,7 @@ func DeclareJetStream(ctx context.Context, js jetstream.JetStream, stream, group
 	})
 }
 
-// MoveBackJetStream publishes the present dead letters of a group to their original subjects, and deletes them.
+// MoveBackJetStream publishes the current dead letters of a group to their original subjects, and deletes them.
 func MoveBackJetStream(ctx context.Context, js jetstream.JetStream, group string) error {
 	dead, err := js.Stream(ctx, group+"-dead")
 	if err != nil {

@@ -109,7 +109,7 @@ func DeclareRabbitMQ(ch *amqp.Channel, queue string) error {
 	return nil
 }
 
-// MoveBackRabbitMQ moves the present dead letters of a queue back into it. It publishes each one anew, because a dead
+// MoveBackRabbitMQ moves the current dead letters of a queue back into it. It publishes each one anew, because a dead
 // letter does not run if it arrives as a redelivery.
 func MoveBackRabbitMQ(conn *amqp.Connection, queue string) error {
 	ch, err := conn.Channel()

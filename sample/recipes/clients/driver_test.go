@@ -31,7 +31,7 @@ import (
 
 var transactional = flag.Bool("transactional", false, "send all orders of Sarama's shared scenarios in transactions")
 
-// recipeLog has the lines that the recipes have logged, as keys.
+// recipeLog is the set of lines that the recipes have logged.
 type recipeLog struct{ sync.Map }
 
 var logged recipeLog
@@ -172,7 +172,7 @@ func (d *driver) must(errs ...error) {
 
 func (d *driver) Name(t brokertest.Topic) string { return d.group + "-" + strings.Fields(string(t))[0] }
 
-// ends returns the end of each partition of a topic that answers.
+// ends returns the end offsets of a topic's available partitions.
 func (d *driver) ends(t brokertest.Topic) map[int32]kadm.ListedOffset {
 	ends, _ := d.admin.ListEndOffsets(d.t.Context(), d.Name(t)) // a partition that fails is left out
 	maps.DeleteFunc(ends[d.Name(t)], func(_ int32, o kadm.ListedOffset) bool { return o.Err != nil })

@@ -185,7 +185,8 @@ func (p *partition) handle(ctx context.Context, r *kafka.Record) error {
 	})
 }
 
-// finish moves past a record. It commits every second, because the records of one fetch can take long.
+// finish advances the offset past a handled record. It commits at most once a second, so that progress is saved while a
+// large fetch is being handled.
 func (p *partition) finish(offset int64) {
 	p.Offset = offset + 1
 	if time.Now().After(p.commitAt) {
@@ -194,8 +195,8 @@ func (p *partition) finish(offset int64) {
 	}
 }
 
-// commit saves the offset. Kafka refuses the commit of an old generation, so it cannot lower the offset of the next
-// owner, which gets the finished records again and skips them.
+// commit saves the offset. After a rebalance Kafka refuses it, so it cannot lower the offset of the partition's new
+// owner. That owner gets the uncommitted records again, and skips them as duplicates.
 func (p *partition) commit() {
 	if err := p.generation.CommitOffsets(map[string]map[int]int64{p.topic: {p.ID: p.Offset}}); err != nil {
 		log.Print("kafka-go: commit: ", p.describe(err))

@@ -1,5 +1,5 @@
 -- Marks the callers' own claims as done.
--- IF keeps the server from choosing, and locking a range of, an index on status or expire_time.
+-- IF() stops the optimizer from using an index on status or expire_time, where it would lock a range of rows.
 --
 -- Result: the number of changed rows. If it is too low, the rows are read to find out why.
 UPDATE {table}

@@ -1,5 +1,5 @@
 -- Restarts the stored lease of claims, including expired claims that nobody has taken over.
--- IF keeps the server from choosing, and locking a range of, an index on status or expire_time.
+-- IF() stops the optimizer from using an index on status or expire_time, where it would lock a range of rows.
 --
 -- Result: the number of changed rows. If it is too low, the rows are read to find out why.
 UPDATE {table} SET expire_time = {now} + lease_ms + {expiryMargin}

@@ -1,7 +1,7 @@
 -- Deletes the given rows if they are still expired. It names whole keys, so that it locks only these rows, in key
 -- order as all other statements do. A range would also lock live rows and the gaps where new keys go. The limit is the
 -- number of keys; without it the servers scan, and so lock, all of a small table.
--- IF keeps the server from choosing, and locking a range of, an index on status or expire_time.
+-- IF() stops the optimizer from using an index on status or expire_time, where it would lock a range of rows.
 --
 -- Result: the number of deleted rows.
 DELETE FROM {table} WHERE ({keys}) AND IF({absent}, 1, 0) ORDER BY {keyColumns} LIMIT {limit}
