@@ -1,5 +1,5 @@
 // Package listener makes the handlers of a RocketMQ push consumer run once per business key. Use this when you
-// consume with rocketmq-client-go/v2; for other clients, package dedup has the engine alone.
+// consume with rocketmq-client-go/v2; for other clients, use package anylistener.
 //
 // Start with [NewDedupConcurrentListener]. A whole consumer, with errors left out:
 //
@@ -9,6 +9,7 @@
 //	err = l.Run(ctx, c)
 //
 // In an existing consumer, wrap your callback with [DedupConcurrentListener.Wrap] instead of calling Subscribe.
+// Run blocks. To consume in the background, call [DedupConcurrentListener.Start] and [DedupConcurrentListener.Close].
 //
 // If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way.
 //

@@ -9,6 +9,8 @@
 //	…
 //	err = l.Run(ctx, kgo.SeedBrokers("127.0.0.1:9092")) // until ctx ends
 //
+// To consume in the background, call [Listener.Start] and [Listener.Close] instead of Run.
+//
 // Records with the same business key (idempotency key) are duplicates, also in other partitions.
 // A duplicate of a finished record is skipped. A handler that fails, panics or crashes runs again.
 //

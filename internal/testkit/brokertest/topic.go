@@ -55,7 +55,7 @@ func awaitOld(f *Fixture, old []string) {
 	f.AwaitRuns(runs, old...)
 }
 
-// awaitTopicError waits until the listener logs an error about the subscribed topic, if it can see the broker.
+// awaitTopicError waits until the listener logs an error about its topic. With a user's client it does nothing.
 func awaitTopicError(f *Fixture, text string) {
 	f.Helper()
 	if !f.usersClient {
@@ -63,7 +63,7 @@ func awaitTopicError(f *Fixture, text string) {
 	}
 }
 
-// awaitProblems waits until c counts n problems at the broker, if it can see the broker.
+// awaitProblems waits until c counts n problems at the broker. With a user's client it does nothing.
 func awaitProblems(f *Fixture, c Consumer, n float64) {
 	f.Helper()
 	if !f.usersClient {
