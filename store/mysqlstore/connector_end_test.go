@@ -16,27 +16,29 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-// lateConnector has connections that call before what they execute is sent.
-type lateConnector struct {
+// hookedConnector calls a hook before each statement that returns no rows. If the hook fails, the statement fails.
+type hookedConnector struct {
 	driver.Connector
-	before func(ctx context.Context, statement string)
+	before func(ctx context.Context, statement string) error
 }
 
-func (c lateConnector) Connect(ctx context.Context) (driver.Conn, error) {
+func (c hookedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return lateConn{conn.(mysqlConn), c.before}, nil
+	return hookedConn{conn.(mysqlConn), c.before}, nil
 }
 
-type lateConn struct {
+type hookedConn struct {
 	mysqlConn
-	before func(ctx context.Context, statement string)
+	before func(ctx context.Context, statement string) error
 }
 
-func (c lateConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	c.before(ctx, query)
+func (c hookedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if err := c.before(ctx, query); err != nil {
+		return nil, err
+	}
 	return c.mysqlConn.ExecContext(ctx, query, args)
 }
 
@@ -51,10 +53,11 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				ctx, cancel := context.WithCancel(context.Background())
-				late := lateConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) {
+				late := hookedConnector{connectorTo(t, address, ""), func(_ context.Context, statement string) error {
 					if statement == "COMMIT" {
 						cancel()
 					}
+					return nil
 				}}
 				b := newShop(t, address, wrap(withConnector(tell, late)))
 				k := newKey()

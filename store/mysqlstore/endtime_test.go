@@ -60,11 +60,12 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 	for _, text := range []string{"COMMIT", "ROLLBACK"} {
 		t.Run(text, func(t *testing.T) {
 			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
-				b := newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, address, ""),
-					func(ctx context.Context, statement string) {
+				b := newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, address, ""),
+					func(ctx context.Context, statement string) error {
 						if statement == text {
 							<-ctx.Done()
 						}
+						return nil
 					}}))
 				b.through.SetMaxOpenConns(1)
 				k := newKey()

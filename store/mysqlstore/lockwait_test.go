@@ -5,7 +5,6 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"net"
@@ -116,36 +115,10 @@ func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 	})
 }
 
-// hookedConnector calls a hook before each statement that returns no rows. If the hook fails, the statement fails.
-type hookedConnector struct {
-	driver.Connector
-	before func(ctx context.Context) error
-}
-
-func (c hookedConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.Connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return hookedConn{conn.(mysqlConn), c.before}, nil
-}
-
-type hookedConn struct {
-	mysqlConn
-	before func(ctx context.Context) error
-}
-
-func (c hookedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if err := c.before(ctx); err != nil {
-		return nil, err
-	}
-	return c.mysqlConn.ExecContext(ctx, query, args)
-}
-
 func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		type hookKey struct{}
-		connector := hookedConnector{connectorTo(t, address, longWaits), func(ctx context.Context) error {
+		connector := hookedConnector{connectorTo(t, address, longWaits), func(ctx context.Context, _ string) error {
 			if hook, ok := ctx.Value(hookKey{}).(func() error); ok {
 				return hook()
 			}

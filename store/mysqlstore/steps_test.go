@@ -53,11 +53,12 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		proxy := testserver.NewProxy(t, address)
 		var beforeCommit atomic.Pointer[func()]
-		b := newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, proxy.Addr(), ""),
-			func(_ context.Context, statement string) {
+		b := newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, proxy.Addr(), ""),
+			func(_ context.Context, statement string) error {
 				if statement == "COMMIT" && beforeCommit.Load() != nil {
 					(*beforeCommit.Swap(nil))()
 				}
+				return nil
 			}}))
 		b.through.SetMaxOpenConns(1)
 		b.stock = b.newStock()
@@ -230,14 +231,15 @@ func TestAStepWhoseCommitReplyIsLostBeforeATakeoverMayBeApplied(t *testing.T) {
 		proxy := testserver.NewProxy(t, address)
 		var b *shop
 		var committed bool
-		b = newShop(t, address, withConnector(tell, lateConnector{connectorTo(t, proxy.Addr(), ""),
-			func(_ context.Context, statement string) {
+		b = newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, proxy.Addr(), ""),
+			func(_ context.Context, statement string) error {
 				if statement == "COMMIT" {
 					committed = true
 					proxy.CutReplies(1)
 				} else if committed && statement == "START TRANSACTION READ WRITE" {
 					executes(t, b.db, "UPDATE %s SET owner = 'other'", b.s.Table())
 				}
+				return nil
 			}}))
 		c := request(newKey(), store.NewOwner())
 		claims(t, b.s, c, 1)

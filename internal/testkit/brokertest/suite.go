@@ -194,9 +194,15 @@ func (f *Fixture) SendOrders(prefix string, n int, queues ...int) (ids []string)
 // Await waits until ok is true, and ends the test if that takes too long.
 func (f *Fixture) Await(what string, ok func() bool) {
 	f.Helper()
+	Await(f.T, what, ok)
+}
+
+// Await is [Fixture.Await] for a driver, which has no Fixture.
+func Await(t *testing.T, what string, ok func() bool) {
+	t.Helper()
 	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(end) {
-			f.Fatalf("waited %v in vain for %s", waitTimeout, what)
+			t.Fatalf("waited %v in vain for %s", waitTimeout, what)
 		}
 	}
 }

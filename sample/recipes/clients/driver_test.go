@@ -179,22 +179,13 @@ func (d *driver) ends(t brokertest.Topic) map[int32]kadm.ListedOffset {
 	return ends[d.Name(t)]
 }
 
-func (d *driver) await(what string, ok func() bool) {
-	d.t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			d.t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
 func (d *driver) Create(t brokertest.Topic, queues int) {
 	_, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, nil, d.Name(t))
 	if t == brokertest.DeadLetters && errors.Is(err, kerr.TopicAlreadyExists) { // The hook was quicker.
 		return
 	}
 	d.must(err)
-	d.await("the new topic", func() bool { return len(d.ends(t)) == queues })
+	brokertest.Await(d.t, "the new topic", func() bool { return len(d.ends(t)) == queues })
 	for _, c := range d.suspended {
 		d.must(c.start())
 	}
@@ -212,14 +203,16 @@ func (d *driver) Delete(t brokertest.Topic) {
 	_, err := d.admin.DeleteTopic(d.t.Context(), d.Name(t))
 	d.must(err)
 	if t == brokertest.Orders {
-		d.await("the topic and its offsets to go", func() bool { return len(d.ends(t)) == 0 && d.committed() == 0 })
+		brokertest.Await(d.t, "the topic and its offsets to go", func() bool {
+			return len(d.ends(t)) == 0 && d.committed() == 0
+		})
 	}
 }
 
 func (d *driver) Resize(t brokertest.Topic, queues int) {
 	resized, err := d.admin.UpdatePartitions(d.t.Context(), queues, d.Name(t))
 	d.must(err, resized.Error())
-	d.await("the new partitions", func() bool { return len(d.ends(t)) == queues })
+	brokertest.Await(d.t, "the new partitions", func() bool { return len(d.ends(t)) == queues })
 }
 
 func (d *driver) Trim(t brokertest.Topic) {
@@ -231,7 +224,9 @@ func (d *driver) Commit(offset int64) {
 	var o kadm.Offsets
 	o.AddOffset(d.Name(brokertest.Orders), 0, offset, -1)
 	// The commit fails while a new Kafka is still creating its topic for offsets.
-	d.await("the commit", func() bool { return d.admin.CommitAllOffsets(d.t.Context(), d.group, o) == nil })
+	brokertest.Await(d.t, "the commit", func() bool {
+		return d.admin.CommitAllOffsets(d.t.Context(), d.group, o) == nil
+	})
 }
 
 func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
@@ -320,7 +315,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if err := c.start(); err != nil {
 		return nil, err
 	}
-	d.await("the topic, or a log line that it is missing", func() bool {
+	brokertest.Await(d.t, "the topic, or a log line that it is missing", func() bool {
 		return len(d.ends(brokertest.Orders)) > 0 || logged.has(d.Name(brokertest.Orders))
 	})
 	d.mu.Lock()
@@ -332,7 +327,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 // awaitFailure waits until the first consumer ends by itself, and returns its error, which Stop then omits.
 func (d *driver) awaitFailure() error {
 	c := d.consumers[0]
-	d.await("the consumer to stop", c.hasEnded)
+	brokertest.Await(d.t, "the consumer to stop", c.hasEnded)
 	err := c.err
 	c.err = nil
 	return err

@@ -97,15 +97,6 @@ func (d *driver) ends(t brokertest.Topic) map[int32]kadm.ListedOffset {
 	return ends[d.Name(t)]
 }
 
-func (d *driver) await(what string, ok func() bool) {
-	d.t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			d.t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
 func (d *driver) Create(t brokertest.Topic, queues int) { d.createWith(t, queues, nil) }
 
 func (d *driver) createWith(t brokertest.Topic, queues int, config map[string]*string) {
@@ -115,13 +106,13 @@ func (d *driver) createWith(t brokertest.Topic, queues int, config map[string]*s
 		err = nil // a running consumer was quicker
 	}
 	d.must(err)
-	d.await("the new topic", func() bool { return len(d.ends(t)) >= queues })
+	brokertest.Await(d.t, "the new topic", func() bool { return len(d.ends(t)) >= queues })
 }
 
 func (d *driver) Resize(t brokertest.Topic, queues int) {
 	resized, err := d.admin.UpdatePartitions(d.t.Context(), queues, d.Name(t))
 	d.must(err, resized.Error())
-	d.await("the new partitions", func() bool { return len(d.ends(t)) == queues })
+	brokertest.Await(d.t, "the new partitions", func() bool { return len(d.ends(t)) == queues })
 }
 
 func (d *driver) Delete(t brokertest.Topic) {
@@ -133,7 +124,7 @@ func (d *driver) Delete(t brokertest.Topic) {
 	if old := id(); old != (kadm.TopicID{}) {
 		_, err := d.admin.DeleteTopic(d.t.Context(), d.Name(t))
 		d.must(err)
-		d.await("the topic to go", func() bool { return id() != old })
+		brokertest.Await(d.t, "the topic to go", func() bool { return id() != old })
 	}
 }
 
