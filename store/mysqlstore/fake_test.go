@@ -103,7 +103,7 @@ func (f *fakeServer) reply(query string) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if strings.HasPrefix(query, "SELECT @@innodb_lock_wait_timeout") { // The pool has short lock timeouts.
-		return resultSet{{false}}
+		return resultSet{{int64(1), int64(1)}}
 	}
 	f.log = append(f.log, query)
 	for text, replies := range f.script {

@@ -4,20 +4,34 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
+// lockTimeouts are the seconds for which a session waits for a lock on a row and on a table.
+//
 // The server must end the lock waits of our statements. A deadline only closes the client's side of the connection:
 // the statement goes on waiting, while the pool opens another connection, until the server has too many. So if the
-// pool has long lock timeouts, we shorten them before our statements and restore them afterwards. The session keeps
-// the old values in variables, because they can differ between connections.
-const (
-	shortenLockWaits = "SET @dedup_row_wait = @@innodb_lock_wait_timeout, @dedup_table_wait = @@lock_wait_timeout," +
-		" SESSION innodb_lock_wait_timeout = 1, SESSION lock_wait_timeout = 1"
-	restoreLockWaits = "SET SESSION innodb_lock_wait_timeout = @dedup_row_wait," +
-		" SESSION lock_wait_timeout = @dedup_table_wait"
-)
+// pool has long lock timeouts, we shorten them before our statements and restore them afterwards.
+//
+// We read the old values each time, because they can differ between connections. Saving them in user variables would
+// need one round trip less, but ProxySQL then refuses the service's own queries that it would send to a replica.
+type lockTimeouts struct{ row, table int64 }
+
+var shortenLockWaits = lockTimeouts{row: 1, table: 1}.setStatement()
+
+func (l lockTimeouts) setStatement() string {
+	return fmt.Sprintf("SET innodb_lock_wait_timeout = %d, lock_wait_timeout = %d", l.row, l.table)
+}
+
+func readLockTimeouts(ctx context.Context, from sqlrows.Querier) (l lockTimeouts, err error) {
+	// FOR UPDATE makes proxies ask the primary.
+	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout FOR UPDATE"
+	err = from.QueryRowContext(ctx, query).Scan(&l.row, &l.table)
+	return l, err
+}
 
 // hasLongLockWaits reports whether the pool's connections wait for a lock for more than a second. It asks the server
 // at the first call, and again after the idle connections were closed.
@@ -25,12 +39,11 @@ func (p *pool) hasLongLockWaits(ctx context.Context) (bool, error) {
 	if known := p.longLockWaits.Load(); known != nil {
 		return *known, nil
 	}
-	var long bool
-	// FOR UPDATE makes proxies ask the primary.
-	const query = "SELECT @@innodb_lock_wait_timeout > 1 OR @@lock_wait_timeout > 1 FOR UPDATE"
-	if err := p.db.QueryRowContext(ctx, query).Scan(&long); err != nil {
+	timeouts, err := readLockTimeouts(ctx, p.db)
+	if err != nil {
 		return false, p.noConn(err)
 	}
+	long := timeouts.row > 1 || timeouts.table > 1
 	p.longLockWaits.Store(&long)
 	return long, nil
 }
@@ -49,17 +62,20 @@ func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
 	if !long {
 		return use(conn)
 	}
-	if _, err := conn.ExecContext(ctx, shortenLockWaits); err != nil {
-		discard(conn) // Its settings are unknown.
+	old, err := readLockTimeouts(ctx, conn)
+	if err != nil {
 		return noConnection{err}
 	}
-	defer restoreOrDiscard(ctx, conn)
+	defer restoreOrDiscard(ctx, conn, old)
+	if _, err := conn.ExecContext(ctx, shortenLockWaits); err != nil {
+		return noConnection{err}
+	}
 	return use(conn)
 }
 
 // restoreOrDiscard restores the lock timeouts of a connection. If that fails, it closes the connection.
-func restoreOrDiscard(ctx context.Context, conn *sql.Conn) {
-	if _, err := conn.ExecContext(ctx, restoreLockWaits); err != nil {
+func restoreOrDiscard(ctx context.Context, conn *sql.Conn, old lockTimeouts) {
+	if _, err := conn.ExecContext(ctx, old.setStatement()); err != nil {
 		discard(conn)
 	}
 }
@@ -92,9 +108,9 @@ type userTx struct {
 	*txwatch.Tx
 
 	// These fields are used only if the pool has long lock timeouts.
-	conn   *sql.Conn                        // nil after it has been returned to the pool
-	cancel func()                           // makes database/sql roll the transaction back
-	repair func(context.Context, *sql.Conn) // restores the timeouts or discards conn; nil if they are unchanged
+	conn    *sql.Conn     // nil after it has been returned to the pool
+	cancel  func()        // makes database/sql roll the transaction back
+	restore *lockTimeouts // if it is not nil, conn needs these timeouts before it returns to the pool
 }
 
 // beginUserTx starts a transaction. If the pool has long lock timeouts, cancelling ctx rolls it back only during BEGIN
@@ -136,18 +152,21 @@ func (t *userTx) withShortLockWaits(ctx context.Context, execute func() error) e
 	if t.conn == nil {
 		return execute()
 	}
-	t.repair = func(_ context.Context, conn *sql.Conn) { discard(conn) }
+	old, err := readLockTimeouts(ctx, t.SQL)
+	if err != nil {
+		return err
+	}
+	t.restore = &old
 	if _, err := t.SQL.ExecContext(ctx, shortenLockWaits); err != nil {
 		return err
 	}
-	t.repair = restoreOrDiscard
 	if err := execute(); err != nil {
 		return err
 	}
-	if _, err := t.SQL.ExecContext(ctx, restoreLockWaits); err != nil {
+	if _, err := t.SQL.ExecContext(ctx, old.setStatement()); err != nil {
 		return err
 	}
-	t.repair = nil
+	t.restore = nil
 	return nil
 }
 
@@ -187,8 +206,8 @@ func (t *userTx) release(ctx context.Context) {
 		return
 	}
 	t.cancel()
-	if t.repair != nil {
-		t.repair(ctx, t.conn)
+	if t.restore != nil {
+		restoreOrDiscard(ctx, t.conn, *t.restore)
 	}
 	_ = t.conn.Close() // It fails only if the connection is closed already.
 	t.conn = nil

@@ -99,6 +99,25 @@ func TestTheStatementsOfTheServiceKeepTheirLockTimeouts(t *testing.T) {
 	})
 }
 
+// After a SET with a variable in it, ProxySQL refuses all queries of that connection that belong on another server.
+func TestLockTimeoutsAreSetInAFormThatProxiesTrack(t *testing.T) {
+	t.Parallel()
+	address := testserver.SharedSQL(t)
+	connector := hookedConnector{connectorTo(t, address, longWaits), func(_ context.Context, query string) error {
+		if strings.HasPrefix(query, "SET") && strings.Contains(query, "@") {
+			t.Errorf("got %q, want only constant values", query)
+		}
+		return nil
+	}}
+	b := newShop(t, address, connectorTo(t, address, "")) // Migrate may use variables, because it closes its connection.
+	b.s = over(t, poolOver(t, connector), strings.Trim(b.s.Table(), "`"))
+	k := newKey()
+	answers(t, b.s, newKey(), store.Claimed)
+	if _, err := b.transact(k, b.sell(k)); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 	t.Parallel()
 	onFake(t, "two are idle", nil, func(t *testing.T, f *fakeServer) {
