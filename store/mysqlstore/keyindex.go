@@ -80,11 +80,18 @@ func (t *table) lookUpIndexes(ctx context.Context, from sqlrows.Querier) (indexe
 // checkUniqueKey returns errNoUniqueKey if the table has no usable unique key.
 func (t *table) checkUniqueKey(ctx context.Context, from sqlrows.Querier) error {
 	all, err := t.lookUpIndexes(ctx, from)
-	if err == nil && all.uniqueKey(t.layout) == "" {
-		t.key.missing.Store(true)
-		return errNoUniqueKey
+	if err != nil || all.uniqueKey(t.layout) != "" {
+		return err
 	}
-	return err
+	if len(all) == 0 && !t.key.missing.Load() { // A view, or a table that a proxy hides, may still have the key.
+		var listed bool
+		query := "SELECT COUNT(*) > 0 FROM information_schema.TABLES" + t.whereTable() + " AND TABLE_TYPE <> 'VIEW'"
+		if err := from.QueryRowContext(ctx, query).Scan(&listed); err != nil || !listed {
+			return err
+		}
+	}
+	t.key.missing.Store(true)
+	return errNoUniqueKey
 }
 
 // allowClaims returns an error while the unique key is missing, because the INSERT of a duplicate would then succeed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,6 +44,24 @@ func TestContractWithASurrogatePrimaryKey(t *testing.T) {
 		s := altered(t, db, addSurrogate)
 		storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(db, s)})
 	})
+}
+
+func TestShardsMayHaveDifferentPrimaryKeys(t *testing.T) {
+	t.Parallel()
+	db := pool(t, testserver.SharedSQL(t), "")
+	keys := newKeys(8)
+	pick := func(k store.Key) int { return max(0, slices.Index(keys, k)) % 2 }
+	s, err := mysqlstore.NewSharded(pick, altered(t, db, addSurrogate), migrated(t, db, mysqlstore.Options{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.Migrate(within(t, ample)), s.Check(within(t, ample))); err != nil {
+		t.Fatal(err)
+	}
+	completeAll(t, s, claimMany(within(t, ample), s, requests(keys)), time.Hour)
+	for _, k := range keys {
+		answers(t, s, k, store.Done)
+	}
 }
 
 func completeAll(t testing.TB, s store.Store, all []store.Claim, retention time.Duration) {
@@ -239,6 +258,24 @@ func TestClaimsStopWhileTheUniqueKeyIsMissing(t *testing.T) {
 		}
 		executes(t, db, "ALTER TABLE %s ADD UNIQUE KEY (scope, tag, id)", s.Table())
 		answers(t, s, done[0], store.Done)
+	})
+}
+
+func TestHeartbeatsTellHiddenIndexesFromDroppedOnes(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		s := migrated(t, db, mysqlstore.Options{})
+		view := table(t, db)
+		executes(t, db, "CREATE VIEW %s AS SELECT * FROM %s", view, s.Table())
+		defer executes(t, db, "DROP VIEW %s", view)
+		beat := store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 1}
+		if _, err := over(t, db, view).Heartbeat(within(t, ample), beat); err != nil {
+			t.Errorf("through a view: %v", err)
+		}
+		executes(t, db, "ALTER TABLE %s DROP PRIMARY KEY", s.Table())
+		_, err := s.Heartbeat(within(t, ample), beat)
+		wantMentions(t, err, "unique key")
 	})
 }
 
