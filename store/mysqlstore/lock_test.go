@@ -1,11 +1,17 @@
 package mysqlstore_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -34,10 +40,43 @@ func locked(t *testing.T, db *sql.DB, s *mysqlstore.Store, k store.Key) (unlock 
 // a second, so that it may be up to two.
 const lockWait = 2 * time.Second
 
+// countingLockTimeouts returns a connector with short lock timeouts, and a counter of the statements that reach them.
+func countingLockTimeouts(t *testing.T, address string) (driver.Connector, *atomic.Int64) {
+	t.Helper()
+	timeouts := new(atomic.Int64)
+	config, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return lockTimeoutCounter{conn, timeouts}, err
+	}
+	connector, err := mysql.NewConnector(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return connector, timeouts
+}
+
+type lockTimeoutCounter struct {
+	net.Conn
+	timeouts *atomic.Int64
+}
+
+func (c lockTimeoutCounter) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if bytes.Contains(p[:n], []byte("Lock wait timeout")) {
+		c.timeouts.Add(1)
+	}
+	return n, err
+}
+
 func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
+		connector, timeouts := countingLockTimeouts(t, address)
+		db := poolOver(t, connector)
 		s := migrated(t, db, mysqlstore.Options{})
 		// The locked key sorts before all others. If new keys split its page just before it, InnoDB locks that gap too.
 		k := newKey()
@@ -46,17 +85,15 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 		executes(t, db, "UPDATE %s SET expire_time = expire_time - 100000", s.Table()) // it could be taken over
 		unlock := locked(t, db, s, k)
 
-		began := time.Now()
 		if v := answers(t, s, k, store.Busy); v.LeaseLeft <= 0 {
 			t.Errorf("left: got %v, want more than 0", v.LeaseLeft)
 		}
-		if took := time.Since(began); took < lockWait/4 || took > 2*lockWait {
-			t.Errorf("a claim of a locked row took %v, want about %v", took, lockWait)
+		if n := timeouts.Swap(0); n != 1 {
+			t.Errorf("a claim of a locked row waited %d times, want once", n)
 		}
 
 		all := requests(newKeys(9))
 		all[4].Key = k
-		began = time.Now()
 		for i, a := range claimMany(within(t, ample), s, all) {
 			want := store.Claimed
 			if i == 4 {
@@ -66,8 +103,8 @@ func TestAKeyWhoseRowIsLockedIsBusyAndHoldsNobodyUp(t *testing.T) {
 				t.Errorf("claim %d beside a locked row: got %+v, %v, want %v", i, a.Result, a.Err, want)
 			}
 		}
-		if took := time.Since(began); took > 3*lockWait {
-			t.Errorf("claims beside a locked row took %v, want about %v", took, lockWait)
+		if n := timeouts.Load(); n > 3 {
+			t.Errorf("claims beside a locked row waited %d times, want at most 3", n)
 		}
 
 		overtaken(t, s, k)

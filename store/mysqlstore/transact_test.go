@@ -172,14 +172,14 @@ func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 
 func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		connector, timeouts := countingLockTimeouts(t, address)
+		b := newShop(t, address, withConnector(tell, connector))
 		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-			began := time.Now()
 			b.answersTx(k, store.Busy)
 			answers(t, b.s, k, store.Busy)
-			if took := time.Since(began); took > 4*lockWait {
-				t.Errorf("copies waited %v, want about a second each", took)
+			if n := timeouts.Load(); n != 2 {
+				t.Errorf("two duplicates waited %d times, want once each", n)
 			}
 			return b.sell(k)(ctx, tx, attempt)
 		})

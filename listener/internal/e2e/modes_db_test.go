@@ -61,7 +61,7 @@ const orderDBParams = "&interpolateParams=true"
 
 func connectorTo(t testing.TB, address, params string) driver.Connector {
 	t.Helper()
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1" + params)
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" + params)
 	if err != nil {
 		t.Fatal(err)
 	}
