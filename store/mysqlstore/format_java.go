@@ -38,12 +38,13 @@ func (f javaFormat) layout() *layout {
 	const javaOwned = "owner = X'00000000000000000000000000000000'"
 	s := strconv.FormatInt(f.skew, 10)
 	return &layout{
-		schemaFile:   "java",
-		keyColumns:   []string{"application_name", "topic", "tag", "msg_uniq_key"},
-		extraColumns: []string{"skew_ms", "mark"},
-		expiryMargin: "skew_ms",
-		leaseEnd:     "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
-		hasDurations: "TRUE", // Java consumers write none.
+		schemaFile:    "java",
+		keyColumns:    []string{"application_name", "topic", "tag", "msg_uniq_key"},
+		allowsHashKey: true,
+		extraColumns:  []string{"skew_ms", "mark"},
+		expiryMargin:  "skew_ms",
+		leaseEnd:      "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
+		hasDurations:  "TRUE", // Java consumers write none.
 		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
 			" WHEN 'CONSUMING' THEN IF(mark = X'', 'CONSUMING', mark) ELSE 'CORRUPT' END",

@@ -17,6 +17,7 @@ type indexes map[string]*index
 
 type index struct {
 	unique      bool
+	btree       bool
 	columns     []string
 	ordered     int    // how many leading columns are indexed in full and in ascending order
 	makeVisible string // for a hidden index, the ALTER INDEX option VISIBLE or NOT IGNORED; otherwise empty
@@ -26,18 +27,19 @@ type index struct {
 // their visibility inside version comments, which older servers skip.
 func readIndexes(ctx context.Context, from sqlrows.Querier, where string) (indexes, error) {
 	query := "SELECT INDEX_NAME, NON_UNIQUE = 0, LOWER(COLUMN_NAME)," +
-		" SUB_PART IS NULL AND INDEX_TYPE = 'BTREE' AND COALESCE(COLLATION, 'A') = 'A'," +
+		" SUB_PART IS NULL AND COALESCE(COLLATION, 'A') = 'A', INDEX_TYPE = 'BTREE'," +
 		" COALESCE(/*!80000 IF(IS_VISIBLE = 'NO', 'VISIBLE', NULL), */" +
 		" /*M!100600 IF(IGNORED = 'YES', 'NOT IGNORED', NULL), */ NULL)" +
 		" FROM information_schema.STATISTICS" + where + " ORDER BY INDEX_NAME, SEQ_IN_INDEX"
 	all := indexes{}
 	var name string
 	var column, makeVisible []byte // The column is NULL in an index on an expression.
-	var unique, ordered bool
-	return all, sqlrows.ForEach(ctx, from, query, []any{&name, &unique, &column, &ordered, &makeVisible}, func() {
+	var unique, ordered, btree bool
+	targets := []any{&name, &unique, &column, &ordered, &btree, &makeVisible}
+	return all, sqlrows.ForEach(ctx, from, query, targets, func() {
 		i := all[name]
 		if i == nil {
-			i = &index{unique: unique, makeVisible: string(makeVisible)}
+			i = &index{unique: unique, btree: btree, makeVisible: string(makeVisible)}
 			all[name] = i
 		}
 		if ordered && i.ordered == len(i.columns) {
@@ -58,7 +60,7 @@ func (all indexes) uniqueKey(want *layout) string {
 // byStatus returns the name of a visible index that begins with the column status, or "". It prefers an index that
 // continues with the key columns, which InnoDB appends by itself if they are the primary key.
 func (all indexes) byStatus(want *layout) string {
-	usable := func(i *index) bool { return i.ordered > 0 && i.columns[0] == "status" }
+	usable := func(i *index) bool { return i.btree && i.ordered > 0 && i.columns[0] == "status" }
 	return cmp.Or(
 		all.findVisible(func(i *index) bool { return usable(i) && slices.Equal(i.columns[1:], want.keyColumns) }),
 		all.findVisible(func(i *index) bool { return usable(i) && len(i.columns) == 1 }),
@@ -76,5 +78,8 @@ func (all indexes) findVisible(matches func(*index) bool) string {
 
 // isUniqueKey reports whether the index is the unique key that a layout needs, whether it is visible or not.
 func (i *index) isUniqueKey(want *layout) bool {
+	if !i.btree && !want.allowsHashKey {
+		return false
+	}
 	return i.unique && i.ordered == len(i.columns) && slices.Equal(i.columns, want.keyColumns)
 }

@@ -27,6 +27,9 @@ type layout struct {
 	fingerprint  string   // SQL for the fingerprint, or 0
 
 	scanStatuses map[store.Status][]string // the values of the column status that a scan for a status reads
+
+	// allowsHashKey accepts a unique key that MariaDB has made a hash, because the columns are too long for a B-tree.
+	allowsHashKey bool
 }
 
 //go:embed sql/*.sql
