@@ -89,8 +89,8 @@ func New(s store.Store, o Options) (*Guard, error) {
 	g.reporter = newReporter(s, &o, g.logger, g.waiters)
 	g.openDead.Store(-1)
 	g.limiter = &attemptLimiter{
-		clock: g.clock, store: s, deadlines: g.deadlines, claimTimeout: o.ClaimTimeout, owners: g.owners,
-		deadLetters: g.deadLetters, draining: draining,
+		clock: g.clock, store: s, deadlines: g.deadlines, countTimeout: max(o.ClaimTimeout, o.CallTimeout),
+		owners: g.owners, deadLetters: g.deadLetters, draining: draining,
 	}
 	inspector, _ := store.As[store.Inspector](s)
 	g.conflicts = &conflictChecker{

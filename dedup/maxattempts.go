@@ -67,7 +67,7 @@ type attemptLimiter struct {
 	clock
 	store        store.Store
 	deadlines    *deadline.Limiter
-	claimTimeout time.Duration
+	countTimeout time.Duration // for counting a failed transaction
 	owners       *ownerIDs
 	deadLetters  deadLetters
 	draining     <-chan struct{}
@@ -149,7 +149,7 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 	if maxAttempts == 0 || !counts {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.claimTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.countTimeout)
 	defer cancel()
 	// If the store does not answer, the count is 0, because the outage has then probably caused the failure.
 	count, _ := single.Of(l.store).Increment(ctx, a.key.OfMessage(a.message), a.machine.Config.AttemptRetention)

@@ -52,6 +52,20 @@ func (f *fixture) wantText(err error, text string) {
 	}
 }
 
+// slowClaims is a store whose claims take 5 seconds. It runs transaction handlers without a transaction.
+type slowClaims struct{ *faultyStore }
+
+func (s slowClaims) Claim(ctx context.Context, claims []store.Claim) {
+	time.Sleep(5 * time.Second)
+	s.faultyStore.Claim(ctx, claims)
+}
+
+func (slowClaims) Transact(
+	ctx context.Context, _ store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+) (store.ClaimResult, error) {
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
+}
+
 func TestTry(t *testing.T) {
 	fails := returns(errTry)
 	redelivered := anylistener.Message{Topic: "orders", Key: "A", Redelivered: true}
@@ -91,6 +105,58 @@ func TestTry(t *testing.T) {
 			f.want(f.tries(redelivered, fails, "dead"), dedup.ErrDeadLettered)
 			f.wantCounts(4, 0)
 			f.want(f.tries(order("A"), returns(nil), "ack"), nil)
+		},
+		"two messages of one key have their own attempts": func(f *fixture) {
+			f.start()
+			for _, want := range []string{"2s", "3s", "dead", "dead"} {
+				for _, id := range []string{"1", "2"} {
+					_ = f.tries(anylistener.Message{Topic: "orders", Key: "A", ID: id, Redelivered: true}, fails, want)
+				}
+			}
+			f.wantCounts(6, 0)
+		},
+		"a dead letter that is moved back gets all attempts, and with a new ID also as a redelivery": func(f *fixture) {
+			f.start()
+			m := anylistener.Message{Topic: "orders", Key: "A", ID: "1"}
+			f.want(f.tries(m, fails, "2s 3s dead 2s 3s dead"), errTry)
+			m.ID = "2"
+			m.Redelivered = true
+			f.want(f.tries(m, fails, "2s 3s dead"), errTry)
+			f.wantCounts(9, 0)
+		},
+		"no delay outlasts the count": func(f *fixture) {
+			f.options.Policy.AttemptRetention = 10 * time.Minute
+			f.options.Policy.Lease = time.Minute
+			f.start()
+			f.want(f.tries(order("A"), returns(dedup.RetryAfter(errTry, time.Hour)), "9m0s 9m0s dead"), errTry)
+			f.options.Retries = []time.Duration{time.Hour}
+			_, err := anylistener.New("billing", f.store, f.options)
+			f.wantText(err, "AttemptRetention")
+		},
+		"the changes of a failed handler are undone": func(f *fixture) {
+			f.start()
+			m := anylistener.Message{Topic: "orders", Key: "A", Body: []byte("1")}
+			f.want(f.tries(m, func(context.Context) error { m.Body[0]++; return errTry }, "2s 3s dead"), errTry)
+		},
+		"a failed transaction is counted if the store answers within CallTimeout": func(f *fixture) {
+			f.options.Guard.CallTimeout = 10 * time.Second
+			l, err := anylistener.New("billing", slowClaims{f.store}, f.options)
+			f.want(err, nil)
+			f.want(l.Start(f.Context(), nil), nil)
+			for _, want := range f.options.Retries {
+				r := l.TryTx(f.Context(), order("A"), func(context.Context, *sql.Tx) error { return errTry })
+				if r.Delay != want {
+					f.Errorf("got %+v, want a delay of %v", r, want)
+				}
+				time.Sleep(r.Delay)
+			}
+			f.want(l.Close(), nil)
+		},
+		"a dead letter that cannot be recorded comes again": func(f *fixture) {
+			f.options.Retries = []time.Duration{}
+			f.start()
+			f.store.settleFails.Store(true)
+			f.wantText(f.tries(order("A"), fails, "1s"), "update the attempts")
 		},
 		"a busy key uses no attempt": func(f *fixture) {
 			f.start()

@@ -1,6 +1,7 @@
 package pairtest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"log/slog"
@@ -24,11 +25,15 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute, ClaimTimeout: time.Minute},
 	})
 	must(t, err)
-	var runCount, stepCount int
+	var runCount, stepCount, afterTxCount int
 	failure := errFailure
 	try := func(ctx context.Context, m anylistener.Message) anylistener.Result {
 		if inTx {
-			return l.TryTx(ctx, m, func(context.Context, *sql.Tx) error { runCount++; return failure })
+			return l.TryTx(ctx, m, func(ctx context.Context, _ *sql.Tx) error {
+				runCount++
+				_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) { afterTxCount++ })
+				return cmp.Or(err, failure)
+			})
 		}
 		return l.Try(ctx, m, func(ctx context.Context) error {
 			runCount++
@@ -68,6 +73,9 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 		finish("done", m, 0)
 		return nil
 	}))
+	if inTx && afterTxCount != 10 {
+		t.Errorf("got %d calls after a transaction, want one for each of the 10 runs", afterTxCount)
+	}
 	if !inTx && stepCount != 1 {
 		t.Errorf("the step ran %d times, want once", stepCount)
 	}
