@@ -165,6 +165,28 @@ func TestRabbitMQKeepsAMessageThatTheRetryQueueDoesNotTake(t *testing.T) {
 	await(t, "the message to return to its queue", func() bool { return r.length("") == 1 })
 }
 
+func TestRabbitMQReportsALostConnectionAndKeepsTheMessage(t *testing.T) {
+	t.Parallel()
+	r := newRabbitMQ(t)
+	r.send("A1")
+	events := newJournal(t)
+	records := newMemory(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for _, result := range []error{errDeclined, nil} {
+		lost := connectRabbitMQ(t, r.location)
+		err := events.consume(ctx, lost, records, 1, func(context.Context, string) error {
+			_ = lost.conn.CloseDeadline(time.Now()) // This closes the socket without the closing handshake.
+			return result
+		})
+		if err == nil || ctx.Err() != nil {
+			t.Fatalf("got %v, want the connection's error", err)
+		}
+		await(t, "the message to return to its queue", func() bool { return r.length("") == 1 })
+	}
+	events.want("run A1", 2)
+}
+
 func TestRabbitMQHasNoDeliveryLimit(t *testing.T) {
 	t.Parallel()
 	r := newRabbitMQ(t)
