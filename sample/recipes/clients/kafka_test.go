@@ -130,11 +130,28 @@ func TestKafkaGoCanStartAtTheEnd(t *testing.T) {
 	f.Create(brokertest.Orders, 1)
 	old := f.SendOrders("old", 3)
 	f.Consume()
-	f.Await("a new order to run", func() bool {
-		d.produce(d.kafka, brokertest.Orders, orders("A", "new"))
-		return f.Runs()["A"] > 0
-	})
+	f.Await("the start offset to be committed", func() bool { return d.committed() == 3 })
+	f.Must(d.consumers[0].Stop())
+	missed := f.SendOrders("while-stopped", 1)
+	f.Consume()
+	f.AwaitRuns(1, missed...)
 	f.AwaitRuns(0, old...)
+}
+
+// The orders of each codec are larger than one fetch when they are decompressed.
+func TestKafkaGoReadsEveryCompression(t *testing.T) {
+	t.Parallel()
+	d := newDriver(t, "kafka-go")
+	f := brokertest.NewFixture(t, d)
+	f.Create(brokertest.Orders, 1)
+	for ids, codec := range map[string]kgo.CompressionCodec{
+		"AB": kgo.GzipCompression(), "CD": kgo.SnappyCompression(), "EF": kgo.Lz4Compression(), "GH": kgo.ZstdCompression(),
+	} {
+		producer := d.newClient(kgo.ProducerBatchCompression(codec))
+		d.produce(producer, brokertest.Orders, orders(ids, strings.Repeat("x", 600<<10)))
+	}
+	f.Consume()
+	f.AwaitRuns(1, strings.Split("ABCDEFGH", "")...)
 }
 
 // In moveDuringPause, the first member could finish its record only after the second has committed 20 later ones.

@@ -121,6 +121,7 @@ func (p *partition) poll(ctx context.Context) error {
 	}
 	if p.Offset == kafka.LastOffset {
 		p.Offset = fetched.HighWatermark
+		p.commit() // Otherwise a restart or a rebalance would skip to the end again.
 		return nil
 	}
 	batches, found := fetched.Records.(*protocol.RecordStream)
