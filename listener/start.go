@@ -17,6 +17,8 @@ func (l *base) Start(ctx context.Context, c rocketmq.PushConsumer) error {
 // Close stops the listener, and waits for the running handlers as Run does at its end. After Start, it returns the
 // error with which the listener ended. If you have called Run, that call ends and returns the error instead.
 // You may call Close at any time and more than once, but not from a handler. The store stays open.
+//
+// Close does not stop a consumer that was started without the listener; use [DedupConcurrentListener.Shutdown].
 func (l *base) Close() error { return l.core.Close() }
 
 // NewPushConsumer replaces rocketmq.NewPushConsumer in a service that calls the consumer's Start and Shutdown. These

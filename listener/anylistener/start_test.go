@@ -164,6 +164,19 @@ func TestCloseEndsRun(t *testing.T) {
 	})
 }
 
+func TestAHandlerCanCloseInAGoroutine(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		wantCause(t, s.Start(t.Context(), nil), nil)
+		closed := make(chan error)
+		err := s.Handle(t.Context(), anylistener.Message{Topic: "orders", ID: "1"}, func(ctx context.Context) error {
+			go func() { closed <- s.Close() }()
+			time.Sleep(time.Second)
+			return ctx.Err()
+		})
+		wantCause(t, errors.Join(err, <-closed), nil)
+	})
+}
+
 func TestNothingRunsAfterAnEarlyClose(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
 		answer := s.work(0)
