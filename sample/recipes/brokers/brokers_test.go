@@ -235,11 +235,15 @@ func openJournal(t *testing.T, path string) journal {
 
 // consume runs a listener and its workers, and notes what they do.
 func (j journal) consume(ctx context.Context, d driver, records store.Store, workers int, h handler) error {
+	lease := time.Minute // A stalled process must not lose the key of a slow handler.
+	if os.Getenv(shortLeaseVariable) == "true" {
+		lease = brokerTimeout
+	}
 	l, err := anylistener.New("billing", records, anylistener.Options{
 		OneTry:  true,
 		Key:     func(m *key.Message) (string, error) { return string(m.Body), nil },
 		Retries: slices.Repeat([]time.Duration{50 * time.Millisecond}, attempts-1),
-		Policy:  dedup.Policy{Lease: brokerTimeout, StoreWait: time.Second},
+		Policy:  dedup.Policy{Lease: lease, StoreWait: time.Second},
 		Guard: dedup.Options{
 			Observer: j, Logger: slog.New(slog.DiscardHandler),
 			CallTimeout: 7 * time.Second, ClaimTimeout: 7 * time.Second, // A claim whose reply is late may use up an attempt.

@@ -19,19 +19,23 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
-const childVariable = "DEDUP_TEST_BROKERS_CHILD"
+const (
+	childVariable      = "DEDUP_TEST_BROKERS_CHILD"
+	shortLeaseVariable = "DEDUP_TEST_BROKERS_SHORT_LEASE"
+)
 
 // child holds the settings of a consumer process.
 type child struct {
 	Broker         location
 	Redis, Journal string
+	shortLease     bool // for a process that will be killed, so that its keys are soon free
 }
 
 func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 	onBothBrokers(t, func(t *testing.T, d driver) {
 		records := testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "no")
 		events := newJournal(t)
-		consumer := child{d.where(), records.Addr(), events.file.Name()}
+		consumer := child{Broker: d.where(), Redis: records.Addr(), Journal: events.file.Name(), shortLease: true}
 		sent := map[string]int{}
 		send := func(order string) {
 			sent[order]++
@@ -70,6 +74,7 @@ func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 			kill()
 		}
 
+		consumer.shortLease = false
 		consumer.start(t)
 		consumer.start(t)
 		send("slow")
@@ -118,7 +123,7 @@ func (c child) start(t *testing.T) (kill func()) {
 	settings, err := json.Marshal(c)
 	check(t, err)
 	cmd := exec.Command(os.Args[0], "-test.run=^TestChildProcess$")
-	cmd.Env = append(os.Environ(), childVariable+"="+string(settings))
+	cmd.Env = append(os.Environ(), childVariable+"="+string(settings), fmt.Sprint(shortLeaseVariable, "=", c.shortLease))
 	cmd.Stdout = t.Output()
 	cmd.Stderr = cmd.Stdout
 	_, err = cmd.StdinPipe()
