@@ -63,7 +63,9 @@ func TestAHeartbeatNamesItsServerOrItsGaleraCluster(t *testing.T) {
 			"@@hostname": {resultSet{{1234, "7", "db", "3306", 41, -5}}}, // The clock has gone back since a loss.
 			"wsrep":      {resultSet{{"name", cluster}}},
 			".STATISTICS": {resultSet{
-				{"PRIMARY", true, "scope", true, nil}, {"PRIMARY", true, "tag", true, nil}, {"PRIMARY", true, "id", true, nil},
+				{"PRIMARY", true, "scope", true, true, nil},
+				{"PRIMARY", true, "tag", true, true, nil},
+				{"PRIMARY", true, "id", true, true, nil},
 			}},
 		}
 		onFake(t, "cluster "+cluster, replies, func(t *testing.T, f *fakeServer) {
@@ -169,7 +171,7 @@ func TestAFailedUpgradeBlamesLongKeysOnlyForTheirErrors(t *testing.T) {
 
 func TestCheckSuggestsMigrateOnlyIfThatWouldAlterTheTable(t *testing.T) {
 	t.Parallel()
-	uniqueTag := resultSet{{"by_tag", true, "tag", true, nil}}
+	uniqueTag := resultSet{{"by_tag", true, "tag", true, true, nil}}
 	for name, c := range map[string]struct {
 		open    constructor
 		indexes resultSet

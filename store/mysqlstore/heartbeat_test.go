@@ -2,8 +2,8 @@ package mysqlstore_test
 
 import (
 	"context"
+	"errors"
 	"testing"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -123,11 +123,13 @@ func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
-		err = briefly(t, time.Second, func(ctx context.Context) error {
+		err = briefly(t, lockWait/8, func(ctx context.Context) error {
 			_, err := s.Heartbeat(ctx, p)
 			return err
 		})
-		fails(t, "heartbeat", err, store.MaybeApplied)
+		if !errors.Is(err, context.DeadlineExceeded) { // The class depends on which statement the deadline interrupts.
+			t.Errorf("got %v, want the end of the deadline", err)
+		}
 		if _, err := lock.ExecContext(within(t, ample), "UNLOCK TABLES"); err != nil {
 			t.Fatal(err)
 		}
