@@ -86,6 +86,7 @@ type partition struct {
 	listener   *anylistener.Listener
 	handler    KafkaGoHandler
 	commitAt   time.Time
+	commitErr  error // the result of the last commit
 }
 
 // start consumes in a goroutine until ctx or the generation ends. It calls stop if the consumer cannot go on.
@@ -126,6 +127,9 @@ func (p *partition) poll(ctx context.Context) error {
 	}
 	batches, found := fetched.Records.(*protocol.RecordStream)
 	p.Offset = max(p.Offset, fetched.LogStartOffset, 0) // FirstOffset is negative.
+	if p.commitErr != nil {
+		p.commit()
+	}
 	if !found {
 		return nil
 	}
@@ -199,8 +203,9 @@ func (p *partition) finish(offset int64) {
 // commit saves the offset. After a rebalance Kafka refuses it, so it cannot lower the offset of the partition's new
 // owner. That owner gets the uncommitted records again, and skips them as duplicates.
 func (p *partition) commit() {
-	if err := p.generation.CommitOffsets(map[string]map[int]int64{p.topic: {p.ID: p.Offset}}); err != nil {
-		log.Print("kafka-go: commit: ", p.describe(err))
+	p.commitErr = p.generation.CommitOffsets(map[string]map[int]int64{p.topic: {p.ID: p.Offset}})
+	if p.commitErr != nil {
+		log.Print("kafka-go: commit: ", p.describe(p.commitErr))
 	}
 }
 
