@@ -27,7 +27,7 @@ type JetStream struct {
 func (j JetStream) Consume(ctx context.Context, consumer jetstream.Consumer) error {
 	for ctx.Err() == nil {
 		msg, err := consumer.Next(jetstream.FetchContext(ctx))
-		if errors.Is(err, nats.ErrTimeout) {
+		if errors.Is(err, nats.ErrTimeout) || errors.Is(err, jetstream.ErrNoHeartbeat) { // The server is idle or slow.
 			continue
 		}
 		if err != nil {
