@@ -43,7 +43,7 @@ type scopeCache struct {
 	refreshing atomic.Bool // a caller is reading a newer copy, so the others need not
 }
 
-// covers reports whether the cache has the names of all scopes in which the calls may insert records.
+// covers reports whether the cache has the application and topic of every record that the calls may insert.
 func (s *scopeCache) covers(calls []*call) bool {
 	return !slices.ContainsFunc(calls, func(c *call) bool { return lacksScope(s.names, c) })
 }

@@ -89,7 +89,7 @@ type partition struct {
 	commitErr  error // the result of the last commit
 }
 
-// start consumes in a goroutine until ctx or the generation ends. It calls stop if the consumer cannot go on.
+// start consumes the partition in a goroutine until ctx ends or the group rebalances. It passes a fatal error to stop.
 func (p *partition) start(ctx context.Context, stop func(error)) {
 	p.generation.Start(func(assigned context.Context) {
 		ctx, cancel := context.WithCancel(ctx)
