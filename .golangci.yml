@@ -60,7 +60,7 @@ linters:
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{demo,testkit/testserver}/**"
+            - "!${config-path}/internal/{demo,testkit/delayproxy,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 

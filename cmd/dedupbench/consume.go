@@ -87,6 +87,9 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.Timeout)
 	defer cancel()
+	if err := s.addDistance(ctx, b.Distance); err != nil {
+		return err
+	}
 	if err := rmqadmin.EnsureRetryTopic(ctx, s.Group, []string{s.NameServer}, rmqadmin.Options{}); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type settings struct {
 	DuplicatePercent  int
 	Candidates        []*candidate
 	Against, Profiles string
+	Distance          time.Duration
 	Timeout           time.Duration
 	Time              time.Duration // of a run without a broker
 	Prefill           int
@@ -118,6 +119,7 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 func (s *settings) brokerFlags(f *flag.FlagSet) {
 	f.StringVar(&s.NameServer, "namesrv", os.Getenv("DEDUP_TEST_NAMESRV"), "`host:port` of the name server")
 	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
+	f.DurationVar(&s.Distance, "distance", 0, "`time` that a proxy adds to each round trip to Redis and MySQL")
 	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in a run")
 	f.IntVar(&s.Size, "size", 200, "`bytes` in a message's body")
 	f.Func("contender", "`name=command` of your own consumer; may be repeated", s.add)
@@ -189,6 +191,8 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(s.Store != inMySQL || s.MySQL != "", "-mysql is missing; set it or DEDUP_TEST_MARIADB")
 	check(slices.Contains([]string{inRedis, inMySQL, inSQLite, inMemory}, s.Store),
 		"-store is %q, want redis, mysql, sqlite or memory", s.Store)
+	check(s.Distance >= 0, "-distance is %v, want 0 or more", s.Distance)
+	check(s.Distance == 0 || s.Store == inRedis || s.Store == inMySQL, "-distance needs -store redis or mysql")
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
 	check(!s.has(layeredName) || (s.Store == inMySQL && s.Redis != ""),
 		"-contenders: layered needs -store mysql, and -redis")

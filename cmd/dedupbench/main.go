@@ -10,6 +10,7 @@
 //
 // Two more subcommands measure the store, and need no broker. "dedupbench full" compares an
 // empty store with a prefilled one. "dedupbench steady" runs for many retention periods.
+// "dedupbench proxy HOST:PORT 1ms" prints an address at which that server is 1 ms further away.
 //
 // The exit code is 1 if a consumer lost a message or ran one twice, and 2 for wrong flags.
 package main
@@ -40,6 +41,7 @@ const (
 	consumeCommand = "consume"
 	fullCommand    = "full"
 	steadyCommand  = "steady"
+	proxyCommand   = "proxy"
 )
 
 // run executes the subcommand in args and returns the exit code.
@@ -47,8 +49,11 @@ func run(ctx context.Context, args []string, out, log io.Writer) int {
 	if len(args) == 1 && args[0] == workerCommand {
 		return runWorker(ctx, out, log)
 	}
+	if len(args) == 3 && args[0] == proxyCommand {
+		return runProxy(ctx, args[1], args[2], out, log)
+	}
 	if len(args) == 0 || !slices.Contains([]string{consumeCommand, fullCommand, steadyCommand}, args[0]) {
-		fmt.Fprintln(log, "usage: dedupbench consume|full|steady -h")
+		fmt.Fprintln(log, "usage: dedupbench consume|full|steady -h\n       dedupbench proxy HOST:PORT DISTANCE")
 		return 2
 	}
 	loads, err := parseLoads(args[0], args[1:], log)

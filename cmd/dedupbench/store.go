@@ -95,17 +95,28 @@ func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*s
 	return db, nil
 }
 
-// mysqlConnector makes connections that interpolate parameters on the client, as the Java driver does. Preparing
-// each statement would add a round trip.
-func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
+func isDSN(where string) bool { return strings.Contains(where, "/") }
+
+// mysqlConfig parses the flag -mysql.
+func (s workload) mysqlConfig() (*mysql.Config, error) {
 	where := s.MySQL
-	if !strings.Contains(where, "/") {
+	if !isDSN(where) {
 		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" // saves round trips
 	}
 	cfg, err := mysql.ParseDSN(where)
 	if err != nil {
 		// The driver's error is not returned, because it can contain the password.
 		return nil, errors.New("-mysql: want host:port, or user:password@tcp(host:port)/database")
+	}
+	return cfg, nil
+}
+
+// mysqlConnector makes connections that interpolate parameters on the client, as the Java driver does. Preparing
+// each statement would add a round trip.
+func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
+	cfg, err := s.mysqlConfig()
+	if err != nil {
+		return nil, err
 	}
 	if s.BinaryLog != "" {
 		params := map[string]string{"binlog_format": s.BinaryLog}
