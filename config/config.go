@@ -24,7 +24,6 @@ type Config struct {
 	Defaults     Policy        `yaml:"defaults"`      // for all topics that do not set their own
 	Topics       []Topic       `yaml:"topics"`        // to subscribe to
 	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long a stop waits for running handlers
-	Linger       time.Duration `yaml:"linger"`        // how long a claim may wait to be batched with others
 	Log          Log           `yaml:"log"`
 
 	loadWarnings Problems // warnings about the file or the environment, found by Load
@@ -175,7 +174,6 @@ func Default() Config {
 			Sweep:  Sweep{Enabled: true, Batch: settings.SweepBatch},
 		},
 		DrainTimeout: settings.DrainTimeout,
-		Linger:       settings.Linger,
 		Log:          Log{Level: "info", Format: "text"},
 	}
 }

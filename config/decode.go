@@ -56,7 +56,6 @@ func decode(tree map[string]any, c *Config, r *report) error {
 // zeroWords lists, by configuration key, the values such as "off" that set the key to zero. Other duration keys
 // refuse zero, because zero would be read as "not set".
 var zeroWords = map[string][]string{
-	"linger":               {"off", "0", "0s", "0ms", "0us"},
 	"defaults.busy_wait":   {"off", "0", "0s", "0ms", "0us"},
 	"kafka.sasl.mechanism": {"none"},
 }

@@ -35,7 +35,6 @@
 //	application         the group  first part of every key; set it only if several groups are to share the work, because
 //	                               they then skip each other's messages
 //	drain_timeout       30s        how long a stop waits for running handlers and their records
-//	linger              200us      how long a claim may wait under load, to be batched with others
 //
 //	rocketmq.name_servers                    required        list of host:port or http://host:port
 //	rocketmq.group                           required        consumer group
@@ -198,6 +197,6 @@
 //	log.level   info  debug, info, warn or error
 //	log.format  text  text or json
 //
-// Write durations as 500ms, 10s, 5m or 24h; linger and busy_wait also take 0 or off.
+// Write durations as 500ms, 10s, 5m or 24h; busy_wait also takes 0 or off.
 // To spread records over several databases, write code; a configuration has one.
 package config

@@ -167,12 +167,12 @@ func TestEveryKeyTakesTheValuesThatTheTableNames(t *testing.T) {
 func TestAWaitCanBeTurnedOff(t *testing.T) {
 	for _, off := range []string{"off", "0", "0s"} {
 		c := load(t, with(fmt.Sprintf("topics: [{name: a, busy_wait: %s}, {name: b}]", off))+
-			"defaults: {busy_wait: 2s}\nlinger: "+off)
+			"defaults: {busy_wait: 2s}")
 		for _, c := range []config.Config{c, load(t, c.String())} {
 			own := c.PolicyOf(c.Topics[0]).BusyWait
 			inherited := c.PolicyOf(c.Topics[1]).BusyWait
-			if c.Linger != 0 || own != 0 || inherited != 2*time.Second {
-				t.Errorf("%s: got linger %v and busy_wait %v and %v, want 0, 0 and 2s", off, c.Linger, own, inherited)
+			if own != 0 || inherited != 2*time.Second {
+				t.Errorf("%s: got busy_wait %v and %v, want 0 and 2s", off, own, inherited)
 			}
 		}
 	}

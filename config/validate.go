@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -56,10 +55,6 @@ func (c Config) check(r *report) {
 	c.Store.check(r)
 	c.checkTopics(r)
 	r.atLeast("drain_timeout", c.DrainTimeout, time.Millisecond)
-	guard := dedup.Options{Linger: c.Linger}
-	for _, e := range settings.FieldErrors(guard.Validate()) {
-		r.fieldError(keyOf[Config](e.Field), e)
-	}
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	r.oneOf("log.format", c.Log.Format, "text", "json")
 	c.checkCombinations(r)

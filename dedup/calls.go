@@ -86,10 +86,6 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 			Err: protocol.ErrNoResult,
 		}
 	}
-	if linger := g.options.Linger; len(attempts) == 1 && linger > 0 && g.scheduler.stats().Running > 0 {
-		c := &(*claims)[0]
-		c.Linger = min(linger, c.Lease/20, g.options.CallTimeout/20) // a longer wait would make the store look slow
-	}
 	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	sent := g.now()

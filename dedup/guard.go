@@ -82,7 +82,6 @@ func New(s store.Store, o Options) (*Guard, error) {
 	if _, inMemory := s.(store.Instant); inMemory { // such a store never blocks and is never down
 		g.deadlines = deadline.New(0)
 		g.grace = 0
-		g.options.Linger = 0
 	}
 	g.withJava = store.SharesWithJava(s)
 	g.transactor, _ = s.(store.Transactor)

@@ -21,10 +21,6 @@ type Options struct {
 	CallTimeout  time.Duration // time limit of one store call; default 1 s
 	ClaimTimeout time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s
 
-	// Linger is how long a claim may wait for other claims to share its store call, while handlers are
-	// running. It saves calls at a few thousand messages a second. At most 100 ms; 0 and -1: no wait.
-	Linger time.Duration
-
 	// SaveErrorText saves the first 200 characters of errors in the store, for dedupctl and the live page. It is off by
 	// default, because the text may contain customer data. The class of an error is always saved; see [WithClass].
 	SaveErrorText bool
@@ -36,7 +32,6 @@ func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.CallTimeout = cmp.Or(o.CallTimeout, settings.CallTimeout)
 	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, settings.ClaimTimeout)
-	o.Linger = max(o.Linger, 0)
 	o.maxPendingWrites = cmp.Or(o.maxPendingWrites, settings.MaxPendingWrites)
 	return o
 }
@@ -60,9 +55,6 @@ func (o Options) Validate() error {
 	}
 	if slices.Contains(o.Gaugers, nil) {
 		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))
-	}
-	if o.Linger > settings.MaxLinger {
-		bad("Linger", o.Linger, "want up to %v", settings.MaxLinger)
 	}
 	return errors.Join(errs...)
 }

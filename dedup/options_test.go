@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -199,33 +198,4 @@ func TestAnObserverGetsTheContextOfTheRunWithoutItsEnd(t *testing.T) {
 	if span != "span" || err != nil {
 		t.Errorf("got the value %v and the error %v, want the span and no error", span, err)
 	}
-}
-
-func TestAWaitForOtherClaimsDoesNotMakeTheStoreLookSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var linger []time.Duration
-		b := newFixture(t, nil)
-		g, err := dedup.New(lingerRecorder{b.store, &linger}, dedup.Options{Linger: settings.MaxLinger})
-		if err != nil {
-			t.Fatal(err)
-		}
-		p := dedup.Policy{Lease: 100 * time.Millisecond}
-		want(t, g.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, func(ctx context.Context) error {
-			return g.Deliver(ctx, dedup.Delivery{Key: key("2"), Policy: p}, succeed).Err
-		}), dedup.Ran, nil)
-		if len(linger) != 2 || linger[0] != 0 || linger[1] != 5*time.Millisecond {
-			t.Errorf("claims may wait for %v, want none alone and a twentieth of the lease", linger)
-		}
-	})
-}
-
-// lingerRecorder notes how long claims may wait.
-type lingerRecorder struct {
-	store.Store
-	claims *[]time.Duration
-}
-
-func (p lingerRecorder) Claim(ctx context.Context, claims []store.Claim) {
-	*p.claims = append(*p.claims, claims[0].Linger)
-	p.Store.Claim(ctx, claims)
 }

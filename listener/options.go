@@ -61,7 +61,7 @@ type Options struct {
 	// error, such a message does not run: it is retried and becomes a dead letter. It is called concurrently.
 	Decompress func(codec string, body []byte) ([]byte, error)
 
-	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
+	// Guard has the observer, the logger and the timeouts.
 	Guard dedup.Options
 
 	orderly bool // set by NewDedupOrderlyListener

@@ -69,7 +69,6 @@ consumers() {
   consume -redis "$DEDUP_TEST_REDIS" >"$work/redis" <<'END'
 -callbacks 1
 -work 1ms -rate 5000
--work 1ms -rate 5000 -linger 1ms
 -work 1ms -rate 5000 -batch 32
 -batch 1
 -batch 32

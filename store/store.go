@@ -63,9 +63,6 @@ type Claim struct {
 	// message 0 always counts as another message.
 	SameMessageOnly bool
 
-	// Linger is how long the store may wait for other calls, to send this one with them.
-	Linger time.Duration
-
 	Result ClaimResult // the answer, if Err is nil
 	Err    error
 }

@@ -43,7 +43,7 @@ func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (cal
 	}
 	records, err := openStore(ctx, s, calls)
 	return func(s workload, handle listener.Handler) (listener.Callback, error) {
-		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch, Guard: dedup.Options{Linger: s.Linger}}
+		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
 		if s.Fingerprint {
 			o.Topics = []key.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
 		}

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // settings holds the flags of a subcommand. The embedded workload is the same for all compared consumers.
@@ -75,8 +73,6 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 	f.IntVar(&s.Batch, "batch", 1, "`number` of messages in a callback at most")
 	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates")
-	f.DurationVar(&s.Linger, "linger", 0,
-		"`time` that a claim of ours may wait for others (default 200µs; negative: none)")
 	f.BoolVar(&s.Transact, "tx", false,
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
@@ -198,7 +194,6 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 		"-contenders: layered needs -store mysql, and -redis")
 	check(!s.has(compactName) || s.Store == inRedis, "-contenders: compact needs -store redis")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
-	check(dedup.Options{Linger: s.Linger}.Validate() == nil, "-linger is %v, want up to 100ms", s.Linger)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)

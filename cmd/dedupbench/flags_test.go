@@ -11,7 +11,7 @@ func TestEveryBadFlagIsNamedAtOnce(t *testing.T) {
 	t.Setenv("DEDUP_TEST_NAMESRV", "")
 	bad := []string{
 		"-store=file", "-batch=0", "-callbacks=0", "-dup=91", "-tx", "-work=-1s", "-messages=99", "-size=7",
-		"-contenders=theirs", "-linger=1s",
+		"-contenders=theirs",
 	}
 	_, err := parse(consumeCommand, append(bad, "rest"), io.Discard)
 	if err == nil {

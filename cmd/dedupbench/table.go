@@ -70,7 +70,7 @@ func printTable(out io.Writer, rows [][]string) {
 	_ = w.Flush() // a failed write to the output cannot be reported
 }
 
-// describeLoad returns the table cell for the handler's duration, the message rate and the -linger flag.
+// describeLoad returns the table cell for the handler's duration and the message rate.
 func (s *settings) describeLoad() string {
 	text := "no-op"
 	if s.Work > 0 {
@@ -78,9 +78,6 @@ func (s *settings) describeLoad() string {
 	}
 	if s.Rate > 0 {
 		text += " at " + formatNumber(float64(s.Rate)) + "/s"
-	}
-	if s.Linger != 0 {
-		text += ", linger " + max(s.Linger, 0).String()
 	}
 	return text
 }

@@ -14,7 +14,7 @@ type workload struct {
 	Warmup                   string // a topic to consume before the measurement; "" for none
 	Messages, Distinct       int    // the number of messages, and of different keys among them
 	Batch, Callbacks, Rate   int
-	Work, Linger             time.Duration
+	Work                     time.Duration
 	Transact                 bool
 	Store, Redis, MySQL      string
 	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
@@ -50,7 +50,6 @@ func (s *workload) variables() *flag.FlagSet {
 		f.IntVar(field, "DEDUPBENCH_"+name, *field, "")
 	}
 	f.DurationVar(&s.Work, "DEDUPBENCH_WORK", s.Work, "")
-	f.DurationVar(&s.Linger, "DEDUPBENCH_LINGER", s.Linger, "")
 	f.BoolVar(&s.Transact, "DEDUPBENCH_TX", s.Transact, "")
 	return f
 }

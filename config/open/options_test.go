@@ -150,17 +150,6 @@ func TestTopicsKeepTheirPolicies(t *testing.T) {
 	}
 }
 
-func TestTheLingerIsThatOfTheConfigurationAndZeroIsNone(t *testing.T) {
-	t.Parallel()
-	for configured, want := range map[time.Duration]time.Duration{7 * time.Millisecond: 7 * time.Millisecond, 0: -1} {
-		c := unusual()
-		c.Linger = configured
-		if l, err := open.ListenerOptions(c, open.Options{}); err != nil || l.Guard.Linger != want {
-			t.Errorf("%v: got %v, %v; want %v", configured, l.Guard.Linger, err, want)
-		}
-	}
-}
-
 func TestAVerifierMustBelongToATopic(t *testing.T) {
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})

@@ -135,7 +135,6 @@ func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	}
 	o.MissingKey = cmp.Or(o.MissingKey, key.MissingDefault)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, settings.DrainTimeout)
-	o.Guard.Linger = cmp.Or(o.Guard.Linger, settings.Linger)
 	// A database waits for a locked row before it answers that the key is busy. With a shorter timeout the guard
 	// would take that wait for an outage.
 	if db, ok := store.As[store.LockWaiter](s); ok {

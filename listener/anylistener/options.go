@@ -48,7 +48,7 @@ type Options struct {
 	NoSweep bool          // Run deletes no expired records from a database
 	Sweep   sweep.Options // how Run deletes them
 
-	// Guard holds the observer, the logger and the timeouts. Guard.Linger defaults to 200 µs; -1 turns it off.
+	// Guard holds the observer, the logger and the timeouts.
 	Guard dedup.Options
 }
 

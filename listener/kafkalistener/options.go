@@ -74,7 +74,7 @@ type Options struct {
 	NoSweep bool          // Run deletes no expired records from a database
 	Sweep   sweep.Options // how Run deletes them
 
-	// Guard has the observer, the logger and the timeouts. Its Linger is 200 µs if it is 0; -1 is none.
+	// Guard has the observer, the logger and the timeouts.
 	Guard dedup.Options
 }
 

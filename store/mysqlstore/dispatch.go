@@ -14,7 +14,7 @@ const slowAfter = 50 * time.Millisecond
 // batchLimits controls how the calls of concurrent callers share statements. Batching pays off because a
 // commit takes about as long for many rows as for one.
 var batchLimits = batcher.Limits{
-	MaxInFlight: 2, FullSize: 8,
+	MaxInFlight: 2, FullSize: 8, MaxDistant: 8,
 	SlowAfter: slowAfter, MaxSlow: 8,
 	MinTimeout: time.Second,
 }
@@ -76,7 +76,7 @@ func (d *dispatcher) tryBatched(ctx context.Context, one []call) []call {
 		return one
 	}
 	c.err = nil
-	pending, err := d.batcher.Do(ctx, c, c.claim.Linger)
+	pending, err := d.batcher.Do(ctx, c)
 	if err == nil {
 		return one
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -24,8 +23,6 @@ type call struct {
 
 	steps      store.Steps // the steps to save, or those that the get script has returned
 	wantsSteps bool        // the get script must also return the steps
-
-	linger time.Duration // how long the call may wait for other calls to share its pipeline
 
 	// fast is a plain command that is tried before the script; it is nil if only the script runs. interpret
 	// turns the value that this command found into the reply that the script would have given, or into nil if

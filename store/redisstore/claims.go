@@ -39,7 +39,6 @@ func (s *claimer) prepareClaim(ctx context.Context, c *call, r *store.Claim, tex
 	value := c.setTarget(name, appendClaim(name, r.Owner, lease, attemptRetention))
 	c.op = "claim"
 	c.script = claimScript
-	c.linger = r.Linger
 	c.args = [3]int64{lease, attemptRetention}
 	if r.NoTakeOver {
 		c.args[2] = 1

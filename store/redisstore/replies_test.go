@@ -55,17 +55,6 @@ func TestAScriptThatFollowsSetIsSentOnceInEachTry(t *testing.T) {
 	}.run(t, impatientStore, (*mock).claim)
 }
 
-func TestAClaimLingersForOtherCalls(t *testing.T) {
-	claim := func(m *mock) (any, error) {
-		r := request(mockKey, mockOwner)
-		r.Linger = time.Millisecond
-		began := time.Now()
-		_, err := m.Claim(m.t.Context(), r)
-		return time.Since(began), err
-	}
-	mockCases{"none comes": {time.Millisecond, []exchange{setFindsNothing, noMarker}}}.run(t, plainStore, claim)
-}
-
 func TestACallIsTriedUpToFourTimesByDefault(t *testing.T) {
 	refused := exchange{"renew", tryAgain}
 	mockCases{

@@ -25,7 +25,7 @@ func (e *executor) roundTrip(ctx context.Context, calls []*call, verb string) {
 	}
 	c := calls[0]
 	cmd := e.command(ctx, c, verb)
-	pending, err := e.client.SendBatched(ctx, c.name, cmd, c.linger)
+	pending, err := e.client.SendBatched(ctx, c.name, cmd)
 	if err == nil {
 		e.readReply(c, cmd)
 		return

@@ -51,7 +51,7 @@ func (q *writeQueue) do(ctx context.Context, c *call) error {
 	// The batcher may run a batch in the goroutine that calls Do, and a write cannot be interrupted.
 	// Calling Do in a new goroutine lets the caller return at its deadline.
 	q.background.Go(func() {
-		if _, err := q.batcher.Do(ctx, c, 0); err != nil {
+		if _, err := q.batcher.Do(ctx, c); err != nil {
 			c.finish(c.cancel(), err)
 		}
 	})

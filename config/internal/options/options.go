@@ -2,7 +2,6 @@
 package options
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,7 +18,6 @@ import (
 func Shared(
 	c config.Config, defaultKey key.Func, verifiers map[string]dedup.Verifier, guard dedup.Options,
 ) (consumer.Options, error) {
-	guard.Linger = cmp.Or(guard.Linger, c.Linger, -1) // A file turns lingering off with 0, and Go code with -1.
 	guard.SaveErrorText = guard.SaveErrorText || c.Store.SaveErrorText
 	o := consumer.Options{
 		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,

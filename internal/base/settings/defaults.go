@@ -12,7 +12,6 @@ import (
 const (
 	MaxPendingWrites = 10_000
 	DrainTimeout     = 30 * time.Second
-	Linger           = 200 * time.Microsecond
 
 	RocketMQBatchSize      = 1
 	RocketMQParallel       = 16
@@ -47,8 +46,7 @@ const (
 	ClaimTimeout     = 3 * time.Second
 	SettleTimeout    = 30 * time.Second // how long to retry recording a failure, or a success with RunUnprotected
 
-	MinLease  = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
-	MaxLinger = 100 * time.Millisecond
+	MinLease = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
 )
 
 // Defaults of the stores.

@@ -12,7 +12,6 @@ type batch[C comparable] struct {
 	first     [1]C // backs calls, so that a batch of one call needs no second allocation
 	cancelled int  // how many callers gave up before the batch was sent
 
-	sendBy     time.Time // the earliest time at which a call stops waiting for more calls to join
 	deadline   time.Time // the latest deadline among the callers' contexts
 	noDeadline bool      // the context of at least one caller has no deadline
 
@@ -28,14 +27,10 @@ type batch[C comparable] struct {
 	done chan struct{}
 }
 
-// add appends a call and returns its index in the batch. sendBy is when the call stops waiting for others to join.
-func (b *batch[C]) add(ctx context.Context, c C, sendBy time.Time) (index int) {
+// add appends a call and returns its index in the batch.
+func (b *batch[C]) add(ctx context.Context, c C) (index int) {
 	if b.calls == nil {
 		b.calls = b.first[:0]
-		b.sendBy = sendBy
-	}
-	if sendBy.Before(b.sendBy) {
-		b.sendBy = sendBy
 	}
 	b.calls = append(b.calls, c)
 	if t, ok := ctx.Deadline(); !ok {

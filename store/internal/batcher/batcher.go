@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// Limits control when a Batcher sends a batch. All fields but SlowAfter are required.
+// Limits control when a Batcher sends a batch. All fields but MaxDistant and SlowAfter are required.
 type Limits struct {
 	MaxInFlight int           // most batches in flight at once, not counting slow ones
 	FullSize    int           // a batch of this many calls does not wait for earlier batches to finish
+	MaxDistant  int           // no call to a distant server waits while fewer batches are in flight
 	SlowAfter   time.Duration // a batch in flight for longer is slow and no longer delays new ones; 0: never
 	MaxSlow     int           // no new batch is sent while this many slow batches are in flight
 	MinTimeout  time.Duration // a shared batch gets at least this much time, whatever its callers' deadlines
@@ -44,6 +45,7 @@ type Batcher[K, C comparable] struct {
 	inFlight []*batch[C]     // batches that were sent and have not finished
 	slow     int             // how many of the batches in flight are slow
 	byKey    map[K]*batch[C] // the batch in flight for each key; unused if keyOf is nil
+	distance distance
 	timer    *time.Timer
 	timerAt  time.Time // when the timer fires; zero if the timer is not set
 }
@@ -60,10 +62,9 @@ func New[K, C comparable](limits Limits, background *Tasks, keyOf func(C) K,
 
 var errPanicked = errors.New("another call in the same batch panicked")
 
-// Do executes c, after waiting up to linger for other calls to join the batch. If ctx ends first,
-// Do returns the error of ctx, and c must not be read. If pending is not nil then, the server may
-// still execute c until pending is closed.
-func (q *Batcher[K, C]) Do(ctx context.Context, c C, linger time.Duration) (pending <-chan struct{}, err error) {
+// Do executes c. If ctx ends first, Do returns the error of ctx, and c must not be read. If pending is not nil then,
+// the server may still execute c until pending is closed.
+func (q *Batcher[K, C]) Do(ctx context.Context, c C) (pending <-chan struct{}, err error) {
 	q.mu.Lock()
 	if q.keyOf != nil {
 		if err := q.waitForKey(ctx, q.keyOf(c)); err != nil {
@@ -76,8 +77,8 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C, linger time.Duration) (pend
 	}
 	b := q.next
 	now := time.Now()
-	index := b.add(ctx, c, now.Add(linger))
-	if alone := len(b.calls) == 1; q.ready(now) && (alone || b.canSend(ctx, q.limits.MinTimeout)) {
+	index := b.add(ctx, c)
+	if alone := len(b.calls) == 1; q.ready() && (alone || b.canSend(ctx, q.limits.MinTimeout)) {
 		q.markSent(now)
 		q.mu.Unlock()
 		if alone {
@@ -158,25 +159,24 @@ func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pen
 }
 
 // ready reports whether the next batch may go now, given its size and the batches in flight. The caller holds mu.
-func (q *Batcher[K, C]) ready(now time.Time) bool {
+func (q *Batcher[K, C]) ready() bool {
+	if q.distance.far && len(q.inFlight) < q.limits.MaxDistant {
+		return true
+	}
 	busy := len(q.inFlight) - q.slow
 	full := len(q.next.calls) >= q.limits.FullSize
 	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
 		return false
 	}
-	return full || (busy == 0 && !q.next.sendBy.After(now))
+	return full || busy == 0
 }
 
-// dispatch wakes one of the goroutines that wait for the next batch, so that it sends the batch. If the batch is
-// still collecting calls, dispatch sets a timer to try again. The caller holds mu.
+// dispatch wakes one of the goroutines that wait for the next batch, so that it sends the batch if that is ready.
+// The caller holds mu.
 func (q *Batcher[K, C]) dispatch(now time.Time) {
-	switch b := q.next; {
-	case b == nil:
-	case q.ready(now):
+	if b := q.next; b != nil && q.ready() {
 		q.markSent(now)
 		b.wake <- struct{}{}
-	case b.sendBy.After(now):
-		q.setTimer(b.sendBy)
 	}
 }
 
@@ -247,9 +247,9 @@ func (q *Batcher[K, C]) finish(b *batch[C]) {
 	if b.done != nil {
 		close(b.done)
 	}
-	if q.next != nil {
-		q.dispatch(time.Now())
-	}
+	now := time.Now()
+	q.distance.observe(b.sentAt, now)
+	q.dispatch(now)
 }
 
 // setTimer makes the timer fire at t, unless it is already set to fire earlier. The caller holds mu.

@@ -59,7 +59,7 @@ func play(t *testing.T, script func(t *testing.T, s *server, do func(key string,
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			r := &request{key: key, took: took}
-			_, err := l.Do(ctx, r, 0)
+			_, err := l.Do(ctx, r)
 			if err == nil && !r.done {
 				t.Errorf("%s: returned without being executed", key)
 			}
@@ -173,31 +173,5 @@ func TestBatchesInFlightAreLimitedWhenNoneReturns(t *testing.T) {
 			t.Errorf("got %d groups on their way, want %d", got, limits.MaxSlow)
 		}
 		all.Wait()
-	})
-}
-
-func TestALingeringCallIsSentWithTheNextCallOrWhenItsLingerEnds(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var s server
-		l := unordered(&batcher.Tasks{}, s.send)
-		patient := func(key string) {
-			began := time.Now()
-			if _, err := l.Do(t.Context(), &request{key: key}, time.Millisecond); err != nil {
-				t.Error(err)
-			}
-			if took := time.Since(began); took > time.Millisecond {
-				t.Errorf("%s waited %v, want a millisecond at most", key, took)
-			}
-		}
-		var all sync.WaitGroup
-		all.Go(func() { patient("a") })
-		synctest.Wait()
-		l.Do(t.Context(), &request{key: "b"}, 0)
-		all.Wait()
-		patient("c")
-		if got, want := s.sent(), [][]string{{"a", "b"}, {"c"}}; !slices.EqualFunc(got, want, slices.Equal) {
-			t.Errorf("got groups %v, want %v", got, want)
-		}
 	})
 }

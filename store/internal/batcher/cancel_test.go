@@ -21,7 +21,7 @@ func unordered(background *batcher.Tasks, send func(context.Context, []*request)
 // occupied has a call on its way for took, so that the next ones gather.
 func occupied(t *testing.T, l *batcher.Batcher[string, *request], took time.Duration) {
 	t.Helper()
-	go l.Do(context.Background(), &request{took: took}, 0)
+	go l.Do(context.Background(), &request{took: took})
 	synctest.Wait()
 }
 
@@ -34,11 +34,11 @@ func TestCallsThatAreNotKeptApartShareABatch(t *testing.T) {
 		occupied(t, l, 10*time.Millisecond)
 		var all sync.WaitGroup
 		for range 2 {
-			all.Go(func() { l.Do(t.Context(), &request{key: "k", took: time.Hour}, 0) })
+			all.Go(func() { l.Do(t.Context(), &request{key: "k", took: time.Hour}) })
 		}
 		time.Sleep(20 * time.Millisecond)
 		began := time.Now()
-		l.Do(t.Context(), &request{key: "k"}, 0)
+		l.Do(t.Context(), &request{key: "k"})
 		if took := time.Since(began); took > limits.SlowAfter {
 			t.Errorf("a call about a record on its way took %v, want it to go beside", took)
 		}
@@ -58,14 +58,14 @@ func TestACallerWhoLeavesLearnsWhatBecomesOfItsCall(t *testing.T) {
 		occupied(t, l, 30*time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		behind, err := l.Do(ctx, &request{key: "early"}, 0)
+		behind, err := l.Do(ctx, &request{key: "early"})
 		if behind != nil || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("before it is sent: got %v, %v, want no call behind", behind, err)
 		}
 		ctx, cancel = context.WithTimeout(t.Context(), 40*time.Millisecond)
 		defer cancel()
 		began := time.Now()
-		behind, err = l.Do(ctx, &request{key: "late", took: time.Second}, 0)
+		behind, err = l.Do(ctx, &request{key: "late", took: time.Second})
 		if behind == nil || !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("after it is sent: got %v, %v, want a call behind", behind, err)
 		}
@@ -101,7 +101,7 @@ func TestTheContextOfABatchDependsOnItsCallers(t *testing.T) {
 				})
 				began := time.Now()
 				var all sync.WaitGroup
-				all.Go(func() { l.Do(marked, &request{took: 10 * time.Millisecond}, 0) })
+				all.Go(func() { l.Do(marked, &request{took: 10 * time.Millisecond}) })
 				synctest.Wait()
 				for _, p := range c.patience {
 					ctx := marked
@@ -111,7 +111,7 @@ func TestTheContextOfABatchDependsOnItsCallers(t *testing.T) {
 					}
 					all.Go(func() {
 						defer cancel()
-						l.Do(ctx, &request{}, 0)
+						l.Do(ctx, &request{})
 					})
 				}
 				all.Wait()
@@ -144,10 +144,10 @@ func TestAPanicFailsTheOtherCallsOfItsBatch(t *testing.T) {
 		occupied(t, l, 10*time.Millisecond)
 		go func() {
 			defer func() { _ = recover() }()
-			l.Do(t.Context(), &request{}, 0)
+			l.Do(t.Context(), &request{})
 		}()
 		synctest.Wait()
-		if behind, err := l.Do(t.Context(), &request{}, 0); behind == nil || err == nil {
+		if behind, err := l.Do(t.Context(), &request{}); behind == nil || err == nil {
 			t.Errorf("got %v, %v; want an error and a call that may have been executed", behind, err)
 		}
 	})
@@ -170,14 +170,14 @@ func TestACallThatPanicsHoldsNobodyUp(t *testing.T) {
 						t.Error("the panic did not reach its caller")
 					}
 				}()
-				l.Do(t.Context(), &request{key: "k"}, 0)
+				l.Do(t.Context(), &request{key: "k"})
 			}()
 			time.Sleep(2 * limits.SlowAfter)
 		}
 		broken = false
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := l.Do(ctx, &request{key: "k"}, 0); err != nil {
+		if _, err := l.Do(ctx, &request{key: "k"}); err != nil {
 			t.Errorf("the next call: got %v, want it to go", err)
 		}
 	})

@@ -44,15 +44,13 @@ func (c *Client) SendTo(ctx context.Context, master *redis.Client, cmds ...redis
 // of a pipeline can be read after [Client.Send] has stopped waiting for it, so one silent master would fail them all.
 func (c *Client) NeedsPipelinePerMaster() bool { return c.cluster != nil && c.settings.background }
 
-// SendBatched is [Client.Send] for one command on the named key. It waits up to linger for the commands of other
-// callers to share its pipeline. If pending is not nil, the server may still execute cmd until pending is closed.
-func (c *Client) SendBatched(
-	ctx context.Context, name string, cmd redis.Cmder, linger time.Duration,
-) (pending <-chan struct{}, err error) {
+// SendBatched is [Client.Send] for one command on the named key. The commands of other callers may share its
+// pipeline. If pending is not nil, the server may still execute cmd until pending is closed.
+func (c *Client) SendBatched(ctx context.Context, name string, cmd redis.Cmder) (pending <-chan struct{}, err error) {
 	if c.settings.background {
 		cmd = &backgroundCmd{Cmder: cmd}
 	}
-	pending, err = c.batcherFor(ctx, name).Do(ctx, cmd, linger)
+	pending, err = c.batcherFor(ctx, name).Do(ctx, cmd)
 	switch {
 	case pending != nil:
 		return pending, err
@@ -81,7 +79,7 @@ type serverBatchers struct {
 
 func (c *Client) newBatcher() *cmdBatcher {
 	limits := batcher.Limits{
-		MaxInFlight: 2, FullSize: 16,
+		MaxInFlight: 2, FullSize: 16, MaxDistant: 8,
 		SlowAfter: 20 * time.Millisecond, MaxSlow: 8, // A slow connection must not block the others.
 		MinTimeout: c.settings.timeout,
 	}

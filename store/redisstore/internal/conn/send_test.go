@@ -51,7 +51,7 @@ func TestHooksSeeTheCallersValuesAndTheDeadlineOfTheTry(t *testing.T) {
 			}
 			return nil
 		}))
-		if _, err := client.SendBatched(context.WithValue(t.Context(), trace{}, 7), "a", get("a"), 0); err != nil {
+		if _, err := client.SendBatched(context.WithValue(t.Context(), trace{}, 7), "a", get("a")); err != nil {
 			t.Error(err)
 		}
 	})
@@ -66,7 +66,7 @@ func TestACommandCannotBeSentAfterTheTimeoutOfItsTry(t *testing.T) {
 			}
 			return nil
 		}))
-		if _, err := client.SendBatched(t.Context(), "a", get("a"), 0); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err := client.SendBatched(t.Context(), "a", get("a")); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	})
@@ -96,23 +96,24 @@ func TestOneFailedCommandDoesNotFailItsPipeline(t *testing.T) {
 }
 
 func TestACallerThatGivesUpLearnsWhetherItsCommandWasSent(t *testing.T) {
-	const linger = 10 * time.Millisecond
+	const slowAfter = 20 * time.Millisecond // how long the first call delays the second
 	for name, c := range map[string]struct {
 		deadline time.Duration
 		wantSent bool
 	}{
-		"its batch is still waiting": {linger / 2, false},
-		"its batch is in flight":     {linger * 2, true},
+		"its batch is still waiting": {slowAfter / 2, false},
+		"its batch is in flight":     {slowAfter * 2, true},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			client := wrap(t, stubbed(t, slow(time.Hour)))
 			client.Go(func() {
-				_, err := client.SendBatched(context.Background(), "a", get("a"), linger)
+				_, err := client.SendBatched(context.Background(), "a", get("a"))
 				if !errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("the other caller: got %v, want a timeout", err)
 				}
 			})
-			pending, err := client.SendBatched(within(t, c.deadline), "b", get("b"), linger)
+			synctest.Wait()
+			pending, err := client.SendBatched(within(t, c.deadline), "b", get("b"))
 			if !neterr.IsContext(err) || neterr.IsNotSent(err) == c.wantSent || (pending != nil) != c.wantSent {
 				t.Errorf("got %v, %#v, want a missed deadline with sent = %v", pending, err, c.wantSent)
 			}
@@ -131,6 +132,7 @@ func TestCommandsShareAPipelineOnlyWithThoseForTheSameMaster(t *testing.T) {
 				names += cmd.Args()[1].(string)
 			}
 			trips <- names
+			time.Sleep(time.Millisecond)
 			return nil
 		}
 		client := wrap(t, fakeCluster{stubbed(t, record), func(name string) (*redis.Client, error) {
@@ -139,17 +141,17 @@ func TestCommandsShareAPipelineOnlyWithThoseForTheSameMaster(t *testing.T) {
 			}
 			return nil, io.EOF
 		}})
-		for _, name := range []string{"a1", "b1", "x1", "a2", "b2", "y1"} {
+		for _, name := range []string{"a0", "b0", "x0", "a1", "b1", "x1", "a2", "b2", "y1"} {
 			client.Go(func() {
-				if _, err := client.SendBatched(context.Background(), name, get(name), time.Millisecond); err != nil {
+				if _, err := client.SendBatched(context.Background(), name, get(name)); err != nil {
 					t.Error(err)
 				}
 			})
 			synctest.Wait()
 		}
-		got := []string{<-trips, <-trips, <-trips}
+		got := []string{<-trips, <-trips, <-trips, <-trips, <-trips, <-trips}
 		slices.Sort(got)
-		if want := []string{"a1a2", "b1b2", "x1y1"}; !slices.Equal(got, want) {
+		if want := []string{"a0", "a1a2", "b0", "b1b2", "x0", "x1y1"}; !slices.Equal(got, want) {
 			t.Errorf("got the pipelines %q, want %q", got, want)
 		}
 	})

@@ -1,0 +1,27 @@
+package batcher
+
+import "time"
+
+// A server is distant if none of its last minSamples round trips, and none within the last window, was quicker than
+// nearRoundTrip. Only the quickest counts, because load makes the round trips to a near server slow, too.
+const (
+	nearRoundTrip = 400 * time.Microsecond
+	minSamples    = 8
+	window        = time.Second
+)
+
+// distance tells a distant server from a near one. The zero value says near.
+type distance struct {
+	far       bool
+	lastQuick time.Time // the end of the last quick round trip
+	samples   int       // the round trips since then, up to minSamples
+}
+
+func (d *distance) observe(sent, answered time.Time) {
+	if answered.Sub(sent) < nearRoundTrip {
+		*d = distance{lastQuick: answered}
+		return
+	}
+	d.samples = min(d.samples+1, minSamples)
+	d.far = d.samples == minSamples && answered.Sub(d.lastQuick) >= window
+}
