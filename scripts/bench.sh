@@ -1,101 +1,125 @@
 #!/usr/bin/env bash
-# Measures and prints the tables for docs/benchmarks.md and docs/layers.md.
+# Measures and prints the tables of docs/benchmarks.md and other pages.
 #
 #   scripts/bench.sh [PART...]          print them
 #   scripts/bench.sh -write [PART...]   and put them into the pages
 #
-# The parts are:
+# These parts are the default, and take a minute or two each. They use the servers in the DEDUP_TEST_ variables, or
+# else those of scripts/services.sh.
 #
-#   consumers                    whole consumers with a broker, and the tables of docs/comparison.md; the default
+#   far-redis far-mariadb        default settings, with the store 1 ms away
+#   orderly                      the orderly listener, with Redis 1 ms away
+#   latency cpu                  the added latency and CPU time at a fixed rate
+#   peak-redis peak-mariadb      a local store and a handler that does nothing
+#   kafka                        Kafka consumers
+#
+# These parts run only if you name them:
+#
+#   comparison                   the failures, round trips and sizes of docs/comparison.md
+#   layers                       transactions with and without Redis in front
+#   transactions                 each mode of the sample
+#   compact                      whole consumers with 5 million compact records
 #   mariadb mysql                an empty table and one of 3 million rows, with a buffer pool of 32 MB
 #   redis redis8 valkey          an empty store and one of 5 million records, plain and compact
 #   steady-mysql steady-redis    ten minutes with a retention of one minute
 #   steady                       those two at the same time
-#   full                         all of these but consumers; each starts and stops servers of its own
+#   full                         the parts from mariadb to steady; each starts and stops servers of its own
 #
 # The parts with MySQL, Redis 8 or Valkey need micromamba, as scripts/matrix.sh does.
 #
-# DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, DEDUP_BENCH_MESSAGES (20000) the messages in a
-# run, and DEDUP_BENCH_TIME (2s) the time for each row of the table of transactions. DEDUP_BENCH_PERCENT (100)
-# scales the records and the times of the parts of "full"; below 5, MySQL has too few expired records.
+# DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, and DEDUP_BENCH_SECONDS (3) the shortest time of a run.
+# DEDUP_BENCH_PERCENT (100) scales the records and the times of the parts of "full"; below 5, MySQL has too few expired
+# records.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
-full=(mariadb mysql redis redis8 valkey steady)
-[ "$*" != full ] || set -- "${full[@]}"
-for part in "$@"; do
-  [[ " consumers ${full[*]} steady-mysql steady-redis " == *" $part "* ]] ||
-    { sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' "$0" >&2; exit 2; }
-done
+[ "$*" != full ] || set -- mariadb mysql redis redis8 valkey steady
+[ $# != 0 ] || set -- far-redis far-mariadb orderly latency cpu peak-redis peak-mariadb kafka
 
-scripts/services.sh fetch
 mysql='mysql-9.6' # an entry of scripts/matrix.sh
-work=$(mktemp -d)
-trap 'rm -rf "$work"; scripts/services.sh alone' EXIT
-go build -o "$work/dedupbench" ./cmd/dedupbench
-messages=${DEDUP_BENCH_MESSAGES:-20000} percent=${DEDUP_BENCH_PERCENT:-100}
+runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-3} percent=${DEDUP_BENCH_PERCENT:-100}
+tables=docs/benchmark-tables.md
+lead_pages=(docs/{benchmarks,comparison}{,.zh}.md)
 
 cpu=$(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)
 machine="$(date -u +%F), $cpu, $(nproc) cores, $(go env GOVERSION)"
 
-# publish MARK PAGE prints the table on standard input with thousands separators. With -write it also replaces
-# the text between the comments MARK:begin and MARK:end in the page.
+# publish MARK PAGE... prints the table on standard input with thousands separators. With -write it also replaces
+# the text between the comments MARK:begin and MARK:end in the pages.
 publish() {
   { sed -E '/^\|/{:a;s/([ –][0-9]+)([0-9]{3})([ ,–])/\1,\2\3/;ta}'; echo "$machine, $servers."; } >"$work/table"
   cat "$work/table"
-  [ -z "$write" ] || sed -i -e "/<!-- $1:begin -->/,/<!-- $1:end -->/{//!d}" -e "/<!-- $1:begin -->/r $work/table" "$2"
+  [ -z "$write" ] ||
+    sed -i -e "/<!-- $1:begin -->/,/<!-- $1:end -->/{//!d}" -e "/<!-- $1:begin -->/r $work/table" "${@:2}"
 }
 
 # join_tables prints the tables on standard input as one, with the last line of text below it.
 join_tables() { tr -s ' ' | awk '!/^\|/ { note = $0; next } !seen[$0]++ { print } END { print "\n" note }'; }
 
-# consume FLAG... runs dedupbench once for each line of flags on standard input, and joins the results in one table.
-consume() {
-  local flags
-  while read -r -a flags; do
-    echo "bench: $* ${flags[*]}" >&2
-    "$work/dedupbench" consume -reps "${DEDUP_BENCH_RUNS:-5}" -messages "$messages" "$@" "${flags[@]}" </dev/null
-  done | join_tables
+# shared starts the test servers unless the DEDUP_TEST_ variables name some, and sets servers.
+shared() {
+  if [ -z "${DEDUP_TEST_NAMESRV:-}" ]; then
+    scripts/services.sh up
+    eval "$(scripts/services.sh env strict)"
+  fi
+  servers="Redis $(redis-cli -u "redis://$DEDUP_TEST_REDIS" info server | grep -oP '^redis_version:\K[0-9.]+'), "
+  servers+="MariaDB $(PATH=$PATH:/usr/sbin mariadbd --version | grep -oP '[0-9.]+(?=-MariaDB)')"
 }
 
-consumers() {
-  scripts/services.sh up
-  eval "$(scripts/services.sh env strict)"
-  servers="Redis $(redis-server --version | grep -oP 'v=\K[0-9.]+'), "
-  servers+="MariaDB $(PATH=$PATH:/usr/sbin mariadbd --version | grep -oP '[0-9.]+(?=-MariaDB)')"
+# distant ADDRESS prints an address at which that server is 1 ms away, until the part ends.
+distant() {
+  head -n 1 <(echo "$BASHPID" >>"$work/proxies"; exec "$work/dedupbench" proxy "$1" 1ms)
+}
 
-  consume -redis "$DEDUP_TEST_REDIS" >"$work/redis" <<'END'
--callbacks 1
--work 1ms -rate 5000
--work 1ms -rate 5000 -batch 32
--batch 1
--batch 32
--batch 32 -dup 20
-END
-  publish dedupbench docs/benchmarks.md <"$work/redis"
+# clean_up stops the proxies and the servers that a part has started for itself.
+clean_up() {
+  [ ! -e "$work/proxies" ] || xargs kill <"$work/proxies" || true # Ctrl-C has ended them already.
+  rm -f "$work/proxies"
+  scripts/services.sh alone
+}
 
-  # MySQL gets a quarter of the messages, because each commit waits for the disk.
-  consume -store mysql -mysql "$DEDUP_TEST_MARIADB" -messages $((messages / 4)) >"$work/mysql" <<'END'
--callbacks 1
--work 1ms -rate 1000
--work 1ms -rate 1000 -batch 32
--batch 1
--batch 32
-END
-  publish dedupbench-mysql docs/benchmarks.md <"$work/mysql"
+# consume PAGE FLAGS [LOAD...] runs dedupbench with the flags, once for each load with more flags. It publishes one
+# table, whose mark is the name of the part.
+consume() {
+  local page=$1 common=$2 load flags
+  shift 2
+  for load in "${@:-}"; do
+    read -r -a flags <<<"$common $load"
+    echo "bench: ${flags[*]}" >&2
+    "$work/dedupbench" consume -reps "$runs" -time "${seconds}s" -contenders hand,ours "${flags[@]}"
+  done | join_tables >"$work/rows"
+  publish "$part" "$page" <"$work/rows"
+}
 
-  consume -store mysql -mysql "$DEDUP_TEST_MARIADB" -redis "$DEDUP_TEST_REDIS" -dup 90 -tx \
-    -contenders plain,ours,layered >"$work/layers" <<'END'
--batch 1
--batch 32
-END
-  publish dedupbench-layers docs/layers.md <"$work/layers"
+part_far-redis() { shared; consume $tables '-distance 1ms -work 5ms'; }
+part_far-mariadb() { shared; consume $tables '-distance 1ms -work 5ms -store mysql -contenders hand,ours,shared-pool'; }
+part_orderly() { shared; consume $tables '-distance 1ms -work 1ms -orderly -contenders hand,ours,intercepted'; }
+part_latency() { shared; consume $tables '-distance 1ms -work 1ms -rate 500'; }
+part_cpu() { shared; consume $tables '-callbacks 64 -work 1ms -rate 5000 -messages 30000 -contenders hand,ours,plain'; }
+part_peak-mariadb() { shared; consume $tables '-callbacks 64 -store mysql -messages 80000'; }
 
+part_peak-redis() {
+  shared
+  consume $tables '-callbacks 64' '-callbacks 1 -messages 60000' '-messages 200000' '-batch 32 -messages 400000'
+}
+
+part_comparison() {
+  shared
+  go test -count=1 -run '^TestComparison' ./cmd/dedupbench ${write:+-update}
+}
+
+part_layers() {
+  shared
+  consume docs/layers.md '-callbacks 64 -store mysql -dup 90 -tx -contenders plain,ours,layered' '' '-batch 32'
+}
+
+part_kafka() {
+  shared
   # go test prints one line for each run; awk takes the median, the lowest and the highest.
   (cd listener/kafkalistener/internal/e2e &&
-    go test -run '^$' -bench '^BenchmarkConsume$' -benchtime "$((messages * 10))x" -count "${DEDUP_BENCH_RUNS:-5}" .) |
+    go test -run '^$' -bench '^BenchmarkConsume$' -benchtime 200000x -count "$runs" .) |
     sed -nE 's/^BenchmarkConsume.([a-z]+)[^ \t]*[ \t]+[0-9]+[ \t]+([0-9.]+) ns.*/\1 \2/p' | sort -k 1,1r -k 2,2g |
     awk 'BEGIN { print "| consumer | records/s | low–high |\n|---|--:|--:|" }
       function row() {
@@ -104,43 +128,40 @@ END
       $1 != name { row(); name = $1; n = 0 }
       { ns[++n] = $2 }
       END { row(); print "" }' >"$work/kafka"
-  publish kafka docs/benchmarks.md <"$work/kafka"
+  publish kafka-distance "${lead_pages[@]}" <"$work/kafka"
+}
 
+part_transactions() {
+  shared
   # Each row of this benchmark is a median already. It has ns/op, trips, tx/s and x-plain.
-  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${DEDUP_BENCH_TIME:-2s}" ./listener/internal/e2e \
-    >"$work/modes"
+  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${seconds}s" ./listener/internal/e2e >"$work/modes"
   awk 'BEGIN { print "| | trips | tx/s | x-plain |\n|---|--:|--:|--:|" }
     /^BenchmarkMode/ {
       gsub(/^[^\/]*\/|-[0-9]+$/, "", $1); gsub(/_/, " ", $1)
       printf "| %s | %.2f | %d | %.2f |\n", $1, $5, $7, $9
     }
     END { print "" }' "$work/modes" >"$work/rows"
-  publish bench docs/benchmarks.md <"$work/rows"
+  publish transactions $tables <"$work/rows"
+}
 
-  # Millions of records need a Redis of their own.
+part_compact() {
+  shared
   start Redis redis --maxmemory 0 --auto-aof-rewrite-percentage 0
-  consume -redis "$address" -contenders plain,ours,compact-full -prefill $((50000 * percent)) \
-    -messages $((messages * 3)) >"$work/compact" <<'END'
--batch 1
--batch 32
-END
-  publish dedupbench-compact docs/benchmarks.md <"$work/compact"
-
-  # The comparison takes its speeds from the tables above, so it is written last.
-  [ -z "$write" ] || go test -count=1 -run '^TestComparison' ./cmd/dedupbench -update
+  consume $tables "-callbacks 64 -redis $address -contenders plain,ours,compact-full -prefill $((50000 * percent))" \
+    '' '-batch 32'
 }
 
 # start NAME SERVER OPTION... starts a server for this part alone, and sets address and servers.
 start() {
   local started
-  [ -z "${DEDUP_SERVICES_ENTRY:-}" ] || scripts/services.sh fetch
+  scripts/services.sh fetch
   started=$(scripts/services.sh alone "${@:2}")
   address=${started% *} servers="$1 ${started#* }"
 }
 
 # full_store MARK FLAG... adds the table of one "dedupbench full" to the file MARK, below the rows that it has.
 full_store() {
-  "$work/dedupbench" full -keep -reps "${DEDUP_BENCH_RUNS:-5}" "${@:2}" | tee -a "$work/$1.raw" >&2
+  "$work/dedupbench" full -keep -reps "$runs" "${@:2}" | tee -a "$work/$1.raw" >&2
   join_tables <"$work/$1.raw" >"$work/$1"
 }
 
@@ -159,11 +180,11 @@ full_sql() {
     -load '-rate 1000 -binlog MIXED' -load '-rate 1000 -binlog ROW -contenders hand-full,ours-full' "${@:4}"
   start "$2" "$3" "${fast[@]}"
   full_store "$1" "${flags[@]}" -contenders ours,ours-full -keys uuid -load '' -load '-batch 32'
-  publish "$1" docs/benchmarks.md <"$work/$1"
+  publish "$1" $tables <"$work/$1"
 }
 
 # scale computes the cores for ten million messages a second, each 70 % busy, from the rows of layered-full. Those
-# runs have no broker, so the consumers also get the CPU of the plain consumer with the same batch size.
+# runs have no broker, so the consumers also get the CPU of the plain consumer of the part compact.
 scale() {
   awk -F '|' 'BEGIN { print "| batch | consumers | Redis | MariaDB | TB of records a day |\n|--:|--:|--:|--:|--:|" }
     function value(cell) { gsub(/[ ,]/, "", cell); return cell + 0 }
@@ -174,7 +195,7 @@ scale() {
       printf "| %d | %.0f | %.0f | %.0f | %.1f |\n", load[3], cores(client[load[3]] + value($8)), cores(value($9)),
         cores(value($10)), value($11) * 1e6 * 86400 / 1e12
     }
-    END { print "" }' docs/benchmarks.md "$work/full-mariadb" | publish scale docs/layers.md
+    END { print "" }' $tables "$work/full-mariadb" | publish scale docs/layers.md
 }
 
 # full_redis MARK NAME CONSUMERS [FLAG...] measures compact records without and with fingerprints, and then with the
@@ -190,7 +211,7 @@ full_redis() {
   full_store "$1" "${flags[@]}" -contenders ours,compact-full -fingerprint
   "${flush[@]}" >/dev/null
   [ $# = 3 ] || full_store "$1" "${flags[@]}" "${@:4}"
-  publish "$1" docs/benchmarks.md <"$work/$1"
+  publish "$1" $tables <"$work/$1"
 }
 
 # steady STORE... runs the steady state on these stores at the same time, and shows the rows while they appear.
@@ -212,25 +233,36 @@ steady() {
   for store in "$@"; do
     wait "${pids[0]}"
     pids=("${pids[@]:1}")
-    servers=$names publish "steady-$store" docs/benchmarks.md <"$work/steady-$store"
+    servers=$names publish "steady-$store" $tables <"$work/steady-$store"
   done
 }
 
-for part in "${@:-consumers}"; do
-  scripts/services.sh alone
-  case $part in
-    consumers) consumers ;;
-    mariadb)
-      start Redis redis
-      layered='-tx -dup 90 -contenders layered-full'
-      full_sql full-mariadb MariaDB mariadb -redis "$address" -load "$layered" -load "$layered -batch 32"
-      scale
-      ;;
-    mysql) DEDUP_SERVICES_ENTRY=$mysql full_sql full-mysql MySQL mysql ;;
-    redis) full_redis full-redis Redis ours,compact,compact-full -contenders ours-full ;;
-    redis8) DEDUP_SERVICES_ENTRY=redis-8.8 full_redis full-redis8 Redis ours,compact-full ;;
-    valkey) DEDUP_SERVICES_ENTRY=valkey-9.1 full_redis full-valkey Valkey ours,compact-full ;;
-    steady) steady mysql redis ;;
-    steady-*) steady "${part#steady-}" ;;
-  esac
+part_mariadb() {
+  start Redis redis
+  local layered='-tx -dup 90 -contenders layered-full'
+  full_sql full-mariadb MariaDB mariadb -redis "$address" -load "$layered" -load "$layered -batch 32"
+  scale
+}
+
+part_mysql() { DEDUP_SERVICES_ENTRY=$mysql full_sql full-mysql MySQL mysql; }
+part_redis() { full_redis full-redis Redis ours,compact,compact-full -contenders ours-full; }
+part_redis8() { DEDUP_SERVICES_ENTRY=redis-8.8 full_redis full-redis8 Redis ours,compact-full; }
+part_valkey() { DEDUP_SERVICES_ENTRY=valkey-9.1 full_redis full-valkey Valkey ours,compact-full; }
+part_steady() { steady mysql redis; }
+part_steady-mysql() { steady mysql; }
+part_steady-redis() { steady redis; }
+
+for part in "$@"; do
+  declare -F "part_$part" >/dev/null || { sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' scripts/bench.sh >&2; exit 2; }
 done
+
+work=$(mktemp -d)
+trap 'clean_up; rm -rf "$work"' EXIT
+go build -o "$work/dedupbench" ./cmd/dedupbench
+for part in "$@"; do
+  clean_up
+  "part_$part"
+done
+
+# The summaries in docs/benchmarks.md and docs/comparison.md are computed from the tables.
+[ -z "$write" ] || go test -count=1 -run '^TestSummary' ./cmd/dedupbench -update

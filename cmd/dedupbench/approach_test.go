@@ -82,7 +82,11 @@ func (a approach) prepare(t *testing.T) (workload, servers) {
 func connect(t *testing.T, s workload, lease time.Duration) *connection {
 	t.Helper()
 	c := &connection{workload: s, t: t, lease: lease}
-	connector, err := mysqlConnector(s, &c.trips)
+	cfg, err := countedConfig(s, &c.trips)
+	must(t, err)
+	cfg.InterpolateParams = true
+	cfg.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
+	connector, err := mysql.NewConnector(cfg)
 	must(t, err)
 	db := sql.OpenDB(mysqlstore.Connector(connector)) // as docs/transactions.md recommends
 	t.Cleanup(func() { db.Close() })
@@ -106,6 +110,7 @@ func withJavaNames(c *connection, handle listener.Handler) listener.Callback {
 }
 
 func withJavaSQL(c *connection, handle listener.Handler) listener.Callback {
+	c.Candidate = handName
 	java, err := newJavaSQL(c.t.Context(), c.workload, &c.trips)
 	must(c.t, err)
 	c.t.Cleanup(func() { java.db.Close() })

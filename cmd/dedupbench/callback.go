@@ -15,55 +15,57 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-// callbackFactory builds a consumer's callback: the handler wrapped in the deduplication being benchmarked.
-type callbackFactory func(s workload, handle listener.Handler) (listener.Callback, error)
-
-// newCallbackFactory connects to the store once, and returns a factory whose callbacks share those connections: one
-// callback for the warm-up and one for the measured run.
-func newCallbackFactory(ctx context.Context, s workload, calls *roundTrips) (callbackFactory, error) {
+// newCallback connects to the store, and wraps the handler in the deduplication that s names. The listener is nil for
+// the consumers without this library.
+func newCallback(
+	ctx context.Context, s workload, calls *roundTrips, handle listener.Handler,
+) (listener.Callback, listener.Listener, error) {
 	rows, err := openOrders(ctx, s, calls)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	switch {
 	case s.Candidate == plainName:
-		return func(_ workload, handle listener.Handler) (listener.Callback, error) {
-			return each(rows.withInsert(handle)), nil
-		}, nil
+		return each(rows.withInsert(handle)), nil, nil
 	case s.Candidate == handName && s.Store == inMySQL:
 		java, err := newJavaSQL(ctx, s, calls)
-		return func(s workload, handle listener.Handler) (listener.Callback, error) {
-			return each(java.deduplicate(s.Group, rows.withInsert(handle))), nil
-		}, err
+		return each(java.deduplicate(s.Group, rows.withInsert(handle))), nil, err
 	case s.Candidate == handName:
 		client := closeAfter(ctx, redis.NewClient(redisOptions(s, calls)))
-		return func(s workload, handle listener.Handler) (listener.Callback, error) {
-			return each(setNX(client, s.Prefix, time.Minute, handle)), nil
-		}, nil
+		return each(setNX(client, s.Prefix, time.Minute, handle)), nil, nil
 	}
+	l, err := newListener(ctx, s, calls)
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.Transact {
+		return l.Tx(rows.withTxInsert(handle)), l, nil
+	}
+	return l.Each(handle), l, nil
+}
+
+// newListener returns a listener with default options, except for those that a flag sets.
+func newListener(ctx context.Context, s workload, calls *roundTrips) (listener.Listener, error) {
 	records, err := openStore(ctx, s, calls)
-	return func(s workload, handle listener.Handler) (listener.Callback, error) {
-		o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
-		if s.Fingerprint {
-			o.Topics = []key.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
+	if err != nil {
+		return nil, err
+	}
+	o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
+	if s.Fingerprint {
+		o.Topics = []key.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
+	}
+	if s.Retention > 0 {
+		o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}
+		if s.Batch > 1 { // the retention must outlast 16 retries of a batch
+			o.Policy.MaxConsumeTime = s.Retention / 20
 		}
-		if s.Retention > 0 {
-			o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}
-			if s.Batch > 1 { // the retention must outlast 16 retries of a batch
-				o.Policy.MaxConsumeTime = s.Retention / 20
-			}
-			o.DelayLevels = []time.Duration{s.retryDelay()}
-			o.Guard.Logger = slog.New(slog.DiscardHandler)
-		}
-		l, err := listener.NewDedupConcurrentListener(s.Group, records, o)
-		if err != nil {
-			return nil, err
-		}
-		if s.Transact {
-			return l.Tx(rows.withTxInsert(handle)), nil
-		}
-		return l.Each(handle), nil
-	}, err
+		o.DelayLevels = []time.Duration{s.retryDelay()}
+		o.Guard.Logger = slog.New(slog.DiscardHandler)
+	}
+	if s.Orderly {
+		return listener.NewDedupOrderlyListener(s.Group, records, o)
+	}
+	return listener.NewDedupConcurrentListener(s.Group, records, o)
 }
 
 // each returns a callback that passes the messages of a batch to the handler one after the other.
@@ -71,6 +73,9 @@ func each(handle listener.Handler) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range msgs {
 			if err := handle(ctx, m); err != nil {
+				if _, orderly := primitive.GetOrderlyCtx(ctx); orderly {
+					return consumer.SuspendCurrentQueueAMoment, nil
+				}
 				return consumer.ConsumeRetryLater, nil
 			}
 		}

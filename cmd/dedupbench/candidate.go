@@ -23,7 +23,7 @@ type candidate struct {
 func (c *candidate) kind() string { return strings.TrimSuffix(c.Name, fullSuffix) }
 func (c *candidate) isFull() bool { return c.Command == "" && c.kind() != c.Name }
 
-// report is the JSON result that a benchmarked consumer may print as its last line. See docs/benchmarks.md.
+// report is the JSON result that a benchmarked consumer may print as its last line. See docs/dedupbench.md.
 type report struct {
 	Messages int     `json:"messages"`
 	Lost     int     `json:"lost"`
@@ -68,9 +68,10 @@ func (r report) validate(s workload) error {
 	if s.Candidate == plainName {
 		extra = s.Messages - s.Distinct
 	}
+	timeIsOver := s.StopAfter > 0 && r.Seconds >= s.StopAfter.Seconds()
 	switch {
-	case r.Messages > 0 && r.Messages != s.Messages:
-		return fmt.Errorf("it acknowledged %d messages of %d", r.Messages, s.Messages)
+	case r.Messages > 0 && r.Warmup+r.Messages != s.Messages && !timeIsOver:
+		return fmt.Errorf("it acknowledged %d messages of %d", r.Warmup+r.Messages, s.Messages)
 	case r.Lost > 0:
 		return fmt.Errorf("%d keys never ran", r.Lost)
 	case r.Extra != extra:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,15 +22,16 @@ type bench struct {
 	log     io.Writer
 }
 
-// measure fills a topic, has each consumer under comparison read all of it, and prints the table of results.
+// measure fills a topic, has each consumer under comparison read it, and prints the table of results.
 func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	temp, err := os.MkdirTemp("", "dedupbench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(temp)
-	s.Topic = "dedupbench-" + store.NewOwner().String()
-	s.Warmup = s.Topic + "-warmup"
+	if s.DuplicatePercent == 0 { // Duplicates are at the end of the queues, so such a topic must be read completely.
+		s.StopAfter = s.Time
+	}
 	if s.Against != "" {
 		fmt.Fprintln(log, "dedupbench: build", s.Against)
 		if err := s.addRevision(ctx, ".", temp); err != nil {
@@ -40,17 +42,13 @@ func measure(ctx context.Context, s settings, out, log io.Writer) error {
 	if b.servers, err = openServers(ctx, s.workload, s.has(layeredName)); err != nil {
 		return err
 	}
-	defer b.removeTopic(b.Topic)
-	if b.Distinct, err = b.fill(ctx, b.Topic, b.Messages, b.DuplicatePercent); err != nil {
-		return err
-	}
-	defer b.removeTopic(b.Warmup)
-	if _, err = b.fill(ctx, b.Warmup, b.warmup().Messages, 0); err != nil {
+	defer func() { b.removeTopic(b.Topic) }()
+	if err := b.newTopic(ctx, b.Messages); err != nil {
 		return err
 	}
 	return withFullStores(ctx, []settings{s}, log, func(full fullBench) (err error) {
 		runRounds(b.Candidates, b.Reps, func(c *candidate) {
-			if reason := b.runOnce(ctx, c, full); reason != nil {
+			if reason := b.addRun(ctx, c, full); reason != nil {
 				fmt.Fprintf(log, "dedupbench: %s is invalid: %v\n", c.Name, reason)
 				c.Invalid = true
 				err = errors.New("a consumer is invalid; the reason is above")
@@ -73,9 +71,42 @@ func runRounds(candidates []*candidate, reps int, run func(*candidate)) {
 	}
 }
 
-// runOnce has one benchmarked consumer read the topic with a new group, and saves the measurements.
+// newTopic replaces the topic with one that has this number of messages.
+func (b *bench) newTopic(ctx context.Context, messages int) (err error) {
+	if b.Topic != "" {
+		b.removeTopic(b.Topic)
+	}
+	b.Topic = "dedupbench-" + store.NewOwner().String()
+	b.Messages = messages
+	b.Distinct, err = b.fill(ctx, b.Topic, messages, b.DuplicatePercent)
+	return err
+}
+
+// addRun saves the measurements of one run. If the messages run out before -time is over, it discards the run and
+// repeats it with a larger topic.
+func (b *bench) addRun(ctx context.Context, c *candidate, full fullBench) error {
+	for {
+		f, seconds, err := b.runOnce(ctx, c, full)
+		if err != nil {
+			return err
+		}
+		if seconds == 0 || seconds >= b.Time.Seconds() {
+			c.Runs = append(c.Runs, f)
+			fmt.Fprintf(b.log, "dedupbench: %s: %s messages/s\n", c.Name, formatNumber(f[rate]))
+			return nil
+		}
+		needed := min(int(f[rate]*b.Time.Seconds()), 10*b.Messages) // The rate of a very short run can be far too high.
+		messages := 2 * max(needed, b.Messages)
+		fmt.Fprintf(b.log, "dedupbench: %s ran out of messages; sending %d\n", c.Name, messages)
+		if err := b.newTopic(ctx, messages); err != nil {
+			return err
+		}
+	}
+}
+
+// runOnce has one benchmarked consumer read the topic with a new group. The seconds are 0 if it reports no time.
 // It returns an error if the consumer fails, loses messages or runs an unexpected number of duplicates.
-func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error {
+func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) (f measurements, seconds float64, _ error) {
 	s := b.workload
 	id := store.NewOwner().String()
 	s.Candidate = c.Name
@@ -88,18 +119,17 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error
 	ctx, cancel := context.WithTimeout(ctx, b.Timeout)
 	defer cancel()
 	if err := s.addDistance(ctx, b.Distance); err != nil {
-		return err
+		return f, 0, err
 	}
 	if err := rmqadmin.EnsureRetryTopic(ctx, s.Group, []string{s.NameServer}, rmqadmin.Options{}); err != nil {
-		return err
+		return f, 0, err
 	}
 	defer b.removeTopic("%RETRY%" + s.Group)
-	defer b.removeTopic("%RETRY%" + s.warmup().Group)
 	if c.isFull() {
-		f := full.stores[storeName(c)]
-		s.Candidate = f.Candidate
-		s.Prefix = f.Prefix
-		s.RedisDatabase = f.RedisDatabase
+		prefilled := full.stores[storeName(c)]
+		s.Candidate = prefilled.Candidate
+		s.Prefix = prefilled.Prefix
+		s.RedisDatabase = prefilled.RedisDatabase
 	} else {
 		defer b.servers.removeRecords(s)
 	}
@@ -111,16 +141,15 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) error
 		err = r.validate(s)
 	}
 	if err != nil {
-		return err
+		return f, 0, err
 	}
-	f := r.measurements(float64(s.Messages), took, cpu)
+	messages := cmp.Or(r.Messages, s.Messages-r.Warmup)
+	f = r.measurements(float64(messages), took, cpu)
 	redisAfter, mysqlAfter := b.servers.cpu(ctx)
-	f[redisCPU] = (redisAfter - redis) * 1e6 / float64(s.Messages+r.Warmup)
-	f[mysqlCPU] = (mysqlAfter - mysql) * 1e6 / float64(s.Messages+r.Warmup)
-	c.Runs = append(c.Runs, f)
-	fmt.Fprintf(b.log, "dedupbench: %s: %s messages/s\n", c.Name, formatNumber(f[rate]))
+	f[redisCPU] = (redisAfter - redis) * 1e6 / float64(messages+r.Warmup)
+	f[mysqlCPU] = (mysqlAfter - mysql) * 1e6 / float64(messages+r.Warmup)
 	if r.Deferred > 0 {
 		fmt.Fprintf(b.log, "  %d messages were redelivered because their key was running\n", r.Deferred)
 	}
-	return nil
+	return f, r.Seconds, nil
 }

@@ -21,7 +21,7 @@ type settings struct {
 	Against, Profiles string
 	Distance          time.Duration
 	Timeout           time.Duration
-	Time              time.Duration // of a run without a broker
+	Time              time.Duration // of a run
 	Prefill           int
 	AfterPrefill      string
 	Keep              bool
@@ -34,12 +34,14 @@ const (
 	inSQLite = "sqlite"
 	inMemory = "memory"
 
-	plainName   = "plain"
-	handName    = "hand"
-	oursName    = "ours"
-	layeredName = "layered" // ours, with Redis in front of MySQL
-	compactName = "compact" // ours, with compact records in Redis
-	fullSuffix  = "-full"   // appended to one of these names: the same consumer on a prefilled store
+	plainName       = "plain"
+	handName        = "hand"
+	oursName        = "ours"
+	layeredName     = "layered"     // ours, with Redis in front of MySQL
+	compactName     = "compact"     // ours, with compact records in Redis
+	sharedPoolName  = "shared-pool" // ours, on a MySQL pool with an unchanged DSN
+	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming early
+	fullSuffix      = "-full"       // appended to one of these names: the same consumer on a prefilled store
 
 	risingKeys = "rising"
 	randomKeys = "uuid"
@@ -62,6 +64,10 @@ func parseLoads(command string, args []string, log io.Writer) (loads []settings,
 // parse reads the flags of a subcommand and returns all invalid values in one error.
 func parse(command string, args []string, log io.Writer) (settings, error) {
 	s := settings{Reps: 1, Size: 200}
+	s.Callbacks = 64
+	if command == consumeCommand {
+		s.Callbacks = 20 // the default of the RocketMQ client
+	}
 	var own string
 	f := flag.NewFlagSet("dedupbench "+command, flag.ContinueOnError)
 	f.SetOutput(log)
@@ -71,15 +77,15 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 	f.StringVar(&s.MySQL, "mysql", "", "`host:port` of MySQL or MariaDB, for root without password and the database "+
 		"dedup, or user:password@tcp(host:port)/database (default: DEDUP_TEST_MARIADB)")
 	f.IntVar(&s.Batch, "batch", 1, "`number` of messages in a callback at most")
-	f.IntVar(&s.Callbacks, "callbacks", 64, "`number` of callbacks that run at the same time")
+	f.IntVar(&s.Callbacks, "callbacks", s.Callbacks, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates")
 	f.BoolVar(&s.Transact, "tx", false,
 		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
 	f.StringVar(&own, "contenders", "",
-		"`names` of the consumers to run: plain, hand (needs redis or mysql), ours, compact (ours with compact "+
-			"records in redis) or layered (ours with Redis in front of mysql); a name with -full behind it has a "+
-			"prefilled store")
+		"`names` of the consumers to run; the first is the baseline: plain, hand (needs redis or mysql), ours, or a "+
+			"variant of ours: compact (records in redis), layered (Redis in front of mysql), shared-pool (the service's "+
+			"mysql pool) or intercepted (with an interceptor); a name with -full behind it has a prefilled store")
 	if command != steadyCommand {
 		f.IntVar(&s.Reps, "reps", 5, "`number` of runs of each consumer")
 		f.IntVar(&s.Prefill, "prefill", 1_000_000, "`number` of records in the store of a consumer such as ours-full")
@@ -116,7 +122,9 @@ func (s *settings) brokerFlags(f *flag.FlagSet) {
 	f.StringVar(&s.NameServer, "namesrv", os.Getenv("DEDUP_TEST_NAMESRV"), "`host:port` of the name server")
 	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
 	f.DurationVar(&s.Distance, "distance", 0, "`time` that a proxy adds to each round trip to Redis and MySQL")
-	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in a run")
+	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in the topic; it grows if -time needs more")
+	f.DurationVar(&s.Time, "time", 3*time.Second, "shortest `time` of a run; 0: read -messages once")
+	f.BoolVar(&s.Orderly, "orderly", false, "consume each of the 8 queues in order")
 	f.IntVar(&s.Size, "size", 200, "`bytes` in a message's body")
 	f.Func("contender", "`name=command` of your own consumer; may be repeated", s.add)
 	f.StringVar(&s.Against, "against", "", "git `revision` of this repository; its build of ours takes part, too")
@@ -134,7 +142,7 @@ func (s *settings) directFlags(f *flag.FlagSet, command string) {
 		f.DurationVar(&s.Retention, "retention", time.Minute, "`time` for which records are kept")
 		return
 	}
-	f.DurationVar(&s.Time, "time", 2*time.Second, "`time` of a run")
+	f.DurationVar(&s.Time, "time", 3*time.Second, "`time` of a run")
 	f.StringVar(&s.AfterPrefill, "after-prefill", "", "shell `command` to run then; it may restart the server")
 	f.StringVar(&s.BinaryLog, "binlog", "", "`format` of the binary log: MIXED or ROW (default: the server's)")
 	f.Func("load", "more `flags` for one load, such as '-batch 32'; may be repeated", func(flags string) error {
@@ -146,7 +154,7 @@ func (s *settings) directFlags(f *flag.FlagSet, command string) {
 func help(f *flag.FlagSet) {
 	fmt.Fprintln(f.Output(), "usage:", f.Name(), "[flags]")
 	f.PrintDefaults()
-	fmt.Fprintln(f.Output(), "\ndocs/benchmarks.md explains the results, and what a -contender must do.")
+	fmt.Fprintln(f.Output(), "\ndocs/dedupbench.md explains the results, and what a -contender must do.")
 }
 
 func (s *settings) add(text string) error {
@@ -172,10 +180,12 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(len(rest) == 0, "%q are not flags", rest)
 	if command == consumeCommand {
 		check(s.NameServer != "", "-namesrv is missing; set it or DEDUP_TEST_NAMESRV")
+		check(s.Time >= 0 && s.Time < s.Timeout, "-time is %v, want 0 or more, and less than -timeout", s.Time)
 		check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)
 		check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 90, "-dup is %d, want 0 to 90", s.DuplicatePercent)
 	} else {
 		check(s.Store == inRedis || s.Store == inMySQL, "-store is %q, but %s needs redis or mysql", s.Store, command)
+		check(!s.has(interceptedName), "-contenders: intercepted needs the subcommand consume")
 		check(s.Keys == risingKeys || s.Keys == randomKeys, "-keys is %q, want rising or uuid", s.Keys)
 		check(s.Time > 0 && s.Prefill >= 0, "-time and -prefill are %v and %d, want more than 0", s.Time, s.Prefill)
 		check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 100, "-dup is %d, want 0 to 100", s.DuplicatePercent)
@@ -193,14 +203,15 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(!s.has(layeredName) || (s.Store == inMySQL && s.Redis != ""),
 		"-contenders: layered needs -store mysql, and -redis")
 	check(!s.has(compactName) || s.Store == inRedis, "-contenders: compact needs -store redis")
+	check(!s.has(sharedPoolName) || s.Store == inMySQL, "-contenders: shared-pool needs -store mysql")
 	check(s.Work >= 0 && s.Rate >= 0, "-work and -rate are %v and %d, want 0 or more", s.Work, s.Rate)
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
+	known := []string{plainName, handName, oursName, compactName, layeredName, sharedPoolName, interceptedName}
 	for _, c := range s.Candidates {
-		known := slices.Contains([]string{plainName, handName, oursName, compactName, layeredName}, c.kind())
-		check(c.Command != "" || known,
-			"-contenders: %q is unknown, want plain, hand, ours, compact or layered", c.Name)
+		check(c.Command != "" || slices.Contains(known, c.kind()), "-contenders: %q is unknown, want one of %s",
+			c.Name, strings.Join(known, ", "))
 		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,
 			"-contenders: hand needs -store redis or mysql")
 		check(!c.isFull() || (s.Prefill > 0 && c.kind() != plainName),

@@ -11,7 +11,7 @@ func TestEveryBadFlagIsNamedAtOnce(t *testing.T) {
 	t.Setenv("DEDUP_TEST_NAMESRV", "")
 	bad := []string{
 		"-store=file", "-batch=0", "-callbacks=0", "-dup=91", "-tx", "-work=-1s", "-messages=99", "-size=7",
-		"-contenders=theirs",
+		"-contenders=theirs", "-distance=-1s", "-time=-1s",
 	}
 	_, err := parse(consumeCommand, append(bad, "rest"), io.Discard)
 	if err == nil {
@@ -53,7 +53,7 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 
 func TestThePagesListEveryVariable(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"benchmarks.md", "benchmarks.zh.md"} {
+	for _, page := range []string{"dedupbench.md", "dedupbench.zh.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +68,7 @@ func TestThePagesListEveryVariable(t *testing.T) {
 
 func TestAWorkloadSurvivesItsEnvironment(t *testing.T) {
 	t.Parallel()
-	want := workload{Topic: "orders", Messages: 7, Warmup: "first", Distinct: 5, Work: 1500, MySQL: "root:a=b@tcp(h:1)/x", Store: inMySQL}
+	want := workload{Topic: "orders", Messages: 7, Orderly: true, Distinct: 5, Work: 1500, MySQL: "root:a=b@tcp(h:1)/x", Store: inMySQL}
 	environment := map[string]string{}
 	for _, variable := range want.env() {
 		name, value, _ := strings.Cut(variable, "=")

@@ -189,8 +189,8 @@ func fullTable(out io.Writer, loads []settings) {
 				}
 				cells[n] = strconv.Itoa(int(sum))
 			}
-			toEmpty := c.row(s.ratesOf(c.kind()))[toPlain]
-			rows = append(rows, append([]string{s.describeTraffic(), c.Name, cells[toPlain], toEmpty}, pick(cells)...))
+			toEmpty := c.row(s.ratesOf(c.kind()))[toBaseline]
+			rows = append(rows, append([]string{s.describeTraffic(), c.Name, cells[toBaseline], toEmpty}, pick(cells)...))
 		}
 	}
 	printTable(out, rows)

@@ -1,11 +1,11 @@
 // Command dedupbench measures how much deduplication slows a RocketMQ consumer down. Use
 // this when you compare this library with your own solution, or have changed the library:
 //
-//	dedupbench consume -namesrv HOST:PORT -redis HOST:PORT
+//	dedupbench consume -namesrv HOST:PORT -redis HOST:PORT -distance 1ms -work 5ms
 //
 // Three consumers read the same messages, one after the other: "plain" without deduplication,
 // "hand" with SETNX and SET or the SQL of the Java library, and "ours" with this library.
-// docs/benchmarks.md explains the table and how to measure a consumer of your own.
+// docs/dedupbench.md explains the table and how to measure a consumer of your own.
 // "dedupbench consume -h" lists the flags.
 //
 // Two more subcommands measure the store, and need no broker. "dedupbench full" compares an

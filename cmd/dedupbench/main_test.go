@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 func runBenchmark(t *testing.T, args ...string) (code int, rows map[string][]string, log string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	args = append([]string{"consume", "-callbacks", "8", "-messages", "2000", "-reps", "1", "-dup", "20"}, args...)
+	args = append([]string{"consume", "-callbacks", "8", "-messages", "2000", "-reps", "1", "-dup", "20", "-time", "0"}, args...)
 	code = run(t.Context(), args, &out, &errs)
 	rows = map[string][]string{}
 	for line := range strings.Lines(out.String()) {
@@ -64,7 +64,7 @@ func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
 		}
 	}
 	for _, name := range []string{plainName, oursName} {
-		if row := rows[name]; row[rate] == "–" || row[toPlain] == "–" || row[cpuTime] == "–" || row[p99] == "–" {
+		if row := rows[name]; row[rate] == "–" || row[toBaseline] == "–" || row[cpuTime] == "–" || row[p99] == "–" {
 			t.Errorf("%s: figures are missing: %v", name, row)
 		}
 	}
@@ -87,6 +87,28 @@ func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 			ours, err2 := strconv.ParseFloat(rows[oursName][trips], 64)
 			if err1 != nil || err2 != nil || rows[plainName][trips] != "–" || hand < 1.9 || hand > 3 || ours > 1.5 {
 				t.Errorf("got %v, want none for plain, 2 or some more by hand, and fewer with ours", rows)
+			}
+		})
+	}
+}
+
+// The first topic lasts for less than -time unless the machine stalls, so it has to grow.
+func TestEveryConsumerWaitsForADistantStore(t *testing.T) {
+	addresses := sharedStores(t)
+	for kind, flags := range map[string][]string{
+		inRedis: {"-contenders", "hand,intercepted", "-orderly", "-batch", "2"}, inMySQL: {"-contenders", "ours,shared-pool"},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			code, rows, log := runBenchmark(t, append(flags, "-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"),
+				"-store", kind, "-"+kind, addresses[kind], "-distance", "10ms", "-dup", "0", "-messages", "100", "-time", "500ms")...)
+			if code != 0 {
+				t.Fatalf("got exit code %d, want 0\n%s", code, log)
+			}
+			for name := range strings.SplitSeq(flags[1], ",") {
+				if added := number(strings.ReplaceAll(rows[name][p50], ",", "")); added < 20_000 {
+					t.Errorf("%s: got %v µs added, want two round trips or more", name, added)
+				}
 			}
 		})
 	}

@@ -14,18 +14,22 @@ import (
 )
 
 // recorder measures a consumer independently of its store: which messages were acknowledged, how often each key
-// ran, and how long callbacks took. The measurement lasts from the first callback to the last acknowledgement.
+// ran, and how long callbacks took. The measurement lasts from the first callback to the last acknowledgement. If
+// StopAfter is set, it begins after a warm-up of a sixth of that time, and ends when the time is over.
 type recorder struct {
 	workload
 	now  func() snapshot
 	runs []atomic.Int32 // handler calls, indexed by key number
-	done chan struct{}  // closed when every message is acknowledged
+	done chan struct{}  // closed when the measurement ends
 
-	mu         sync.Mutex // guards the fields below
-	acked      []bool     // indexed by message number
-	left       int        // messages that are not acknowledged yet
-	paced      int        // messages that the rate limit has scheduled
-	deferred   int        // messages in callbacks that asked for another delivery
+	mu         sync.Mutex   // guards the fields below
+	acked      []bool       // indexed by message number
+	left       int          // messages that are not acknowledged yet
+	warmup     int          // messages that were acknowledged before the measurement
+	lost       map[int]bool // the keys that were acknowledged before they ran
+	first      time.Time    // when the first callback began
+	paced      int          // messages that the rate limit has scheduled
+	deferred   int          // messages in callbacks that asked for another delivery
 	begun, end snapshot
 	added      []time.Duration // the duration of each callback, minus the time spent in the handler
 }
@@ -41,6 +45,7 @@ func newRecorder(s workload, now func() snapshot) *recorder {
 	return &recorder{
 		workload: s, now: now, runs: make([]atomic.Int32, s.Distinct), done: make(chan struct{}),
 		acked: make([]bool, s.Messages), left: s.Messages, added: make([]time.Duration, 0, s.Messages),
+		lost: map[int]bool{},
 	}
 }
 
@@ -58,6 +63,9 @@ func (t *recorder) wrap(cb listener.Callback) listener.Callback {
 		added := time.Since(began) - own.sum
 		t.mu.Lock()
 		defer t.mu.Unlock()
+		if !t.end.at.IsZero() {
+			return result, err
+		}
 		t.added = append(t.added, added)
 		if err != nil || result != consumer.ConsumeSuccess {
 			t.deferred += len(msgs)
@@ -71,10 +79,11 @@ func (t *recorder) wrap(cb listener.Callback) listener.Callback {
 // waitForRate sleeps until the rate limit allows the next n messages to start.
 func (t *recorder) waitForRate(n int) {
 	t.mu.Lock()
-	if t.begun.at.IsZero() {
+	if t.first.IsZero() {
 		t.begun = t.now()
+		t.first = t.begun.at
 	}
-	due := t.begun.at
+	due := t.first
 	if t.Rate > 0 {
 		due = due.Add(time.Duration(t.paced) * time.Second / time.Duration(t.Rate))
 	}
@@ -83,21 +92,28 @@ func (t *recorder) waitForRate(n int) {
 	time.Sleep(time.Until(due))
 }
 
-// acknowledge marks messages as acknowledged, and ends the measurement after the last one. The caller holds the
-// mutex.
+// acknowledge marks messages as acknowledged, and ends the warm-up or the measurement when it is due. The caller holds
+// the mutex.
 func (t *recorder) acknowledge(msgs []*primitive.MessageExt) {
-	if t.left == 0 {
-		return
-	}
 	for _, m := range msgs {
-		if n, _ := parseBody(m.Body); !t.acked[n] {
+		n, key := parseBody(m.Body)
+		if t.runs[key].Load() == 0 {
+			t.lost[key] = true
+		}
+		if !t.acked[n] {
 			t.acked[n] = true
 			t.left--
 		}
 	}
-	if t.left == 0 {
+	elapsed := time.Since(t.begun.at)
+	switch {
+	case t.left == 0 || (t.warmup > 0 && elapsed >= t.StopAfter):
 		t.end = t.now()
 		close(t.done)
+	case t.StopAfter > 0 && t.warmup == 0 && elapsed >= t.StopAfter/6:
+		t.warmup = t.Messages - t.left
+		t.added = t.added[:0]
+		t.begun = t.now()
 	}
 }
 
@@ -111,19 +127,17 @@ func (t *recorder) handle(ctx context.Context, m *primitive.MessageExt) error {
 	return nil
 }
 
-// report returns the measurements after the last message is acknowledged.
+// report returns the measurements after done is closed.
 func (t *recorder) report() report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := report{
-		Messages: t.Messages - t.left, Deferred: t.deferred,
+		Messages: t.Messages - t.left - t.warmup, Warmup: t.warmup, Lost: len(t.lost), Deferred: t.deferred,
 		Seconds: t.end.at.Sub(t.begun.at).Seconds(), CPU: micros(t.end.cpu - t.begun.cpu),
 		Trips: int(t.end.trips - t.begun.trips),
 	}
 	for i := range t.runs {
-		n := int(t.runs[i].Load())
-		r.Lost += max(0, 1-n)
-		r.Extra += max(0, n-1)
+		r.Extra += max(0, int(t.runs[i].Load())-1)
 	}
 	slices.Sort(t.added)
 	r.P50 = micros(t.added[len(t.added)/2])

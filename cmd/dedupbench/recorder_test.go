@@ -50,6 +50,21 @@ func TestARunIsOverWhenEveryMessageIsAcknowledged(t *testing.T) {
 	}
 }
 
+func TestATimedRunCountsNeitherItsWarmupNorLaterMessages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := workload{Messages: 100, Distinct: 100, Work: 100 * time.Millisecond, StopAfter: 3 * time.Second}
+		count := newRecorder(s, clock)
+		for n := range 50 {
+			deliver(t, count.wrap(each(count.handle)), n, n+1)
+		}
+		<-count.done
+		if r := count.report(); r.Warmup != 5 || r.Messages != 30 || r.Seconds != 3 || r.validate(s) != nil {
+			t.Errorf("got %+v, want a valid run of 30 messages in 3 s, after 5 others", r)
+		}
+	})
+}
+
 func TestAddedTimeIsThatWithoutUserCode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

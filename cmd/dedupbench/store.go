@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +11,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
@@ -26,21 +25,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
-// openStore opens this library's store for the benchmark, with the recommended settings.
+// openStore opens this library's store for the benchmark, with default settings.
 func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store, error) {
 	switch s.Store {
 	case inRedis:
 		return openRedis(ctx, s, calls)
 	case inMySQL:
-		db, err := openMySQL(ctx, s, calls, 16)
-		if err != nil {
-			return nil, err
-		}
-		records, err := mysqlstore.New(db, mysqlstore.Options{Table: s.Table})
-		if err != nil {
-			return nil, err
-		}
-		if err := records.Migrate(ctx); err != nil || s.Candidate != layeredName {
+		records, err := openTable(ctx, s, calls)
+		if err != nil || s.Candidate != layeredName {
 			return records, err
 		}
 		recent, err := openRedis(ctx, s, calls)
@@ -54,15 +46,37 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 	return memstore.New(memstore.Options{})
 }
 
+// openTable opens the MySQL store until ctx ends: with a pool of its own, except for the consumer "shared-pool".
+func openTable(ctx context.Context, s workload, calls *roundTrips) (*mysqlstore.Store, error) {
+	o := mysqlstore.Options{Table: s.Table}
+	if s.Candidate == sharedPoolName {
+		db, err := openMySQL(ctx, s, calls, s.Callbacks+2)
+		if err != nil {
+			return nil, err
+		}
+		records, err := mysqlstore.New(db, o)
+		if err != nil {
+			return nil, err
+		}
+		return records, records.Migrate(ctx)
+	}
+	cfg, err := countedConfig(s, calls)
+	if err != nil {
+		return nil, err
+	}
+	records, err := mysqlstore.Open(ctx, cfg.FormatDSN(), o)
+	if err != nil {
+		return nil, err
+	}
+	return closeAfter(ctx, records), nil
+}
+
 func openRedis(ctx context.Context, s workload, calls *roundTrips) (*redisstore.Store, error) {
-	o := redisOptions(s, calls)
-	o.ContextTimeoutEnabled = true
-	o.ReadTimeout = time.Second
 	options := redisstore.Options{Prefix: s.Prefix}
 	if s.Candidate == compactName {
 		options.Compact = cmp.Or(s.Compact, 5_000_000)
 	}
-	return redisstore.New(closeAfter(ctx, redis.NewClient(o)), options)
+	return redisstore.New(closeAfter(ctx, redis.NewClient(redisOptions(s, calls))), options)
 }
 
 // closeAfter returns the client, and closes it when ctx ends.
@@ -71,18 +85,20 @@ func closeAfter[C io.Closer](ctx context.Context, client C) C {
 	return client
 }
 
-// redisOptions returns the Redis client options shared by all candidates: one open connection for each callback,
-// and RESP2, which avoids the client's checks for RESP3 push messages.
+// redisOptions returns the client's default options for all candidates. Only the pool is larger if the callbacks need
+// that, so that SETNX by hand never waits for a connection.
 func redisOptions(s workload, calls *roundTrips) *redis.Options {
-	return &redis.Options{
-		Addr: s.Redis, PoolSize: s.Callbacks, MinIdleConns: s.Callbacks, Protocol: 2, Dialer: calls.dial,
-		DB: s.RedisDatabase,
-	}
+	size := max(s.Callbacks, 10*runtime.GOMAXPROCS(0))
+	return &redis.Options{Addr: s.Redis, DB: s.RedisDatabase, PoolSize: size, Dialer: calls.dial}
 }
 
 // openMySQL opens a pool with the given number of connections, until ctx ends.
 func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*sql.DB, error) {
-	connector, err := mysqlConnector(s, calls)
+	cfg, err := countedConfig(s, calls)
+	if err != nil {
+		return nil, err
+	}
+	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +117,7 @@ func isDSN(where string) bool { return strings.Contains(where, "/") }
 func (s workload) mysqlConfig() (*mysql.Config, error) {
 	where := s.MySQL
 	if !isDSN(where) {
-		where = "root@tcp(" + where + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" // saves round trips
+		where = "root@tcp(" + where + ")/dedup"
 	}
 	cfg, err := mysql.ParseDSN(where)
 	if err != nil {
@@ -111,9 +127,8 @@ func (s workload) mysqlConfig() (*mysql.Config, error) {
 	return cfg, nil
 }
 
-// mysqlConnector makes connections that interpolate parameters on the client, as the Java driver does. Preparing
-// each statement would add a round trip.
-func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
+// countedConfig returns the settings for connections whose round trips are counted.
+func countedConfig(s workload, calls *roundTrips) (*mysql.Config, error) {
 	cfg, err := s.mysqlConfig()
 	if err != nil {
 		return nil, err
@@ -128,7 +143,9 @@ func mysqlConnector(s workload, calls *roundTrips) (driver.Connector, error) {
 	mysql.RegisterDialContext(counted, func(ctx context.Context, address string) (net.Conn, error) {
 		return calls.dial(ctx, network, address)
 	})
-	cfg.InterpolateParams = true
+	if s.Candidate == handName || s.Transact {
+		cfg.InterpolateParams = true // Preparing would add a round trip to each statement that is written by hand.
+	}
 	cfg.Net = counted
-	return mysql.NewConnector(cfg)
+	return cfg, nil
 }

@@ -15,7 +15,7 @@ type measurements [len(titles)]float64
 const (
 	rate = iota
 	lowToHigh
-	toPlain
+	toBaseline
 	cpuTime
 	p50
 	p99
@@ -33,7 +33,7 @@ const (
 )
 
 var titles = [...]string{
-	"messages/s", "low–high", "× plain", "CPU µs", "added p50 µs", "p99 µs", "trips", "Redis µs", "MySQL µs",
+	"messages/s", "low–high", "× first", "CPU µs", "added p50 µs", "p99 µs", "trips", "Redis µs", "MySQL µs",
 	"bytes", "pages", "removed", "binary log", "lock waits", "deadlocks",
 }
 
@@ -49,16 +49,22 @@ func (s *settings) table(out io.Writer) {
 		}
 		rows = append(rows, cells)
 	}
-	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, titles[:]...))
+	baseline := s.Candidates[0].Name
+	head := titles
+	head[toBaseline] = "× " + baseline
+	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, head[:]...))
 	load := []string{
 		strconv.Itoa(s.Batch), strconv.Itoa(s.Callbacks), strconv.Itoa(s.DuplicatePercent) + " %", s.describeLoad(),
 	}
 	for _, c := range s.Candidates {
-		row(slices.Concat(load, []string{c.Name}, c.row(s.ratesOf(plainName))))
+		row(slices.Concat(load, []string{c.Name}, c.row(s.ratesOf(baseline))))
 	}
 	printTable(out, rows)
-	fmt.Fprintf(out, "\nMedian of %d runs of %s messages of %d bytes, each after a warm-up.\n",
-		s.Reps, formatNumber(float64(s.Messages)), s.Size)
+	length := formatNumber(float64(s.Messages)) + " messages"
+	if s.Time > 0 {
+		length = "at least " + s.Time.String()
+	}
+	fmt.Fprintf(out, "\nMedian of %d interleaved runs of %s, with bodies of %d bytes.\n", s.Reps, length, s.Size)
 }
 
 // printTable prints rows, of which the first is the header, as aligned Markdown.
@@ -70,7 +76,7 @@ func printTable(out io.Writer, rows [][]string) {
 	_ = w.Flush() // a failed write to the output cannot be reported
 }
 
-// describeLoad returns the table cell for the handler's duration and the message rate.
+// describeLoad returns the table cell for the handler's duration, the message rate, the order and the distance.
 func (s *settings) describeLoad() string {
 	text := "no-op"
 	if s.Work > 0 {
@@ -78,6 +84,12 @@ func (s *settings) describeLoad() string {
 	}
 	if s.Rate > 0 {
 		text += " at " + formatNumber(float64(s.Rate)) + "/s"
+	}
+	if s.Orderly {
+		text += ", orderly"
+	}
+	if s.Distance > 0 {
+		text += ", store " + s.Distance.String() + " away"
 	}
 	return text
 }
@@ -99,9 +111,9 @@ func (c *candidate) column(n int) (values []float64) {
 	return values
 }
 
-// row returns a consumer's medians as table cells. plain holds each round's speed without deduplication; the
+// row returns a consumer's medians as table cells. baseline holds each round's speed of another consumer; the
 // relative speed is computed round by round, so that machine noise cancels out.
-func (c *candidate) row(plain []float64) []string {
+func (c *candidate) row(baseline []float64) []string {
 	cells := slices.Repeat([]string{"–"}, len(titles))
 	if c.Invalid {
 		cells[rate] = "invalid"
@@ -112,12 +124,12 @@ func (c *candidate) row(plain []float64) []string {
 	}
 	rates := c.column(rate)
 	cells[lowToHigh] = formatNumber(slices.Min(rates)) + "–" + formatNumber(slices.Max(rates))
-	if len(plain) == len(rates) {
+	if len(baseline) == len(rates) {
 		ratios := slices.Clone(rates)
 		for i := range ratios {
-			ratios[i] /= plain[i]
+			ratios[i] /= baseline[i]
 		}
-		cells[toPlain] = formatNumber(median(ratios))
+		cells[toBaseline] = formatNumber(median(ratios))
 	}
 	return cells
 }

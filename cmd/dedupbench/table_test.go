@@ -43,7 +43,7 @@ func TestTheTableShowsMediansAndRatiosWithinARound(t *testing.T) {
 		load + "plain | 50,000 | 40,000–60,000 | 1.00 | 20.0 | – |",
 		load + "ours | 20,000 | 18,000–20,000 | 0.40 | 50.0 | – |",
 		load + "java | invalid | – | – | – | – |",
-		"Median of 3 runs of 20,000 messages",
+		"Median of 3 interleaved runs of 20,000 messages",
 	} {
 		if !strings.Contains(squeezed, want) {
 			t.Errorf("got\n%s\nwhich lacks\n%s", out.String(), want)

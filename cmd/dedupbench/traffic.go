@@ -57,10 +57,8 @@ type traffic struct {
 // newTraffic connects the consumer that s names to its store, until ctx ends.
 func newTraffic(ctx context.Context, s settings, first int) (*traffic, error) {
 	t := &traffic{settings: s, first: first, began: time.Now(), running: make(chan struct{}, s.Callbacks)}
-	protect, err := newCallbackFactory(ctx, s.workload, new(roundTrips))
-	if err == nil {
-		t.callback, err = protect(s.workload, t.handle)
-	}
+	var err error
+	t.callback, _, err = newCallback(ctx, s.workload, new(roundTrips), t.handle)
 	return t, err
 }
 

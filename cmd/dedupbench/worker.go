@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,19 +42,13 @@ func runWorker(ctx context.Context, out, log io.Writer) int {
 	return 0
 }
 
-// runWorkload consumes the warm-up topic and then the measured topic.
+// runWorkload starts a consumer, and returns its report when the measurement is over. The consumer is left running.
 func runWorkload(ctx context.Context, s workload) (r report, err error) {
 	calls := new(roundTrips)
-	now := func() snapshot { return snapshot{time.Now(), processCPU(), calls.count.Load()} }
-	protect, err := newCallbackFactory(ctx, s, calls)
+	t := newRecorder(s, func() snapshot { return snapshot{time.Now(), processCPU(), calls.count.Load()} })
+	cb, l, err := newCallback(ctx, s, calls, t.handle)
 	if err != nil {
 		return r, err
-	}
-	var first report
-	if s.Warmup != "" {
-		if first, err = consumeAll(ctx, s.warmup(), protect, now); err != nil {
-			return r, fmt.Errorf("warm-up: %w", err)
-		}
 	}
 	if s.Profile != "" {
 		file, err := os.Create(s.Profile)
@@ -65,39 +60,52 @@ func runWorkload(ctx context.Context, s workload) (r report, err error) {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	r, err = consumeAll(ctx, s, protect, now)
-	r.Warmup = first.Messages
-	return r, err
-}
-
-// consumeAll starts a consumer and returns its report once every message is acknowledged. The consumer is left
-// running, idle.
-func consumeAll(ctx context.Context, s workload, protect callbackFactory, now func() snapshot) (r report, err error) {
-	t := newRecorder(s, now)
-	cb, err := protect(s, t.handle)
-	if err != nil {
-		return r, err
-	}
-	c, err := rocketmq.NewPushConsumer(
-		consumer.WithGroupName(s.Group), consumer.WithInstance(s.Group),
-		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
-		consumer.WithConsumeMessageBatchMaxSize(s.Batch), consumer.WithPullBatchSize(int32(max(32, s.Batch))),
-		consumer.WithConsumeGoroutineNums(s.Callbacks),
-	)
-	if err == nil {
-		err = c.Subscribe(s.Topic, consumer.MessageSelector{}, t.wrap(cb))
-	}
-	if err == nil {
-		err = c.Start()
-	}
-	if err != nil {
-		return r, fmt.Errorf("consumer: %w", err)
-	}
+	stopped := make(chan error, 1)
+	go func() { stopped <- consume(ctx, s, l, t.wrap(cb)) }()
 	select {
 	case <-t.done:
 		return t.report(), nil
-	case <-ctx.Done():
-		return r, ctx.Err()
+	case err := <-stopped:
+		return r, fmt.Errorf("consumer: %w", cmp.Or(err, ctx.Err()))
 	}
+}
+
+// consume runs a push consumer until ctx ends: through the listener's Run, or as a plain client if l is nil.
+func consume(ctx context.Context, s workload, l listener.Listener, cb listener.Callback) error {
+	c, err := rocketmq.NewPushConsumer(consumerOptions(s, l)...)
+	if err != nil {
+		return err
+	}
+	if err := c.Subscribe(s.Topic, consumer.MessageSelector{}, cb); err != nil {
+		return err
+	}
+	if l != nil {
+		return l.Run(ctx, c)
+	}
+	if err := c.Start(); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func consumerOptions(s workload, l listener.Listener) []consumer.Option {
+	options := []consumer.Option{
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+		consumer.WithPullBatchSize(int32(max(32, s.Batch))), consumer.WithConsumeGoroutineNums(s.Callbacks),
+	}
+	if s.Candidate == interceptedName {
+		passOn := func(ctx context.Context, request, reply any, next primitive.Invoker) error {
+			return next(ctx, request, reply)
+		}
+		options = append(options, consumer.WithInterceptor(passOn))
+	}
+	if l != nil {
+		return l.ConsumerOptions([]string{s.NameServer}, options...)
+	}
+	return append(options,
+		consumer.WithGroupName(s.Group), consumer.WithInstance(s.Group),
+		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),
+		consumer.WithConsumeMessageBatchMaxSize(s.Batch), consumer.WithConsumerOrder(s.Orderly),
+	)
 }

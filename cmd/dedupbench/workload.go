@@ -8,14 +8,14 @@ import (
 )
 
 // workload describes one run. It is passed to the candidate's process in the DEDUPBENCH_ environment variables,
-// which docs/benchmarks.md lists.
+// which docs/dedupbench.md lists.
 type workload struct {
 	NameServer, Topic, Group string
-	Warmup                   string // a topic to consume before the measurement; "" for none
-	Messages, Distinct       int    // the number of messages, and of different keys among them
+	Messages, Distinct       int // the number of messages, and of different keys among them
 	Batch, Callbacks, Rate   int
 	Work                     time.Duration
-	Transact                 bool
+	StopAfter                time.Duration // the time to measure after a warm-up; 0 to measure the whole topic
+	Transact, Orderly        bool
 	Store, Redis, MySQL      string
 	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
 	Candidate, Profile       string
@@ -37,7 +37,7 @@ func (s workload) retryDelay() time.Duration { return s.Retention / 120 }
 func (s *workload) variables() *flag.FlagSet {
 	f := flag.NewFlagSet("", flag.ContinueOnError)
 	for name, field := range map[string]*string{
-		"NAMESRV": &s.NameServer, "TOPIC": &s.Topic, "WARMUP": &s.Warmup, "GROUP": &s.Group,
+		"NAMESRV": &s.NameServer, "TOPIC": &s.Topic, "GROUP": &s.Group,
 		"STORE": &s.Store, "REDIS": &s.Redis, "PREFIX": &s.Prefix, "MYSQL": &s.MySQL, "TABLE": &s.Table,
 		"CONTENDER": &s.Candidate, "PROFILE": &s.Profile,
 	} {
@@ -50,19 +50,10 @@ func (s *workload) variables() *flag.FlagSet {
 		f.IntVar(field, "DEDUPBENCH_"+name, *field, "")
 	}
 	f.DurationVar(&s.Work, "DEDUPBENCH_WORK", s.Work, "")
+	f.DurationVar(&s.StopAfter, "DEDUPBENCH_TIME", s.StopAfter, "")
+	f.BoolVar(&s.Orderly, "DEDUPBENCH_ORDERLY", s.Orderly, "")
 	f.BoolVar(&s.Transact, "DEDUPBENCH_TX", s.Transact, "")
 	return f
-}
-
-// warmup returns the workload of the warm-up: a fifth of the messages, with a separate topic, group and key
-// prefix.
-func (s workload) warmup() workload {
-	s.Topic = s.Warmup
-	s.Group += "-warmup"
-	s.Prefix += "warmup:"
-	s.Messages /= 5
-	s.Distinct = s.Messages
-	return s
 }
 
 // env returns the workload as NAME=value environment variables.
