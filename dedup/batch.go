@@ -26,7 +26,8 @@ type BatchOptions struct {
 	Parallel int
 
 	// OnResult is optional. It is called once for each delivery as soon as that has ended, while
-	// others may still run. It must be quick and safe for concurrent use.
+	// others may still run. It must be quick and safe for concurrent use. Results are then
+	// recorded at once, without waiting up to 5 ms to share a store call.
 	OnResult func(index int, r Result)
 }
 

@@ -173,6 +173,9 @@ func (w *workers) gather() (ended []*run, last bool) {
 		case <-w.allEnded:
 			return w.takeEnded(), true
 		case <-firstEnded:
+			if w.batch.OnResult != nil { // The caller may be waiting for this result to start another message.
+				return w.takeEnded(), false
+			}
 			gathered = time.After(wait)
 		case <-gathered:
 			return w.takeEnded(), false

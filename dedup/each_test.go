@@ -87,6 +87,31 @@ func TestEachRunsUpToParallelAtOnce(t *testing.T) {
 	})
 }
 
+func TestNoAcknowledgementWaitsForResultsToBeGathered(t *testing.T) {
+	for _, oneByOne := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newFixture(t, nil)
+			work := []time.Duration{time.Millisecond, 3 * time.Millisecond, 8 * time.Millisecond, 9 * time.Millisecond}
+			o := dedup.BatchOptions{
+				Parallel: len(work),
+				Handler:  func(_ context.Context, i int) error { time.Sleep(work[i]); return nil },
+			}
+			began := time.Now()
+			if oneByOne {
+				o.OnResult = func(i int, _ dedup.Result) {
+					if got := time.Since(began); got != work[i] {
+						t.Errorf("got result %d after %v, want %v", i, got, work[i])
+					}
+				}
+			}
+			b.DeliverBatch(t.Context(), ofKeys("1", "2", "3", "4"), o)
+			if got := time.Since(began); got != slices.Max(work) {
+				t.Errorf("the batch took %v, want %v like its slowest handler", got, slices.Max(work))
+			}
+		})
+	}
+}
+
 func TestAMessageThatWaitedTooLongForItsTurnIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, nil)
