@@ -152,7 +152,8 @@ func Default() Config {
 		},
 		Kafka: Kafka{
 			ConsumeFrom: "first", Order: "key", SessionTimeout: 45 * time.Second,
-			Parallel: settings.KafkaParallel, Window: settings.KafkaWindow, Retries: settings.KafkaRetries(),
+			Parallel: settings.KafkaParallel, Window: settings.KafkaWindow, BufferMB: settings.KafkaBufferMB,
+			Retries: settings.KafkaRetries(),
 		},
 		Store: Store{
 			Type:    "redis",

@@ -70,6 +70,7 @@
 //	kafka.parallel            32               records that run at once, 1 to 10000
 //	kafka.window              10000            how far a partition may be read beyond its first unfinished record, 1 to
 //	                                           1000000
+//	kafka.buffer_mb           64               memory for the unfinished records of all partitions, 1 to 65536
 //	kafka.retries             1s 5s 10s … 10m  pauses before a failed record runs again; after the last one it goes to
 //	                                           the dead-letter topic
 //	kafka.retry_topic         GROUP-retry      topic for retries with order: none

@@ -18,6 +18,7 @@ type Kafka struct {
 	Order           string          `yaml:"order"`        // key, partition or none
 	Parallel        int             `yaml:"parallel"`     // records at once
 	Window          int             `yaml:"window"`       // records of a partition beyond its first unfinished one
+	BufferMB        int             `yaml:"buffer_mb"`    // memory for the unfinished records of all partitions
 	Retries         []time.Duration `yaml:"retries"`      // the pause before each retry
 	RetryTopic      string          `yaml:"retry_topic"`  // empty: GROUP-retry
 	DeadLetterTopic string          `yaml:"dead_letter_topic"`
@@ -69,6 +70,7 @@ func (k Kafka) check(r *report) {
 	r.oneOf("kafka.order", k.Order, "key", "partition", "none")
 	r.between("kafka.parallel", k.Parallel, 1, settings.MaxKafkaParallel)
 	r.between("kafka.window", k.Window, 1, settings.MaxKafkaWindow)
+	r.between("kafka.buffer_mb", k.BufferMB, 1, settings.MaxKafkaBufferMB)
 	r.atLeast("kafka.session_timeout", k.SessionTimeout, time.Second)
 	if len(k.Retries) > maxLevels {
 		r.wrong("kafka.retries", strconv.Itoa(len(k.Retries)), "want %d at most", maxLevels)

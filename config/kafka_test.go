@@ -52,6 +52,7 @@ func TestKafkaSettingsThatCannotWork(t *testing.T) {
 		" {brokers": {
 			" {sasl: {mechanism: plain, username: u}, brokers", "kafka.sasl.password: missing; set it, or kafka.sasl.password_file",
 		},
+		"brokers:":      {"buffer_mb: 70000, brokers:", "kafka.buffer_mb: 70000: want 1 to 65536"},
 		"shop.orders":   {"shop/orders", `topics[0].name: "shop/orders": want 1 to 249 letters, digits and . _ -`},
 		", key:":        {", tags: paid, key:", `topics[0].tags: "paid": Kafka has no tags: leave tags and key_without_tag out`},
 		"json:order.no": {"message_id", `topics[0].key: "message_id": Kafka has no message ids and tags; want a key such as json:order.no`},

@@ -39,6 +39,8 @@ type member struct {
 	connect func(...kgo.Opt) (*kgo.Client, error)
 	consume func(context.Context, *session) error // polls until the context ends
 
+	assign func(*kgo.Client, map[string][]int32) // optional; gets the newly assigned partitions
+
 	// rewind is optional. It discards the fetched records of a partition whose log was truncated to the offset
 	// end. It returns the offset to continue at: end, or that of the first unfinished record if it is lower.
 	rewind func(at topicPartition, end int64) int64
@@ -100,7 +102,10 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 
 // assigned is the OnPartitionsAssigned callback. If no partitions were added, it notes for Listener.Ready that the
 // group is joined. Otherwise initOffsets does that, once the new partitions have their offsets.
-func (s *session) assigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {
+func (s *session) assigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
+	if s.assign != nil {
+		s.assign(client, added)
+	}
 	if len(added) == 0 {
 		s.status.joined()
 	}

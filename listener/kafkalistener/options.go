@@ -61,6 +61,10 @@ type Options struct {
 	// that one takes long, the partition waits for it then. 0: 10,000.
 	Window int
 
+	// BufferMB limits the memory of the records that were read and are not finished, for all
+	// partitions together. One partition gets a quarter of it at most. 0: 64.
+	BufferMB int
+
 	// Retries are the pauses before a failed record runs again. After the last retry it goes to
 	// the dead-letter topic. nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none.
 	Retries []time.Duration
@@ -92,6 +96,7 @@ func (o Options) withDefaults(group string) Options {
 	o.Order = cmp.Or(o.Order, OrderKey)
 	o.Parallel = cmp.Or(o.Parallel, settings.KafkaParallel)
 	o.Window = cmp.Or(o.Window, settings.KafkaWindow)
+	o.BufferMB = cmp.Or(o.BufferMB, settings.KafkaBufferMB)
 	o.RetryTopic = cmp.Or(o.RetryTopic, group+"-retry")
 	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, group+"-dead")
 	if o.Retries == nil {
@@ -133,6 +138,10 @@ func (o Options) validate() error {
 	if o.Window < 1 || o.Window > settings.MaxKafkaWindow {
 		refuse("Options.Window is %d, want 1 to %d, or 0 for %d",
 			o.Window, settings.MaxKafkaWindow, settings.KafkaWindow)
+	}
+	if o.BufferMB < 1 || o.BufferMB > settings.MaxKafkaBufferMB {
+		refuse("Options.BufferMB is %d, want 1 to %d, or 0 for %d",
+			o.BufferMB, settings.MaxKafkaBufferMB, settings.KafkaBufferMB)
 	}
 	for _, t := range []struct{ field, name string }{
 		{"RetryTopic", o.RetryTopic}, {"DeadLetterTopic", o.DeadLetterTopic},

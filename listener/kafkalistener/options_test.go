@@ -23,7 +23,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = kafkalistener.New("", records, kafkalistener.Options{
-		Order: 9, Parallel: -1, Window: -1, DrainTimeout: -1, MissingKey: 7, Key: key.JSON(""),
+		Order: 9, Parallel: -1, Window: -1, BufferMB: 64 << 20, DrainTimeout: -1, MissingKey: 7, Key: key.JSON(""),
 		Retries: []time.Duration{-1}, RetryTopic: "a b", DeadLetterTopic: "a b",
 		Topics: []key.Topic{{KeyWithoutTag: true}, {Name: "orders", Policy: dedup.Policy{AttemptRetention: time.Millisecond, Lease: time.Minute}}},
 		Policy: dedup.Policy{Retention: time.Second},
@@ -35,7 +35,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 		"consumer group is empty", "Options.Order is Order(9)", "Options.Parallel is -1", "Options.Window is -1",
 		"Options.DrainTimeout is -1ns", "MissingKey is Missing(7)", "key.JSON: the path is empty", "Options.Retries[0] is -1ns",
 		`Options.RetryTopic is "a b"`, "both", "Topics[0].Name", "Policy.AttemptRetention is 1ms", "Policy.Retention is 1s",
-		"KeyWithoutTag: leave it out",
+		"KeyWithoutTag: leave it out", "Options.BufferMB is 67108864",
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("got %v\nwant %q", err, part)

@@ -15,7 +15,7 @@ type partition struct {
 	client    *kgo.Client      // the client that fetched the records
 	window    queue            // the oldest unfinished item and all later items, in offset order
 	last      map[string]*item // the newest unfinished item of each Kafka key
-	bytes     int              // the total size of the unfinished records
+	bytes     int64            // the memory of the window: its items, and the records of the unfinished ones
 	running   int
 	paused    bool
 	truncated bool          // the broker's log was truncated, so the fetched offsets must not be committed
@@ -31,7 +31,7 @@ type item struct {
 	pause   time.Duration // the delay before the first run
 
 	partition *partition
-	size      int
+	size      int64
 	key       string
 	ordered   bool           // the item must run in order with the other items of its key
 	next      *item          // the item that starts when this one is finished
@@ -56,23 +56,32 @@ func (it *item) dropHead() {
 }
 
 // markFinished advances the partition's offset for the next commit, up to the first record that is still pending.
-func (p *partition) markFinished() {
+// It returns the memory of the items that have left the window.
+func (p *partition) markFinished() (freed int64) {
 	var last *item
 	for first := p.window.first(); first != nil && first.finished; first = p.window.first() {
 		last = p.window.pop()
+		freed += itemBytes
 	}
 	if last != nil && !p.truncated {
 		p.client.MarkCommitRecords(&kgo.Record{
 			Topic: p.topic, Partition: p.partition, Offset: last.offset, LeaderEpoch: last.epoch,
 		})
 	}
+	return freed
 }
 
-// itemStopped notes that one record is no longer being processed. The last one of a revoked partition closes p.idle.
-func (p *partition) itemStopped() {
-	p.running--
-	if p.running == 0 && p.idle != nil {
-		close(p.idle)
+func (p *partition) pause() {
+	if !p.paused {
+		p.paused = true
+		p.client.PauseFetchPartitions(p.asMap())
+	}
+}
+
+func (p *partition) resume() {
+	if p.paused {
+		p.paused = false
+		p.client.ResumeFetchPartitions(p.asMap())
 	}
 }
 

@@ -1,5 +1,7 @@
 package kafkalistener
 
+import "slices"
+
 // drop discards the waiting records of revoked partitions. It returns one channel for each partition, which is
 // closed when no record of that partition is being processed any more.
 func (s *scheduler) drop(of map[string][]int32) (idle []<-chan struct{}) {
@@ -12,6 +14,7 @@ func (s *scheduler) drop(of map[string][]int32) (idle []<-chan struct{}) {
 			}
 		}
 	}
+	s.resumeAllWithRoom() // The shares of the remaining partitions have grown.
 	return idle
 }
 
@@ -42,12 +45,8 @@ func (s *scheduler) released(p *partition) bool {
 func (s *scheduler) release(p *partition) <-chan struct{} {
 	delete(s.partitions, p.topicPartition)
 	p.idle = make(chan struct{})
-	if p.running == 0 {
-		close(p.idle)
-	}
-	if p.paused { // otherwise the partition would still be paused when it is assigned again
-		p.client.ResumeFetchPartitions(p.asMap())
-	}
+	p.resume() // otherwise the partition would still be paused when it is assigned again
+	s.closeIfIdle(p)
 	for _, it := range p.window.items {
 		if it.timer != nil {
 			it.timer.Stop()
@@ -60,7 +59,18 @@ func (s *scheduler) release(p *partition) <-chan struct{} {
 			it.dropHead()
 		}
 	}
+	s.ready.items = slices.DeleteFunc(s.ready.items, func(it *item) bool { return it.partition == p })
+	s.needMore.Signal()
 	return p.idle
+}
+
+// closeIfIdle closes p.idle if the partition is revoked and none of its records is being processed. Until then a
+// running record keeps the others in memory, so they count against the buffer.
+func (s *scheduler) closeIfIdle(p *partition) {
+	if p.idle != nil && p.running == 0 {
+		close(p.idle)
+		s.free(p, p.bytes)
+	}
 }
 
 // close stops the scheduler from handing out records, for shutdown. It returns one channel for each partition, which

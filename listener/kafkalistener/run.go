@@ -19,8 +19,9 @@ const commitTime = 10 * time.Second
 // run is the state of a running Listener.
 type run struct {
 	*Listener
-	scheduler *scheduler
-	sending   sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
+	scheduler  *scheduler
+	fetchSizer *fetchSizer
+	sending    sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
 }
 
 // Run consumes the subscribed topics until ctx ends. Pass the options of the client that say
@@ -50,6 +51,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 		return errors.New("kafkalistener: run was called before")
 	}
 	r := &run{Listener: l, scheduler: newScheduler(l.options)}
+	r.fetchSizer = newFetchSizer(r.scheduler.buffer.limit / 4)
 	l.consumer.SelectAll(topics)
 	return l.consumer.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
 }
@@ -62,7 +64,7 @@ func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 		group: r.group, topics: topics, log: r.consumer.Log, status: r.status,
 		retryTopic: r.options.RetryTopic, ownTopics: r.options.ownTopics(),
 		history:  &history{group: r.group, store: r.status.Reporter},
-		defaults: producerOptions(), connect: r.connect, rewind: r.scheduler.rewind,
+		defaults: producerOptions(), connect: r.connect, assign: r.scheduler.assign, rewind: r.scheduler.rewind,
 		consume: func(session context.Context, s *session) error {
 			r.poll(session, s)
 			if ctx.Err() != nil {
@@ -81,41 +83,57 @@ func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 
 // connect returns a client that commits only finished records.
 func (r *run) connect(o ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(o, kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsRevoked(r.revoked), kgo.OnPartitionsLost(r.lost))...)
+	client, err := kgo.NewClient(append(o, kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsRevoked(r.revoked), kgo.OnPartitionsLost(r.lost), kgo.WithHooks(r.fetchSizer))...)
+	if err != nil {
+		return nil, err
+	}
+	r.fetchSizer.attach(client)
+	return client, nil
 }
 
 // poll passes fetched records to the scheduler until ctx ends.
 func (r *run) poll(ctx context.Context, s *session) {
 	for r.scheduler.waitForRoom(ctx); ctx.Err() == nil; r.scheduler.waitForRoom(ctx) {
-		fetches := s.client.PollRecords(ctx, pollRecords)
-		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-			if len(p.Records) > 0 {
-				r.scheduler.add(s.client, topicPartition{p.Topic, p.Partition}, r.items(p.Records))
-			}
-		})
-		s.handleErrors(ctx, fetches.Errors())
+		items, failed := r.pollItems(ctx, s.client)
+		r.scheduler.add(items)
+		r.fetchSizer.resize(s.client, r.scheduler.partitionRoom())
+		s.handleErrors(ctx, failed)
 		s.client.AllowRebalance()
 	}
 }
 
-// pollRecords is the largest number of records that one poll takes from the client.
+// pollRecords is the largest number of records that are passed to the scheduler at once.
 const pollRecords = 1000
 
-func (r *run) items(records []*kgo.Record) []item {
-	items := make([]item, len(records))
-	for i, raw := range records {
-		it := &items[i]
-		it.record = raw
-		it.offset = raw.Offset
-		it.epoch = raw.LeaderEpoch
-		if raw.Attrs.IsControl() {
-			it.finished = true
-		} else if raw.Topic == r.options.RetryTopic {
-			it.record, it.retries, it.pause = parseRetry(raw)
-		}
+// pollItems waits for a record, and then takes those that the client has at hand. It takes them one by one, because
+// the client cannot limit a poll by bytes, and a record cannot be given back.
+func (r *run) pollItems(ctx context.Context, client *kgo.Client) (items []*item, failed []kgo.FetchError) {
+	for more := true; more && len(failed) == 0 && len(items) < pollRecords; {
+		fetches := client.PollRecords(ctx, 1)
+		ctx = nil // Without a context, the client does not wait.
+		more = false
+		fetches.EachRecord(func(raw *kgo.Record) {
+			it := r.newItem(raw)
+			items = append(items, it)
+			more = r.scheduler.reserve(client, topicPartition{raw.Topic, raw.Partition}, it)
+		})
+		failed = fetches.Errors()
 	}
-	return items
+	return items, failed
+}
+
+func (r *run) newItem(raw *kgo.Record) *item {
+	it := &item{offset: raw.Offset, epoch: raw.LeaderEpoch, finished: raw.Attrs.IsControl()}
+	if it.finished {
+		return it
+	}
+	it.record = cloneRecord(raw) // The original would keep the broker's whole response in memory.
+	it.size = memorySize(raw)
+	if raw.Topic == r.options.RetryTopic {
+		it.record, it.retries, it.pause = parseRetry(it.record)
+	}
+	return it
 }
 
 // maxBatch is the largest number of Kafka records whose keys are claimed in one call to the store.

@@ -8,9 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxPartitionBytes is how many bytes of pending records a partition may hold in memory before fetching is paused.
-const maxPartitionBytes = 16 << 20
-
 // scheduler holds fetched records until they are handled or sent to the retry or dead-letter topic. It decides which
 // record runs next, and tracks the offset up to which each partition can be committed.
 type scheduler struct {
@@ -20,8 +17,9 @@ type scheduler struct {
 
 	mu         sync.Mutex // guards the fields below, and the fields of partitions and items
 	wake       sync.Cond  // signalled when an item is ready, a worker is free, or the scheduler is closed
-	needMore   sync.Cond  // signalled when fewer than maxReady items are ready
+	needMore   sync.Cond  // signalled when hasRoom becomes true
 	ready      queue
+	buffer     buffer
 	partitions map[topicPartition]*partition
 	running    int // the number of items that occupy a worker
 	closed     bool
@@ -34,39 +32,94 @@ type topicPartition struct {
 
 func newScheduler(o Options) *scheduler {
 	s := &scheduler{order: o.Order, window: o.Window, parallel: o.Parallel, partitions: map[topicPartition]*partition{}}
+	s.buffer.limit = int64(o.BufferMB) << 20
 	s.wake.L = &s.mu
 	s.needMore.L = &s.mu
 	return s
 }
 
-// add queues newly fetched records of a partition. It never blocks: when the partition holds too many records, add
-// pauses its fetches.
-func (s *scheduler) add(client *kgo.Client, at topicPartition, items []item) {
+// assign gives newly assigned partitions their share of the buffer, before they have any records.
+func (s *scheduler) assign(client *kgo.Client, added map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
-		return
+	for topic, partitions := range added {
+		for _, n := range partitions {
+			s.partition(client, topicPartition{topic, n})
+		}
 	}
+}
+
+// partition returns the state of a partition, and creates it if this client has none.
+func (s *scheduler) partition(client *kgo.Client, at topicPartition) *partition {
 	p := s.partitions[at]
-	if p == nil {
+	if p == nil || p.client != client {
 		p = &partition{topicPartition: at, client: client, last: map[string]*item{}}
 		s.partitions[at] = p
 	}
-	for i := range items {
-		it := &items[i]
-		it.partition = p
+	return p
+}
+
+// reserve counts a fetched record against the buffer, and pauses its partition if that has used up its part. It reports
+// whether the buffer has room for more. The caller must pass the item to add before it allows a rebalance.
+func (s *scheduler) reserve(client *kgo.Client, at topicPartition, it *item) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.partition(client, at)
+	it.partition = p
+	p.bytes += itemBytes + it.size
+	s.buffer.used += itemBytes + it.size
+	if p.bytes >= s.buffer.pauseAt(len(s.partitions)) {
+		p.pause()
+	}
+	return !s.buffer.full()
+}
+
+// add queues reserved records. It never blocks: when a partition holds too many records, add pauses its fetches.
+func (s *scheduler) add(items []*item) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, it := range items {
+		p := it.partition
 		p.window.push(it)
-		if !it.finished {
-			it.size = recordSize(it.record)
-			p.bytes += it.size
+		if p.window.size() >= s.window {
+			p.pause()
+		}
+		if it.finished {
+			s.free(p, p.markFinished())
+		} else {
 			s.enqueue(it)
 		}
 	}
-	p.markFinished()
-	if !p.paused && (p.window.size() >= s.window || p.bytes >= maxPartitionBytes) {
-		p.paused = true
-		p.client.PauseFetchPartitions(p.asMap())
+}
+
+// free returns bytes of a partition to the buffer, and resumes the partitions that have room now.
+func (s *scheduler) free(p *partition, bytes int64) {
+	p.bytes -= bytes
+	before := s.buffer.resumeAt(len(s.partitions))
+	s.buffer.used -= bytes
+	s.resumeIfRoom(p)
+	if s.buffer.resumeAt(len(s.partitions)) > before {
+		s.resumeAllWithRoom()
 	}
+}
+
+func (s *scheduler) resumeAllWithRoom() {
+	for _, p := range s.partitions {
+		s.resumeIfRoom(p)
+	}
+}
+
+func (s *scheduler) resumeIfRoom(p *partition) {
+	if p.paused && p.window.size() <= s.window/2 && p.bytes <= s.buffer.resumeAt(len(s.partitions)) {
+		p.resume()
+	}
+}
+
+// partitionRoom returns how many bytes a partition can take when it is resumed.
+func (s *scheduler) partitionRoom() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.buffer.resumeAt(len(s.partitions))
 }
 
 // enqueue queues a record for the workers, or behind the previous record of its key or partition if order matters.
@@ -119,7 +172,13 @@ func (s *scheduler) startAfter(it *item, d time.Duration) {
 // because resuming them takes seconds.
 const maxReady = 2000
 
-// waitForRoom blocks until fewer than maxReady items are waiting for a worker, or ctx ends.
+// hasRoom reports whether polling may go on. A full buffer stops it only while the workers have other records to take.
+// Otherwise records that are larger than the shares of their blocked partitions would stop the healthy partitions.
+func (s *scheduler) hasRoom() bool {
+	return s.ready.size() == 0 || (s.ready.size() < maxReady && !s.buffer.full())
+}
+
+// waitForRoom blocks until polling may go on, or ctx ends.
 func (s *scheduler) waitForRoom(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() {
 		s.mu.Lock()
@@ -128,7 +187,7 @@ func (s *scheduler) waitForRoom(ctx context.Context) {
 	})()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.ready.size() >= maxReady && ctx.Err() == nil {
+	for !s.hasRoom() && ctx.Err() == nil {
 		s.needMore.Wait()
 	}
 }
@@ -146,7 +205,7 @@ func (s *scheduler) take(limit int) (items []*item) {
 				items = append(items, it)
 			}
 		}
-		if s.ready.size() < maxReady {
+		if s.hasRoom() {
 			s.needMore.Signal()
 		}
 		if len(items) > 0 {
@@ -175,7 +234,7 @@ func (s *scheduler) retryAfter(it *item, d time.Duration) {
 	} else {
 		it.dropHead()
 	}
-	it.partition.itemStopped()
+	s.itemStopped(it.partition)
 }
 
 // finish is called when a record needs no more handling here. It advances the offset to commit, and starts the
@@ -188,17 +247,19 @@ func (s *scheduler) finish(it *item) {
 	it.record = nil
 	it.head.Finish()
 	it.head = nil
-	p.bytes -= it.size
 	if it.next != nil {
 		s.start(it.next)
 		it.next = nil
 	} else if it.ordered {
 		delete(p.last, it.key)
 	}
-	p.markFinished()
-	if p.paused && p.idle == nil && p.window.size() <= s.window/2 && p.bytes <= maxPartitionBytes/2 {
-		p.paused = false
-		p.client.ResumeFetchPartitions(p.asMap())
-	}
-	p.itemStopped()
+	it.key = ""
+	s.free(p, it.size+p.markFinished())
+	s.itemStopped(p)
+}
+
+// itemStopped notes that one record of a partition is no longer being processed.
+func (s *scheduler) itemStopped(p *partition) {
+	p.running--
+	s.closeIfIdle(p)
 }

@@ -10,9 +10,11 @@ import (
 const (
 	KafkaParallel = 32
 	KafkaWindow   = 10_000
+	KafkaBufferMB = 64
 
 	MaxKafkaParallel = 10_000
 	MaxKafkaWindow   = 1_000_000
+	MaxKafkaBufferMB = 65_536
 )
 
 // KafkaTopic matches the topic names that Kafka accepts.

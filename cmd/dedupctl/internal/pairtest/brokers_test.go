@@ -208,6 +208,9 @@ func (b *kafka) consume(ctx context.Context, topics []string) error {
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 	}
+	if b.s.is("BufferMB", "1") {
+		o.BufferMB = 1
+	}
 	l, err := kafkalistener.New(b.s.group, b.s.records, o)
 	if err != nil {
 		return err

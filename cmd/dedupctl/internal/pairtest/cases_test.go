@@ -38,6 +38,7 @@ var dimensions = map[string][]string{
 	"handler":     {"single", "batch", "transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
 	"Mode":        {"enforce", "shadow"},
 	"OnStoreDown": {"wait", "retry", "run"},
+	"BufferMB":    {"default", "1"},
 	"outage":      {"no", "yes"},
 	"Key":         {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
 	"MissingKey":  {"default", "retry", "dead_letter"},
