@@ -14,7 +14,7 @@ const slowAfter = 50 * time.Millisecond
 // batchLimits controls how the calls of concurrent callers share statements. Batching pays off because a
 // commit takes about as long for many rows as for one.
 var batchLimits = batcher.Limits{
-	MaxInFlight: 2, FullSize: 8, MaxDistant: 8,
+	MaxInFlight: 2, FullSize: 8,
 	SlowAfter: slowAfter, MaxSlow: 8,
 	MinTimeout: time.Second,
 }
@@ -24,7 +24,6 @@ type dispatcher struct {
 	executor   *executor
 	retries    int
 	batcher    *batcher.Batcher[rowKey, *call]
-	background batcher.Tasks
 	claimSlots semaphore
 	otherSlots semaphore
 }
@@ -36,7 +35,9 @@ func newDispatcher(e *executor, retries int) *dispatcher {
 		claimSlots: make(semaphore, maxClaimBatches),
 		otherSlots: make(semaphore, maxOtherBatches),
 	}
-	d.batcher = batcher.New(batchLimits, &d.background, (*call).key, e.execBatch)
+	limits := batchLimits
+	limits.MaxDistant = (&distanceProbe{pool: e.pool}).maxBatches
+	d.batcher = batcher.New(limits, &e.pool.background, (*call).key, e.execBatch)
 	return d
 }
 

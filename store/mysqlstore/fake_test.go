@@ -28,6 +28,7 @@ const (
 	sqlRead     = "data IS NOT NULL FROM"
 	sqlScopes   = "GREATEST("
 	sqlWritten  = "SELECT 1 FROM"
+	sqlTimeouts = "SELECT @@innodb_lock_wait_timeout,"
 	sqlSave     = "SET data = CASE"
 )
 
@@ -45,7 +46,8 @@ var (
 )
 
 // script maps a text to the replies to the statements that contain it. The last reply repeats. A reply is an error,
-// the number of changed rows, a resultSet or silence. Other statements change one row and return none.
+// the number of changed rows, a resultSet, a delay or silence.
+// Other statements change one row and return none.
 type script map[string][]any
 
 type (
@@ -102,7 +104,7 @@ func (f *fakeServer) play(replies script) {
 func (f *fakeServer) reply(query string) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if strings.HasPrefix(query, "SELECT @@innodb_lock_wait_timeout") { // The pool has short lock timeouts.
+	if strings.HasPrefix(query, sqlTimeouts) && f.script[sqlTimeouts] == nil { // The pool has short lock timeouts.
 		return resultSet{{int64(1), int64(1)}}
 	}
 	f.log = append(f.log, query)
@@ -125,6 +127,9 @@ func (f *fakeServer) execute(ctx context.Context, query string) (changed int, _ 
 	switch reply := f.reply(query).(type) {
 	case int:
 		return reply, nil, nil
+	case time.Duration:
+		time.Sleep(reply)
+		return 1, nil, nil
 	case resultSet:
 		return 0, reply, nil
 	case error:

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
@@ -33,44 +34,88 @@ func readLockTimeouts(ctx context.Context, from sqlrows.Querier) (l lockTimeouts
 	return l, err
 }
 
-// hasLongLockWaits reports whether the pool's connections wait for a lock for more than a second. It asks the server
-// at the first call, and again after the idle connections were closed.
-func (p *pool) hasLongLockWaits(ctx context.Context) (bool, error) {
-	if known := p.longLockWaits.Load(); known != nil {
-		return *known, nil
+// shortLockWaitsFor makes MariaDB shorten the lock timeouts for the statement that follows. It is a comment that only
+// MariaDB executes, because ProxySQL treats a plain SET STATEMENT like a SET with user variables.
+//
+// It must not reach replicas, where a lock timeout can stop replication. So it is used only for statements that read
+// @@autocommit, which the server logs as rows, and not at all with binlog_format=STATEMENT.
+const shortLockWaitsFor = "/*M! SET STATEMENT innodb_lock_wait_timeout = 1, lock_wait_timeout = 1 FOR */ "
+
+// lockWaits describes the connections of a pool.
+type lockWaits struct {
+	long         bool // they wait for a lock for more than a second
+	perStatement bool // they do, and shortLockWaitsFor can be used
+}
+
+// knownLockWaits asks the server at the first call, and again after the idle connections were closed.
+func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
+	if known := p.lockWaits.Load(); known != nil {
+		return known, nil
 	}
 	timeouts, err := readLockTimeouts(ctx, p.db)
 	if err != nil {
-		return false, p.noConn(err)
+		return nil, p.noConn(err)
 	}
-	long := timeouts.row > 1 || timeouts.table > 1
-	p.longLockWaits.Store(&long)
-	return long, nil
+	waits := &lockWaits{long: timeouts.row > 1 || timeouts.table > 1}
+	if waits.long {
+		const query = shortLockWaitsFor + "SELECT @@innodb_lock_wait_timeout = 1 AND @@lock_wait_timeout = 1" +
+			" AND @@binlog_format <> 'STATEMENT' FOR UPDATE"
+		err := p.db.QueryRowContext(ctx, query).Scan(&waits.perStatement)
+		if err != nil && errorNumber(err) == 0 { // An error with a number is a refusal by the server or a proxy.
+			return nil, p.noConn(err)
+		}
+	}
+	p.lockWaits.CompareAndSwap(nil, waits)
+	return waits, nil
 }
 
-// withConn calls use with a connection that waits at most a second for each lock.
-func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
-	long, err := p.hasLongLockWaits(ctx)
+// withSender calls use with a sender for the SQL text, which then waits at most a second for each lock.
+func (p *pool) withSender(ctx context.Context, text string, use func(sender) error) error {
+	waits, err := p.knownLockWaits(ctx)
 	if err != nil {
 		return err
 	}
+	with := p.withConn
+	if waits.perStatement && strings.Contains(text, "@@autocommit") {
+		text = shortLockWaitsFor + text
+		with = p.withUnchangedConn
+	}
+	return with(ctx, func(conn *sql.Conn) error { return use(sender{conn: conn, text: text}) })
+}
+
+func (p *pool) withUnchangedConn(ctx context.Context, use func(*sql.Conn) error) error {
 	conn, err := p.db.Conn(ctx)
 	if err != nil {
 		return p.noConn(err)
 	}
 	defer conn.Close()
-	if !long {
-		return use(conn)
-	}
-	old, err := readLockTimeouts(ctx, conn)
-	if err != nil {
-		return noConnection{err}
-	}
-	defer restoreOrDiscard(ctx, conn, old)
-	if _, err := conn.ExecContext(ctx, shortenLockWaits); err != nil {
-		return noConnection{err}
-	}
 	return use(conn)
+}
+
+// withConn calls use with a connection that waits at most a second for each lock.
+func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
+	waits, err := p.knownLockWaits(ctx)
+	if err != nil {
+		return err
+	}
+	if !waits.long {
+		return p.withUnchangedConn(ctx, use)
+	}
+	c, err := p.takeShortened(ctx, waits)
+	if err != nil {
+		return err
+	}
+	succeeded := false
+	defer func() {
+		if succeeded && p.mayKeep(c) {
+			p.keep(c)
+		} else {
+			c.release(ctx)
+		}
+	}()
+	err = use(c.conn)
+	succeeded = err == nil
+	return err
 }
 
 // restoreOrDiscard restores the lock timeouts of a connection. If that fails, it closes the connection.
@@ -108,6 +153,7 @@ type userTx struct {
 	*txwatch.Tx
 
 	// These fields are used only if the pool has long lock timeouts.
+	waits   lockWaits
 	conn    *sql.Conn     // nil after it has been returned to the pool
 	cancel  func()        // makes database/sql roll the transaction back
 	restore *lockTimeouts // if it is not nil, conn needs these timeouts before it returns to the pool
@@ -116,11 +162,11 @@ type userTx struct {
 // beginUserTx starts a transaction. If the pool has long lock timeouts, cancelling ctx rolls it back only during BEGIN
 // and runHandler. Otherwise database/sql could return the connection to the pool before its timeouts are restored.
 func (p *pool) beginUserTx(ctx context.Context) (userTx, error) {
-	long, err := p.hasLongLockWaits(ctx)
+	waits, err := p.knownLockWaits(ctx)
 	if err != nil {
 		return userTx{}, err
 	}
-	if !long {
+	if !waits.long {
 		tx, err := txwatch.Begin(ctx, p.db)
 		if err != nil {
 			return userTx{}, p.noConn(err)
@@ -138,7 +184,7 @@ func (p *pool) beginUserTx(ctx context.Context) (userTx, error) {
 		go conn.Close() // Close may wait for the rollback by database/sql, which has no deadline.
 		return userTx{}, noConnection{ctx.Err()}
 	}
-	t := userTx{Tx: tx, conn: conn, cancel: cancel}
+	t := userTx{Tx: tx, waits: *waits, conn: conn, cancel: cancel}
 	if err != nil {
 		t.release(ctx)
 		return userTx{}, noConnection{err}

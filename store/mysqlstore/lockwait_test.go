@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -104,7 +105,7 @@ func TestLockTimeoutsAreSetInAFormThatProxiesTrack(t *testing.T) {
 	t.Parallel()
 	address := testserver.SharedSQL(t)
 	connector := hookedConnector{connectorTo(t, address, longWaits), func(_ context.Context, query string) error {
-		if strings.HasPrefix(query, "SET") && strings.Contains(query, "@") {
+		if strings.HasPrefix(query, "SET") && (strings.Contains(query, "@") || strings.Contains(query, "STATEMENT")) {
 			t.Errorf("got %q, want only constant values", query)
 		}
 		return nil
@@ -116,6 +117,80 @@ func TestLockTimeoutsAreSetInAFormThatProxiesTrack(t *testing.T) {
 	if _, err := b.transact(k, b.sell(k)); err != nil {
 		t.Error(err)
 	}
+}
+
+// A replica that executes SET STATEMENT stops replicating if a backup locks its tables.
+func TestMariaDBNeedsNoExtraStatementsUnlessReplicasWouldGetTheLockTimeouts(t *testing.T) {
+	t.Parallel()
+	server := testserver.MariaDB(t, "--log-bin=binlog", "--server-id=1", "--binlog-annotate-row-events=0")
+	for _, format := range []string{"ROW", "MIXED", "STATEMENT"} {
+		var sets atomic.Int64
+		connector := connectorTo(t, server.Addr(), longWaits+"&binlog_format="+format)
+		db := poolOver(t, hookedConnector{connector, func(_ context.Context, query string) error {
+			if strings.HasPrefix(query, "SET") {
+				sets.Add(1)
+			}
+			return nil
+		}})
+		db.SetMaxOpenConns(1)
+		s := migrated(t, db, mysqlstore.Options{})
+		for name := range operations(t.Context(), s, store.Claim{}) {
+			held := request(newKey(), store.NewOwner())
+			claims(t, s, held, 1)
+			sets.Store(0)
+			if err := operations(within(t, ample), s, held)[name](); err != nil {
+				t.Errorf("%s with %s: %v", name, format, err)
+			}
+			frequent := slices.Contains([]string{"claim", "renew", "complete", "release", "look up", "transact"}, name)
+			if frequent && format != "STATEMENT" && sets.Load() > 0 {
+				t.Errorf("%s with %s: got %d SET statements, want none", name, format, sets.Load())
+			}
+		}
+		if log := server.Exec("SHOW BINLOG EVENTS"); strings.Contains(log, "lock_wait") || !strings.Contains(log, "Write_rows") {
+			t.Fatalf("%s: got this binary log, want rows and no lock timeouts:\n%s", format, log)
+		}
+	}
+}
+
+func TestConsecutiveStatementsShareAConnectionWithShortenedTimeouts(t *testing.T) {
+	t.Parallel()
+	onMySQL := script{sqlTimeouts: {resultSet{{int64(50), int64(60)}}}, "SET STATEMENT": {resultSet{{false}}}}
+	for name, c := range map[string]struct {
+		pause      time.Duration
+		pool, want int
+	}{
+		"once a second under load":       {5 * time.Millisecond, 8, 2},
+		"not after a pause":              {20 * time.Millisecond, 8, 300},
+		"not the pool's last connection": {5 * time.Millisecond, 1, 300},
+	} {
+		onFake(t, name, onMySQL, func(t *testing.T, f *fakeServer) {
+			f.db.SetMaxOpenConns(c.pool)
+			for range 300 {
+				time.Sleep(c.pause)
+				if err := operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["renew"](); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := f.s.Wait(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			f.wantSent("SET innodb_lock_wait_timeout = 1,", c.want)
+			f.wantSent("SET innodb_lock_wait_timeout = 50, lock_wait_timeout = 60", c.want)
+		})
+	}
+}
+
+func TestTheServiceNeverGetsAConnectionThatTheStoreHasKept(t *testing.T) {
+	t.Parallel()
+	db := pool(t, testserver.SharedSQL(t), longWaits)
+	s := migrated(t, db, mysqlstore.Options{})
+	db.SetMaxOpenConns(6)
+	together(4, 200, func() {
+		if err := errors.Join(claimAndComplete(s, newKey()), operations(t.Context(), s, store.Claim{})["get metadata"]()); err != nil {
+			t.Error(err)
+		}
+		wantTimeouts(t, "beside the store", db)
+	})
 }
 
 func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {

@@ -27,8 +27,11 @@ type pool struct {
 	resets   neterr.ResetLimiter
 	observe  func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
 
-	tableLockProbe string               // a statement that waits for locks on the whole table, but for no row
-	longLockWaits  atomic.Pointer[bool] // nil if it is not known
+	tableLockProbe string                    // a statement that waits for locks on the whole table, but for no row
+	lockWaits      atomic.Pointer[lockWaits] // nil if they are not known
+	kept           keptConns
+
+	background batcher.Tasks
 }
 
 // send calls use with a sender for the statement, and again after a deadlock.
@@ -39,8 +42,8 @@ func (p *pool) send(ctx context.Context, q *statement, use func(sender) error) e
 			return p.checkTableLock(ctx, err)
 		}
 	}
-	err := p.withConn(ctx, func(conn *sql.Conn) error {
-		return retryDeadlocks(ctx, func() error { return use(sender{conn: conn, text: q.String()}) })
+	err := p.withSender(ctx, q.String(), func(on sender) error {
+		return retryDeadlocks(ctx, func() error { return use(on) })
 	})
 	return p.checkTableLock(ctx, err)
 }
@@ -48,7 +51,7 @@ func (p *pool) send(ctx context.Context, q *statement, use func(sender) error) e
 // prepare returns the prepared form of q, or nil if the caller must send SQL text. It prepares only in a pool with
 // short lock timeouts, because database/sql chooses the connection of a prepared statement.
 func (p *pool) prepare(ctx context.Context, q *statement) *sql.Stmt {
-	if long := p.longLockWaits.Load(); long == nil || *long {
+	if waits := p.lockWaits.Load(); waits == nil || waits.long {
 		return nil
 	}
 	return p.prepared.get(ctx, p.db, q)
@@ -110,7 +113,7 @@ func (p *pool) closeIdleConns(err error) {
 	if !isConnectionError(err) || (!isReadOnly(err) && !p.resets.Allow(errorNumber(err) != 0)) {
 		return
 	}
-	p.longLockWaits.Store(nil) // New connections may have other settings.
+	p.lockWaits.Store(nil) // New connections may have other settings.
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()

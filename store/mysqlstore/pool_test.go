@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -267,4 +268,35 @@ func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
 		f.s.Claim(t.Context(), requests(risingKeys(0, 2, 1)))
 		f.wantSent("disconnect", 3)
 	})
+}
+
+func TestBatchesTakeMoreConnectionsOnlyForADistantServer(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		probe                   any
+		open, idle, least, most int
+	}{
+		"distant":                    {time.Millisecond, 40, 40, 7, 7},
+		"near, with slow commits":    {100 * time.Microsecond, 40, 40, 1, 1},
+		"the probe fails":            {errKilled, 40, 40, 1, 1},
+		"a small pool":               {time.Millisecond, 6, 6, 3, 3},
+		"a pool that keeps few open": {time.Millisecond, 0, 2, 1, 4},
+	} {
+		onFake(t, name, script{"DO 0": {c.probe}, sqlComplete: {10 * time.Millisecond}}, func(t *testing.T, f *fakeServer) {
+			f.db.SetMaxOpenConns(c.open)
+			f.db.SetMaxIdleConns(c.idle)
+			var inUse int
+			for range 55 { // The last round is between two probes.
+				for range 7 {
+					go operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["complete"]()
+					synctest.Wait()
+				}
+				inUse = f.db.Stats().InUse
+				time.Sleep(100 * time.Millisecond)
+			}
+			if inUse < c.least || inUse > c.most {
+				t.Errorf("got %d connections for 7 calls, want %d to %d", inUse, c.least, c.most)
+			}
+		})
+	}
 }

@@ -76,9 +76,10 @@ func (rr *rowReader) readUnlocked(ctx context.Context, calls []*call, suffix str
 	q := newStatement(rr.table.statements.read[0])
 	rr.table.addKeys(q, calls)
 	text := q.String() + rr.table.statements.read[1] + suffix
-	return rr.pool.withPrimary(ctx, func(conn *sql.Conn) error {
-		return rr.scanRows(ctx, sender{conn: conn, text: text}, calls)
+	err := rr.pool.withSender(ctx, text, func(on sender) error {
+		return onPrimary(ctx, on.conn, func() error { return rr.scanRows(ctx, on, calls) })
 	})
+	return rr.pool.checkTableLock(ctx, err)
 }
 
 // lockedResult returns the result of a claim whose write has timed out waiting for a lock. If the key has no row, not

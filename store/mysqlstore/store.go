@@ -220,7 +220,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 // Wait blocks until the Store has no background statements, whose callers have given up. Call it before you
 // close the pool. It takes at most a second after the last call has returned, or after the deadline of a
 // cancelled call. If ctx ends first, Wait returns its error.
-func (s *Store) Wait(ctx context.Context) error { return s.dispatcher.background.Wait(ctx) }
+func (s *Store) Wait(ctx context.Context) error { return s.pool.background.Wait(ctx) }
 
 // lockWait is the longest that a claim waits for a locked row: a second in a multi-row statement, and another
 // second when it is retried alone.

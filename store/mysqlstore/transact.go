@@ -121,6 +121,9 @@ func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction) error {
 	q := tr.table.writeStatement([]*call{&x.record})
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
+		if x.tx.waits.perStatement {
+			return x.write(ctx, newStatement(shortLockWaitsFor+q.String()), nil)
+		}
 		return x.tx.withShortLockWaits(ctx, func() error { return x.write(ctx, q, stmt) })
 	})
 }

@@ -45,7 +45,8 @@
 //
 // A call for several keys is one pipeline. A call for one key is sent at once. Calls that
 // arrive while it is in flight wait until it returns or until there are 16 of them, and then
-// share one pipeline. A call that takes longer than 20 ms no longer delays others, and each
+// share one pipeline. If the server is distant, they wait only once half of the pool is in use.
+// A call that takes longer than 20 ms no longer delays others, and each
 // master of a cluster has its own queue. For a shared pipeline, the hooks of your client get a
 // context without the values of the callers' contexts.
 //

@@ -15,6 +15,7 @@ type batch[C comparable] struct {
 	deadline   time.Time // the latest deadline among the callers' contexts
 	noDeadline bool      // the context of at least one caller has no deadline
 
+	yielding       bool // its first caller is letting others join
 	sent, finished bool
 	slow           bool // the batch has been in flight for longer than Limits.SlowAfter
 	sentAt         time.Time

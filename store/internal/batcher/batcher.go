@@ -6,6 +6,7 @@ package batcher
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -15,15 +16,19 @@ import (
 type Limits struct {
 	MaxInFlight int           // most batches in flight at once, not counting slow ones
 	FullSize    int           // a batch of this many calls does not wait for earlier batches to finish
-	MaxDistant  int           // no call to a distant server waits while fewer batches are in flight
 	SlowAfter   time.Duration // a batch in flight for longer is slow and no longer delays new ones; 0: never
 	MaxSlow     int           // no new batch is sent while this many slow batches are in flight
 	MinTimeout  time.Duration // a shared batch gets at least this much time, whatever its callers' deadlines
+
+	// MaxDistant returns how many batches may be in flight to a distant server before a call has to wait. It is called
+	// only if no recent batch was quick, and must not block.
+	MaxDistant func() int
 }
 
 // Batcher sends calls of type C, which is usually a pointer and must not be the zero value.
 // On an idle Batcher a call is sent at once, with its caller's context. Calls that arrive
 // meanwhile form the next batch, which is sent when it is full or no other batch is in flight.
+// With a distant server that wait would cost up to a round trip, so more batches may be in flight.
 //
 // A caller stops waiting when its context ends. Its call is then dropped if it has not been
 // sent yet; otherwise the server may still execute it.
@@ -40,14 +45,15 @@ type Batcher[K, C comparable] struct {
 	keyOf      func(C) K // nil if calls with the same key may be in flight together
 	send       func(context.Context, []C)
 
-	mu       sync.Mutex      // guards the fields below
-	next     *batch[C]       // the batch that collects new calls; nil if no call is waiting
-	inFlight []*batch[C]     // batches that were sent and have not finished
-	slow     int             // how many of the batches in flight are slow
-	byKey    map[K]*batch[C] // the batch in flight for each key; unused if keyOf is nil
-	distance distance
-	timer    *time.Timer
-	timerAt  time.Time // when the timer fires; zero if the timer is not set
+	mu        sync.Mutex      // guards the fields below
+	next      *batch[C]       // the batch that collects new calls; nil if no call is waiting
+	inFlight  []*batch[C]     // batches that were sent and have not finished
+	slow      int             // how many of the batches in flight are slow
+	byKey     map[K]*batch[C] // the batch in flight for each key; unused if keyOf is nil
+	distance  distance
+	overlapAt time.Time // when a call last arrived before another had finished
+	timer     *time.Timer
+	timerAt   time.Time // when the timer fires; zero if the timer is not set
 }
 
 // New returns a Batcher that executes each batch by calling send. The send function stores each
@@ -76,9 +82,17 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C) (pending <-chan struct{}, e
 		q.next = new(batch[C])
 	}
 	b := q.next
-	now := time.Now()
 	index := b.add(ctx, c)
-	if alone := len(b.calls) == 1; q.ready() && (alone || b.canSend(ctx, q.limits.MinTimeout)) {
+	now := time.Now()
+	if index > 0 || len(q.inFlight) > 0 {
+		q.overlapAt = now
+	}
+	if index == 0 && now.Sub(q.overlapAt) < overlapMemory && q.limits.FullSize > 1 && q.ready() {
+		q.yield(b)
+		now = time.Now()
+	}
+	if !b.sent && q.ready() && (len(b.calls) == 1 || b.canSend(ctx, q.limits.MinTimeout)) {
+		alone := len(b.calls) == 1
 		q.markSent(now)
 		q.mu.Unlock()
 		if alone {
@@ -109,6 +123,21 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C) (pending <-chan struct{}, e
 			return q.cancel(ctx, b, index)
 		}
 	}
+}
+
+// overlapMemory is how long after two calls have overlapped a caller expects others. A single caller never yields.
+const overlapMemory = 10 * time.Millisecond
+
+// yield lets the goroutines that are ready to run add their calls to b. Callers tend to wake up together, and would
+// otherwise each send a batch. A timer would make them wait even on an idle machine. The caller holds mu, which is
+// released meanwhile.
+func (q *Batcher[K, C]) yield(b *batch[C]) {
+	lazyChan(&b.wake) // Another caller may fill the batch and send it.
+	b.yielding = true
+	q.mu.Unlock()
+	runtime.Gosched()
+	q.mu.Lock()
+	b.yielding = false
 }
 
 // waitForKey blocks until no batch in flight has a call with the key. The caller holds mu, which
@@ -160,15 +189,15 @@ func (q *Batcher[K, C]) cancel(ctx context.Context, b *batch[C], index int) (pen
 
 // ready reports whether the next batch may go now, given its size and the batches in flight. The caller holds mu.
 func (q *Batcher[K, C]) ready() bool {
-	if q.distance.far && len(q.inFlight) < q.limits.MaxDistant {
-		return true
-	}
 	busy := len(q.inFlight) - q.slow
 	full := len(q.next.calls) >= q.limits.FullSize
-	if q.slow >= q.limits.MaxSlow || busy >= q.limits.MaxInFlight {
+	if q.next.yielding && !full {
 		return false
 	}
-	return full || busy == 0
+	if q.slow < q.limits.MaxSlow && busy < q.limits.MaxInFlight && (full || busy == 0) {
+		return true
+	}
+	return q.distance.far && q.limits.MaxDistant != nil && len(q.inFlight) < q.limits.MaxDistant()
 }
 
 // dispatch wakes one of the goroutines that wait for the next batch, so that it sends the batch if that is ready.

@@ -5,6 +5,7 @@ package batcher_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -173,5 +174,74 @@ func TestBatchesInFlightAreLimitedWhenNoneReturns(t *testing.T) {
 			t.Errorf("got %d groups on their way, want %d", got, limits.MaxSlow)
 		}
 		all.Wait()
+	})
+}
+
+func TestOnlyCallsToADistantServerDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
+	const near, far = 100 * time.Microsecond, time.Millisecond
+	trips := func(n int, took ...time.Duration) []time.Duration { return slices.Repeat(took, n) }
+	for name, c := range map[string]struct {
+		history    []time.Duration
+		pool, want int
+	}{
+		"near":                   {trips(20, near), 20, 1},
+		"distant":                {trips(20, far), 20, 10},
+		"a small pool":           {trips(20, far), 3, 1},
+		"a pool without a limit": {trips(20, far), 0, 16},
+		"near and busy":          {trips(4, append(trips(1, near), trips(500, far)...)...), 20, 1},
+		"near, after an outage":  {trips(1, near, time.Minute, time.Minute), 20, 1},
+		"has moved away":         {append(trips(20, near), trips(1000, far)...), 20, 10},
+		"has come near":          {append(trips(1000, far), near), 20, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var s server
+				limits := limits
+				limits.FullSize = 100
+				limits.MaxDistant = func() int { return batcher.PoolShare(c.pool) }
+				l := batcher.New[string](limits, &batcher.Tasks{}, nil, s.send)
+				for _, took := range c.history {
+					l.Do(t.Context(), &request{took: took})
+				}
+				for range 20 {
+					occupied(t, l, time.Hour)
+				}
+				if got := len(s.sent()) - len(c.history); got != c.want {
+					t.Errorf("got %d batches in flight, want %d", got, c.want)
+				}
+				time.Sleep(time.Minute)
+				if got, want := len(s.sent())-len(c.history), max(c.want, limits.MaxSlow); got != want {
+					t.Errorf("while the server is silent: got %d batches in flight, want %d", got, want)
+				}
+				time.Sleep(2 * time.Hour)
+			})
+		})
+	}
+}
+
+func TestCallersThatWakeUpTogetherShareBatchesToADistantServer(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		const callers, rounds = 8, 200
+		var s server
+		limits := limits
+		limits.MaxDistant = func() int { return callers }
+		l := batcher.New[string](limits, &batcher.Tasks{}, nil, s.send)
+		var all sync.WaitGroup
+		for range callers {
+			all.Go(func() {
+				for range rounds {
+					r := &request{took: time.Millisecond}
+					if _, err := l.Do(context.Background(), r); err != nil || !r.done {
+						t.Errorf("got %v and executed = %v", err, r.done)
+					}
+				}
+			})
+		}
+		all.Wait()
+		if got := len(s.sent()); got > callers*rounds*3/4 {
+			t.Errorf("got %d batches for %d calls, want them to share", got, callers*rounds)
+		}
 	})
 }

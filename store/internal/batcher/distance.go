@@ -3,9 +3,9 @@ package batcher
 import "time"
 
 // A server is distant if none of its last minSamples round trips, and none within the last window, was quicker than
-// nearRoundTrip. Only the quickest counts, because load makes the round trips to a near server slow, too.
+// NearRoundTrip. Only the quickest counts, because load makes the round trips to a near server slow, too.
 const (
-	nearRoundTrip = 400 * time.Microsecond
+	NearRoundTrip = 400 * time.Microsecond
 	minSamples    = 8
 	window        = time.Second
 )
@@ -18,10 +18,20 @@ type distance struct {
 }
 
 func (d *distance) observe(sent, answered time.Time) {
-	if answered.Sub(sent) < nearRoundTrip {
+	if answered.Sub(sent) < NearRoundTrip {
 		*d = distance{lastQuick: answered}
 		return
 	}
 	d.samples = min(d.samples+1, minSamples)
 	d.far = d.samples == minSamples && answered.Sub(d.lastQuick) >= window
+}
+
+// PoolShare returns how many connections of the user's pool the batches to a distant server may take: half of them,
+// and at most 16. A size of 0 means that the pool has no limit.
+func PoolShare(size int) int {
+	const most = 16
+	if size <= 0 {
+		return most
+	}
+	return min(size/2, most)
 }

@@ -79,9 +79,10 @@ type serverBatchers struct {
 
 func (c *Client) newBatcher() *cmdBatcher {
 	limits := batcher.Limits{
-		MaxInFlight: 2, FullSize: 16, MaxDistant: 8,
+		MaxInFlight: 2, FullSize: 16,
 		SlowAfter: 20 * time.Millisecond, MaxSlow: 8, // A slow connection must not block the others.
 		MinTimeout: c.settings.timeout,
+		MaxDistant: func() int { return batcher.PoolShare(c.settings.poolSize) },
 	}
 	return batcher.New[string](limits, &c.background, nil, c.sendBatch)
 }

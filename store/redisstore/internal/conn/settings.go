@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -18,6 +19,7 @@ type clientSettings struct {
 	retries                int
 	minBackoff, maxBackoff time.Duration
 	readsFromReplicas      bool
+	poolSize               int // the most connections to one server
 
 	// The following two fields are computed by [clientSettings.fitted].
 	timeout    time.Duration // how long one try waits for its answer
@@ -38,6 +40,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries:    o.MaxRetries,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
+			poolSize: min(o.PoolSize, cmp.Or(o.MaxActiveConns, o.PoolSize)),
 		}, nil
 	case interface{ Options() *redis.ClusterOptions }:
 		o := c.Options()
@@ -46,6 +49,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries:    o.MaxRedirects,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
+			poolSize:          min(o.PoolSize, cmp.Or(o.MaxActiveConns, o.PoolSize)),
 			readsFromReplicas: o.ReadOnly || o.RouteByLatency || o.RouteRandomly,
 		}, nil
 	case interface{ Options() *redis.RingOptions }:
