@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
@@ -147,7 +148,10 @@ func (c *Client) sendInBackground(ctx context.Context, client processor, cmds []
 		wrappers[i] = expiringCmd{cmd, try.Done()}
 		wrapped[i] = &wrappers[i]
 	}
-	err := c.background.Await(try, func() { process(try, client, wrapped) })
+	err := c.background.Await(try, func() {
+		pool.Stack()
+		process(try, client, wrapped)
+	})
 	if err == nil || endsAtDeadline {
 		return err
 	}
