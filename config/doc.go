@@ -155,7 +155,7 @@
 //	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
 //
 //	store.sweep.enabled  true  delete expired records; with mysql and sqlite
-//	store.sweep.batch    5000  records examined at a time, 1 to 10000
+//	store.sweep.batch    5000  most records examined at a time, 1 to 10000
 //
 //	defaults.lease              30s          how long a key stays blocked when its consumer dies
 //	defaults.max_consume_time   10m          time limit for one run of the handler

@@ -7,7 +7,7 @@ import (
 // Sweep is the section for deleting expired records from a database.
 type Sweep struct {
 	Enabled bool `yaml:"enabled"`
-	Batch   int  `yaml:"batch"` // records examined at a time
+	Batch   int  `yaml:"batch"` // most records examined at a time
 }
 
 func (s Sweep) check(r *report) {

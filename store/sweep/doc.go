@@ -9,4 +9,7 @@
 // that a pass lasts as long as it takes for a seventh of the records to expire or to be added. So it reads about seven
 // records for each that it removes, whatever the retention and the message rate are. When nothing expires, it slows
 // down to 1,000 records a second.
+//
+// The first pass, and a pass that is late, have a speed limit, so that they do not delay the consumers. The limit rises
+// with the backlog of expired records that the pass finds.
 package sweep

@@ -18,6 +18,9 @@ const callTimeout = 10 * time.Second
 // minPause is the shortest pause after a whole batch. It makes Options.Batch a limit for the speed.
 const minPause = 10 * time.Millisecond
 
+// stepsPerSecond divides the speed limit into steps. Many short steps delay the consumers less than a few long ones.
+const stepsPerSecond = 30
+
 // Loop removes the expired records of one store. Its methods are safe for concurrent
 // use.
 type Loop struct {
@@ -33,6 +36,7 @@ type Loop struct {
 	behind   bool // the warning about the lag was logged
 	syncedAt time.Time
 	syncErr  error
+	needed   int // the step size that reaches the speed limit if steps take as long as the latest one
 
 	mu    sync.Mutex // guards the fields below; only Run changes them
 	pass  pass
@@ -100,23 +104,30 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 		l.record(ctx, 0, nil) // Failures of this loop no longer matter.
 		return syncEvery
 	}
-	if wait := time.Until(l.pass.due(l.options)); wait > 0 && !l.pass.foundBacklog() {
+	if wait := time.Until(l.pass.due(l.options)); wait > 0 && l.pass.backlog() == 0 {
 		return min(wait, syncEvery)
 	}
-	result, err := l.step(ctx)
+	began := time.Now()
+	size := min(l.options.Batch, max(l.needed, int(l.pass.speedLimit()/stepsPerSecond)))
+	result, err := l.step(ctx, size)
 	failures := l.record(ctx, result.Removed, err)
 	if failures > 0 {
 		return sleep.Jitter(retry.Backoff(failures-1, firstRetryDelay, syncEvery))
 	}
+	took := time.Since(began)
+	shortest := l.pass.shortestStep(result)
+	l.needed = int(time.Duration(size) * took / max(shortest, time.Second/stepsPerSecond))
 	// Shorten the pause if the store has examined less than a batch, so that such a store is swept as fast as others.
-	return min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))
+	pause := min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))
+	pause = max(pause, shortest-took)
+	return min(pause, syncEvery)
 }
 
-// step examines one batch of records.
-func (l *Loop) step(ctx context.Context) (store.SweepResult, error) {
+// step examines up to size records of each database.
+func (l *Loop) step(ctx context.Context, size int) (store.SweepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	result, err := l.sweeper.Sweep(ctx, l.pass.After, l.options.Batch)
+	result, err := l.sweeper.Sweep(ctx, l.pass.After, size)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil || result.Next != "" { // Otherwise the same records are examined again.

@@ -172,11 +172,67 @@ func TestAQuietTableIsReadSlowlyAndItsBacklogIsRemovedQuickly(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		b.change(func() { b.retention = time.Second })
-		time.Sleep(time.Minute) // A quiet pass takes 50 minutes.
+		time.Sleep(7 * time.Minute) // A quiet pass takes 50 minutes.
 		if _, _, left := b.counts(); left > 0 {
 			t.Errorf("%d expired records are left, want none", left)
 		}
 	})
+}
+
+func TestTheSweeperNeverWorksInBursts(t *testing.T) {
+	for name, c := range map[string]struct{ swept, unswept time.Duration }{
+		"in the first pass of a full table": {0, 65 * time.Minute},
+		"when the first records expire":     {50 * time.Minute, 0},
+		"after a pause of all processes":    {80 * time.Minute, 5 * time.Minute},
+	} {
+		for _, random := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, random keys %v", name, random), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					b := newTable(t, 1000, time.Hour, random)
+					if c.swept > 0 {
+						_, stop := start(t, b, sweep.Options{})
+						time.Sleep(c.swept)
+						stop()
+					}
+					time.Sleep(c.unswept)
+					start(t, b, sweep.Options{})
+					for range 180 {
+						examinedBefore, removedBefore, _ := b.counts()
+						time.Sleep(5 * time.Second)
+						examined, removed, _ := b.counts()
+						reads := (examined - examinedBefore) / 5
+						removals := (removed - removedBefore) / 5
+						if reads > 60_000 || removals > 6000 {
+							t.Fatalf("got %d reads and %d removals a second, want at most 60000 and 6000", reads, removals)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestShortLivedProcessesCatchUpWithAFullTable(t *testing.T) {
+	for _, rate := range []float64{1000, 15_000} {
+		for _, random := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%v a second, random keys %v", rate, random), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					b := newTable(t, rate, 10*time.Minute, random)
+					time.Sleep(2 * b.retention)
+					runOne := func(d time.Duration) *sweep.Loop {
+						l, stop := start(t, b, sweep.Options{})
+						defer stop()
+						time.Sleep(d)
+						return l
+					}
+					for time.Since(b.began) < 5*b.retention {
+						runOne(5 * time.Second)
+					}
+					wantKeptUp(t, b, rate, runOne)
+				})
+			})
+		}
+	}
 }
 
 func TestALoopRunsOnceAtATime(t *testing.T) {

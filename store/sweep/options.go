@@ -12,8 +12,9 @@ import (
 
 // Options limit how much a [Loop] works. The zero value works.
 type Options struct {
-	// Batch is how many records of each database are examined at a time, 1 to 10,000; default 5,000. Lower it if
-	// batches time out, or to limit the speed: at most 100 batches are examined in a second.
+	// Batch is the most records of each database that are examined at a time, 1 to 10,000; default 5,000. The loop
+	// takes only 1,000 while that is fast enough. Lower it if batches time out, or to limit the speed: at most 100
+	// times as many records are examined in a second.
 	Batch int
 
 	// Every is the shortest time that is planned for a pass through all records, 1 ms to 24 h; default 10 s. For a

@@ -24,6 +24,16 @@ const (
 	// quiet night, because the records of the previous day begin to expire in the morning.
 	maxSlowdown = 1.3
 
+	// baseSpeed is the work per second, in examined records, that a pass may always do. It is about twice the work
+	// that 1,000 messages a second cause.
+	baseSpeed = 30_000
+
+	// catchUpFactor is how much faster than planned a pass may run when it is late.
+	catchUpFactor = 2
+
+	// backlogPerSpeedup is the backlog that doubles the speed limit. Twice that backlog triples it, and so on.
+	backlogPerSpeedup = 500_000
+
 	// longestFirstPass is how long the first pass may take at most before it has a lag. It never ends if records are
 	// added faster than they are examined.
 	longestFirstPass = 8 * time.Hour
@@ -41,7 +51,7 @@ type pass struct {
 	After  string        // where the next step starts
 	Done   counts        // so far
 	Last   counts        // of the pass before, which this one is expected to resemble
-	Period time.Duration // the planned duration; zero for the first pass, which does not pause
+	Period time.Duration // the planned duration; zero for the first pass, which runs at the speed limit
 	began  time.Time
 }
 
@@ -69,9 +79,25 @@ func (p *pass) lag(o Options) time.Duration {
 	return max(0, time.Since(p.due(o))-allowed)
 }
 
-// foundBacklog reports whether far more records have expired than the plan expected.
-func (p *pass) foundBacklog() bool {
-	return p.Done.Removed > 2*p.Last.Removed && p.Done.Removed > p.Done.Examined/5
+// backlog returns how many records the pass has removed beyond the most that its plan allows for.
+func (p *pass) backlog() int64 {
+	return max(0, p.Done.Removed-max(2*p.Last.Removed, p.Done.Examined/5))
+}
+
+// speedLimit returns the most work per second, in examined records. It protects the consumers from a pass that has
+// no plan, is late or has found a backlog. It rises with the backlog, so that the loop overtakes any rate of expiry.
+func (p *pass) speedLimit() float64 {
+	limit := float64(baseSpeed)
+	if p.Period > 0 {
+		limit = max(limit, catchUpFactor*p.Last.cost()/p.Period.Seconds())
+	}
+	return limit * (1 + float64(p.backlog())/backlogPerSpeedup)
+}
+
+// shortestStep returns the least time from the start of a step with this result to the start of the next one.
+func (p *pass) shortestStep(r store.SweepResult) time.Duration {
+	work := counts{int64(r.Examined), int64(r.Removed)}.cost()
+	return time.Duration(work / p.speedLimit() * float64(time.Second))
 }
 
 // next plans the pass that follows this one. Added records count like removed ones, because they show the rate of a
@@ -79,11 +105,14 @@ func (p *pass) foundBacklog() bool {
 func (p *pass) next(o Options) pass {
 	took := time.Since(p.began)
 	kept := float64(p.Done.kept())
-	period := float64(max(2*took, time.Minute)) // One pass is not enough to measure a rate.
+	period := float64(max(took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
 		length := float64(max(took, p.Period, o.Every))
-		changed := max(p.Done.Removed, p.Done.Examined-p.Last.kept(), 1)
-		period = min(length*kept/passesPerRetention/float64(changed), max(maxSlowdown*length, float64(time.Minute)))
+		// The removals of a pass also depend on the length of the pass before, so only their mean is steady.
+		removalRate := float64(max((p.Done.Removed+p.Last.Removed)/2, 1)) / length
+		growthRate := float64(p.Done.Examined-p.Last.kept()) / float64(max(took, o.Every))
+		period = kept / passesPerRetention / max(removalRate, growthRate)
+		period = min(period, max(maxSlowdown*length, float64(time.Minute)))
 	}
 	period = min(period, kept*float64(slowestPace))
 	return pass{Last: p.Done, Period: max(time.Duration(period), 1), began: time.Now()}
