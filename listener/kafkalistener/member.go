@@ -178,16 +178,18 @@ func (s *session) id(topic string) string {
 	return s.ids[topic]
 }
 
-// verify checks that a topic was not recreated since the client subscribed to it, and returns the cluster ID.
-func (s *session) verify(ctx context.Context, topic string) (cluster string, _ error) {
-	found, err := describe(ctx, s.admin, topic)
+// verify checks that no topic was recreated since the client subscribed to it, and returns the cluster ID.
+func (s *session) verify(ctx context.Context, topics ...string) (cluster string, _ error) {
+	found, err := describe(ctx, s.admin, topics...)
 	err = cmp.Or(err, found.Topics.Error())
 	if err != nil {
 		return "", err
 	}
-	if found.Topics[topic].ID.String() != s.id(topic) {
-		s.end(errRecreated)
-		return "", errRecreated
+	for _, topic := range topics {
+		if found.Topics[topic].ID.String() != s.id(topic) {
+			s.end(errRecreated)
+			return "", errRecreated
+		}
 	}
 	return found.Cluster, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 )
@@ -22,9 +23,8 @@ type offsets = map[string]map[int32]kgo.Offset
 // initOffsets sets the start offset of each newly assigned partition that has no committed offset. After an error
 // the client joins the group again.
 func (s *session) initOffsets(ctx context.Context, assigned offsets) (offsets, error) {
-	for topic, partitions := range assigned {
-		err := s.initTopicOffsets(ctx, topic, partitions)
-		if err != nil {
+	if len(assigned) > 0 {
+		if err := s.initTopics(ctx, assigned); err != nil {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}
@@ -32,15 +32,22 @@ func (s *session) initOffsets(ctx context.Context, assigned offsets) (offsets, e
 	return assigned, nil
 }
 
-func (s *session) initTopicOffsets(ctx context.Context, topic string, assigned map[int32]kgo.Offset) error {
-	cluster, err := s.verify(ctx, topic)
-	if err == nil && slices.Contains(slices.Collect(maps.Values(assigned)), kgo.NewOffset().AtStart()) {
-		err = s.commitFirstOffsets(ctx, cluster, topic, assigned)
+func (s *session) initTopics(ctx context.Context, assigned offsets) error {
+	topics := slices.Collect(maps.Keys(assigned))
+	cluster, err := s.verify(ctx, topics...)
+	if err != nil {
+		return err
 	}
-	if err == nil {
+	return parallel.Each(len(topics), func(i int) error {
+		topic := topics[i]
+		if slices.Contains(slices.Collect(maps.Values(assigned[topic])), kgo.NewOffset().AtStart()) {
+			if err := s.commitFirstOffsets(ctx, cluster, topic, assigned[topic]); err != nil {
+				return err
+			}
+		}
 		s.history.save(ctx, cluster, topic, s.id(topic))
-	}
-	return err
+		return nil
+	})
 }
 
 // commitFirstOffsets fills in and commits the offsets that are missing. If the group has none for the topic,

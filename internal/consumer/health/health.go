@@ -79,7 +79,8 @@ type Reporter struct {
 	saving  sync.Mutex                // guards unsaved, and is held while the store is called
 	unsaved map[string]store.Metadata // metadata that the store has not taken yet, by group and name
 
-	mu        sync.Mutex // guards the fields below
+	mu        sync.Mutex       // guards the fields below
+	queued    []store.Metadata // metadata whose callers wait for the mutex saving; the first of them writes it all
 	resets    int64
 	offsets   int64
 	lastReset time.Time

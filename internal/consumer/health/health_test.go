@@ -3,10 +3,12 @@ package health_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
@@ -64,5 +66,37 @@ func TestTheAlertsAboutBrokersUseGaugesThatExist(t *testing.T) {
 		if !slices.ContainsFunc(gauges, func(g store.Gauge) bool { return g.Name == string(name[1]) }) {
 			t.Errorf("no gauge is called %s", name[1])
 		}
+	}
+}
+
+// counting counts the reads of metadata.
+type counting struct {
+	*memstore.Store
+	reads int
+}
+
+func (s *counting) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	s.reads++
+	return s.Store.GetMetadata(ctx, groups)
+}
+
+func TestTheKeySettingsOfManyTopicsAreReadTogether(t *testing.T) {
+	memory, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &counting{Store: memory}
+	r := health.NewReporter("billing", "billing", s, slog.Default())
+	before := r.ProtectKeys(s, func(string) health.KeySetting { return health.KeySetting{Name: "keys"} })
+	before.Claim(t.Context(), []store.Claim{{Key: store.Key{Topic: "t99"}}})
+	r.ProtectKeys(s, func(string) health.KeySetting { return health.KeySetting{Name: "json:id"} })
+	var topics []string
+	for i := range 256 {
+		topics = append(topics, fmt.Sprint("t", i))
+	}
+	s.reads = 0
+	got := fmt.Sprint(r.CheckKeys(t.Context(), topics...))
+	if s.reads > 3 || !strings.HasPrefix(got, "topic t99:") || strings.Contains(got, "\n") {
+		t.Errorf("got %s after %d reads, want a conflict only for t99 after 3", got, s.reads)
 	}
 }

@@ -57,10 +57,13 @@ func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
 	if r.metadata == nil || len(entries) == 0 {
 		return
 	}
+	r.mu.Lock()
+	r.queued = append(r.queued, entries...)
+	r.mu.Unlock()
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	failing := len(r.unsaved) > 0
-	for _, n := range entries {
+	for _, n := range r.takeQueued() {
 		r.unsaved[n.Group+" "+n.Name] = n
 	}
 	if failing { // Flush will write the entries, so that callers do not all wait for a store that is down.
@@ -72,17 +75,26 @@ func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
 	}
 }
 
+func (r *Reporter) takeQueued() []store.Metadata {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	queued := r.queued
+	r.queued = nil
+	return queued
+}
+
 // Flush saves the resets and histories that the store has not taken yet. Call it every few seconds.
 func (r *Reporter) Flush(ctx context.Context) {
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	if len(r.unsaved) > 0 {
-		_ = r.flush(ctx) // save has logged the first error
-	}
+	_ = r.flush(ctx) // save has logged the first error
 }
 
 // flush writes all unsaved metadata to the store. The caller must hold the mutex saving.
 func (r *Reporter) flush(ctx context.Context) error {
+	if len(r.unsaved) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	err := r.metadata.PutMetadata(ctx, slices.Collect(maps.Values(r.unsaved)))

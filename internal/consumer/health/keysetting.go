@@ -124,6 +124,12 @@ func (k *topicKey) compare(ctx context.Context, from store.Monitor) error {
 	if err != nil {
 		return err
 	}
+	return k.compareWith(entries)
+}
+
+// compareWith is like compare, for entries that were read already. It ignores those of other topics.
+func (k *topicKey) compareWith(entries []store.Metadata) error {
+	entries = slices.DeleteFunc(slices.Clone(entries), func(n store.Metadata) bool { return n.Group != k.metadataGroup })
 	all := make([]KeySetting, len(entries))
 	others := []string(nil)
 	for i, n := range entries {

@@ -1,11 +1,13 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +16,9 @@ import (
 
 // cacheTimeout limits each call to the cache. It is short because consumers must go on when the cache is down.
 const cacheTimeout = 100 * time.Millisecond
+
+// topicsPerRead is how many key settings CheckKeys reads with one call. It keeps the call well within cacheTimeout.
+const topicsPerRead = 100
 
 // keyStore wraps a store to catch a changed key function, which would let duplicates through. It fails a topic's
 // claims until it has saved how the topic's keys are built and found no conflict with earlier consumers.
@@ -57,21 +62,40 @@ func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	var errs []error
+	distinct := slices.Compact(slices.Sorted(slices.Values(topics)))
+	for part := range slices.Chunk(distinct, topicsPerRead) {
+		errs = append(errs, r.keys.check(ctx, part))
+	}
+	return errors.Join(errs...)
+}
+
+// check does the work of CheckKeys with one read of the store and one of the cache.
+func (s *keyStore) check(ctx context.Context, topics []string) error {
+	var keys []*topicKey
+	var groups []string
 	for _, topic := range topics {
-		k := r.keys.topic(topic)
-		if k.Name == "" {
-			continue
+		if k := s.topic(topic); k.Name != "" {
+			keys = append(keys, k)
+			groups = append(groups, k.metadataGroup)
 		}
-		err := k.compare(ctx, r.keys.metadata)
-		if err == nil {
-			err = r.keys.renewInCache(ctx, k, false)
-		}
-		if errors.Is(err, errKeyChanged) {
-			errs = append(errs, err)
-		} else if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
-			return fmt.Errorf("the key setting cannot be compared with the store's metadata; "+
-				"a Redis user needs +hset +hgetall, and MySQL the tables of Migrate: %w", err)
-		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	saved, err := s.metadata.GetMetadata(ctx, groups)
+	if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
+		return fmt.Errorf("the key setting cannot be compared with the store's metadata; "+
+			"a Redis user needs +hset +hgetall, and MySQL the tables of Migrate: %w", err)
+	}
+	var cached []store.Metadata
+	if err == nil && s.cache != nil {
+		ctx, cancel := context.WithTimeout(ctx, cacheTimeout)
+		defer cancel()
+		cached, _ = s.cache.GetMetadata(ctx, groups) // A cache that is down must not stop the consumer.
+	}
+	var errs []error
+	for _, k := range keys {
+		errs = append(errs, cmp.Or(k.compareWith(saved), k.compareWith(cached)))
 	}
 	return errors.Join(errs...)
 }
@@ -137,7 +161,7 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	compare := func() error { return k.compare(ctx, s.metadata) }
 	steps := []func() error{
 		compare,
-		func() error { return s.renewInCache(ctx, k, true) },
+		func() error { return s.renewInCache(ctx, k) },
 		func() error {
 			k.began = time.Now()
 			return k.register(ctx, s.metadata, max(k.Policy.Retention, k.Policy.AttemptRetention))
@@ -164,8 +188,8 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 }
 
 // renewInCache returns an error if the cache holds keys of this topic that were built in an incompatible way.
-// Otherwise, if register is set, it saves there how we build them. It ignores a cache that is down.
-func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, register bool) error {
+// Otherwise it saves there how we build them. It ignores a cache that is down.
+func (s *keyStore) renewInCache(ctx context.Context, k *topicKey) error {
 	if s.cache == nil {
 		return nil
 	}
@@ -175,7 +199,7 @@ func (s *keyStore) renewInCache(ctx context.Context, k *topicKey, register bool)
 	if errors.Is(err, errKeyChanged) {
 		return err
 	}
-	if err == nil && register {
+	if err == nil {
 		_ = k.register(ctx, s.cache, s.cacheRetention) // The next renewal tries again.
 	}
 	return nil
