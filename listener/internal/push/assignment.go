@@ -64,16 +64,21 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 	})
 }
 
-// on returns the readable queues of one topic on one broker that are assigned to this consumer.
-func (a *assignment) on(s rmq.QueueSet) (queues []primitive.MessageQueue) {
+// of returns the queues of a topic that are assigned to this consumer.
+func (a *assignment) of(topic string) (queues []primitive.MessageQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, q := range a.own[s.Topic] {
-		if q.BrokerName == s.Broker && q.QueueId < s.Read {
-			queues = append(queues, *q)
-		}
+	for _, q := range a.own[topic] {
+		queues = append(queues, *q)
 	}
 	return queues
+}
+
+// on returns the readable queues of one topic on one broker that are assigned to this consumer.
+func (a *assignment) on(s rmq.QueueSet) []primitive.MessageQueue {
+	return slices.DeleteFunc(a.of(s.Topic), func(q primitive.MessageQueue) bool {
+		return q.BrokerName != s.Broker || q.QueueId >= s.Read
+	})
 }
 
 // move schedules a change of the queue's consumer offset. It returns false if the same change was already pending.

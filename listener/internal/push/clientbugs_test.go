@@ -257,7 +257,8 @@ func TestClientMovesAnOffsetOutOfRange(t *testing.T) {
 	pushtest.SkipIfShort(t)
 	f := newFixture(t, "a")
 	f.commit(100)
-	f.start(succeed)
+	c := f.start(succeed)
+	pushtest.Eventually(t, "the queue is dropped", func() bool { return push.HasDroppedQueue(c) })
 	pushtest.Eventually(t, "the offset is behind the message", func() bool { return f.offset() == 1 })
 	f.wantNoCall()
 }

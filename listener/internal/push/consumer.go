@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -41,10 +44,14 @@ func (c *Consumer) Err() error { return c.err }
 // Client bug: the client ignores that option when a callback suspends its queue (TestClientIgnoresItsSuspendTime).
 func (c *Consumer) SuspendTime() time.Duration { return c.settings.SuspendCurrentQueueTimeMillis }
 
-// Observe remembers the broker timestamp of a delivered message if it has offset 0. Comparing it later reveals a
-// topic that was deleted and recreated, even between two polls.
+// Observe notes that the queue of a delivered message is active. It remembers the message's broker timestamp if it
+// has offset 0. Comparing that later reveals a topic that was deleted and recreated, even between two polls.
 func (c *Consumer) Observe(ctx context.Context, msg *primitive.MessageExt) {
-	if msg.QueueOffset == 0 && msg.Queue != nil && msg.Queue.Topic != "" {
+	if msg.Queue == nil || msg.Queue.Topic == "" {
+		return
+	}
+	c.monitor.activity.noteMessage(*msg.Queue)
+	if msg.QueueOffset == 0 {
 		c.monitor.remember(ctx, *msg.Queue, msg.StoreTimestamp)
 	}
 }
@@ -58,15 +65,7 @@ func (c *Consumer) Start(
 	if c.stopMonitor != nil || c.stopped {
 		return errors.New("the consumer was started or stopped before: make a new one, and call only Run, not its Start")
 	}
-	var names []string
-	for topic, selector := range topics {
-		name := rmq.InNamespace(c.settings.Namespace, topic)
-		if err := c.prepare(ctx, name, selector); err != nil {
-			return err
-		}
-		names = append(names, name)
-	}
-	if err := c.prepareRetries(ctx, names); err != nil {
+	if err := c.prepareAll(ctx, topics); err != nil {
 		return err
 	}
 	if err := push.Start(); err != nil {
@@ -74,11 +73,8 @@ func (c *Consumer) Start(
 		return fmt.Errorf("%w; the client cannot start twice, so make a new consumer", err)
 	}
 	c.push = push
-	c.monitor.subscribed = func(topic string) bool {
-		all := Subscriptions(push)
-		_, subscribed := all[topic]
-		return subscribed || all == nil
-	}
+	c.monitor.client = push
+	c.monitor.activity.processQueues = processQueuesOf(push)
 	c.stopMonitor = c.monitor.start()
 	return nil
 }
@@ -94,7 +90,7 @@ func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector
 	if err := c.brokers.Health.CheckKeys(context.Background(), topic); err != nil {
 		return err
 	}
-	return c.prepare(context.Background(), rmq.InNamespace(c.settings.Namespace, topic), selector)
+	return c.prepareLater(rmq.InNamespace(c.settings.Namespace, topic), selector)
 }
 
 // Shutdown stops the push consumer, and then the offset monitor. The monitor goes last because the consumer's final
@@ -161,7 +157,30 @@ func (c *Consumer) ensurePrepared(topic string) error {
 	if c.stopMonitor == nil {
 		c.stopMonitor = c.monitor.start()
 	}
-	return c.prepare(context.Background(), topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
+	return c.prepareLater(topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
+}
+
+// prepareAll prepares the topics of a start, and then the retry topic. The names have no namespace.
+func (c *Consumer) prepareAll(ctx context.Context, topics map[string]consumer.MessageSelector) error {
+	brokers := c.brokers.ForStart()
+	defer brokers.Pool.Close()
+	names := slices.Sorted(maps.Keys(topics))
+	qualified := make([]string, len(names))
+	err := parallel.Each(len(names), func(i int) error {
+		qualified[i] = rmq.InNamespace(c.settings.Namespace, names[i])
+		return c.prepare(ctx, brokers, qualified[i], topics[names[i]])
+	})
+	if err != nil {
+		return err
+	}
+	return c.prepareRetries(ctx, brokers, qualified)
+}
+
+// prepareLater prepares a topic of a consumer that is already running.
+func (c *Consumer) prepareLater(topic string, selector consumer.MessageSelector) error {
+	brokers := c.brokers.ForStart()
+	defer brokers.Pool.Close()
+	return c.prepare(context.Background(), brokers, topic, selector)
 }
 
 // prepare gives the group a valid offset in every queue of a topic, checks that the brokers support the selector,
@@ -169,13 +188,15 @@ func (c *Consumer) ensurePrepared(topic string) error {
 //
 // Client bug: with ConsumeFromLastOffset it skips the messages of every queue without an offset, also of a queue that
 // was added to a topic that the group consumes (TestClientSkipsTheMessagesOfANewQueue).
-func (c *Consumer) prepare(ctx context.Context, topic string, selector consumer.MessageSelector) error {
+func (c *Consumer) prepare(
+	ctx context.Context, brokers rmq.GroupClient, topic string, selector consumer.MessageSelector,
+) error {
 	if err := checkSelector(selector); err != nil {
 		return fmt.Errorf("topic %s: %w", topic, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	prepared, err := c.brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
+	prepared, err := brokers.PrepareOffsets(ctx, topic, c.settings.FromWhere == consumer.ConsumeFromLastOffset)
 	for _, r := range prepared.Resets {
 		c.brokers.Health.Reset(ctx, r)
 	}
@@ -184,7 +205,7 @@ func (c *Consumer) prepare(ctx context.Context, topic string, selector consumer.
 		c.brokers.Health.SaveFirstOffsets(ctx, name, prepared.FirstOffsets)
 	}
 	if err == nil {
-		err = c.brokers.CheckFilter(ctx, topic, selector)
+		err = brokers.CheckFilter(ctx, topic, selector)
 	}
 	if err == nil {
 		c.monitor.watch(topic, prepared)
@@ -200,15 +221,15 @@ const prepareTimeout = 30 * time.Second
 //
 // Client bug: the client's first heartbeat creates the retry topic, but it looks for that topic only every 30 seconds
 // (TestClientDoesNotLookUpAMissingRoute).
-func (c *Consumer) prepareRetries(ctx context.Context, topics []string) error {
+func (c *Consumer) prepareRetries(ctx context.Context, brokers rmq.GroupClient, topics []string) error {
 	creating, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
 	topic := rmq.RetryPrefix + c.brokers.Group
-	if err := c.brokers.CreateRetryTopic(creating, topics); err != nil {
+	if err := brokers.CreateRetryTopic(creating, topics); err != nil {
 		c.log.Warn("dedup: the retry topic could not be created, so the first retry can take a minute",
 			"topic", topic, "error", err)
 	}
-	err := c.prepare(ctx, topic, allTags)
+	err := c.prepare(ctx, brokers, topic, allTags)
 	if rmq.IsTopicMissing(err) {
 		c.monitor.watch(topic, rmq.Prepared{})
 		return nil

@@ -198,3 +198,18 @@ func TestOnlyAMessageAtOffsetZeroDatesItsQueue(t *testing.T) {
 		m.wantStoreTime(300)
 	})
 }
+
+func TestAStartWithManyTopicsSendsFewRequests(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		topics := map[string]consumer.MessageSelector{}
+		for _, name := range "abcdefghijklmnopqrst" {
+			topics[string(name)] = allTags
+			m.broker.put("shop%"+string(name), 1, fakeQueue{offset: 5, end: 9, storeTime: 100})
+		}
+		must(t, m.prepareAll(t.Context(), topics))
+		wantEqual(t, "requests for the group's settings", len(m.broker.received(remoting.GetGroup, "")), 1)
+		if got := m.broker.countRequests() / len(topics); got > 13 {
+			t.Errorf("got %d requests for each topic, want at most 13", got)
+		}
+	})
+}

@@ -201,6 +201,9 @@ func (b *fakeBroker) respond(code int, fields map[string]string) remoting.Comman
 		return number("offset", q.oldest)
 	case remoting.MaxOffset:
 		return number("offset", q.end)
+	case remoting.GetTopicStats: // Queue 0 is missing, like a queue that is not writable.
+		return remoting.Command{Body: fmt.Appendf(nil,
+			`{"offsetTable":{{"brokerName":"a","queueId":1}:{"maxOffset":%d,"minOffset":%d}}}`, queues[1].end, queues[1].oldest)}
 	case remoting.OldestStoreTime:
 		return number("timestamp", q.storeTime)
 	case remoting.UpdateOffset:
@@ -252,7 +255,20 @@ func (b *fakeBroker) received(request int, field string) (values []string) {
 	return values
 }
 
+// countRequests returns the number of requests since the last call.
+func (b *fakeBroker) countRequests() (n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, requests := range b.requests {
+		n += len(requests)
+	}
+	clear(b.requests)
+	return n
+}
+
 type subscription struct{ Topic, ExpType, SubString string }
+
+type clientState struct{ processQueueTable sync.Map }
 
 // fakeClient is a push consumer that only counts its starts and shutdowns.
 type fakeClient struct {
@@ -260,7 +276,8 @@ type fakeClient struct {
 	err               error // the result of Start and Shutdown
 	onShutdown        func()
 	starts, shutdowns int
-	subscriptions     sync.Map // of *subscription, by topic
+	subscriptions     sync.Map     // of *subscription, by topic
+	defaultConsumer   *clientState // nil hides the state of the queues, as a wrapper does
 }
 
 func (c *fakeClient) subscribe(topic, tags string) {

@@ -3,28 +3,34 @@ package push
 import (
 	"context"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 const (
-	// monitorInterval is how often offsets are checked. It is shorter than the 10 seconds after which the RocketMQ
-	// client silently moves an offset that is out of range.
+	// monitorInterval is how often the offsets of active queues are checked. It is shorter than the 10 seconds after
+	// which the RocketMQ client silently moves an offset that is out of range.
 	monitorInterval = 5 * time.Second
 	// monitorTimeout bounds a request, so that a broker which hangs does not hold up the check of the others.
 	monitorTimeout = 3 * time.Second
-	// recheckInterval is how long the monitor waits before it checks permissions and unreadable queues again. It
+	// pollsPerFullCheck makes the monitor check the permissions and the idle queues of a topic once a minute. It
 	// checks sooner after a problem or a change of the route.
-	recheckInterval = time.Minute
+	pollsPerFullCheck = 12
+	// searchInterval is how often the monitor looks for messages in unreadable queues while producers cannot write to
+	// such queues. It finds those of a queue that was added and removed between two checks.
+	searchInterval = 10 * time.Minute
 )
 
 // monitor polls the brokers while a consumer runs. It corrects out-of-range offsets in the queues assigned to this
@@ -34,31 +40,38 @@ const (
 // offset that the broker suggests. It only logs a warning, although that can skip messages
 // (TestClientMovesAnOffsetOutOfRange).
 type monitor struct {
-	brokers rmq.GroupClient
-	queues  *assignment
-	topics  sync.Map // of *topicState, by name
+	brokers  rmq.GroupClient
+	queues   *assignment
+	activity *activity
+	topics   sync.Map     // of *topicState, by name
+	watched  atomic.Int64 // how many topics were added
 
-	// subscribed reports whether the consumer still has a subscription to a topic. It may be nil.
-	subscribed func(topic string) bool
+	client any // the push consumer; nil if the user has started it
 }
 
-// topicState is what the offset monitor remembers of a topic between polls. Only the polling goroutine uses it.
+// topicState is what the offset monitor remembers of a topic between polls. Only the poll of that topic uses it.
 type topicState struct {
+	name     string
+	polls    int64                      // starts differently for each topic, to spread out the full checks
+	problems []*rmq.Problem             // of the latest check
 	masters  map[string]string          // the addresses of the master brokers, by broker name
 	markers  map[string]int64           // the group's start marker on each broker, as the latest poll saw it
-	checked  map[rmq.QueueSet]time.Time // when the permissions for these queues were last found correct
+	checked  map[rmq.QueueSet]time.Time // for queues without a problem: the latest search for unreadable messages
 	reported map[string]int64           // for each queue, the offset up to which deleted messages were already reported
 }
 
 func newMonitor(brokers rmq.GroupClient) *monitor {
 	brokers.Pool = new(remoting.Pool)
 	brokers.Timeout = monitorTimeout
-	return &monitor{brokers: brokers, queues: newAssignment()}
+	return &monitor{brokers: brokers, queues: newAssignment(), activity: newActivity()}
 }
 
 // watch adds a topic to those that the monitor polls. Call it after the topic's initial offsets are committed.
 func (m *monitor) watch(topic string, prepared rmq.Prepared) {
-	state := &topicState{map[string]string{}, map[string]int64{}, map[rmq.QueueSet]time.Time{}, map[string]int64{}}
+	state := &topicState{
+		name: topic, polls: 1 - m.watched.Add(1), masters: map[string]string{}, markers: map[string]int64{},
+		checked: map[rmq.QueueSet]time.Time{}, reported: map[string]int64{},
+	}
 	maps.Copy(state.masters, prepared.Masters)
 	m.topics.Store(topic, state)
 	for _, q := range prepared.Moves {
@@ -91,15 +104,16 @@ func (m *monitor) start() (stop func()) {
 }
 
 func (m *monitor) poll(ctx context.Context) {
+	topics := m.subscribedTopics()
+	_ = parallel.Each(len(topics), func(i int) error { // It fails only if the monitor is stopping.
+		m.pollTopic(ctx, topics[i])
+		return ctx.Err()
+	})
 	var findings []dedup.Finding
-	for topic, state := range m.topics.Range {
-		if m.subscribed != nil && !m.subscribed(topic.(string)) {
-			m.topics.Delete(topic)
-			continue
-		}
-		for _, p := range m.pollTopic(ctx, topic.(string), state.(*topicState)) {
+	for _, state := range topics {
+		for _, p := range state.problems {
 			// The next retry or heartbeat creates a retry topic that is missing.
-			if !rmq.IsTopicMissing(p) || !strings.HasPrefix(topic.(string), rmq.RetryPrefix) {
+			if !rmq.IsTopicMissing(p) || !strings.HasPrefix(state.name, rmq.RetryPrefix) {
 				findings = append(findings, p.Finding)
 			}
 		}
@@ -111,50 +125,87 @@ func (m *monitor) poll(ctx context.Context) {
 	}
 }
 
-func (m *monitor) pollTopic(ctx context.Context, topic string, state *topicState) []*rmq.Problem {
+// subscribedTopics returns the topics to poll, and forgets those whose subscription has ended.
+func (m *monitor) subscribedTopics() (topics []*topicState) {
+	subscriptions := Subscriptions(m.client)
+	for topic, state := range m.topics.Range {
+		if _, subscribed := subscriptions[topic.(string)]; subscribed || subscriptions == nil {
+			topics = append(topics, state.(*topicState))
+		} else {
+			m.topics.Delete(topic)
+		}
+	}
+	return topics
+}
+
+// pollTopic checks the route and the active queues of a topic. It sends no request if all queues are idle, unless
+// the topic has a problem or its full check is due.
+func (m *monitor) pollTopic(ctx context.Context, state *topicState) {
+	full := state.polls%pollsPerFullCheck == 0 || len(state.problems) > 0
+	state.polls++
+	active := slices.DeleteFunc(m.queues.of(state.name), m.activity.isIdle)
+	if !full && len(active) == 0 && m.activity.processQueues != nil {
+		return
+	}
 	before := maps.Clone(state.masters)
-	sets, err := m.brokers.QueueSets(ctx, topic)
-	all := m.brokers.RouteProblems(ctx, topic, state.masters, sets, err)
+	sets, err := m.brokers.QueueSets(ctx, state.name)
+	state.problems = m.brokers.RouteProblems(ctx, state.name, state.masters, sets, err)
 	for _, s := range sets {
 		if s.Master != "" {
 			state.masters[s.Broker] = s.Master
 		}
-		if p := m.pollQueues(ctx, s, state); p != nil {
-			all = append(all, p)
+		if p := m.pollQueues(ctx, s, state, active, full); p != nil {
+			delete(state.checked, s)
+			state.problems = append(state.problems, p)
 		}
 	}
 	if !maps.Equal(before, state.masters) {
-		m.brokers.SaveHistory(ctx, topic, rmq.History{Masters: state.masters})
+		m.brokers.SaveHistory(ctx, state.name, rmq.History{Masters: state.masters})
 	}
-	return all
 }
 
-func (m *monitor) pollQueues(ctx context.Context, s rmq.QueueSet, state *topicState) (found *rmq.Problem) {
-	if time.Since(state.checked[s]) > recheckInterval {
-		maps.DeleteFunc(state.checked, func(other rmq.QueueSet, _ time.Time) bool { return other.Broker == s.Broker })
-		found = m.brokers.CheckQueues(ctx, s)
-		if found == nil {
-			state.checked[s] = time.Now()
-		} else if found.Cause != nil {
-			return found
-		}
+// pollQueues checks the active queues on one broker. A full check covers the permissions and the idle queues, too.
+func (m *monitor) pollQueues(
+	ctx context.Context, s rmq.QueueSet, state *topicState, active []primitive.MessageQueue, full bool,
+) (found *rmq.Problem) {
+	if _, unchanged := state.checked[s]; full || !unchanged {
+		active = m.queues.on(s)
+		found = m.checkReadable(ctx, s, state)
 	}
-	if err := m.pollOffsets(ctx, s, state); err != nil {
-		delete(state.checked, s)
+	if found != nil && found.Cause != nil {
+		return found
+	}
+	if err := m.pollOffsets(ctx, s, state, active); err != nil {
 		return m.brokers.BrokerProblem(s, err)
 	}
 	return found
 }
 
-// pollOffsets checks the offsets of this consumer's queues on one broker. It also watches a dummy offset (see
+// checkReadable returns a problem if the group cannot read all messages of a topic on one broker.
+func (m *monitor) checkReadable(ctx context.Context, s rmq.QueueSet, state *topicState) *rmq.Problem {
+	if s.Readable && s.Write <= s.Read && time.Since(state.checked[s]) < searchInterval {
+		return m.brokers.CheckAccess(ctx, s)
+	}
+	maps.DeleteFunc(state.checked, func(other rmq.QueueSet, _ time.Time) bool { return other.Broker == s.Broker })
+	state.checked[s] = time.Now()
+	return m.brokers.CheckQueues(ctx, s)
+}
+
+// pollOffsets checks the offsets of the active queues on one broker. It also watches a dummy offset (see
 // rmq.GroupClient.Marker) that RocketMQ 5 deletes with the topic: a change suggests that the topic was recreated.
-func (m *monitor) pollOffsets(ctx context.Context, s rmq.QueueSet, state *topicState) error {
+func (m *monitor) pollOffsets(
+	ctx context.Context, s rmq.QueueSet, state *topicState, active []primitive.MessageQueue,
+) error {
 	marker, err := m.brokers.Marker(ctx, s)
 	if err != nil {
 		return err
 	}
+	suspect := marker != state.markers[s.Broker]
 	for _, q := range m.queues.on(s) {
-		if err := m.pollQueue(ctx, s, q, state, marker != state.markers[s.Broker]); err != nil {
+		if !suspect && !slices.Contains(active, q) {
+			continue
+		}
+		if err := m.pollQueue(ctx, s, q, state, suspect); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ package push
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,7 +199,7 @@ func TestPermissionsAreCheckedEveryMinuteAndAfterAProblem(t *testing.T) {
 		m.run()
 		m.client.subscriptions.Delete(retryTopic)
 		m.broker.respondWith(remoting.PullMessage, remoting.NoPermission)
-		for range 12 {
+		for range 11 {
 			m.wantPoll()
 		}
 		m.wantPoll(refused)
@@ -277,5 +278,80 @@ func TestAMasterThatVanishesBeforeTheFirstPollIsReported(t *testing.T) {
 		m.broker.respondWith(remoting.GetRoute, remoting.TopicNotExist)
 		m.broker.respondWith(remoting.PullMessage, hangUp)
 		m.wantPoll("the master of a does not answer")
+	})
+}
+
+// fakePulls is a queue in the client. Its pulls take 20 seconds, and are repeated after 3 while they fail.
+type fakePulls struct{ dropped, failing atomic.Bool }
+
+func (p *fakePulls) IsDroppd() bool { return p.dropped.Load() }
+
+func (p *fakePulls) LastPullTime() time.Time {
+	if p.failing.Load() {
+		return time.Now().Truncate(3 * time.Second)
+	}
+	return time.Now().Truncate(20 * time.Second)
+}
+
+var secondQueue = primitive.MessageQueue{Topic: ordersTopic, BrokerName: "a", QueueId: 1}
+
+// runIdle runs the member for a minute with a client that waits for messages, and returns the pulls of secondQueue.
+func (m *member) runIdle() *fakePulls {
+	pulls := new(fakePulls)
+	m.client.defaultConsumer = new(clientState)
+	m.client.defaultConsumer.processQueueTable.Store(primitive.MessageQueue{Topic: ordersTopic, BrokerName: "a"}, new(fakePulls))
+	m.client.defaultConsumer.processQueueTable.Store(secondQueue, pulls)
+	m.run()
+	m.client.subscriptions.Delete(retryTopic)
+	advance(time.Minute)
+	return pulls
+}
+
+func TestAnIdleTopicCostsLessThanHalfOfTheClientsOwnRequests(t *testing.T) {
+	// In a minute, the client sends 12 commits and 3 pulls for each queue, and 5 requests for the topic.
+	const clientPerMinute = 2*15 + 5
+	withMember(t, func(t *testing.T, m *member) {
+		m.runIdle()
+		m.broker.countRequests()
+		advance(20 * time.Minute)
+		if got := m.broker.countRequests() / 20; got > clientPerMinute/2 {
+			t.Errorf("got %d requests a minute, want at most %d", got, clientPerMinute/2)
+		}
+	})
+}
+
+func TestAnIdleQueueIsCheckedAfter(t *testing.T) {
+	for name, event := range map[string]func(*member, *fakePulls){
+		"a refused offset": func(_ *member, p *fakePulls) { p.dropped.Store(true) },
+		"a failed pull":    func(_ *member, p *fakePulls) { p.failing.Store(true) },
+		"a minute":         func(*member, *fakePulls) { advance(50 * time.Second) },
+		"the client has removed it": func(m *member, _ *fakePulls) {
+			m.client.defaultConsumer.processQueueTable.Delete(secondQueue)
+		},
+		"a message": func(m *member, _ *fakePulls) {
+			m.Observe(m.t.Context(), &primitive.MessageExt{Message: primitive.Message{Queue: &secondQueue}, QueueOffset: 5})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				pulls := m.runIdle()
+				m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 200})
+				m.wantPoll()
+				event(m, pulls)
+				m.wantPoll("cause=recreated")
+			})
+		})
+	}
+}
+
+func TestAnIdleTopicWithAProblemIsCheckedInEveryPoll(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.runIdle()
+		m.broker.put(ordersTopic, 2, fakeQueue{offset: 1, end: 4})
+		advance(searchInterval)
+		m.wantPoll("3 messages of shop%orders")
+		m.wantPoll()
+		m.broker.put(ordersTopic, 2, fakeQueue{offset: 4, end: 4})
+		m.wantPoll(recovered)
 	})
 }

@@ -94,7 +94,7 @@ func commitOffsets(c any) (err error) {
 	}
 	defer recoverUnsupported("commit the offsets", &err)
 	client := privateField(c, "defaultConsumer", "client")
-	assigned := pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
+	assigned := processQueuesOf(c)
 	mu := pointerTo[sync.RWMutex](privateField(c, "defaultConsumer", "storage", "mutex"))
 	mu.Lock()
 	defer mu.Unlock()

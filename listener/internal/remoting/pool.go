@@ -3,40 +3,72 @@ package remoting
 import (
 	"net"
 	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 )
 
-// Pool keeps one idle connection for each server. The zero Pool is empty, and a nil Pool keeps nothing. It is
+// maxIdleTime is how long a connection may be unused. A load balancer can drop an older one without a sign, and the
+// next request on it would time out.
+const maxIdleTime = 30 * time.Second
+
+type idleConn struct {
+	net.Conn
+	since time.Time
+}
+
+// Pool keeps a few idle connections for each server. The zero Pool is empty, and a nil Pool keeps nothing. It is
 // safe for concurrent use.
 type Pool struct {
-	idle sync.Map // of net.Conn, by address
+	mu   sync.Mutex            // guards idle
+	idle map[string][]idleConn // by address
 }
 
 // Close closes the idle connections.
 func (p *Pool) Close() {
-	p.idle.Range(func(addr, _ any) bool {
-		if conn := p.take(addr.(string)); conn != nil {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, conns := range p.idle {
+		for _, conn := range conns {
 			_ = conn.Close() // no data is waiting to be written
 		}
-		return true
-	})
+	}
+	clear(p.idle)
 }
 
-// take returns the idle connection to addr, or nil.
+// take returns the idle connection to addr that was used last, or nil.
 func (p *Pool) take(addr string) net.Conn {
 	if p == nil {
 		return nil
 	}
-	idle, _ := p.idle.LoadAndDelete(addr)
-	conn, _ := idle.(net.Conn)
-	return conn
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	conns := p.idle[addr]
+	for len(conns) > 0 && time.Since(conns[0].since) > maxIdleTime {
+		_ = conns[0].Close() // no data is waiting to be written
+		conns = conns[1:]
+	}
+	if len(conns) == 0 {
+		delete(p.idle, addr)
+		return nil
+	}
+	p.idle[addr] = conns[:len(conns)-1]
+	return conns[len(conns)-1].Conn
 }
 
-// put offers an idle connection to the pool. It returns false if the pool is nil or already has one for that
-// address.
+// put offers an idle connection to the pool. It returns false if the pool is nil or has enough for that address.
 func (p *Pool) put(addr string, conn net.Conn) bool {
 	if p == nil {
 		return false
 	}
-	_, full := p.idle.LoadOrStore(addr, conn)
-	return !full
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle[addr]) == parallel.Workers {
+		return false
+	}
+	if p.idle == nil {
+		p.idle = map[string][]idleConn{}
+	}
+	p.idle[addr] = append(p.idle[addr], idleConn{conn, time.Now()})
+	return true
 }

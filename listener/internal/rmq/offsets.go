@@ -95,9 +95,13 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
-	queues, err := g.startingQueues(ctx, sets, before)
-	if err != nil {
-		return done, fmt.Errorf("offsets of %s: %w", topic, err)
+	var queues []QueueState
+	for _, s := range sets {
+		more, err := g.startingQueues(ctx, s, before)
+		if err != nil {
+			return done, fmt.Errorf("offsets of %s: %w", topic, err)
+		}
+		queues = append(queues, more...)
 	}
 	first := noOffsets && !strings.HasPrefix(topic, RetryPrefix)
 	if first && fromLast {
@@ -129,7 +133,9 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 			now.StoreTimes[q.Queue] = q.StoreTime
 		}
 	}
-	g.SaveHistory(ctx, topic, now)
+	if len(now.StoreTimes) > 0 || before.Masters == nil || !maps.Equal(now.Masters, before.Masters) {
+		g.SaveHistory(ctx, topic, now)
+	}
 	done.Masters = now.Masters
 	return done, nil
 }
@@ -140,7 +146,7 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 func (g GroupClient) reachable(
 	ctx context.Context, topic string, known map[string]string,
 ) (sets []QueueSet, down, _ error) {
-	all, err := g.QueueSets(ctx, topic)
+	all, err := g.startingRoute(ctx, topic)
 	if err != nil {
 		return nil, nil, g.RouteProblems(ctx, topic, maps.Clone(known), nil, err)[0]
 	}
@@ -197,23 +203,6 @@ func (g GroupClient) LacksOffsets(ctx context.Context, sets []QueueSet) (markers
 	return markers, !started && (!hasOffsets || slices.Contains(values, MarkerStarting)), nil
 }
 
-func (g GroupClient) startingQueues(ctx context.Context, sets []QueueSet, h History) (all []QueueState, err error) {
-	for _, s := range sets {
-		for id := range s.Read {
-			q := QueueState{Set: s, ID: id, seen: h.StoreTimes[QueueName(s.Queue(id))]}
-			q.Position, q.committed, err = g.ExactPosition(ctx, s, id)
-			if err == nil {
-				q.recreated, q.StoreTime, err = g.Recreated(ctx, s, id, q.Position, q.seen, true)
-			}
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, q)
-		}
-	}
-	return all, nil
-}
-
 // storeOffsets commits the offset at which the group continues in each queue. After the group's first start, a queue
 // without an offset is read from its beginning.
 func (g GroupClient) storeOffsets(
@@ -236,7 +225,7 @@ func (g GroupClient) storeOffsets(
 			done.Resets = append(done.Resets, q.Lost())
 		case first && q.Offset == 0 && (!q.committed || out):
 			offset = q.Oldest
-			if fromLast && !g.readsAll(ctx, q) {
+			if fromLast && q.End > q.Oldest && !g.readsAll(ctx, q) {
 				offset = q.End
 			}
 		case out:

@@ -88,23 +88,36 @@ func (g GroupClient) BrokerProblem(s QueueSet, err error) *Problem {
 // emptyQueues is how many empty queues in a row end the search for messages stranded by a lowered readQueueNums.
 const emptyQueues = 8
 
-// CheckQueues returns a problem if the group may not pull from a broker, or if unread messages lie in queues that
-// are not readable. For the retry topic it includes CheckRetryQueues. Otherwise it returns nil.
+// CheckAccess returns a problem if the group may not pull from readable queues. For the retry topic it includes
+// CheckRetryQueues. Otherwise it returns nil.
+func (g GroupClient) CheckAccess(ctx context.Context, s QueueSet) *Problem {
+	if s.Readable {
+		if err := g.checkPull(ctx, s); err != nil {
+			return g.BrokerProblem(s, err)
+		}
+	}
+	if s.Topic == RetryPrefix+g.Group {
+		return g.CheckRetryQueues(ctx, s)
+	}
+	return nil
+}
+
+// CheckQueues is like CheckAccess, but also returns a problem if unread messages lie in queues that are not readable.
 func (g GroupClient) CheckQueues(ctx context.Context, s QueueSet) *Problem {
 	if !s.Readable {
 		s.Read = 0
-	} else if err := g.checkPull(ctx, s); err != nil {
-		return g.BrokerProblem(s, err)
+	}
+	if p := g.CheckAccess(ctx, s); p != nil {
+		return p
 	}
 	retries := s.Topic == RetryPrefix+g.Group
-	if retries {
-		if p := g.CheckRetryQueues(ctx, s); p != nil {
-			return p
-		}
-	}
 	var unread int64
 	var queues []string
 	for id, last := s.Read, max(s.Read, s.Write)+emptyQueues; id < last; id++ {
+		end, err := g.offset(ctx, remoting.MaxOffset, s, id, nil)
+		if err == nil && end == 0 {
+			continue
+		}
 		p, found, err := g.Position(ctx, s, id)
 		if IsRefused(err) {
 			break // this broker refuses requests for queues beyond the topic's current count
@@ -147,7 +160,7 @@ func (g GroupClient) CheckRetryQueues(ctx context.Context, s QueueSet) *Problem 
 
 // retryQueues returns the group's retryQueueNums on the broker of s. It is not known if the server refuses to tell.
 func (g GroupClient) retryQueues(ctx context.Context, s QueueSet) (_ int, known bool) {
-	body, err := g.groupSettings(ctx, s)
+	body, err := once(g, "settings on "+s.Broker, func() ([]byte, error) { return g.groupSettings(ctx, s) })
 	var group struct{ RetryQueueNums *int }
 	if err != nil || json.Unmarshal(body, &group) != nil || group.RetryQueueNums == nil {
 		return 0, false

@@ -167,7 +167,7 @@ func (g GroupClient) CreateRetryTopic(ctx context.Context, topics []string) erro
 		return err
 	}
 	for _, topic := range topics {
-		sets, err := g.QueueSets(ctx, topic)
+		sets, err := g.startingRoute(ctx, topic)
 		if err != nil {
 			return err
 		}

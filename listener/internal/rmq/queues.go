@@ -8,6 +8,7 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,7 @@ type GroupClient struct {
 	Health      *health.Reporter
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
 	toolRefused *atomic.Bool // Read had to use the listener's group; nil unless the client is Pooled
+	answers     *sync.Map    // the results of once, by question; nil unless the client is ForStart
 }
 
 // requestTimeout is long enough for a busy broker to answer during a start or to accept a large message.
@@ -122,8 +124,10 @@ func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64
 
 // isV4 reports whether the broker of s runs RocketMQ 4. Only that version has an offset for a missing queue.
 func (g GroupClient) isV4(ctx context.Context, s QueueSet) (bool, error) {
-	_, found, err := g.committed(ctx, s, markerQueue+1)
-	return found, err
+	return once(g, "version of "+s.Broker, func() (bool, error) {
+		_, found, err := g.committed(ctx, s, markerQueue+1)
+		return found, err
+	})
 }
 
 // Commit stores the group's offset in one queue.
@@ -139,23 +143,36 @@ func (g GroupClient) Position(ctx context.Context, s QueueSet, id int) (p health
 	p = health.Position{Topic: s.Topic, Queue: QueueName(s.Queue(id))}
 	p.Offset, found, err = g.committed(ctx, s, id)
 	if err == nil {
-		p.Oldest, err = g.offset(ctx, remoting.MinOffset, s, id, nil)
+		err = g.readRange(ctx, s, id, &p)
 	}
+	return p, found, err
+}
+
+// readRange sets p.Oldest and p.End.
+func (g GroupClient) readRange(ctx context.Context, s QueueSet, id int, p *health.Position) (err error) {
+	p.Oldest, err = g.offset(ctx, remoting.MinOffset, s, id, nil)
 	if err == nil {
 		p.End, err = g.offset(ctx, remoting.MaxOffset, s, id, nil)
 	}
-	return p, found, err
+	return err
 }
 
 // ExactPosition is like Position, but also finds the true oldest offset on RocketMQ 4. That version does not raise
 // the oldest offset of a queue that retention has emptied, so only a pull reveals it.
 func (g GroupClient) ExactPosition(ctx context.Context, s QueueSet, id int) (health.Position, bool, error) {
 	p, found, err := g.Position(ctx, s, id)
-	if err != nil || p.Offset >= p.End {
-		return p, found, err
+	if err == nil {
+		err = g.makeExact(ctx, s, id, &p)
 	}
-	err = g.raiseOldest(ctx, s, id, &p, max(p.Offset, p.Oldest))
-	return p, found, unlessRefused(err)
+	return p, found, err
+}
+
+// makeExact turns a result of Position into that of ExactPosition.
+func (g GroupClient) makeExact(ctx context.Context, s QueueSet, id int, p *health.Position) error {
+	if p.Offset >= p.End {
+		return nil
+	}
+	return unlessRefused(g.raiseOldest(ctx, s, id, p, max(p.Offset, p.Oldest)))
 }
 
 // ReadablePosition is like ExactPosition, but the oldest offset is also exact if the group has passed it.

@@ -1,0 +1,94 @@
+package rmq
+
+import (
+	"context"
+	"regexp"
+	"sync"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+)
+
+// ForStart returns a client that prepares many topics. It keeps its connections, and asks only once for each route,
+// for the version of each broker and for the group's settings there. Close its Pool afterwards.
+func (g GroupClient) ForStart() GroupClient {
+	g.Pool = new(remoting.Pool)
+	g.answers = new(sync.Map)
+	return g
+}
+
+// once returns the result of ask. If g is ForStart, only the first call with this question runs ask.
+func once[T any](g GroupClient, question string, ask func() (T, error)) (T, error) {
+	if g.answers == nil {
+		return ask()
+	}
+	first, _ := g.answers.LoadOrStore(question, sync.OnceValues(ask))
+	return first.(func() (T, error))()
+}
+
+// startingRoute is like QueueSets, but a client that is ForStart asks only once.
+func (g GroupClient) startingRoute(ctx context.Context, topic string) ([]QueueSet, error) {
+	return once(g, "route of "+topic, func() ([]QueueSet, error) { return g.QueueSets(ctx, topic) })
+}
+
+// startingQueues returns the state of the readable queues on one broker. Like Position, it reads the ends last.
+func (g GroupClient) startingQueues(ctx context.Context, s QueueSet, h History) (all []QueueState, err error) {
+	for id := range s.Read {
+		name := QueueName(s.Queue(id))
+		q := QueueState{Position: health.Position{Topic: s.Topic, Queue: name}, Set: s, ID: id, seen: h.StoreTimes[name]}
+		q.Offset, q.committed, err = g.committed(ctx, s, id)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, q)
+	}
+	ranges := g.offsetRanges(ctx, s)
+	for id := range all {
+		q := &all[id]
+		if r, listed := ranges[id]; listed {
+			q.Oldest = r.oldest
+			q.End = r.end
+		} else {
+			err = g.readRange(ctx, s, id, &q.Position)
+		}
+		if err == nil {
+			err = g.makeExact(ctx, s, id, &q.Position)
+		}
+		if err == nil {
+			q.recreated, q.StoreTime, err = g.Recreated(ctx, s, id, q.Position, q.seen, true)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+type offsetRange struct{ oldest, end int64 }
+
+// statsEntry matches a queue and its offsets in the statistics of a topic. These are not JSON: the keys are objects.
+var statsEntry = regexp.MustCompile(`(\{[^{}]*\}):(\{[^{}]*\})`)
+
+// offsetRanges returns the ranges of a topic's writable queues on one broker by ID, with one request. It returns
+// nothing if that request fails, as it does through a proxy.
+func (g GroupClient) offsetRanges(ctx context.Context, s QueueSet) map[int]offsetRange {
+	if g.behindProxy.Load() {
+		return nil
+	}
+	answer, err := g.Request(ctx, remoting.GetTopicStats, s, 0, nil, nil)
+	if err != nil {
+		return nil
+	}
+	ranges := map[int]offsetRange{}
+	for _, entry := range statsEntry.FindAllSubmatch(answer.Body, -1) {
+		id := gjson.GetBytes(entry[1], "queueId")
+		oldest := gjson.GetBytes(entry[2], "minOffset")
+		end := gjson.GetBytes(entry[2], "maxOffset")
+		if gjson.GetBytes(entry[1], "brokerName").Str == s.Broker && id.Exists() && oldest.Exists() && end.Exists() {
+			ranges[int(id.Int())] = offsetRange{oldest.Int(), end.Int()}
+		}
+	}
+	return ranges
+}
