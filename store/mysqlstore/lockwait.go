@@ -1,6 +1,7 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -66,7 +67,7 @@ func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
 		}
 	}
 	p.lockWaits.CompareAndSwap(nil, waits)
-	return waits, nil
+	return cmp.Or(p.lockWaits.Load(), waits), nil // All callers need the same pointer; see shortenedConn.
 }
 
 // withSender calls use with a sender for the SQL text, which then waits at most a second for each lock.

@@ -179,7 +179,8 @@ func TestBatchesInFlightAreLimitedWhenNoneReturns(t *testing.T) {
 
 func TestOnlyCallsToADistantServerDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
-	const near, far = 100 * time.Microsecond, time.Millisecond
+	const near = 100 * time.Microsecond
+	const far = time.Millisecond
 	trips := func(n int, took ...time.Duration) []time.Duration { return slices.Repeat(took, n) }
 	for name, c := range map[string]struct {
 		history    []time.Duration
@@ -223,7 +224,8 @@ func TestOnlyCallsToADistantServerDoNotWaitForEachOther(t *testing.T) {
 func TestCallersThatWakeUpTogetherShareBatchesToADistantServer(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		const callers, rounds = 8, 200
+		const callers = 8
+		const rounds = 200
 		var s server
 		limits := limits
 		limits.MaxDistant = func() int { return callers }
