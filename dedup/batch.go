@@ -145,7 +145,7 @@ func (b *batch) deliverMixed(ctx context.Context, indices []int) {
 	var groups backport.WaitGroup
 	defer groups.Wait()
 	if len(transactions) > 0 {
-		groups.Go(func() { inParallel(transactions, b.Parallel, func(i int) { b.deliverOne(ctx, i) }) })
+		groups.Go(func() { b.deliverTransactions(ctx, transactions) })
 	}
 	if len(each) > 0 {
 		groups.Go(func() { b.deliverEach(ctx, each) })

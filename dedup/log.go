@@ -39,6 +39,7 @@ const (
 	storeWaitEnds
 	watchProblem
 	shadowStep
+	batchTxFailed
 )
 
 // recentLine says when a kind of log line was last written, and how many were suppressed since then.

@@ -21,7 +21,7 @@ var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mys
 // transaction would keep them out.
 var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a handler without one, or Enforce")
 
-// errRolledBack makes the store roll back a transaction whose handler was not called.
+// errRolledBack makes the store roll back a transaction whose handler was not called, or that of a batch.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
 // errMayBeDead rolls back the claim of an ordered message whose key was tried before. Its dead-letter record is read
@@ -89,10 +89,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	defer claimTimer.Stop()
 	granted := false
 	failure := error(nil)
-	request := store.TxRequest{
-		Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention, Fingerprint: r.machine.Config.Fingerprint,
-	}
-	result, err := g.transactor.Transact(txCtx, request, func(ctx context.Context, tx *sql.Tx, number int) error {
+	result, err := g.transactor.Transact(txCtx, r.txRequest(), func(ctx context.Context, tx *sql.Tx, number int) error {
 		if !claimTimer.Stop() {
 			return context.DeadlineExceeded
 		}
@@ -137,6 +134,12 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		Kind: protocol.Claimed, Now: now, ClaimResult: result, Err: err, Jitter: rand.Float64(),
 		Aborted: ctx.Err(), StoreDown: err != nil && g.breaker.IsOpen(),
 	})
+}
+
+func (r *run) txRequest() store.TxRequest {
+	return store.TxRequest{
+		Key: r.key, Owner: r.owner, Retention: r.machine.Config.Retention, Fingerprint: r.machine.Config.Fingerprint,
+	}
 }
 
 // runTx runs the handler inside the transaction that has just claimed its key. The store commits if runTx returns

@@ -41,7 +41,7 @@ import (
 
 // They are compiled and never run.
 var _ = []any{
-	topics, wrap, configured, keys, afterPrefix, tags,
+	topics, wrap, configured, keys, afterPrefix, tags, batchTransactions,
 	afterTx, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
@@ -290,6 +290,15 @@ func watched(ctx context.Context, l *listener.DedupConcurrentListener) {
 func probes(l *listener.DedupConcurrentListener, mux *http.ServeMux) {
 	mux.Handle("/healthz", l.Probes())
 	mux.Handle("/readyz", l.Probes())
+}
+
+func batchTransactions(records store.Store) {
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
+		Topics:    []key.Topic{{Name: "orders", Key: key.JSON("order.no"), BatchTx: true}},
+		BatchSize: 32,
+	})
+	check(err)
+	_ = l
 }
 
 func batches(records store.Store) {

@@ -131,6 +131,11 @@ func (o Options) validate(group string) error {
 			check(!o.orderly, "%s.%w", where, err)
 		}
 	}
+	if o.orderly {
+		errs = append(errs, o.shared("").RefuseBatchTx("listener", "because an orderly listener commits message by message"))
+	} else if o.BatchSize == 1 {
+		errs = append(errs, o.shared("").RefuseBatchTx("listener", "or set Options.BatchSize, for example to 32"))
+	}
 	o.eachConflict(true, func(where string, c Conflict) {
 		check(!c.Fatal, "%s.%v", where, c)
 	})

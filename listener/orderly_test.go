@@ -5,6 +5,7 @@ package listener_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -72,6 +73,10 @@ func (s *orderedStore) Transact(
 	}
 	_, err = one.Complete(ctx, r.Key, r.Owner, r.Retention)
 	return result, err
+}
+
+func (*orderedStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	return nil, errors.ErrUnsupported
 }
 
 // orderedQueue plays one queue and the client's orderly loop, and notes runs and dead letters.

@@ -131,7 +131,8 @@ func (l *base) Each(h Handler) Callback {
 // [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
-// Up to Options.Parallel messages of a batch run at once; each has its own outcome.
+// Up to Options.Parallel messages of a batch run at once; each has its own outcome. With BatchTx in
+// Options.Topics they share one transaction instead.
 func (l *base) Tx(h TxHandler) Callback {
 	switch {
 	case h == nil:

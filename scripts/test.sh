@@ -17,6 +17,8 @@
 # DEDUP_TEST_CHAOS_COMPACT (60s) applies to the run with compact records, which must last well over 30s.
 # DEDUP_TEST_KILLS (3) is how often a consumer is killed to look for missing records and repeated steps:
 #   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill
+# For batch transactions, with running servers:
+#   go test ./listener/internal/e2e -run BatchTransactionsSurviveKills -batch-kills 200
 # DEDUP_TEST_AUDIT (50) is the number of messages among which an audit must find those that an offset reset has skipped:
 #   DEDUP_TEST_AUDIT=100000 scripts/test.sh -run 'Scenarios/an_audit|Scenarios/./an_audit' -timeout 30m
 # DEDUP_TEST_ORDER=1 selects the long forms for ordered consumers. They take 12 minutes:

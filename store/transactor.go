@@ -28,9 +28,26 @@ type Transactor interface {
 	// do gets the error.
 	Transact(ctx context.Context, r TxRequest,
 		do func(ctx context.Context, tx *sql.Tx, attempt int) error) (ClaimResult, error)
+
+	// TransactBatch is Transact for several keys in one transaction. It claims the keys that have no record, and calls
+	// do with the index of each, one at a time and in the order of the requests. Then it commits once. Two calls with
+	// common keys must not deadlock, whatever the order of their requests.
+	//
+	// Without an error there is one result for each request:
+	//
+	//   - Claimed: do was called, and its data and the record are committed. This was the key's first attempt.
+	//   - Done: as for Transact.
+	//   - Busy: the key is locked or has another record, such as that of an earlier attempt. Use Transact for it.
+	//   - zero: the request was left out, for example because it belongs to another shard or the batch is too large.
+	//     Pass it again. At least one request is not left out.
+	//
+	// Errors are those of Transact, and apply to all keys. A locked key may also fail the whole call with NotApplied.
+	// do is not called again after it has failed, or after the server has rolled the transaction back.
+	TransactBatch(ctx context.Context, requests []TxRequest,
+		do func(ctx context.Context, tx *sql.Tx, index int) error) ([]ClaimResult, error)
 }
 
-// TxRequest is the request of [Transactor].Transact. All fields except Fingerprint are required.
+// TxRequest asks a [Transactor] for one key. All fields except Fingerprint are required.
 type TxRequest struct {
 	Key       Key
 	Owner     Owner         // new for every call

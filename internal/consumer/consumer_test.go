@@ -263,7 +263,7 @@ func TestProcessEachHandsBackDuplicatesWithinTheBatch(t *testing.T) {
 	f := newFixture(t, consumer.Options{})
 	batch := f.NewBatch([]message{{id: "m1", topic: "orders", keys: "A1"}, {id: "m2", topic: "orders", keys: "A1"}, {id: "m3", topic: "orders", keys: "A2"}})
 	var outcomes sync.Map
-	f.ProcessEach(t.Context(), batch.Items, func(it *consumer.Item[message]) { outcomes.Store(it.Source.id, it.Result.Outcome) })
+	f.ProcessEach(t.Context(), batch.Items, len(batch.Items), func(it *consumer.Item[message]) { outcomes.Store(it.Source.id, it.Result.Outcome) })
 	for id, want := range map[string]dedup.Outcome{"m1": dedup.Ran, "m2": 0, "m3": dedup.Ran} {
 		if got, _ := outcomes.Load(id); got != want {
 			t.Errorf("%s: got %v, want %v", id, got, want)
@@ -342,6 +342,10 @@ func (transactor) Transact(context.Context, store.TxRequest, func(context.Contex
 	return store.ClaimResult{}, errors.ErrUnsupported
 }
 
+func (transactor) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 	t.Parallel()
 	for words, p := range map[string]dedup.Policy{
@@ -362,6 +366,23 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 		}
 		if err := run("orders", "refunds"); err != nil {
 			t.Errorf("got %v, want nil, because the handler may be that of refunds", err)
+		}
+	}
+}
+
+func TestBatchTxNeedsATransactionHandler(t *testing.T) {
+	t.Parallel()
+	o := consumer.Options{Group: "billing", Key: key.Keys(), Topics: []key.Topic{{Name: "orders", BatchTx: true}}}
+	memory, _ := memstore.New(memstore.Options{})
+	c, err := consumer.New(broker, transactor{memory}, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain := &consumer.Handler[message]{One: func(context.Context, message) error { return nil }}
+	c.AddHandler(plain)
+	for _, err := range []error{c.CheckHandler("orders", plain), c.Run(t.Context(), []string{"orders"}, func() error { return nil })} {
+		if err == nil || !strings.Contains(err.Error(), "use SubscribeTx") {
+			t.Errorf("got %v, want an error with its remedy", err)
 		}
 	}
 }

@@ -33,14 +33,17 @@ type handlers[M any] struct {
 	exact    bool // DisableFallback was called
 }
 
-// CheckHandler returns an error if the handler is nil, or needs transactions that the store or the topic's policy
-// cannot give.
+var errBatchWithoutTx = errors.New("BatchTx (batch_tx) needs a transaction handler: use SubscribeTx, or leave it out")
+
+// CheckHandler returns an error if the handler is nil, or does not suit the store or the topic's settings.
 func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
 	switch {
 	case h.Tx != nil:
 		return c.CheckTx(topic)
 	case h.One == nil:
 		return errors.New("the handler is nil")
+	case c.ruleOf(topic).BatchTx:
+		return errBatchWithoutTx
 	}
 	return nil
 }
@@ -62,6 +65,17 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 // ExpectTx notes that there is a transaction handler whose topic is not known. Run then fails unless one of its topics
 // can have transactions.
 func (c *Consumer[M]) ExpectTx() { c.expectsTx.Store(true) }
+
+// BatchTx reports whether the messages of a topic may share a transaction.
+func (c *Consumer[M]) BatchTx(topic string) bool { return c.ruleOf(topic).BatchTx }
+
+// mayHaveTx reports whether the topic has a transaction handler or, if its handler is not known yet, can get one.
+func (c *Consumer[M]) mayHaveTx(topic string) bool {
+	if h := c.handlers.find(topic, Route[M]{}); h != nil {
+		return h.Tx != nil
+	}
+	return c.expectsTx.Load()
+}
 
 // SetHandler makes h the handler of a topic. It is cheap enough to be called for every message.
 func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {

@@ -114,10 +114,10 @@ func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], paral
 	}
 }
 
-// ProcessEach is Process for a listener that acknowledges messages one by one. All handlers run at once, and
-// report is called for each item as soon as it has its Result, so that no message waits for the slowest one.
+// ProcessEach is Process for a listener that acknowledges messages one by one. Up to parallel handlers run at once,
+// and report is called for each item as soon as it has its Result, so that no message waits for the slowest one.
 // A duplicate of an earlier item is reported at once with a zero Result; process it again later.
-func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], report func(*Item[M])) {
+func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], parallel int, report func(*Item[M])) {
 	if len(items) == 1 {
 		c.Process(ctx, items, 1)
 		report(items[0])
@@ -134,7 +134,7 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], report 
 		distinct = append(distinct, it)
 	}
 	c.deliver(ctx, distinct, dedup.BatchOptions{
-		Parallel: len(distinct),
+		Parallel: parallel,
 		OnResult: func(i int, r dedup.Result) {
 			distinct[i].Result = r
 			report(distinct[i])

@@ -54,6 +54,11 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 	if c.expectsTx.Load() && len(topics) > 0 && !slices.ContainsFunc(topics, allowsTx) {
 		return c.CheckTx(topics[0])
 	}
+	for _, topic := range topics {
+		if c.ruleOf(topic).BatchTx && !c.mayHaveTx(topic) {
+			return fmt.Errorf("topic %s: %w", topic, errBatchWithoutTx)
+		}
+	}
 	if s, ok := store.As[store.Checker](c.store); ok {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()

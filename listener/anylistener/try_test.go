@@ -5,6 +5,7 @@ package anylistener_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -64,6 +65,10 @@ func (slowClaims) Transact(
 	ctx context.Context, _ store.TxRequest, do func(context.Context, *sql.Tx, int) error,
 ) (store.ClaimResult, error) {
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
+}
+
+func (slowClaims) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	return nil, errors.ErrUnsupported
 }
 
 func TestTry(t *testing.T) {

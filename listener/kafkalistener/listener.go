@@ -75,6 +75,7 @@ func (l *Listener) Subscribe(topic string, h Handler) error {
 // SubscribeTx has h run the records of topic, each in a transaction of its own. The store must
 // be a [store.Transactor], such as mysqlstore, and h must write only through tx. Anything else
 // that h does can happen again. [dedup.Guard.DoTx] tells which fields of the policy count.
+// With BatchTx in Options.Topics, up to 32 records share one transaction.
 func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 	var handler consumer.Handler[*item]
 	if h != nil {

@@ -142,18 +142,22 @@ const maxBatch = 32
 // dispatch starts a goroutine for each batch of records that may run, until the scheduler is closed.
 func (r *run) dispatch(ctx context.Context) {
 	limit := maxBatch
-	if r.usesTx { // Transactions cannot share their calls to the store.
+	if r.usesTx { // Separate transactions cannot share their calls to the store.
 		limit = 1
 	}
 	settle := func(it *consumer.Item[*item]) { r.settle(ctx, it) }
 	for items := r.scheduler.take(limit); items != nil; items = r.scheduler.take(limit) {
+		if r.usesTx && r.mayShareTx(items[0]) {
+			go r.deliverBatchTx(ctx, r.scheduler.takeBatchTx(items[0]))
+			continue
+		}
 		go func() {
 			batch := r.consumer.NewBatch(items)
 			defer r.consumer.Release(batch)
 			if r.options.Order != OrderNone {
 				r.trackHeads(batch.Items)
 			}
-			r.consumer.ProcessEach(ctx, batch.Items, settle)
+			r.consumer.ProcessEach(ctx, batch.Items, len(items), settle)
 		}()
 	}
 }
@@ -170,14 +174,19 @@ func (r *run) trackHeads(items []*consumer.Item[*item]) {
 	}
 }
 
-// settle acts on the result of handling a record: it lets the offset be committed, schedules a retry in this
-// process, or sends the record to the retry or dead-letter topic in the background.
+// settle frees the worker of a delivered record, and acts on its result.
 func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
-	it := delivered.Source
-	delivered.AfterDelivery(it.head)
-	result := &delivered.Result
+	delivered.AfterDelivery(delivered.Source.head)
 	interrupted := r.consumer.Interrupted(ctx, delivered)
 	r.scheduler.releaseWorker()
+	r.act(delivered, interrupted)
+}
+
+// act acts on the result of handling a record: it lets the offset be committed, schedules a retry in this
+// process, or sends the record to the retry or dead-letter topic in the background.
+func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
+	it := delivered.Source
+	result := &delivered.Result
 	next, pause := r.options.nextAction(result, it, interrupted)
 	switch next {
 	case acknowledge:

@@ -57,6 +57,18 @@ func (x *index) Transact(ctx context.Context, r store.TxRequest,
 	return v, ends[0].Err
 }
 
+// TransactBatch leaves out all requests but the first.
+func (x *index) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(context.Context, *sql.Tx, int) error) (results []store.ClaimResult, err error) {
+	results = make([]store.ClaimResult, len(requests))
+	if r, err := x.Get(ctx, requests[0].Key); err == nil && r.Status != store.StatusDone {
+		results[0].State = store.Busy
+		return results, nil
+	}
+	results[0], err = x.Transact(ctx, requests[0], func(ctx context.Context, tx *sql.Tx, _ int) error { return do(ctx, tx, 0) })
+	return results, err
+}
+
 // front is a Recent that is far away and may misbehave. Its fields are set before the first
 // call, or between calls.
 type front struct {

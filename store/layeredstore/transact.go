@@ -3,6 +3,7 @@ package layeredstore
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -13,9 +14,10 @@ import (
 // find a done key.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
-	queries := []store.DoneQuery{{Key: r.Key}}
-	if r.Validate() == nil && (s.doneInCache(ctx, queries) || s.doneInIndex(ctx, r, queries)) {
-		return doneResult(&queries[0]), nil
+	var known [1]store.ClaimResult
+	s.findDone(ctx, []store.TxRequest{r}, known[:])
+	if known[0].State == store.Done {
+		return known[0], nil
 	}
 	began := time.Now()
 	ended := time.Time{}
@@ -23,45 +25,120 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		defer func() { ended = time.Now() }()
 		return do(ctx, tx, attempt)
 	})
-	switch {
-	case err != nil:
-	case v.State == store.Claimed:
-		s.cache.add(doneKey{r.Key, r.Owner, ended, began.Add(r.Retention), r.Fingerprint})
-	case v.State == store.Done:
-		s.cache.add(doneWithUnknownExpiry(r.Key, r.Owner))
+	if err == nil {
+		s.cacheResult(r, v, began, ended)
 	}
 	return v, err
 }
 
-// doneInCache asks the cache the one query, and reports whether its key is done. It returns false if the database may
-// have lost data recently, because the user's transaction may then be lost too and must run again.
-func (s *Store) doneInCache(ctx context.Context, queries []store.DoneQuery) bool {
-	if !s.cache.sampler.shouldLookUp(&queries[0].Key) || s.cache.loss.within(s.cache.retention+maxRounding) {
-		return false
+// TransactBatch is like Transact. It asks the cache and reads the index at most once each.
+func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	results := make([]store.ClaimResult, len(requests))
+	s.findDone(ctx, requests, results)
+	var others []store.TxRequest
+	var indexes []int
+	for i, r := range requests {
+		if results[i].State != store.Done {
+			others = append(others, r)
+			indexes = append(indexes, i)
+		}
 	}
-	return s.cache.lookUp(ctx, queries) > 0
+	if len(others) == 0 {
+		return results, nil
+	}
+	began := time.Now()
+	ended := time.Time{}
+	answers, err := s.index.TransactBatch(ctx, others, func(ctx context.Context, tx *sql.Tx, n int) error {
+		defer func() { ended = time.Now() }()
+		return do(ctx, tx, indexes[n])
+	})
+	if err != nil {
+		return nil, err
+	}
+	for n, i := range indexes {
+		results[i] = answers[n]
+		s.cacheResult(requests[i], answers[n], began, ended)
+	}
+	return results, nil
 }
 
-// doneInIndex does the same with the database, but only asks if the key is likely to be done. This read takes no lock,
-// and saves a duplicate the transaction that would try to write its record.
-func (s *Store) doneInIndex(ctx context.Context, r store.TxRequest, queries []store.DoneQuery) bool {
-	if (s.filter != nil && !s.filter.Seen(r.Key)) || (s.filter == nil && !s.reads.shouldLookUp(&r.Key)) {
-		return false
+// cacheResult caches a key that a transaction has committed or found done. ended is when its last handler returned.
+func (s *Store) cacheResult(r store.TxRequest, v store.ClaimResult, began, ended time.Time) {
+	switch v.State {
+	case store.Claimed:
+		s.cache.add(doneKey{r.Key, r.Owner, ended, began.Add(r.Retention), r.Fingerprint})
+	case store.Done:
+		s.cache.add(doneWithUnknownExpiry(r.Key, r.Owner))
+	}
+}
+
+// findDone sets the results of the keys that it finds done without a transaction. It leaves invalid requests to the
+// index, which refuses them.
+func (s *Store) findDone(ctx context.Context, requests []store.TxRequest, results []store.ClaimResult) {
+	if slices.ContainsFunc(requests, func(r store.TxRequest) bool { return r.Validate() != nil }) {
+		return
+	}
+	s.findInCache(ctx, requests, results)
+	s.findInIndex(ctx, requests, results)
+}
+
+// findInCache asks the cache. It finds nothing if the database may have lost data recently, because the user's
+// transaction may then be lost too and must run again.
+func (s *Store) findInCache(ctx context.Context, requests []store.TxRequest, results []store.ClaimResult) {
+	queries, indexes := selectQueries(requests, results, func(k store.Key) bool { return s.cache.sampler.shouldLookUp(&k) })
+	if len(queries) == 0 || s.cache.loss.within(s.cache.retention+maxRounding) {
+		return
+	}
+	s.cache.lookUp(ctx, queries)
+	for n, i := range indexes {
+		if queries[n].ExpiresIn > 0 {
+			results[i] = doneResult(&queries[n])
+		}
+	}
+}
+
+// findInIndex asks the database for the keys that are likely to be done. This read takes no lock, and saves a duplicate
+// the transaction that would try to write its record.
+func (s *Store) findInIndex(ctx context.Context, requests []store.TxRequest, results []store.ClaimResult) {
+	queries, indexes := selectQueries(requests, results, s.mayBeDone)
+	if len(queries) == 0 {
+		return
 	}
 	began := time.Now()
 	s.index.LookUp(ctx, queries)
-	if queries[0].Err != nil {
-		return false
+	for n, i := range indexes {
+		q := &queries[n]
+		if q.Err != nil {
+			continue
+		}
+		s.readFirst.Add(1)
+		s.reads.count(&q.Key, q.ExpiresIn > 0)
+		if q.ExpiresIn > 0 {
+			results[i] = doneResult(q)
+			s.cache.add(doneKey{q.Key, requests[i].Owner, began, began.Add(q.ExpiresIn), q.Fingerprint})
+		} else if s.filter != nil {
+			s.falseAlarms.Add(1)
+		}
 	}
-	s.readFirst.Add(1)
-	left := queries[0].ExpiresIn
-	if s.filter != nil && left == 0 {
-		s.falseAlarms.Add(1)
+}
+
+func (s *Store) mayBeDone(k store.Key) bool {
+	if s.filter != nil {
+		return s.filter.Seen(k)
 	}
-	s.reads.count(&r.Key, left > 0)
-	if left == 0 {
-		return false
+	return s.reads.shouldLookUp(&k)
+}
+
+// selectQueries returns a query, and its index, for each request that has no result yet and whose key is worth asking.
+func selectQueries(
+	requests []store.TxRequest, results []store.ClaimResult, worthAsking func(store.Key) bool,
+) (queries []store.DoneQuery, indexes []int) {
+	for i := range requests {
+		if results[i].State == 0 && worthAsking(requests[i].Key) {
+			queries = append(queries, store.DoneQuery{Key: requests[i].Key})
+			indexes = append(indexes, i)
+		}
 	}
-	s.cache.add(doneKey{r.Key, r.Owner, began, began.Add(left), queries[0].Fingerprint})
-	return true
+	return queries, indexes
 }

@@ -80,6 +80,10 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 	}
 	handler := func(b *shop, k store.Key) error { return transact(b, b.s, k) }
 	sharded := func(b *shop, k store.Key) error { return transact(b, newSharded(b.t, byID(1), b.s), k) }
+	batch := func(b *shop, k store.Key) error {
+		_, err := b.sellBatch([]store.Key{newKey(), k}, nil)
+		return err
+	}
 	step := func(b *shop, k store.Key) error {
 		owner := store.NewOwner()
 		claims(b.t, b.s, request(k, owner), 1)
@@ -94,6 +98,8 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 		}{
 			"the commit of a handler arrives": {handler, true},
 			"the commit of a handler is lost": {handler, false},
+			"the commit of a batch arrives":   {batch, true},
+			"the commit of a batch is lost":   {batch, false},
 			"the commit of a step arrives":    {step, true},
 			"the commit at a shard arrives":   {sharded, true},
 		} {

@@ -228,6 +228,43 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 	return v, err
 }
 
+// TransactBatch makes a transaction at the shard of the first request, and leaves out the requests of other shards.
+func (s *Sharded) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	var first int
+	var part []store.TxRequest
+	var indexes []int
+	for i, r := range requests {
+		shard, err := s.shard(opTransact, r.Key)
+		if err != nil {
+			return nil, err
+		}
+		if i == 0 {
+			first = shard
+		}
+		if shard == first {
+			part = append(part, r)
+			indexes = append(indexes, i)
+		}
+	}
+	var failure error // the handler's error, which is returned without a shard number
+	answers, err := s.shards[first].TransactBatch(ctx, part, func(ctx context.Context, tx *sql.Tx, n int) error {
+		failure = do(ctx, tx, indexes[n])
+		return failure
+	})
+	if failure != nil {
+		return nil, err
+	}
+	if err != nil {
+		return nil, withShard(first, err)
+	}
+	results := make([]store.ClaimResult, len(requests))
+	for n, i := range indexes {
+		results[i] = answers[n]
+	}
+	return results, nil
+}
+
 // SaveSteps replaces the steps of k at its shard.
 func (s *Sharded) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
 	return s.onShard(opSaveSteps, k, func(shard *Store) error { return shard.SaveSteps(ctx, k, t, steps) })

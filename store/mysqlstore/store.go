@@ -203,6 +203,20 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	return s.transactor.transact(ctx, r, do)
 }
 
+// TransactBatch runs do for up to 128 new keys in one transaction. One statement inserts their records, in the order of
+// the table's key. The call fails if another transaction holds one of the keys for more than a second.
+//
+// The notes at [Store.Transact] apply. Without a [Connector], a record is read again after each call of do.
+func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	for _, r := range requests {
+		if err := r.Validate(); err != nil {
+			return nil, fmt.Errorf("mysqlstore: transact: %w", err)
+		}
+	}
+	return s.transactor.transactBatch(ctx, requests, do)
+}
+
 // TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
 // hidden errors and [Connector] apply.
 //

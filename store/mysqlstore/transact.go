@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -37,11 +38,7 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	}
 	defer release()
 	x := &transaction{pool: tr.pool, table: tr.table}
-	tr.table.initCall(&x.record, opTransact, r.Key, r.Owner)
-	x.record.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // only for decide
-	x.record.settlement = store.Settlement{
-		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
-	}
+	tr.initTxCall(&x.record, r)
 	if len(tr.scopes.register(ctx, []*call{&x.record})) == 0 {
 		if isLockTimeout(x.record.err) { // Another consumer may be saving the names of the same scope.
 			return tr.reader.lockedResult(ctx, &x.record), nil
@@ -71,6 +68,14 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	return v, x.commit(ending)
 }
 
+func (tr *transactor) initTxCall(c *call, r store.TxRequest) {
+	tr.table.initCall(c, opTransact, r.Key, r.Owner)
+	c.claim = store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention} // only for decide
+	c.settlement = store.Settlement{
+		Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
+	}
+}
+
 // beginWithRecord starts the transaction and writes the done record in it, if the result is Claimed. Otherwise it
 // leaves no transaction open.
 //
@@ -83,27 +88,15 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 	}
 	c := &x.record
 	for try := range maxContentionRetries {
-		if c.row.exists() && tr.table.key.secondary.Load() {
-			tr.readsFirst.Store(readsAfterDuplicate)
-		}
 		c.decide(tr.table.format)
 		if c.err != nil || c.claim.Result.State != store.Claimed {
 			c.claim.Result.ExpiryRestored = false // The restored expiry is not written here.
 			return c.claim.Result, c.err
 		}
-		err := errContention // If the write is skipped, the row is read below.
-		if try == 0 && tr.readsFirst.Load() > 0 {
-			tr.readsFirst.Add(-1)
-		} else {
-			err = tr.beginAndWrite(ctx, x)
-		}
-		if err == nil {
-			return c.claim.Result, nil
-		}
-		if err == errContention || errorNumber(err) == erDuplicate {
-			err = x.retry(ctx, func() error { return tr.reader.read(ctx, []*call{c}) })
-		}
+		written, err := tr.writeOrRead(ctx, x, []*call{c}, try)
 		switch {
+		case written:
+			return c.claim.Result, nil
 		case isLockTimeout(err):
 			return tr.reader.lockedResult(ctx, c), nil
 		case err != nil && ctx.Err() != nil:
@@ -116,9 +109,24 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 	return store.ClaimResult{}, errContention
 }
 
-// beginAndWrite starts the transaction and writes its record. After an error it leaves no transaction open.
-func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction) error {
-	q := tr.table.writeStatement([]*call{&x.record})
+// writeOrRead starts the transaction and writes the calls' records. If a row is not as the calls expect, it leaves no
+// transaction open and reads their rows instead. Tries count from 0.
+func (tr *transactor) writeOrRead(ctx context.Context, x *transaction, calls []*call, try int) (written bool, _ error) {
+	if try == 0 && tr.readsFirst.Load() > 0 {
+		tr.readsFirst.Add(-1)
+	} else if err := tr.beginAndWrite(ctx, x, calls); err != errContention && errorNumber(err) != erDuplicate {
+		return err == nil, err
+	}
+	err := x.retry(ctx, func() error { return tr.reader.read(ctx, calls) })
+	if tr.table.key.secondary.Load() && slices.ContainsFunc(calls, func(c *call) bool { return c.row.exists() }) {
+		tr.readsFirst.Store(readsAfterDuplicate)
+	}
+	return false, err
+}
+
+// beginAndWrite starts the transaction and writes its records. After an error it leaves no transaction open.
+func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls []*call) error {
+	q := tr.table.writeStatement(calls)
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
 		if x.tx.waits.perStatement {

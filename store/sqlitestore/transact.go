@@ -29,7 +29,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	}
 	defer tx.Rollback() // does nothing after the commit
 	x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
-	v, err := x.claim(ctx)
+	v, err := x.claim(ctx, false)
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
@@ -40,6 +40,45 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return v, err
 	}
 	return v, x.commit(ctx)
+}
+
+// TransactBatch runs do for all new keys in one transaction. The notes at [Store.Transact] apply: other calls that
+// write wait for the whole batch.
+func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	for _, r := range requests {
+		if err := wrapInvalid("transact", r.Validate()); err != nil {
+			return nil, err
+		}
+	}
+	tx, err := s.beginLocked(ctx)
+	if err != nil {
+		return nil, storeError("transact", classify(err), err)
+	}
+	defer tx.Rollback() // does nothing after the commit
+	results := make([]store.ClaimResult, len(requests))
+	var last *transaction // Any one record tells whether the commit has happened.
+	for i, r := range requests {
+		x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
+		results[i], err = x.claim(ctx, true)
+		if err != nil {
+			return nil, err
+		}
+		if results[i].State != store.Claimed {
+			continue
+		}
+		if err := do(ctx, tx, i); err != nil {
+			return nil, err
+		}
+		if err := x.complete(ctx, r); err != nil {
+			return nil, err
+		}
+		last = x
+	}
+	if last == nil {
+		return results, nil
+	}
+	return results, last.commit(ctx)
 }
 
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
@@ -68,8 +107,8 @@ type transaction struct {
 	owner store.Owner
 }
 
-// claim claims the key inside the transaction.
-func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
+// claim claims the key inside the transaction. With newOnly, a key that has a record and is not done counts as busy.
+func (x *transaction) claim(ctx context.Context, newOnly bool) (store.ClaimResult, error) {
 	row, found, err := x.read(ctx)
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
@@ -77,6 +116,9 @@ func (x *transaction) claim(ctx context.Context) (store.ClaimResult, error) {
 	const anyDuration = time.Minute // any duration works, because the claim is completed before the commit
 	c := store.Claim{Owner: x.owner, Lease: anyDuration, AttemptRetention: anyDuration}
 	changed := row.Claim(&c, time.Now().UnixMilli())
+	if newOnly && found && c.Result.State != store.Done {
+		return store.ClaimResult{State: store.Busy}, nil
+	}
 	if !changed || c.Result.State != store.Claimed {
 		return c.Result, c.Err
 	}

@@ -40,6 +40,7 @@ type reference struct {
 	entries   []posted
 
 	keepFingerprint func(*record, store.CompleteResult, store.Fingerprint)
+	noBatchRollback bool
 
 	mu       sync.Mutex // guards what follows
 	records  map[string]*record

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -110,9 +112,108 @@ var transactCases = []Case{{
 		for what, k := range invalidKeys(x.key("invalid")) {
 			_, err := x.transact(k, func(context.Context, *sql.Tx, int) error { return nil })
 			x.wantError("transact with "+what, err, store.ErrInvalid)
+			_, err = x.transactBatch([]store.Key{k}, func(int) error { return nil })
+			x.wantError("transact a batch with "+what, err, store.ErrInvalid)
+		}
+	},
+}, {
+	Name:  "the transaction of a batch runs only the new keys, and makes them done",
+	Why:   "a message would be booked twice, or a dead letter would run",
+	needs: needTransactor,
+	run: func(x *tester) {
+		held := x.key("held")
+		x.wantClaimed(x.request(held, store.NewOwner()))
+		keys := []store.Key{
+			x.key("z"), x.makeDone(x.key("done")).Key, held, x.makeDead(x.key("dead")).Key,
+			x.makeReleased(x.key("released"), true).Key, x.key("a"), x.key("z"),
+		}
+		want := []store.State{store.Claimed, store.Done, store.Busy, store.Busy, store.Busy, store.Claimed, store.Done}
+		got, err := x.transactBatch(keys, func(int) error { return nil })
+		if !x.failed("transact a batch", err) && !slices.Equal(got, want) {
+			x.failf("transact a batch: got %v, want %v", got, want)
+		}
+		x.wantTransact(keys[0], store.Done)
+		x.wantTransact(keys[5], store.Done)
+		x.wantAttempt(x.request(keys[4], store.NewOwner()), 2)
+	},
+}, {
+	Name:  "a failure rolls back the transaction of a batch for all its keys",
+	Why:   "a message whose data is rolled back would count as done",
+	needs: needTransactor,
+	run: func(x *tester) {
+		keys := []store.Key{x.key("a"), x.key("b"), x.key("c")}
+		results := []error{nil, errors.New("no stock"), nil}
+		states, err := x.transactBatch(keys, func(i int) error { return results[i] })
+		if x.err == nil && err != results[1] {
+			x.failf("transact a batch: got error %v, want that of the function", err)
+		}
+		for i, k := range keys {
+			if states[i] != store.Claimed { // A key of another shard may have been committed before.
+				x.wantAttempt(x.request(k, store.NewOwner()), 1)
+			}
+		}
+	},
+}, {
+	Name:  "concurrent batches with common keys commit each key once",
+	Why:   "two consumers would book the same orders during a rebalance",
+	needs: needTransactor,
+	run: func(x *tester) {
+		var keys []store.Key
+		for i := range 8 {
+			keys = append(keys, x.key(strconv.Itoa(i)))
+		}
+		var all backport.WaitGroup
+		var runs atomic.Int32
+		count := func(int) error {
+			runs.Add(1)
+			return nil
+		}
+		for i := range 4 { // A batch may fail at a locked key, so the last call below runs any keys that are left.
+			all.Go(func() { _, _ = x.transactBatch(slices.Concat(keys[2*i+1:], keys[:2*i]), count) })
+		}
+		all.Wait()
+		_, err := x.transactBatch(keys, count)
+		if !x.failed("transact a batch", err) && int(runs.Load()) != len(keys) {
+			x.failf("got %d runs for %d keys", runs.Load(), len(keys))
 		}
 	},
 }}
+
+// transactBatch calls TransactBatch until no key is left out or a call fails. It returns the state of each key.
+func (x *tester) transactBatch(keys []store.Key, do func(index int) error) ([]store.State, error) {
+	states := make([]store.State, len(keys))
+	for range keys {
+		var requests []store.TxRequest
+		var indexes, ran, claimed []int
+		for i, k := range keys {
+			if states[i] == 0 {
+				requests = append(requests, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: long})
+				indexes = append(indexes, i)
+			}
+		}
+		if len(requests) == 0 {
+			break
+		}
+		handler := func(_ context.Context, _ *sql.Tx, n int) error {
+			ran = append(ran, n)
+			return do(indexes[n])
+		}
+		results, err := x.store.(store.Transactor).TransactBatch(x.ctx, requests, handler)
+		if err != nil {
+			return states, err
+		}
+		for n, v := range results {
+			states[indexes[n]] = v.State
+			if v.State == store.Claimed {
+				claimed = append(claimed, n)
+			}
+		}
+		if !slices.Equal(ran, claimed) {
+			return states, errors.New("the function did not run once for each claimed key, in the order of the requests")
+		}
+	}
+	return states, nil
+}
 
 func (x *tester) transact(k store.Key, do func(context.Context, *sql.Tx, int) error) (v store.ClaimResult, err error) {
 	if x.err == nil {

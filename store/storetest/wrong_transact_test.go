@@ -20,6 +20,34 @@ func (s *reference) Transact(ctx context.Context, r store.TxRequest,
 	return v, err
 }
 
+func (s *reference) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	results := make([]store.ClaimResult, len(requests))
+	var written []*record
+	for i, r := range requests {
+		err := s.on(ctx, r.Key, r.Validate(), func(rec *record) (err error) {
+			if rec.state != "" && know(rec) == 0 {
+				results[i].State = store.Busy
+				return nil
+			}
+			results[i], err = s.transact(s, rec, r, func(int) error {
+				written = append(written, rec)
+				return do(ctx, nil, i)
+			})
+			if err != nil && !s.noBatchRollback {
+				for _, rec := range written {
+					*rec = record{}
+				}
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
+}
+
 // transact keeps the mutex, as a database locks the row.
 func transact(_ *reference, rec *record, r store.TxRequest, do booking) (store.ClaimResult, error) {
 	before := *rec
@@ -55,6 +83,14 @@ var wrongTransacts = []wrong{{
 		"a transaction makes its key done and runs its function once",
 		"of many concurrent transactions of a key exactly one is committed",
 		"a key that was forgotten can be transacted again",
+		"the transaction of a batch runs only the new keys, and makes them done",
+		"concurrent batches with common keys commit each key once",
+	},
+}, {
+	mistake: "rolls back only the failing key of a batch",
+	change:  func(s *reference) { s.noBatchRollback = true },
+	caught: []string{
+		"a failure rolls back the transaction of a batch for all its keys",
 	},
 }, {
 	mistake: "wraps the error of the user's function",

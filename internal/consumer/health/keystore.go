@@ -264,6 +264,17 @@ func (s keyTransactor) Transact(
 	return s.transactor.Transact(ctx, r, do)
 }
 
+func (s keyTransactor) TransactBatch(
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+) ([]store.ClaimResult, error) {
+	for _, r := range requests {
+		if err := s.admit(ctx, r.Key.Topic); err != nil {
+			return nil, err
+		}
+	}
+	return s.transactor.TransactBatch(ctx, requests, do)
+}
+
 type instantKeyStore struct{ *keyStore }
 
 // Instant implements the marker of stores that answer from memory.

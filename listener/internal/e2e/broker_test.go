@@ -42,6 +42,9 @@ func TestMain(m *testing.M) {
 	if task := os.Getenv(poisonedConsumerEnv); task != "" {
 		runChild(task, deployment.joinAndDie)
 	}
+	if task := os.Getenv(batchConsumerEnv); task != "" {
+		runChild(task, deployment.consumeBatches)
+	}
 	if task := os.Getenv(publisherEnv); task != "" {
 		runPublisher(task)
 	}

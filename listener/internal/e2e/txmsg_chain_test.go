@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -258,6 +259,10 @@ func (b txFaultStore) Transact(ctx context.Context, r store.TxRequest,
 		err = b.after()
 	}
 	return v, err
+}
+
+func (txFaultStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	return nil, errors.ErrUnsupported
 }
 
 func finished(e dedup.Event) bool { return e.Outcome.Finished() }

@@ -136,7 +136,7 @@ func (b *rocketMQ) subscribe(l listener.Listener, c rocketmq.PushConsumer, topic
 		return consumer.ConsumeSuccess, nil
 	}
 	switch {
-	case b.s.is("handler", "transaction"):
+	case b.s.inTx():
 		return l.SubscribeTx(c, topic, listener.Tags(), handle)
 	case b.s.is("handler", "batch"):
 		return c.Subscribe(topic, listener.Tags(), l.Wrap(batch))
@@ -231,7 +231,7 @@ func (b *kafka) subscribe(l *kafkalistener.Listener, topic string) error {
 			clear(r.Value)
 		})
 	}
-	if b.s.is("handler", "transaction") {
+	if b.s.inTx() {
 		return l.SubscribeTx(topic, handle)
 	}
 	return l.Subscribe(topic, func(ctx context.Context, r *kgo.Record) error { return handle(ctx, nil, r) })
@@ -305,7 +305,7 @@ func (b *anyClient) deliver(ctx context.Context, l *anylistener.Listener, sent m
 		})
 	}
 	withoutTx := func(ctx context.Context) error { return handle(ctx, nil) }
-	inTx := b.s.is("handler", "transaction")
+	inTx := b.s.inTx()
 	var r anylistener.Result
 	switch {
 	case b.s.is("listener", "any client") && inTx:

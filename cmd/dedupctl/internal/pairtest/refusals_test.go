@@ -19,17 +19,25 @@ var refusals = []struct {
 	{
 		"a transaction handler, and a store on Redis or in memory", "事务处理函数，搭配 Redis 或内存存储",
 		"use mysqlstore or sqlitestore",
-		func(c testCase) bool { return c.is("handler", "transaction") && !c.sql() },
+		func(c testCase) bool { return c.inTx() && !c.sql() },
 	},
 	{
 		"a transaction handler, and shadow mode", "事务处理函数，搭配影子模式",
 		"use a handler without one, or dedup.Enforce",
-		func(c testCase) bool { return c.is("handler", "transaction") && c.shadow() },
+		func(c testCase) bool { return c.inTx() && c.shadow() },
 	},
 	{
 		"a transaction handler, and `on_store_down: run`", "事务处理函数，搭配 `on_store_down: run`",
 		"set the topic's Policy.OnStoreDown (on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)",
-		func(c testCase) bool { return c.is("handler", "transaction") && c.is("OnStoreDown", "run") },
+		func(c testCase) bool { return c.inTx() && c.is("OnStoreDown", "run") },
+	},
+	{
+		"`batch_tx`, and a batch size of 1, the orderly listener, Kafka's order by partition or `anylistener`",
+		"`batch_tx`，搭配批大小 1、顺序监听器、Kafka 的分区顺序或 `anylistener`",
+		"BatchTx needs batches: leave it out",
+		func(c testCase) bool {
+			return c.is("handler", "BatchTx") && !c.batches() && !c.is("listener", "Kafka by key", "Kafka unordered")
+		},
 	},
 	{
 		"the orderly listener, and `on_store_down: run`", "顺序监听器，搭配 `on_store_down: run`",

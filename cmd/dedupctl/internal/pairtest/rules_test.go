@@ -52,7 +52,7 @@ func (c testCase) expectWithoutKey(retried bool) expectation {
 
 func (c testCase) expectOfHandler() expectation {
 	// A transaction that was rolled back has had no effect, so the Verifier is not asked.
-	verified := c.is("Verifier", "happened") && !c.shadow() && !c.is("handler", "transaction")
+	verified := c.is("Verifier", "happened") && !c.shadow() && !c.inTx()
 	switch {
 	case c.stepIsUnsupported(): // The value of "code" has no effect.
 	case c.is("handler", "undecodable Step") && !c.shadow(), c.is("code", "Permanent"):
@@ -200,15 +200,15 @@ func (s *scenario) checkOthers(end ending) {
 
 func (s *scenario) checkEffects(end ending) {
 	got := s.count(stepCalls)
-	if s.sql() && s.is("handler", "transaction", "StepTx") {
+	if s.sql() && s.is("handler", "transaction", "BatchTx", "StepTx") {
 		must(s.t, s.db.QueryRow("SELECT COUNT(*) FROM effects WHERE consumer_group = ?", s.group).Scan(&got))
 	}
-	if s.is("handler", "transaction") && s.count(commits) < got {
+	if s.inTx() && s.count(commits) < got {
 		s.t.Error("AfterTx has not reported the commit")
 	}
 	want := min(s.count(runs+subject), 1)
 	switch {
-	case s.is("handler", "single", "batch"), s.stepIsUnsupported(), s.is("handler", "transaction") && end != done:
+	case s.is("handler", "single", "batch"), s.stepIsUnsupported(), s.inTx() && end != done:
 		want = 0
 	case s.shadow():
 		want = s.count(runs + subject)

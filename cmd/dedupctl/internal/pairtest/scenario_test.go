@@ -210,6 +210,7 @@ func (s *scenario) isDead(id string) bool {
 // These are the kinds of events. Those that end with a blank are followed by the ID of a message, or by an action.
 const (
 	runs          = "runs of "
+	batchTxRuns   = "runs in the transaction of a batch of "
 	finished      = "finished deliveries of "
 	failed        = "failed deliveries of "
 	outageAction  = "deliveries that met the outage with "

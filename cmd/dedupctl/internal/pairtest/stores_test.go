@@ -120,3 +120,15 @@ func (s failingTransactor) Transact(
 	}
 	return s.transactor.Transact(ctx, r, do)
 }
+
+// inBatchTx is a context key that marks the transaction of a batch.
+type inBatchTx struct{}
+
+func (s failingTransactor) TransactBatch(
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+) ([]store.ClaimResult, error) {
+	if s.down() {
+		return nil, errOutage
+	}
+	return s.transactor.TransactBatch(context.WithValue(ctx, inBatchTx{}, true), requests, do)
+}

@@ -34,7 +34,7 @@ var (
 )
 
 func (s *scenario) topic(name string) key.Topic {
-	t := key.Topic{Name: name, Key: s.customKey}
+	t := key.Topic{Name: name, Key: s.customKey, BatchTx: s.is("handler", "BatchTx")}
 	t.MissingKey, _ = key.ParseMissing(s.testCase["MissingKey"]) // The values are the valid names.
 	t.Policy.OnStoreDown = storeDownActions[s.testCase["OnStoreDown"]]
 	if s.is("Key", "JSON") {
@@ -141,7 +141,7 @@ func (s *scenario) verify(_ context.Context, k store.Key) (dedup.Verdict, error)
 // client's message.
 func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change func()) error {
 	s.checkUnchanged("a handler", m)
-	first := s.record(runs+m.id) == 1
+	first := s.recordRun(ctx, m.id)
 	if m.id == paymentRetry && first {
 		return errFailure
 	}
@@ -171,6 +171,24 @@ func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change fun
 	return nil
 }
 
+// recordRun records a run, and reports whether it is the message's first. A run in the transaction of a batch counts
+// only if it is committed. A rollback must leave the message all its attempts.
+func (s *scenario) recordRun(ctx context.Context, id string) (first bool) {
+	if ctx.Value(inBatchTx{}) == nil {
+		return s.record(runs+id) == 1
+	}
+	shared := s.record(batchTxRuns + id)
+	_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+		if end != dedup.TxRolledBack {
+			s.record(runs + id)
+		}
+	})
+	if err != nil || shared > s.count(failed+id)+1 {
+		s.t.Errorf("rule 2: %s has run in %d batches (%v), want at most one for each delivery", id, shared, err)
+	}
+	return s.count(runs+id) == 0
+}
+
 // work has the subject's effect: it inserts a row, or calls a step.
 func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
 	step := func(context.Context) (int, error) { return s.record(stepCalls), nil }
@@ -179,7 +197,7 @@ func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
 		return 1, err
 	}
 	switch {
-	case s.is("handler", "transaction"):
+	case s.inTx():
 		_, err = dedup.AfterTx(ctx, func(end dedup.TxEnd) {
 			if end != dedup.TxRolledBack {
 				s.record(commits)

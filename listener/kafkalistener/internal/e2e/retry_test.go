@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -83,11 +86,52 @@ func (s *transacting) Transact(
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
+// TransactBatch passes a transaction that is not nil, so that handlers can recognize a batch.
+func (s *transacting) TransactBatch(
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+) ([]store.ClaimResult, error) {
+	for i := range requests {
+		if err := do(ctx, new(sql.Tx), i); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Repeat([]store.ClaimResult{{State: store.Claimed, Attempt: 1}}, len(requests)), nil
+}
+
 func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if s.down.Load() {
 		return nil, errDown
 	}
 	return s.Monitor.GetMetadata(ctx, boards)
+}
+
+// The first letter of a record is its Kafka key. Capital letters stand for runs in the transaction of a batch.
+func TestABatchTransactionTakesOneWorkerAndKeepsTheOrderOfKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeFixture(t, 1)
+		ran := &handlerLog{}
+		l, err := kafkalistener.New(r.group, &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}, kafkalistener.Options{
+			Topics:   []key.Topic{{Name: r.orders, Key: body, BatchTx: true}},
+			Parallel: 1, Retries: []time.Duration{10 * time.Second}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		})
+		r.must(err)
+		r.must(l.SubscribeTx(r.orders, func(_ context.Context, tx *sql.Tx, m *kgo.Record) error {
+			time.Sleep(time.Second)
+			id := string(m.Value)
+			if tx != nil {
+				id = strings.ToUpper(id)
+			}
+			ran.add(id)
+			return map[string]error{"b1": errTry}[string(m.Value)]
+		}))
+		r.send("a1", "a2", "b1", "b2", "c1", "c2")
+		c := runInBackground(func(ctx context.Context) error { return l.Run(ctx, r.kafka...) })
+		time.Sleep(time.Minute)
+		r.must(c.Stop())
+		if got, want := strings.Join(ran.all(), " "), "A1 B1 a1 c1 b1 A2 C2 b1 b2"; got != want || r.lag() != 0 {
+			t.Errorf("got %s and a lag of %d, want %s and none", got, r.lag(), want)
+		}
+	})
 }
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {

@@ -1,0 +1,46 @@
+package kafkalistener
+
+import (
+	"context"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// mayShareTx reports whether a record may run in one transaction with others. A retry always has its own.
+func (r *run) mayShareTx(it *item) bool {
+	return it.retries == 0 && r.consumer.BatchTx(it.record.Topic)
+}
+
+// deliverBatchTx delivers the result of takeBatchTx. The handlers run one at a time, also after a rollback, because the
+// records have only one worker.
+func (r *run) deliverBatchTx(ctx context.Context, items []*item) {
+	defer r.scheduler.releaseWorker()
+	batch := r.consumer.NewBatch(items)
+	defer r.consumer.Release(batch)
+	if r.options.Order != OrderNone {
+		r.trackHeads(batch.Items)
+	}
+	r.consumer.ProcessEach(ctx, batch.Items, 1, func(it *consumer.Item[*item]) {
+		it.AfterDelivery(it.Source.head)
+		r.act(it, r.consumer.Interrupted(ctx, it))
+	})
+}
+
+// takeBatchTx returns an item that has a worker, and the next ready items that can share its transaction and its
+// worker. It does not wait for more.
+func (s *scheduler) takeBatchTx(first *item) []*item {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items := []*item{first}
+	for len(items) < maxBatch && s.ready.size() > 0 {
+		it := s.ready.first()
+		revoked := it.partition.idle != nil
+		if revoked || it.retries > 0 || it.record.Topic != first.record.Topic {
+			break
+		}
+		it.partition.running++
+		items = append(items, s.ready.pop())
+	}
+	s.needMore.Signal()
+	return items
+}

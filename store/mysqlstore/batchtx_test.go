@@ -1,0 +1,121 @@
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+)
+
+// sellBatch sells the keys in one transaction. after is optional, and is called after each sale.
+func (b *shop) sellBatch(keys []store.Key, after func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	return b.s.TransactBatch(within(b.t, ample), txRequests(keys), func(ctx context.Context, tx *sql.Tx, i int) error {
+		if err := b.sell(keys[i])(ctx, tx, 1); err != nil || after == nil {
+			return err
+		}
+		return after(ctx, tx, i)
+	})
+}
+
+func txRequests(keys []store.Key) (requests []store.TxRequest) {
+	for _, k := range keys {
+		requests = append(requests, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour})
+	}
+	return requests
+}
+
+// After the batch, each key gets its own transaction, as in the engine.
+func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		for name, second := range map[string]func(context.Context, *sql.Tx) error{
+			"fails":            func(context.Context, *sql.Tx) error { return errors.New("no stock") },
+			"hides a deadlock": func(ctx context.Context, tx *sql.Tx) error { b.deadlock(ctx, tx, lastOnes["a text"]); return nil },
+			"rolls back":       func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() },
+			"commits":          func(_ context.Context, tx *sql.Tx) error { return tx.Commit() },
+		} {
+			t.Log("the second handler", name)
+			keys := newKeys(4)
+			_, err := b.sellBatch(keys, func(ctx context.Context, tx *sql.Tx, i int) error {
+				if i == 1 {
+					return second(ctx, tx)
+				}
+				return nil
+			})
+			if err == nil {
+				t.Error("got no error")
+			}
+			for _, k := range keys {
+				b.awaitEnd(k)
+				if _, err := b.transact(k, b.sell(k)); err != nil {
+					t.Error(err)
+				}
+				b.sold(k, 1)
+			}
+		}
+	})
+}
+
+func TestABatchInsertsUpTo128RecordsInTheOrderOfTheirKeys(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "")))
+		keys := slices.Repeat(newKeys(1), 130)
+		for i := range keys {
+			keys[i].ID = strconv.Itoa(999 - i)
+		}
+		executes(t, b.db, "CREATE TRIGGER t%s BEFORE INSERT ON %s FOR EACH ROW IF NEW.status = 'CONSUMED' THEN"+
+			" IF NEW.id < @previous THEN SIGNAL SQLSTATE '45000'; END IF; SET @previous = NEW.id; END IF", store.NewOwner(), b.s.Table())
+		results, err := b.sellBatch(keys, nil)
+		if err != nil || results[127].State != store.Claimed || results[128].State != 0 {
+			t.Fatalf("got %v, %v, want 128 keys claimed and the others left out", results, err)
+		}
+	})
+}
+
+func TestABatchDoesNotWaitLongForALockedKey(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, longWaits))
+		keys := newKeys(2)
+		_, err := b.transact(keys[1], func(context.Context, *sql.Tx, int) error {
+			_, err := b.sellBatch(keys, nil)
+			fails(t, "transact", err, store.NotApplied)
+			if errors.Is(err, context.DeadlineExceeded) {
+				return err
+			}
+			b.answersTx(keys[0], store.Claimed)
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestABatchLeavesOutTheKeysOfOtherShards(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		keys := newKeys(3)
+		shardOf := map[store.Key]int{keys[0]: 1, keys[1]: 0, keys[2]: 1}
+		s := newSharded(t, func(k store.Key) int { return shardOf[k] },
+			migrated(t, db, mysqlstore.Options{}), migrated(t, db, mysqlstore.Options{}))
+		var ran []int
+		results, err := s.TransactBatch(within(t, ample), txRequests(keys), func(_ context.Context, _ *sql.Tx, i int) error {
+			ran = append(ran, i)
+			return nil
+		})
+		if err != nil || !slices.Equal(ran, []int{0, 2}) || results[1].State != 0 {
+			t.Fatalf("got the runs %v, %v and %v, want the second key left out", ran, results, err)
+		}
+		answers(t, s, keys[2], store.Done)
+	})
+}
