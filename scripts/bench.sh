@@ -18,6 +18,7 @@
 #   comparison                   the failures, round trips and sizes of docs/comparison.md
 #   layers                       transactions with and without Redis in front
 #   transactions                 each mode of the sample
+#   batch-tx                     one transaction for a batch, against one for each message
 #   compact                      whole consumers with 5 million compact records
 #   mariadb mysql                an empty table and one of 3 million rows, with a buffer pool of 32 MB
 #   redis redis8 valkey          an empty store and one of 5 million records, plain and compact
@@ -143,6 +144,8 @@ part_transactions() {
     END { print "" }' "$work/modes" >"$work/rows"
   publish transactions $tables <"$work/rows"
 }
+
+part_batch-tx() { shared; consume $tables '-store mysql -tx -batch 32 -messages 150000 -contenders ours,batch-tx'; }
 
 part_compact() {
   shared

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -51,8 +52,9 @@ func newListener(ctx context.Context, s workload, calls *roundTrips) (listener.L
 		return nil, err
 	}
 	o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
+	o.Topics = []key.Topic{{Name: cmp.Or(s.Topic, orderTopic), BatchTx: s.Candidate == batchTxName}}
 	if s.Fingerprint {
-		o.Topics = []key.Topic{{Name: orderTopic, Fingerprint: key.Keys()}}
+		o.Topics[0].Fingerprint = key.Keys()
 	}
 	if s.Retention > 0 {
 		o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}

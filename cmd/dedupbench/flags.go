@@ -41,6 +41,7 @@ const (
 	compactName     = "compact"     // ours, with compact records in Redis
 	sharedPoolName  = "shared-pool" // ours, on a MySQL pool with an unchanged DSN
 	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming early
+	batchTxName     = "batch-tx"    // ours, with one transaction for a batch
 	fullSuffix      = "-full"       // appended to one of these names: the same consumer on a prefilled store
 
 	risingKeys = "rising"
@@ -85,7 +86,8 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 	f.StringVar(&own, "contenders", "",
 		"`names` of the consumers to run; the first is the baseline: plain, hand (needs redis or mysql), ours, or a "+
 			"variant of ours: compact (records in redis), layered (Redis in front of mysql), shared-pool (the service's "+
-			"mysql pool) or intercepted (with an interceptor); a name with -full behind it has a prefilled store")
+			"mysql pool), batch-tx (one transaction for a batch) or intercepted (with an interceptor); "+
+			"a name with -full behind it has a prefilled store")
 	if command != steadyCommand {
 		f.IntVar(&s.Reps, "reps", 5, "`number` of runs of each consumer")
 		f.IntVar(&s.Prefill, "prefill", 1_000_000, "`number` of records in the store of a consumer such as ours-full")
@@ -200,6 +202,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(s.Distance >= 0, "-distance is %v, want 0 or more", s.Distance)
 	check(s.Distance == 0 || s.Store == inRedis || s.Store == inMySQL, "-distance needs -store redis or mysql")
 	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
+	check(!s.has(batchTxName) || (s.Transact && s.Batch > 1), "-contenders: batch-tx needs -tx, and -batch above 1")
 	check(!s.has(layeredName) || (s.Store == inMySQL && s.Redis != ""),
 		"-contenders: layered needs -store mysql, and -redis")
 	check(!s.has(compactName) || s.Store == inRedis, "-contenders: compact needs -store redis")
@@ -208,7 +211,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
-	known := []string{plainName, handName, oursName, compactName, layeredName, sharedPoolName, interceptedName}
+	known := []string{plainName, handName, oursName, compactName, layeredName, sharedPoolName, interceptedName, batchTxName}
 	for _, c := range s.Candidates {
 		check(c.Command != "" || slices.Contains(known, c.kind()), "-contenders: %q is unknown, want one of %s",
 			c.Name, strings.Join(known, ", "))
