@@ -560,6 +560,18 @@ func TestAMissingAndASlowSweeperAreReported(t *testing.T) {
 	}
 }
 
+func TestAFilterThatIsFullOrNotInUseIsReported(t *testing.T) {
+	for _, c := range []struct {
+		bytes, fill float64
+		want        string
+	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Warning}} {
+		s := admin.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
+		if got := s.Findings(); got[len(got)-1].Level != c.want {
+			t.Errorf("got %+v, want %+v", got, c)
+		}
+	}
+}
+
 func TestLatencyIsJudgedByTheLease(t *testing.T) {
 	inShop(t, func(s *shop) {
 		a, _ := admin.New(slow{s.records.(*memstore.Store)}, admin.Options{})

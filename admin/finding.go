@@ -84,12 +84,8 @@ func (s *Stats) Findings() []dedup.Finding {
 		all = append(all, diag.Found("consumers", "those in Java report nothing").
 			If(true, diag.Warning, "counts and the memory forecast leave them out", "use their own monitoring"))
 	}
-	if fill, ok := s.Gauges["filter_fill_ratio"]; ok {
-		all = append(all, diag.Found("filter", "%.0f %% full", 100*fill).
-			If(fill >= settings.FilterAlarm, diag.Warning,
-				"new keys begin to cost a read in the database; no message is at risk",
-				fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f",
-					2*s.Gauges["filter_keys"])))
+	if _, ok := s.Gauges["filter_fill_ratio"]; ok {
+		all = append(all, filterFinding(s.Gauges))
 	}
 	if blocked, ok := s.Gauges["queue_blocked_seconds"]; ok {
 		all = append(all, diag.Found("order", "the slowest queue has been at one message for %.0f s", blocked).
@@ -126,4 +122,17 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 		"search the consumers' log for 'sweep:'"},
 	{"reconcile_oldest_seconds", "reconciler", "its oldest open claim is %.0f s old", "that work may be missing",
 		"dedupctl stuck"},
+}
+
+// filterFinding checks the filter of a layered store by its gauges.
+func filterFinding(gauges map[string]float64) dedup.Finding {
+	const why = "the database gets more statements; no message is at risk"
+	if gauges["filter_bytes"] == 0 {
+		return diag.Found("filter", "not in use").If(true, diag.Warning, why,
+			`wait until it is filled, or search the consumers' logs for "redisfilter:"`)
+	}
+	fill := gauges["filter_fill_ratio"]
+	remedy := fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f; "+
+		"if a bitmap stays full, set store.layered.filter: bloom", 2*gauges["filter_keys"])
+	return diag.Found("filter", "%.0f %% full", 100*fill).If(fill >= settings.FilterAlarm, diag.Warning, why, remedy)
 }

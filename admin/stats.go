@@ -119,7 +119,7 @@ func (s *Stats) gauge(r *report.Report) {
 		t.LastMinute.add(c)
 	}
 	for name, v := range r.Gauges {
-		shared := name == "filter_keys" || name == "open_dead_letters"
+		shared := strings.HasPrefix(name, "filter_") || name == "open_dead_letters"
 		if shared || strings.HasSuffix(name, "_ratio") || strings.HasSuffix(name, "_seconds") {
 			s.Gauges[name] = max(s.Gauges[name], v)
 		} else {

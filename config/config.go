@@ -159,7 +159,7 @@ func Default() Config {
 		Store: Store{
 			Type:    "redis",
 			Watch:   true,
-			Layered: Layered{Index: "mysql", Recent: "redis", Retention: settings.CacheRetention},
+			Layered: Layered{Index: "mysql", Recent: "redis", Retention: settings.CacheRetention, Filter: "none"},
 			Redis: Redis{
 				DialTimeout: 5 * time.Second,
 				ReadTimeout: settings.RedisReadTimeout,

@@ -96,7 +96,8 @@
 //	store.layered.index        mysql  mysql or sqlite: the database that holds the records
 //	store.layered.recent       redis  the cache of done keys: redis, or memory if all duplicates reach the same process
 //	store.layered.retention    15m    how long the cache remembers a done key, 1s or more
-//	store.layered.filter_keys  0      expected number of done keys, to size the filter for transactions; 0: no filter
+//	store.layered.filter       none   the filter for transactions: bloom, bitmap for numeric keys, or redis to share one
+//	store.layered.filter_keys  0      expected number of done keys; required with a filter
 //
 //	store.redis.addrs                   required      list of host:port: the server, the nodes of a cluster, or the
 //	                                                  sentinels

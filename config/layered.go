@@ -1,6 +1,9 @@
 package config
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Layered is the section of a store with a cache of done keys (Recent) in front of a database (Index); see package
 // layeredstore. Their servers are set in the sections redis, mysql and sqlite.
@@ -9,7 +12,8 @@ type Layered struct {
 	Recent    string        `yaml:"recent"`    // redis or memory
 	Retention time.Duration `yaml:"retention"` // how long the cache remembers a done key
 
-	FilterKeys int `yaml:"filter_keys"` // expected number of done keys in the database; 0: no filter
+	Filter     string `yaml:"filter"`      // none, bloom, bitmap or redis
+	FilterKeys int    `yaml:"filter_keys"` // expected number of done keys in the database; required with a filter
 }
 
 func (s Store) checkLayers(r *report) {
@@ -17,11 +21,25 @@ func (s Store) checkLayers(r *report) {
 	r.oneOf(path+".index", s.Layered.Index, "mysql", "sqlite")
 	r.oneOf(path+".recent", s.Layered.Recent, "redis", "memory")
 	r.atLeast(path+".retention", s.Layered.Retention, time.Second)
-	r.between(path+".filter_keys", s.Layered.FilterKeys, 0, 130_000_000)
+	s.Layered.checkFilter(r)
 	for kind, shares := range map[string]bool{"redis": s.Redis.JavaCompatible, "mysql": s.MySQL.JavaCompatible} {
 		if s.Uses(kind) && shares {
 			r.wrong("store."+kind+".java_compatible", "true",
 				"leave it out: with store.type layered, records are not shared with the Java library")
 		}
+	}
+}
+
+func (l Layered) checkFilter(r *report) {
+	const kind = "store.layered.filter"
+	const keys = "store.layered.filter_keys"
+	r.oneOf(kind, l.Filter, "none", "bloom", "bitmap", "redis")
+	if l.Filter == "redis" && l.Recent == "memory" {
+		r.wrong(kind, shown(l.Filter), "it uses the Redis of the cache: set store.layered.recent: redis, or use bloom")
+	}
+	if l.Filter != "none" {
+		r.between(keys, l.FilterKeys, 1, 130_000_000)
+	} else if l.FilterKeys != 0 {
+		r.wrong(keys, strconv.Itoa(l.FilterKeys), "leave it out, or set %s to bloom, bitmap or redis", kind)
 	}
 }

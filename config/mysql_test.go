@@ -36,7 +36,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 	}
 	want := config.Store{
 		Type: "mysql", Watch: true, Redis: config.Default().Store.Redis,
-		Layered: config.Layered{Index: "sqlite", Recent: "memory", Retention: 5 * time.Minute},
+		Layered: config.Layered{Index: "sqlite", Recent: "memory", Retention: 5 * time.Minute, Filter: "none"},
 		MySQL: config.MySQL{
 			Address: "db-2:3307", Database: "shop", Username: "u", Password: "hunter2",
 			TLS: config.TLS{Enabled: true, Insecure: true}, MaxOpen: 32, MaxLifetime: 5 * time.Minute,

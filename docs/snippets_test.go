@@ -30,6 +30,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -42,7 +43,7 @@ import (
 // They are compiled and never run.
 var _ = []any{
 	topics, wrap, configured, keys, afterPrefix, tags, batchTransactions,
-	afterTx, inTransaction, connector, layers, routed, filtered, shared, indexed, chain, verify, onRedis,
+	afterTx, inTransaction, connector, layers, routed, filtered, numeric, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
@@ -191,6 +192,12 @@ func filtered(ctx context.Context, index *mysqlstore.Store, recent store.Store) 
 	defer wg.Wait()
 	_, err = listener.NewDedupConcurrentListener("billing", records, listener.Options{})
 	check(err)
+}
+
+func numeric(index *mysqlstore.Store) *filter.Manager {
+	orders, err := bitmapfilter.New(index, 10_000_000, filter.ManagerOptions{})
+	check(err)
+	return orders
 }
 
 func shared(client redis.UniversalClient, index *mysqlstore.Store) *redisfilter.Filter {

@@ -67,7 +67,7 @@ func incident(t *testing.T) (fixture, *process) {
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	mysql := "mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " + table + "}"
-	s := newFixture(t, "store: {", "store: {type: layered, layered: {filter_keys: 2000}, "+mysql+", ",
+	s := newFixture(t, "store: {", "store: {type: layered, layered: {filter: bloom, filter_keys: 2000}, "+mysql+", ",
 		"max_consume_time: 1m", "max_consume_time: 10m, max_attempts: 2")
 	_, records := inUse(t, "type: mysql, "+mysql)
 	yesterday := make([]store.Settlement, 1700)

@@ -2,15 +2,21 @@ package open
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -25,19 +31,23 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	if err != nil {
 		return nil, nil, err
 	}
-	cache, closeCache, err := openCache(ctx, c.Store)
+	client, cache, err := openCache(ctx, c.Store)
 	if err != nil {
 		return nil, nil, errors.Join(err, closeIndex())
 	}
+	closeCache := func() error { return nil }
+	if client != nil {
+		closeCache = client.Close
+	}
 	o := layeredstore.Options{Retention: layers.Retention}
 	stopFilter := func() {}
-	if layers.FilterKeys > 0 {
-		manager, err := filter.NewManager(index.(store.Inspector), uint64(layers.FilterKeys), filter.ManagerOptions{})
+	if layers.Filter != "none" {
+		f, err := newFilter(c, index.(layeredstore.Index), client)
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeCache(), closeIndex())
 		}
-		o.Filter = manager
-		stopFilter = inBackground(manager.Run)
+		o.Filter = f
+		stopFilter = inBackground(f.Run)
 	}
 	s, err := layeredstore.New(index.(layeredstore.Index), cache, o)
 	if err != nil {
@@ -53,12 +63,32 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	}, nil
 }
 
+// keyFilter is a filter of any kind.
+type keyFilter interface {
+	Seen(store.Key) bool
+	Run(context.Context) error
+}
+
+// newFilter returns the filter that store.layered.filter names. Only the filter in Redis needs the client.
+func newFilter(c config.Config, index layeredstore.Index, client redis.UniversalClient) (keyFilter, error) {
+	keys := uint64(c.Store.Layered.FilterKeys)
+	switch c.Store.Layered.Filter {
+	case "bitmap":
+		return bitmapfilter.New(index, keys, filter.ManagerOptions{})
+	case "redis":
+		// Consumers that share cached keys share a filter. The name is a hash, because it allows only some characters.
+		name := sha256.Sum256([]byte(c.Store.Redis.Prefix + c.KeyApplication()))
+		return redisfilter.New(client, hex.EncodeToString(name[:8]), index, keys, redisfilter.Options{})
+	}
+	return filter.NewManager(index, keys, filter.ManagerOptions{})
+}
+
 // openCache opens the cache of a layered store. If the Redis server fails its check, it only logs an error, because
-// consumers work without the cache.
-func openCache(ctx context.Context, c config.Store) (store.Store, func() error, error) {
+// consumers work without the cache. The client is nil if the cache is in memory.
+func openCache(ctx context.Context, c config.Store) (redis.UniversalClient, store.Store, error) {
 	if c.Layered.Recent == "memory" {
 		s, err := memstore.New(memstore.Options{})
-		return s, func() error { return nil }, err
+		return nil, s, err
 	}
 	c.Redis.AllowEviction = true                           // an evicted key only costs one database query
 	client, s, err := newRedis(c.Redis, store.MaxDuration) // a cache has no leases
@@ -70,7 +100,7 @@ func openCache(ctx context.Context, c config.Store) (store.Store, func() error, 
 	for _, err := range splitErrors(explained(s.Check(ctx), redisCausesOf(c.Redis.TLS.Enabled))) {
 		slog.ErrorContext(ctx, "dedup: "+err.Error()+"; duplicates go to the database until this is corrected")
 	}
-	return s, client.Close, nil
+	return client, s, nil
 }
 
 // layeredRecords opens a layered store for tools such as dedupctl: reads go to the database, and forgetting a key

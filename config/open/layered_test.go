@@ -25,6 +25,7 @@ func inLayers(t *testing.T, redis string) config.Config {
 	c.Store.Type = "layered"
 	c.Store.Layered.Index = "sqlite"
 	c.Store.Redis.Addrs = []string{redis}
+	c.Store.Layered.Filter = "bloom"
 	c.Store.Layered.FilterKeys = 1000
 	return c
 }
@@ -76,6 +77,30 @@ func TestTheLayerInFrontKnowsWhatWasDoneBeforeTheStoreWasClosed(t *testing.T) {
 			claims(t, s, k, store.Claimed)
 			must(t, closeStore())
 		})
+	}
+}
+
+func TestOneKeyChoosesTheFilter(t *testing.T) {
+	t.Parallel()
+	// Each kind has a size of its own while it is empty.
+	for kind, bytes := range map[string]float64{"bloom": 1984, "bitmap": 256, "redis": 4096} {
+		c := inLayers(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+		c.Store.Redis.Prefix = store.NewOwner().String() + ":"
+		c.Store.Layered.Filter = kind
+		s, closeStore, err := open.Store(t.Context(), c)
+		must(t, err)
+		got := 0.0
+		for end := time.Now().Add(2 * time.Minute); got == 0 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			for _, g := range s.(store.Gauger).Gauges() {
+				if g.Name == "filter_bytes" {
+					got = g.Value
+				}
+			}
+		}
+		if got != bytes {
+			t.Errorf("%s: got a filter of %v bytes, want %v", kind, got, bytes)
+		}
+		must(t, closeStore())
 	}
 }
 

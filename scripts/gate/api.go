@@ -15,7 +15,7 @@ import (
 
 const (
 	apiFile     = "api.txt"
-	maxPackages = 27
+	maxPackages = 28
 	maxNames    = 440
 )
 

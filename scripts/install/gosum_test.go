@@ -9,12 +9,13 @@ import (
 
 // "go mod tidy" writes to go.sum what the imported packages need, and also what their tests need. A test that needs
 // a SQL driver therefore belongs in a package that nobody imports, such as internal/e2e.
-func TestUsersGetNoSQLDriverThatTheyDoNotUse(t *testing.T) {
+func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 	t.Parallel()
 	// Package config/open chooses the store at run time, and openkafka is used together with it.
 	allowed := map[string][]string{
-		"modernc.org/sqlite":             {"store/sqlitestore", "config/open", "config/openkafka"},
-		"github.com/go-sql-driver/mysql": {"store/mysqlstore", "config/open", "config/openkafka"},
+		"github.com/RoaringBitmap/roaring/v2": {"store/filter/bitmapfilter", "config/open", "config/openkafka"},
+		"modernc.org/sqlite":                  {"store/sqlitestore", "config/open", "config/openkafka"},
+		"github.com/go-sql-driver/mysql":      {"store/mysqlstore", "config/open", "config/openkafka"},
 	}
 	deps := listPackages(t, `{{join .Deps " "}}`)
 	testImports := listPackages(t, `{{join .TestImports " "}} {{join .XTestImports " "}}`)

@@ -13,16 +13,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
-// Manager is a Bloom filter that maintains itself: it reads from the store which keys are done, and makes a new
+// Manager is a filter that maintains itself: it reads from the store which keys are done, and makes a new
 // filter before the old one is full. Make one with [NewManager], call [Manager.Run], and pass it to layeredstore as
 // Options.Filter. Its methods are safe for concurrent use.
 //
 // It learns which keys other processes have done by scanning the store again. After each scan it waits 100 times as
-// long as the scan took, which can be hours with millions of records. Until then a duplicate of such a key costs a
+// long as it has read, which can be hours with millions of records. Until then a duplicate of such a key costs a
 // transaction instead of a read. Package redisfilter has no such delay.
 type Manager struct {
 	index   store.Inspector
 	minKeys uint64 // the smallest capacity of a filter, in keys
+	newSet  func(keys uint64) (Set, error)
 	options ManagerOptions
 	running atomic.Bool
 	filters atomic.Pointer[filters]
@@ -39,12 +40,12 @@ type Manager struct {
 	stats ManagerStats
 }
 
-// filters holds the Bloom filter in use and, during a rebuild, its replacement. New keys are added to both.
+// filters holds the filter in use and, during a rebuild, its replacement. New keys are added to both.
 type filters struct{ current, next *sizedFilter }
 
-// sizedFilter is a Bloom filter with the number of keys that it was sized for.
+// sizedFilter is a filter with the number of keys that it was sized for.
 type sizedFilter struct {
-	*bloom.Filter
+	Set
 	keys uint64
 }
 
@@ -53,11 +54,23 @@ type sizedFilter struct {
 // [store.ErrInvalid].
 func Plan(keys uint64, rate float64) (bytes uint64, err error) { return bloom.Plan(keys, rate) }
 
-// NewManager returns an empty filter for a number of keys: as many as the index has at a time. See [Plan] for its
-// memory. If there are more keys, the filter grows. The error lists all mistakes in the arguments.
+// NewManager returns an empty Bloom filter for a number of keys: as many as the index has at a time. See [Plan] for
+// its memory. If there are more keys, the filter grows. The error lists all mistakes in the arguments.
 func NewManager(index store.Inspector, keys uint64, o ManagerOptions) (*Manager, error) {
 	o = o.withDefaults()
-	m := &Manager{index: index, minKeys: keys, options: o}
+	return NewManagerOf(index, keys, o, func(keys uint64) (Set, error) {
+		f, err := bloom.New(keys, o.Rate, o.MaxBytes)
+		return bloomSet{f}, err
+	})
+}
+
+// NewManagerOf is [NewManager] for another kind of filter. It calls newSet now and for each rebuild, to get an empty
+// set for a number of keys. Applying o.Rate and o.MaxBytes is up to newSet, which must not be nil.
+func NewManagerOf(
+	index store.Inspector, keys uint64, o ManagerOptions, newSet func(keys uint64) (Set, error),
+) (*Manager, error) {
+	o = o.withDefaults()
+	m := &Manager{index: index, minKeys: keys, newSet: newSet, options: o}
 	first, err := m.newFilter(keys)
 	if index == nil {
 		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Inspector", store.ErrInvalid), err)
@@ -66,16 +79,16 @@ func NewManager(index store.Inspector, keys uint64, o ManagerOptions) (*Manager,
 		return nil, err
 	}
 	m.activate(first)
-	m.stats = ManagerStats{Planned: keys, Bytes: first.Size()}
+	m.measure()
 	return m, nil
 }
 
 func (m *Manager) newFilter(keys uint64) (*sizedFilter, error) {
-	f, err := bloom.New(keys, m.options.Rate, m.options.MaxBytes)
+	f, err := m.newSet(keys)
 	return &sizedFilter{f, keys}, err
 }
 
-// activate switches lookups to the Bloom filter f, and sets the key count at which f will be rebuilt.
+// activate switches lookups to the filter f, and sets the key count at which f will be rebuilt.
 func (m *Manager) activate(f *sizedFilter) {
 	m.filters.Store(&filters{current: f})
 	// A filter is rebuilt at 80 % of its capacity. One that starts fuller, because MaxBytes kept it small, is rebuilt
@@ -84,18 +97,13 @@ func (m *Manager) activate(f *sizedFilter) {
 	m.records = 0
 }
 
-// Seen adds a key, and reports whether it may have been added before. It never waits.
+// Seen adds a key, and reports whether it may have been added before. It does no I/O.
 func (m *Manager) Seen(key store.Key) bool {
 	f := m.filters.Load()
-	hash := bloom.HashKey(key)
 	if f.next != nil {
-		f.next.Add(hash)
+		f.next.Seen(key)
 	}
-	if !f.current.Absent(hash) {
-		return true
-	}
-	f.current.Add(hash)
-	return false
+	return f.current.Seen(key)
 }
 
 // Run fills the filter from the index and maintains it until ctx ends; then it returns nil. If the index cannot be

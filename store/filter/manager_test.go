@@ -159,6 +159,18 @@ func TestALargeIndexIsScannedLessOften(t *testing.T) {
 	})
 }
 
+func TestAScanReadsForATenthOfTheTime(t *testing.T) {
+	t.Parallel()
+	x := &table{delay: 10 * time.Millisecond}
+	x.complete(0, 25_000)
+	kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, _ *filter.Manager) {
+		time.Sleep(time.Second)
+		if n := len(x.asked()); n != 10 {
+			t.Errorf("got %d pages of 10 ms in a second, want 10", n)
+		}
+	})
+}
+
 func TestAManagerBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]int{0: 0, day - time.Hour: 1000, store.MaxDuration: 2000} {
@@ -209,7 +221,7 @@ func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 			t.Errorf("%d keys are unknown to the new filter, want none", n)
 		}
 	})
-	wantLines(t, log, "nearly full", "new filter is in use")
+	wantLines(t, log, "nearly full", "rebuild=0.1", "new filter is in use")
 }
 
 // Every day brings as many keys as the day before.
@@ -271,8 +283,8 @@ func TestAPageThatFailsIsReadAgainLater(t *testing.T) {
 
 func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 	t.Parallel()
-	x := &table{broken: "10000"}
-	x.complete(0, 25_000)
+	x := &table{broken: "1000"}
+	x.complete(0, 2500)
 	log := kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
 		x.set(errors.New("connection refused"), false)
 		time.Sleep(time.Minute)
@@ -284,7 +296,7 @@ func TestANewFilterIsFilledFromWhereItFailed(t *testing.T) {
 		before := len(x.asked())
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := len(x.asked()) - before; n != 2 || m.Stats().Planned != 37_500 || unseen(m, 0, 25_000) != 0 {
+		if n := len(x.asked()) - before; n != 2 || m.Stats().Planned != 3750 || unseen(m, 0, 2500) != 0 {
 			t.Errorf("got %+v after %d more pages, want the new filter after 2", m.Stats(), n)
 		}
 	})

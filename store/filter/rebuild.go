@@ -4,24 +4,28 @@ import (
 	"context"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
-// restFactor limits the load on the database: after a scan, the Manager waits this many times the scan's duration
+// restFactor limits the load on the database: after a scan, the Manager waits this many times as long as it has read
 // before it scans again for the keys of other processes.
 const restFactor = 100
 
-// refresh adds the database's done keys to the Bloom filter, and creates a replacement if it is nearly full. The
+// refresh adds the database's done keys to the filter, and creates a replacement if it is nearly full. The
 // next refresh fills the replacement; by then, transactions that only updated the old filter have committed.
 func (m *Manager) refresh(ctx context.Context) error {
 	f := m.filters.Load()
 	if f.next == nil {
 		var err error
-		if !time.Now().Before(m.nextScan) {
+		due := !time.Now().Before(m.nextScan)
+		if due {
 			err = m.fill(ctx, f.current)
 		}
 		m.measure()
-		if err != nil || m.Stats().Keys < m.rebuildAt {
+		// A set can be full again right after its rebuild, so a full one is rebuilt only as often as a scan is due.
+		rebuild := m.Stats().Keys >= m.rebuildAt || (due && f.current.Full())
+		if err != nil || !rebuild {
 			return err
 		}
 		return m.startRebuild(ctx, f.current)
@@ -32,32 +36,35 @@ func (m *Manager) refresh(ctx context.Context) error {
 	m.activate(f.next)
 	m.measure()
 	m.logEvent(ctx, "filter: the new filter is in use")
+	if f.next.Full() {
+		m.options.Logger.WarnContext(ctx, "filter: the keys do not fit, and more duplicates cost a transaction: "+
+			"use the Bloom filter, or raise MaxBytes")
+	}
 	return nil
 }
 
-// fill adds the database's done keys to a Bloom filter. After an error, the next call continues the scan.
+// fill adds the database's done keys to a filter. After an error, the next call continues the scan.
 func (m *Manager) fill(ctx context.Context, newest *sizedFilter) error {
 	if m.cursor == "" {
 		m.filled = 0
 	}
-	began := time.Now()
-	err := m.read(ctx, &m.cursor, func(hashes []uint64) {
-		newest.Add(hashes...)
-		m.filled += uint64(len(hashes))
+	worked, err := m.read(ctx, &m.cursor, func(keys []store.Key) {
+		newest.Add(keys)
+		m.filled += uint64(len(keys))
 		m.reportProgress(ctx)
 	})
 	if err == nil {
-		m.nextScan = time.Now().Add(restFactor * time.Since(began))
+		m.nextScan = time.Now().Add(restFactor * worked)
 	}
 	return err
 }
 
-// startRebuild counts the database's done keys and creates an empty Bloom filter for 1.5 times as many.
+// startRebuild counts the database's done keys and creates an empty filter for 1.5 times as many.
 func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	m.logEvent(ctx, "filter: nearly full, making a new one")
 	after := ""
 	records := uint64(0)
-	err := m.read(ctx, &after, func(page []uint64) { records += uint64(len(page)) })
+	_, err := m.read(ctx, &after, func(page []store.Key) { records += uint64(len(page)) })
 	if err != nil {
 		return err
 	}
@@ -77,8 +84,8 @@ func (m *Manager) startRebuild(ctx context.Context, old *sizedFilter) error {
 	return nil
 }
 
-func (m *Manager) read(ctx context.Context, after *string, take func([]uint64)) error {
-	return pages.Read(ctx, m.index, m.options.MinExpiresIn, after, func(page []uint64) error {
+func (m *Manager) read(ctx context.Context, after *string, take func([]store.Key)) (worked time.Duration, err error) {
+	return pages.Read(ctx, m.index, m.options.MinExpiresIn, after, func(page []store.Key) error {
 		take(page)
 		return nil
 	})

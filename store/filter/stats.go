@@ -12,7 +12,7 @@ import (
 type ManagerStats struct {
 	Keys    uint64  // in the filter, to about 1 %
 	Planned uint64  // keys that the filter is made for
-	Fill    float64 // Keys divided by Planned; above 1 if the filter is too small
+	Fill    float64 // Keys divided by Planned; 1 or more if the filter is too small or leaves out keys
 	Rate    float64 // the false positive rate, 0 to 1; each false positive costs a read
 	Bytes   uint64  // memory, including the new filter during a rebuild
 	Rebuild float64 // how much of the new filter is filled, 0 to 1; 0 while there is none
@@ -33,18 +33,24 @@ func (m *Manager) Gauges() []store.Gauge { return m.Stats().Gauges() }
 func (s ManagerStats) Gauges() []store.Gauge {
 	return []store.Gauge{
 		{Name: "filter_keys", Help: "Keys in the filter.", Value: float64(s.Keys)},
+		{Name: "filter_bytes", Help: "Memory of the filter; 0 if it is not in use.", Value: float64(s.Bytes)},
 		{Name: "filter_fill_ratio", Help: "Keys in the filter, as a share of those it was made for.", Value: s.Fill},
 		{Name: "filter_rebuild_ratio", Help: "How much of a larger filter is built.", Value: s.Rebuild},
 	}
 }
 
-// measure updates the Bloom filter's key count, size and false-positive rate in the stats. It reads every bit.
+// measure updates the filter's key count, size and false-positive rate in the stats. It may read every bit.
 func (m *Manager) measure() {
 	f := m.filters.Load()
-	s := ManagerStats{Keys: f.current.Count(), Planned: f.current.keys, Rate: f.current.Rate(), Bytes: f.current.Size()}
+	s := ManagerStats{Planned: f.current.keys}
+	s.Keys, s.Bytes, s.Rate = f.current.Measure()
 	s.Fill = float64(s.Keys) / float64(s.Planned)
+	if f.current.Full() {
+		s.Fill = max(s.Fill, 1)
+	}
 	if f.next != nil {
-		s.Bytes += f.next.Size()
+		_, bytes, _ := f.next.Measure()
+		s.Bytes += bytes
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -32,7 +32,7 @@ type Options struct {
 
 	// Filter is optional. It remembers which keys have been begun, so that Transact does not look for the record
 	// of a new key. Seen adds k and reports whether k may have been added before; a wrong answer only costs a
-	// statement. It must be safe for concurrent use. Use a Manager of package filter.
+	// statement. It must be safe for concurrent use. Packages filter, bitmapfilter and redisfilter each have one.
 	Filter interface{ Seen(k store.Key) bool }
 }
 

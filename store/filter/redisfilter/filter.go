@@ -102,12 +102,12 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 }
 
 // Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most.
-// While Redis does not answer, and before [Filter.Run] has made the first filter, it returns true
-// and may not add the key.
+// While Redis does not answer, and before [Filter.Run] has made the first filter, it returns false
+// and may not add the key. Most keys are new, and true would cost each of them a read of the database.
 func (f *Filter) Seen(k store.Key) bool {
 	v := f.cached.Load()
 	if v == nil || time.Now().After(v.until) {
-		return true
+		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), seenTimeout)
 	defer cancel()
@@ -115,7 +115,7 @@ func (f *Filter) Seen(k store.Key) bool {
 		return f.seenInBackground(ctx, v.state, k)
 	}
 	seen, err := f.testAndAdd(ctx, v.state, k)
-	return seen || err != nil
+	return seen && err == nil
 }
 
 // seenInBackground is Seen for a client that would keep waiting for Redis after ctx has ended.
@@ -123,9 +123,9 @@ func (f *Filter) seenInBackground(ctx context.Context, s state, k store.Key) boo
 	var seen bool
 	var errRedis error
 	if err := f.background.Await(ctx, func() { seen, errRedis = f.testAndAdd(ctx, s, k) }); err != nil {
-		return true
+		return false
 	}
-	return seen || errRedis != nil
+	return seen && errRedis == nil
 }
 
 // obeysDeadlines reports whether the client ends a call at the deadline of its context. By default it does not.
@@ -144,6 +144,7 @@ func (f *Filter) Gauges() []store.Gauge {
 	var s filter.ManagerStats
 	if v := f.cached.Load(); v != nil && v.Now != nil {
 		s.Keys = uint64(v.Keys)
+		s.Bytes = v.Now.Bytes * parts
 		s.Fill = v.Keys / float64(v.Now.Keys)
 	}
 	return s.Gauges()
@@ -163,7 +164,7 @@ func (f *Filter) testAndAdd(ctx context.Context, s state, k store.Key) (bool, er
 		}
 		return nil
 	})
-	return old == nil || !slices.Contains(old.Val(), 0), err
+	return old != nil && !slices.Contains(old.Val(), 0), err
 }
 
 // add queues the commands that set a key's bits in one filter. The returned command yields the bits' old values.

@@ -85,10 +85,10 @@ func run(t *testing.T, f *redisfilter.Filter) {
 
 func name() string { return "test-" + store.NewOwner().String() }
 
-// ready waits until f calls new keys new, which it does once a filter is there.
+// ready waits until f knows a key, which it does once a filter is there.
 func ready(t *testing.T, f *redisfilter.Filter) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); f.Seen(key(-time.Now().Nanosecond())); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); !f.Seen(key(0)); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("there is no filter after 30 s")
 		}
@@ -169,6 +169,9 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	x := newTable(t)
 	x.complete(0, 300)
 	f := member(t, client, "lost", x)
+	if f.Seen(key(1000)) || unknown(t, f, 1001, 1002) != 1 {
+		t.Error("a new key costs a read before the first filter is filled")
+	}
 	turn(t, f)
 	lost := []func() error{
 		func() error { return client.FlushAll(t.Context()).Err() },
@@ -196,8 +199,8 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	server.Pause()
 	defer server.Resume()
 	began := time.Now()
-	if !f.Seen(key(1 << 20)) {
-		t.Error("a key is called new without an answer of Redis")
+	if f.Seen(key(1 << 20)) {
+		t.Error("a new key costs a read while Redis does not answer")
 	}
 	if took := time.Since(began); took > time.Second {
 		t.Errorf("Seen took %v with a silent Redis, want about 0.1 s", took)

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/pages"
 )
 
@@ -103,7 +104,11 @@ func (f *Filter) maintainIfLeader(ctx context.Context) error {
 		defer cancel()
 		_ = one.Release(ctx, key, owner, false) // if this fails, the claim expires by itself
 	}()
-	return f.maintain(ctx, func() error { return one.Renew(ctx, key, owner) })
+	return f.maintain(ctx, func() error {
+		// A scan of a large table can take longer than Redis keeps the state. An error need not end the scan.
+		f.client.Expire(ctx, f.stateKey(), retention)
+		return one.Renew(ctx, key, owner)
+	})
 }
 
 func (f *Filter) maintain(ctx context.Context, renew func() error) error {
@@ -167,7 +172,7 @@ func (f *Filter) measure(ctx context.Context, g *generation) (keys float64, whol
 func (f *Filter) newGeneration(ctx context.Context, renew func() error) (*generation, error) {
 	records := 0
 	after := ""
-	err := pages.Read(ctx, f.index, 0, &after, func(page []uint64) error { records += len(page); return renew() })
+	_, err := pages.Read(ctx, f.index, 0, &after, func(page []store.Key) error { records += len(page); return renew() })
 	if err != nil {
 		return nil, err
 	}
@@ -200,9 +205,9 @@ func (f *Filter) fill(ctx context.Context, g *generation, renew func() error) er
 		memory[part] = make([]byte, g.Bytes)
 	}
 	after := ""
-	err := pages.Read(ctx, f.index, 0, &after, func(page []uint64) error {
-		for _, hash := range page {
-			part, at := g.locate(hash)
+	_, err := pages.Read(ctx, f.index, 0, &after, func(page []store.Key) error {
+		for _, key := range page {
+			part, at := g.locate(bloom.HashKey(key))
 			for _, bit := range at {
 				memory[part][bit/8] |= 128 >> (bit % 8)
 			}

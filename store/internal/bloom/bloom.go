@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// The defaults of packages filter and redisfilter.
+// The defaults of all filters.
 const (
 	DefaultRate     = 0.001
 	DefaultMaxBytes = 256 << 20 // enough for 130 million keys at DefaultRate
@@ -51,8 +51,11 @@ func New(keys uint64, rate float64, maxBytes uint64) (*Filter, error) {
 		return nil, fmt.Errorf("filter: %w: the filter takes %d bytes, MaxBytes allows %d: raise it, or plan fewer keys",
 			store.ErrInvalid, bytes, maxBytes)
 	}
-	return &Filter{make([]block, bytes/blockBytes)}, nil
+	return OfSize(bytes), nil
 }
+
+// OfSize returns an empty filter of about this many bytes.
+func OfSize(bytes uint64) *Filter { return &Filter{make([]block, max(bytes/blockBytes, 1))} }
 
 // HashKey returns the hash that filters use for a key.
 func HashKey(k store.Key) uint64 {
@@ -78,6 +81,15 @@ func (f *Filter) Add(hashes ...uint64) {
 			}
 		}
 	}
+}
+
+// Seen adds the key with this hash, and reports whether it may have been added before.
+func (f *Filter) Seen(hash uint64) bool {
+	if !f.Absent(hash) {
+		return true
+	}
+	f.Add(hash)
+	return false
 }
 
 // Absent reports whether the key with this hash was never added. False means "perhaps added".

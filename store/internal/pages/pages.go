@@ -1,4 +1,4 @@
-// Package pages reads the hashes of all done keys from a store, page by page, to fill a filter.
+// Package pages reads all done keys from a store, page by page, to fill a filter.
 package pages
 
 import (
@@ -7,38 +7,44 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
-// pageTimeout is the time allowed for reading one page from the store.
-const pageTimeout = 30 * time.Second
+// A scan shares the database and the processors with the consumer, so it reads short pages and mostly sleeps.
+const (
+	pageSize    = 1000
+	pageTimeout = 30 * time.Second // the time allowed for reading one page
+	pauseFactor = 9                // the pause after a page, as a multiple of the time that the page took
+	maxPause    = 5 * time.Second  // keeps a page and its pause shorter than the lease of package redisfilter
+)
 
-// Read scans the done records after the cursor *after, and calls take with the [bloom.HashKey] of the keys on each
-// page. It skips records that expire sooner than minExpiresIn. After each page it sleeps for as long as the page took,
-// to leave the database time for other work. It stops at the first error, and leaves the cursor where a later call can
-// continue; after a whole scan the cursor is "".
+// Read scans the done records after the cursor *after, and calls take with the keys on each page. It skips records
+// that expire sooner than minExpiresIn. It works for a tenth of the time, and returns how long it has worked. It stops
+// at the first error, and leaves the cursor where a later call can continue; after a whole scan the cursor is "".
 func Read(
-	ctx context.Context, index store.Inspector, minExpiresIn time.Duration, after *string, take func([]uint64) error,
-) error {
-	var hashes []uint64
+	ctx context.Context, index store.Inspector, minExpiresIn time.Duration, after *string, take func([]store.Key) error,
+) (worked time.Duration, err error) {
+	var keys []store.Key
 	for {
 		began := time.Now()
 		page, err := readPage(ctx, index, *after)
 		if err != nil {
-			return err
+			return worked, err
 		}
 		*after = page.Next
-		hashes = hashes[:0]
+		keys = keys[:0]
 		for i := range page.Records {
 			if r := &page.Records[i]; r.ExpiresIn > minExpiresIn {
-				hashes = append(hashes, bloom.HashKey(r.Locator()))
+				keys = append(keys, r.Locator())
 			}
 		}
-		if err := take(hashes); err != nil || page.Next == "" {
-			return err
+		err = take(keys)
+		took := time.Since(began)
+		worked += took
+		if err != nil || page.Next == "" {
+			return worked, err
 		}
-		if !sleep.For(ctx, time.Since(began)) {
-			return ctx.Err()
+		if !sleep.For(ctx, min(pauseFactor*took, maxPause)) {
+			return worked, ctx.Err()
 		}
 	}
 }
@@ -46,5 +52,5 @@ func Read(
 func readPage(ctx context.Context, index store.Inspector, after string) (store.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
-	return index.Scan(ctx, store.Query{Status: store.StatusDone, After: after, Limit: store.MaxScan})
+	return index.Scan(ctx, store.Query{Status: store.StatusDone, After: after, Limit: pageSize})
 }

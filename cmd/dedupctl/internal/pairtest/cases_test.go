@@ -46,8 +46,11 @@ var dimensions = map[string][]string{
 	"error text":  {"not saved", "saved"},
 	"MaxAttempts": {"0", "2"},
 	"Verifier":    {"none", "not happened", "happened", "fails once"},
-	"store":       {"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "SQLite", "layered"},
-	"message":     {"new", "duplicate", "conflicting", "without key", "not JSON"},
+	"store": {
+		"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "SQLite",
+		"layered", "layered, Bloom filter", "layered, bitmap", "layered, filter in Redis",
+	},
+	"message": {"new", "duplicate", "conflicting", "without key", "not JSON"},
 	"code": {
 		"succeeds", "fails once", "RetryAfter once", "NotStarted once", "Permanent",
 		"fails", "panics", "changes the message", "NotStarted joined",
@@ -100,7 +103,8 @@ func (c testCase) orderly() bool  { return c.is("listener", "orderly", "orderly 
 func (c testCase) rocketMQ() bool { return c.orderly() || c.is("listener", "concurrent") }
 func (c testCase) inTx() bool     { return c.is("handler", "transaction", "BatchTx") }
 func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
-func (c testCase) sql() bool      { return c.is("store", "MySQL", "SQLite", "layered") }
+func (c testCase) sql() bool      { return c.is("store", "MySQL", "SQLite") || c.layered() }
+func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }
 
 func (c testCase) String() string {
 	var parts []string

@@ -56,7 +56,7 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 		}
 	}
 	must(t, l.Run(t.Context(), func(ctx context.Context) error {
-		m := anylistener.Message{Topic: payments, Key: "A"}
+		m := anylistener.Message{Topic: payments, Key: "7"}
 		down.Store(true)
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
@@ -65,8 +65,8 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 		}
 		down.Store(false)
 		finish("the message", m, 3)
-		finish("a duplicate", anylistener.Message{Topic: payments, Key: "A", ID: "2"}, 3)
-		finish("after a lost rejection", anylistener.Message{Topic: payments, Key: "A", Redelivered: true}, 0)
+		finish("a duplicate", anylistener.Message{Topic: payments, Key: "7", ID: "2"}, 3)
+		finish("after a lost rejection", anylistener.Message{Topic: payments, Key: "7", Redelivered: true}, 0)
 		finish("moved back too early", m, 3)
 		failure = nil
 		finish("moved back after the fix", m, 1)

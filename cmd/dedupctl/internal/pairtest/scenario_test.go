@@ -83,14 +83,14 @@ func (s *scenario) run() {
 		return
 	}
 	if s.is("message", "duplicate", "conflicting") {
-		s.send(order(payments, earlier, "A"))
+		s.send(order(payments, earlier, "7"))
 		s.awaitDone(earlier)
 	}
 	if !s.is("topics", "one") && s.hasRetryTopic() {
 		s.mixRetries()
 	}
 	s.down.Store(s.is("outage", "yes"))
-	s.send(s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "A"))
+	s.send(s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "7"))
 	end := s.awaitSubject()
 	if end != blocked {
 		s.awaitDone(next)
@@ -138,10 +138,10 @@ func (s *scenario) addTopic() {
 }
 
 func (s *scenario) subjectMessage() message {
-	m := order(payments, subject, "A")
+	m := order(payments, subject, "7")
 	switch {
 	case s.is("message", "conflicting"):
-		m.body = `{"no":"A","amount":99}`
+		m.body = `{"no":"7","amount":99}`
 	case s.is("message", "not JSON"):
 		m.body = "<order>"
 	case s.is("message", "without key"):

@@ -12,6 +12,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -66,6 +69,14 @@ func openStores(t *testing.T) map[string]backend {
 		must(t, err)
 	}
 	cache := opened(redisstore.New(client, redisstore.Options{Prefix: "cache:"}))
+	filtered := func(f keyFilter, err error) backend {
+		must(t, err)
+		ended := make(chan error)
+		go func() { ended <- f.Run(t.Context()) }()
+		t.Cleanup(func() { must(t, <-ended) })
+		// A cache would answer the duplicates before the filter sees them.
+		return backend{opened(layeredstore.New(table, nil, layeredstore.Options{Filter: f})), db}
+	}
 	return map[string]backend{
 		"memory":          {opened(memstore.New(memstore.Options{})), nil},
 		"Redis":           {opened(redisstore.New(client, redisstore.Options{})), nil},
@@ -74,7 +85,16 @@ func openStores(t *testing.T) map[string]backend {
 		"MySQL":           {table, db},
 		"SQLite":          {file, fileDB},
 		"layered":         {opened(layeredstore.New(table, cache, layeredstore.Options{})), db},
+
+		"layered, Bloom filter":    filtered(filter.NewManager(table, 1000, filter.ManagerOptions{})),
+		"layered, bitmap":          filtered(bitmapfilter.New(table, 1000, filter.ManagerOptions{})),
+		"layered, filter in Redis": filtered(redisfilter.New(client, "pairs", table, 1000, redisfilter.Options{})),
 	}
+}
+
+type keyFilter interface {
+	Seen(store.Key) bool
+	Run(context.Context) error
 }
 
 var errOutage = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errors.New("outage")}

@@ -57,8 +57,12 @@ func layered(t testing.TB, x layeredstore.Index, r cacheStore, o layeredstore.Op
 // onMariaDB returns a store over a table of its own.
 func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 	t.Helper()
-	o, err := mysql.ParseDSN("root@tcp(" + testserver.Shared(t, "DEDUP_TEST_MARIADB") +
-		")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	return atMariaDB(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
+}
+
+func atMariaDB(t testing.TB, address string) (*mysqlstore.Store, *sql.DB, string) {
+	t.Helper()
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
 	if err != nil {
 		t.Fatal(err)
 	}
