@@ -62,7 +62,7 @@ func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{
 func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
 	_, instant := layer.(store.Instant)
 	return &cache{
-		layer: layer, inspector: inspector, index: index, instant: instant,
+		layer: layer, inspector: inspector, index: index, instant: instant, sampler: sampler{minHitRatio: cacheHitRatio},
 		retention: retention, writeDelay: maxWriteDelay, start: time.Now(),
 	}
 }

@@ -9,14 +9,21 @@ import (
 
 const (
 	sampleEvery = 32 // one key in this many belongs to the sample
-	minHitRatio = 10 // lookups pay off while at least one in this many sampled keys is done
 	decideAfter = 64 // how many sampled keys are counted before lookups are turned off
 )
 
+// Lookups pay off while at least one in this many keys is done. A read of the database needs far more hits than the
+// cache, because it costs nearly as much as the failed transaction that it saves.
+const (
+	cacheHitRatio = 10
+	readHitRatio  = 2
+)
+
 // sampler turns lookups off while they rarely find a done key. It keeps looking up a sample of the keys, to notice
-// when lookups pay off again. The zero value looks up every key.
+// when lookups pay off again. It begins by looking up every key.
 type sampler struct {
-	sampled atomic.Bool // only keys of the sample are looked up
+	minHitRatio int         // cacheHitRatio or readHitRatio
+	sampled     atomic.Bool // only keys of the sample are looked up
 
 	mu          sync.Mutex // guards the fields below
 	asked, done int        // sampled keys that were looked up, and found done, since the last decision
@@ -46,7 +53,7 @@ func (w *sampler) count(k *store.Key, done bool) {
 	if done {
 		w.done++
 	}
-	if pays := w.done*minHitRatio >= decideAfter; pays || w.asked == decideAfter {
+	if pays := w.done*w.minHitRatio >= decideAfter; pays || w.asked == decideAfter {
 		w.sampled.Store(!pays)
 		w.asked = 0
 		w.done = 0

@@ -93,6 +93,7 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
 	s := &Store{index: index, cache: newCache(front, inspector, index, o.Retention), filter: o.Filter}
+	s.reads.minHitRatio = readHitRatio
 	if _, none := front.(noCache); !none {
 		s.description.Retention = o.Retention
 		if s.cache.instant {

@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -102,6 +103,28 @@ func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 			t.Errorf("got %d transactions and %d reads, want a read instead of the second transaction", n, reads)
 		}
 	})
+}
+
+func TestWithoutAFilterTransactionsReadFirstOnlyIfMostAreDuplicates(t *testing.T) {
+	const messages = 10_000
+	for duplicatesOfTen, want := range map[int]bool{2: false, 9: true} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &index{Store: memory(t)}
+			s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{})
+			k := newKey()
+			for n := range messages {
+				state := store.Done
+				if n%10 < 10-duplicatesOfTen {
+					k.ID = strconv.Itoa(n)
+					state = store.Claimed
+				}
+				transacts(t, s, k, state)
+			}
+			if reads := s.Stats().Read; (reads > messages/2) != want {
+				t.Errorf("%d duplicates in ten: got %d reads, want one for most messages: %v", duplicatesOfTen, reads, want)
+			}
+		})
+	}
 }
 
 func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
