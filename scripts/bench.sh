@@ -17,6 +17,7 @@
 #
 #   comparison                   the failures, round trips and sizes of docs/comparison.md
 #   layers                       transactions with and without Redis in front
+#   filters                      transactions with no filter and with each of the three, on a full table
 #   transactions                 each mode of the sample
 #   batch-tx                     one transaction for a batch, against one for each message
 #   compact                      whole consumers with 5 million compact records
@@ -130,6 +131,13 @@ part_kafka() {
       { ns[++n] = $2 }
       END { row(); print "" }' >"$work/kafka"
   publish kafka-distance "${lead_pages[@]}" <"$work/kafka"
+}
+
+part_filters() {
+  shared # The benchmark starts servers of its own, from the same programs.
+  go test -run '^$' -bench '^BenchmarkFilters$' -benchtime 1x ./store/layeredstore/internal/e2e \
+    -rounds "$runs" -time "${seconds}s" -records $((10000 * percent)) | tee "$work/filters" >&2
+  sed -n '/^|/,/^Median/p' "$work/filters" | publish filters docs/layers.md
 }
 
 part_transactions() {

@@ -26,12 +26,10 @@ var (
 	records = flag.Int64("records", 1_000_000, "BenchmarkFilters: the rows of the full table")
 	rounds  = flag.Int("rounds", 5, "BenchmarkFilters: the runs of each filter")
 	callers = flag.Int("callers", 20, "BenchmarkFilters: the concurrent transactions")
+	runTime = flag.Duration("time", 3*time.Second, "BenchmarkFilters: the time of one run")
 )
 
-const (
-	firstOrder = 30_000_000
-	runTime    = 3 * time.Second
-)
+const firstOrder = 30_000_000
 
 // filterRow is a row of the table of BenchmarkFilters.
 type filterRow struct {
@@ -117,10 +115,10 @@ func (r *filterRow) measure(b *testing.B, db *sql.DB, sent *atomic.Int64) {
 		must(b, db.QueryRow("SHOW GLOBAL STATUS LIKE 'Questions'").Scan(new(string), &n))
 		return n
 	}
-	r.send(b, sent, runTime/10)
+	r.send(b, sent, *runTime/10)
 	before := statements()
 	began := time.Now()
-	times := r.send(b, sent, runTime)
+	times := r.send(b, sent, *runTime)
 	r.rate = append(r.rate, float64(len(times))/time.Since(began).Seconds())
 	r.statements = append(r.statements, (statements()-before)/float64(len(times)))
 	r.p99 = append(r.p99, percentile(times, 99))
@@ -165,5 +163,5 @@ func printFilters(rows []*filterRow) {
 			percentile(ratios, 50), percentile(r.p99, 50))
 	}
 	fmt.Printf("\nMedian of %d runs of %v with %d callers and no broker. The table has %g million records, and a buffer"+
-		" pool of 32 MB.\n", *rounds, runTime, *callers, float64(*records)/1e6)
+		" pool of 32 MB.\n", *rounds, *runTime, *callers, float64(*records)/1e6)
 }
