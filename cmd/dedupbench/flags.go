@@ -211,7 +211,9 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(s.Batch > 0 && s.Batch <= 1024, "-batch is %d, want 1 to 1024", s.Batch)
 	check(s.Callbacks > 0 && s.Reps > 0, "-callbacks and -reps are %d and %d, want 1 or more", s.Callbacks, s.Reps)
 	check(s.Size >= headerSize, "-size is %d, want %d or more", s.Size, headerSize)
-	known := []string{plainName, handName, oursName, compactName, layeredName, sharedPoolName, interceptedName, batchTxName}
+	known := []string{
+		plainName, handName, oursName, compactName, layeredName, sharedPoolName, interceptedName, batchTxName,
+	}
 	for _, c := range s.Candidates {
 		check(c.Command != "" || slices.Contains(known, c.kind()), "-contenders: %q is unknown, want one of %s",
 			c.Name, strings.Join(known, ", "))

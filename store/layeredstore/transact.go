@@ -86,7 +86,8 @@ func (s *Store) findDone(ctx context.Context, requests []store.TxRequest, result
 // findInCache asks the cache. It finds nothing if the database may have lost data recently, because the user's
 // transaction may then be lost too and must run again.
 func (s *Store) findInCache(ctx context.Context, requests []store.TxRequest, results []store.ClaimResult) {
-	queries, indexes := selectQueries(requests, results, func(k store.Key) bool { return s.cache.sampler.shouldLookUp(&k) })
+	sampled := func(k store.Key) bool { return s.cache.sampler.shouldLookUp(&k) }
+	queries, indexes := selectQueries(requests, results, sampled)
 	if len(queries) == 0 || s.cache.loss.within(s.cache.retention+maxRounding) {
 		return
 	}
