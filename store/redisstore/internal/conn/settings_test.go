@@ -10,10 +10,10 @@ import (
 func TestSettingsAreReadFromBothKindsOfClient(t *testing.T) {
 	t.Parallel()
 	want := clientSettings{
-		server: "127.0.0.1:1", contextTimeout: true, read: 1, write: 2, retries: 7, minBackoff: 4, maxBackoff: 5,
+		server: "127.0.0.1:1", contextTimeout: true, poolSize: 6, read: 1, write: 2, retries: 7, minBackoff: 4, maxBackoff: 5,
 	}
 	single := redis.NewClient(&redis.Options{
-		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, ReadTimeout: 1, WriteTimeout: 2,
+		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, PoolSize: 9, MaxActiveConns: 6, ReadTimeout: 1, WriteTimeout: 2,
 		MaxRetries: 7, MinRetryBackoff: 4, MaxRetryBackoff: 5,
 	})
 	defer single.Close()
@@ -24,7 +24,7 @@ func TestSettingsAreReadFromBothKindsOfClient(t *testing.T) {
 	want.server = ""
 	want.cluster = true
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{
-		ContextTimeoutEnabled: true, ReadTimeout: 1, WriteTimeout: 2,
+		ContextTimeoutEnabled: true, PoolSize: 9, MaxActiveConns: 6, ReadTimeout: 1, WriteTimeout: 2,
 		MaxRedirects: 7, MinRetryBackoff: 4, MaxRetryBackoff: 5,
 	})
 	defer cluster.Close()
