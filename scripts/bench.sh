@@ -119,18 +119,13 @@ part_layers() {
 
 part_kafka() {
   shared
-  # go test prints one line for each run; awk takes the median, the lowest and the highest.
-  (cd listener/kafkalistener/internal/e2e &&
-    go test -run '^$' -bench '^BenchmarkConsume$' -benchtime 200000x -count "$runs" .) |
-    sed -nE 's/^BenchmarkConsume.([a-z]+)[^ \t]*[ \t]+[0-9]+[ \t]+([0-9.]+) ns.*/\1 \2/p' | sort -k 1,1r -k 2,2g |
-    awk 'BEGIN { print "| consumer | records/s | low–high |\n|---|--:|--:|" }
-      function row() {
-        if (n) printf "| %s | %.0f | %.0f–%.0f |\n", name, 1e9 / ns[int((n + 1) / 2)], 1e9 / ns[n], 1e9 / ns[1]
-      }
-      $1 != name { row(); name = $1; n = 0 }
-      { ns[++n] = $2 }
-      END { row(); print "" }' >"$work/kafka"
-  publish kafka-distance "${lead_pages[@]}" <"$work/kafka"
+  go test -C sample/recipes ./clients -run '^$' -bench AgainstSETNX -benchtime 1x -timeout 1h \
+    -far-redis "$(distant "$DEDUP_TEST_REDIS")" -runs "$runs" -run-time "${seconds}s" | tee "$work/kafka" >&2
+  {
+    printf '| load | by hand, messages/s | this library | × by hand |\n|---|--:|--:|--:|\n'
+    grep '^|' "$work/kafka"
+    echo
+  } | servers=${servers%,*} publish kafka-distance "${lead_pages[@]}"
 }
 
 part_filters() {

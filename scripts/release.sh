@@ -56,7 +56,7 @@ version=$2 number=${2#v}
 
 root=$(sed -n 's/^module //p' go.mod)
 modules=$(GOWORK=$PWD/go.work go list -m)
-prefixes=() files=(go.work)
+prefixes=() files=(go.work sample/recipes/go.mod)
 for module in $modules; do
   prefix=$module/
   prefixes+=("${prefix#"$root/"}")

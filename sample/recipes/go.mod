@@ -12,7 +12,7 @@ require (
 	github.com/nats-io/nats.go v1.56.0
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/rocketmq-dedup/rocketmq-dedup-go v0.0.0
+	github.com/rocketmq-dedup/rocketmq-dedup-go v0.1.0
 	github.com/segmentio/kafka-go v0.4.51
 	github.com/twmb/franz-go v1.22.4
 	gorm.io/driver/mysql v1.5.7
@@ -49,6 +49,7 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.34 // indirect
 	github.com/pkg/errors v0.8.1 // indirect
 	github.com/rcrowley/go-metrics v0.0.0-20250401214520-65e299d6c5c9 // indirect
+	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/sirupsen/logrus v1.10.2 // indirect
 	github.com/tidwall/gjson v1.20.3 // indirect
 	github.com/tidwall/match v1.1.1 // indirect
@@ -67,3 +68,5 @@ require (
 
 // This module is never released. It tests the recipes against the library in this clone.
 replace github.com/rocketmq-dedup/rocketmq-dedup-go => ../..
+
+replace github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener => ../../listener/kafkalistener

@@ -16,7 +16,7 @@ import (
 func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	files := []string{"go.work", "scripts/release.sh"}
+	files := []string{"go.work", "sample/recipes/go.mod", "scripts/release.sh"}
 	want := []string{}
 	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
 		folder := "." + strings.TrimPrefix(module, root)
