@@ -16,8 +16,8 @@ import (
 var errSlowBatch = errors.New("dedup: the transaction of a batch took longer than Policy.Lease")
 
 // deliverTransactions delivers the messages that have a transaction handler. Those with BatchTx first try to share a
-// transaction. That either ends a delivery, or leaves no trace: the message then gets a transaction of its own, which
-// deals with failures, attempts, busy keys and outages.
+// transaction. A message that is neither committed nor found done there loses no attempt. It then gets its own
+// transaction, which handles failures, busy keys and outages.
 func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
 	if !slices.ContainsFunc(indices, func(i int) bool { return b.deliveries[i].BatchTx }) {
 		inParallel(indices, b.Parallel, func(i int) { b.deliverOne(ctx, i) })
@@ -53,8 +53,8 @@ func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
 	})
 }
 
-// shareTransaction makes one transaction for the runs, and reports those that it ends. It returns the runs that the
-// store has left for another shared transaction, and those that need their own.
+// shareTransaction runs the handlers in one transaction, and sets the results of the messages that are committed or
+// were done before. It returns the other runs: leftOut can share another transaction, and single need their own.
 func (b *batch) shareTransaction(ctx context.Context, runs []*run) (leftOut, single []*run) {
 	g := b.guard
 	txCtx, cancel := context.WithCancelCause(ctx)
@@ -98,7 +98,7 @@ type batchTx struct {
 	cancel context.CancelCauseFunc // rolls the transaction back
 
 	claimed time.Duration // when the store granted the claims
-	started []*run        // the runs whose turn has come, in that order
+	started []*run        // the runs that the store has called, in that order
 	failure error         // the error of the last started run, or nil
 }
 
@@ -147,8 +147,8 @@ func (x *batchTx) handlerError(err error) error {
 	return nil
 }
 
-// withFailedLast returns all runs. The one that was started last comes last, so that it does not delay the others if it
-// hangs again.
+// withFailedLast returns all runs, with the one that was started last at the end. That one has probably failed, and
+// should not delay the others if it hangs again.
 func (x *batchTx) withFailedLast() []*run {
 	if len(x.started) == 0 {
 		return x.runs

@@ -21,7 +21,8 @@ var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mys
 // transaction would keep them out.
 var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a handler without one, or Enforce")
 
-// errRolledBack makes the store roll back a transaction whose handler was not called, or that of a batch.
+// errRolledBack makes the store roll back a transaction whose handler was not called, or the transaction of a batch in
+// which a handler has failed.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
 // errMayBeDead rolls back the claim of an ordered message whose key was tried before. Its dead-letter record is read

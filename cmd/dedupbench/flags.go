@@ -21,7 +21,7 @@ type settings struct {
 	Against, Profiles string
 	Distance          time.Duration
 	Timeout           time.Duration
-	Time              time.Duration // of a run
+	Time              time.Duration // how long a run is measured
 	Prefill           int
 	AfterPrefill      string
 	Keep              bool
@@ -40,7 +40,7 @@ const (
 	layeredName     = "layered"     // ours, with Redis in front of MySQL
 	compactName     = "compact"     // ours, with compact records in Redis
 	sharedPoolName  = "shared-pool" // ours, on a MySQL pool with an unchanged DSN
-	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming early
+	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming ahead
 	batchTxName     = "batch-tx"    // ours, with one transaction for a batch
 	fullSuffix      = "-full"       // appended to one of these names: the same consumer on a prefilled store
 

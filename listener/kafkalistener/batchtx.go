@@ -11,8 +11,8 @@ func (r *run) mayShareTx(it *item) bool {
 	return it.retries == 0 && r.consumer.BatchTx(it.record.Topic)
 }
 
-// deliverBatchTx delivers the result of takeBatchTx. The handlers run one at a time, also after a rollback, because the
-// records have only one worker.
+// deliverBatchTx delivers records that share one transaction. The handlers run one at a time, also after a rollback,
+// because the records have only one worker.
 func (r *run) deliverBatchTx(ctx context.Context, items []*item) {
 	defer r.scheduler.releaseWorker()
 	batch := r.consumer.NewBatch(items)
@@ -26,8 +26,8 @@ func (r *run) deliverBatchTx(ctx context.Context, items []*item) {
 	})
 }
 
-// takeBatchTx returns an item that has a worker, and the next ready items that can share its transaction and its
-// worker. It does not wait for more.
+// takeBatchTx returns first and the next ready items that can share its transaction. They all use the worker that first
+// already has. It does not wait for more.
 func (s *scheduler) takeBatchTx(first *item) []*item {
 	s.mu.Lock()
 	defer s.mu.Unlock()

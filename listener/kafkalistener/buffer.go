@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The approximate sizes of Go's structures, in bytes.
+// These are the approximate sizes of an item, a kgo.Record and a header in bytes, without their data.
 const (
 	itemBytes   = 144 // An item stays in memory until all earlier items of its partition are finished.
 	recordBytes = 176
@@ -25,7 +25,7 @@ type buffer struct {
 	used  int64
 }
 
-// allowance returns how many bytes one of so many partitions may hold while all together hold used bytes.
+// allowance returns how many bytes one partition may hold, given the number of partitions and their total size.
 func (b *buffer) allowance(partitions int, used int64) int64 {
 	if used < b.limit/2 {
 		return b.limit / 4
@@ -36,13 +36,15 @@ func (b *buffer) allowance(partitions int, used int64) int64 {
 // pauseAt returns the size at which a partition is paused.
 func (b *buffer) pauseAt(partitions int) int64 { return b.allowance(partitions, b.used) }
 
-// resumeAt returns the size at which a paused partition is fetched again. There is then room for twice the records.
+// resumeAt returns the size at which a paused partition is fetched again. It is low enough that all partitions can
+// double in size before this one is paused again.
 func (b *buffer) resumeAt(partitions int) int64 { return b.allowance(partitions, 2*b.used) / 2 }
 
 func (b *buffer) full() bool { return b.used >= b.limit }
 
 // fetchSizer chooses how many bytes the client asks the brokers for. Kafka's limits count compressed bytes, and the
-// client decodes a whole response at once. So fetchSizer learns from recent batches how much memory a byte becomes.
+// client decodes a whole response at once. So fetchSizer learns from recent batches how much larger the decoded records
+// are.
 type fetchSizer struct {
 	budget int64 // how much memory the responses of all brokers should take together
 

@@ -131,7 +131,8 @@ func (s *Store) mayBeDone(k store.Key) bool {
 	return s.reads.shouldLookUp(&k)
 }
 
-// selectQueries returns a query, and its index, for each request that has no result yet and whose key is worth asking.
+// selectQueries returns a query, and its index, for each request that has no result yet and whose key is worth looking
+// up.
 func selectQueries(
 	requests []store.TxRequest, results []store.ClaimResult, worthAsking func(store.Key) bool,
 ) (queries []store.DoneQuery, indexes []int) {

@@ -11,7 +11,8 @@ import (
 )
 
 // batchTransaction is a user's transaction that also inserts the done records of several new keys. One statement
-// inserts them all, so any one of them, which the embedded transaction has, tells how the transaction has ended.
+// inserts them all, so checking one record shows whether all were committed. The embedded transaction holds that
+// record.
 type batchTransaction struct {
 	transaction
 	calls []call // in the order of the requests; those with the result Claimed are in the transaction
@@ -73,7 +74,7 @@ func (tr *transactor) beginBatch(ctx context.Context, x *batchTransaction, calls
 	return false, errContention
 }
 
-// newKeys sets the results of the calls, and returns those that have no row as far as is known.
+// newKeys sets the results of the calls, and returns those for which no row has been found so far.
 func (tr *transactor) newKeys(calls []*call) (absent []*call) {
 	for _, c := range calls {
 		c.decide(tr.table.format)

@@ -13,8 +13,8 @@ const (
 	probeTries    = 8 // One quick answer proves that the server is near, but a slow one may be due to load.
 )
 
-// distanceProbe tells a distant server from one with slow commits, by timing a statement that does nothing. Batches
-// are slow with both, but more and smaller ones would only give the second server more to commit.
+// distanceProbe tells a distant server from one with slow commits, by timing a statement that does nothing. Batches are
+// slow in both cases. More batches in flight help with a distant server, but only add work if commits are slow.
 type distanceProbe struct {
 	pool    *pool
 	running atomic.Bool
@@ -22,7 +22,7 @@ type distanceProbe struct {
 
 	// While running is set, only the measuring goroutine may use these fields.
 	last       time.Time
-	idleClosed int64 // the pool's MaxIdleClosed at that time
+	idleClosed int64 // the pool's MaxIdleClosed at the last measurement
 	share      int   // the connections that batches may take
 }
 

@@ -19,8 +19,8 @@
 // transaction whose answer is lost waits until its context ends. Other parameters of the DSN, such as character set and
 // time zone, do not matter.
 //
-// The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MySQL, switching between
-// the two takes three round trips for each transaction or series of statements. A pool with
+// The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MySQL, shortening and
+// restoring the timeouts takes three round trips for each transaction or series of statements. A pool with
 // innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves them.
 //
 // MySQL 5.7, 8.4 and 9.6 and MariaDB 10.11 are tested. For other servers, [Store.Check]

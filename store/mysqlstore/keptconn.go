@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A connection with shortened timeouts waits up to maxIdle for our next statement, which then saves three round
-// trips. After maxKeep it returns to the pool in any case, so that the pool can end its lifetime.
+// A connection with shortened timeouts waits up to maxIdle for our next statement, which then saves three round trips.
+// After maxKeep it returns to the pool in any case, so that the pool can enforce its maximum lifetime.
 const (
 	maxIdle = 10 * time.Millisecond
 	maxKeep = time.Second

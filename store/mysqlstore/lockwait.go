@@ -45,10 +45,11 @@ const shortLockWaitsFor = "/*M! SET STATEMENT innodb_lock_wait_timeout = 1, lock
 // lockWaits describes the connections of a pool.
 type lockWaits struct {
 	long         bool // they wait for a lock for more than a second
-	perStatement bool // they do, and shortLockWaitsFor can be used
+	perStatement bool // long is true, and shortLockWaitsFor can be used
 }
 
-// knownLockWaits asks the server at the first call, and again after the idle connections were closed.
+// knownLockWaits returns the cached lockWaits. It asks the server at the first call, and again after the idle
+// connections were closed.
 func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
 	if known := p.lockWaits.Load(); known != nil {
 		return known, nil

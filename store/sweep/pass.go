@@ -79,13 +79,15 @@ func (p *pass) lag(o Options) time.Duration {
 	return max(0, time.Since(p.due(o))-allowed)
 }
 
-// backlog returns how many records the pass has removed beyond the most that its plan allows for.
+// backlog returns how many records the pass has removed beyond a normal amount: twice as many as the pass before, or a
+// fifth of those examined if that is more.
 func (p *pass) backlog() int64 {
 	return max(0, p.Done.Removed-max(2*p.Last.Removed, p.Done.Examined/5))
 }
 
-// speedLimit returns the most work per second, in examined records. It protects the consumers from a pass that has
-// no plan, is late or has found a backlog. It rises with the backlog, so that the loop overtakes any rate of expiry.
+// speedLimit returns the most work per second, in examined records. Without a limit, the first pass and a late one
+// would run without pauses and delay the consumers. The limit rises with the backlog, so that the loop catches up
+// however fast records expire.
 func (p *pass) speedLimit() float64 {
 	limit := float64(baseSpeed)
 	if p.Period > 0 {
@@ -108,7 +110,7 @@ func (p *pass) next(o Options) pass {
 	period := float64(max(took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
 		length := float64(max(took, p.Period, o.Every))
-		// The removals of a pass also depend on the length of the pass before, so only their mean is steady.
+		// A pass removes more after a long pass than after a short one, so use the mean of the last two.
 		removalRate := float64(max((p.Done.Removed+p.Last.Removed)/2, 1)) / length
 		growthRate := float64(p.Done.Examined-p.Last.kept()) / float64(max(took, o.Every))
 		period = kept / passesPerRetention / max(removalRate, growthRate)

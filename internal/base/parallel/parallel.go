@@ -1,4 +1,4 @@
-// Package parallel runs the requests for many topics side by side, so that their round trips do not add up.
+// Package parallel runs the requests for many topics concurrently, so that their round trips do not add up.
 package parallel
 
 import (
@@ -11,8 +11,8 @@ import (
 // Workers is the most calls that run at once.
 const Workers = 8
 
-// Each calls f with the numbers from 0 to n-1, and waits for the calls. After an error it starts no further call.
-// It returns the error of the lowest number.
+// Each calls f with the numbers from 0 to n-1, and waits for the calls. After an error it starts no further call. If
+// several calls fail, it returns the error of the one with the lowest number.
 func Each(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var taken atomic.Int64

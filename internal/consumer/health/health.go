@@ -80,7 +80,7 @@ type Reporter struct {
 	unsaved map[string]store.Metadata // metadata that the store has not taken yet, by group and name
 
 	mu        sync.Mutex       // guards the fields below
-	queued    []store.Metadata // metadata whose callers wait for the mutex saving; the first of them writes it all
+	queued    []store.Metadata // metadata that waits to be saved; the next holder of saving writes all of it
 	resets    int64
 	offsets   int64
 	lastReset time.Time

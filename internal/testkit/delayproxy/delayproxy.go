@@ -1,4 +1,4 @@
-// Package delayproxy makes a server on this machine answer as late as one across a network, for benchmarks.
+// Package delayproxy adds network latency to a server on this machine, for benchmarks.
 //
 // A proxy uses CPU and wakes the scheduler of its process. To keep both out of a measurement, run it in another
 // process than the client, as the command "dedupbench proxy" does.

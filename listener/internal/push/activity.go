@@ -47,8 +47,8 @@ func (a *activity) noteMessage(q primitive.MessageQueue) {
 	a.received[q] = now
 }
 
-// isIdle reports whether the client has only waited for messages of a queue since the last call. A pull that ends
-// early has brought messages or an error.
+// isIdle reports whether a queue has had no recent message, and no pull has ended early since the last call. A pull
+// ends early only with messages or an error.
 func (a *activity) isIdle(q primitive.MessageQueue) bool {
 	if a.processQueues == nil {
 		return false

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 )
 
-// maxIdleTime is how long a connection may be unused. A load balancer can drop an older one without a sign, and the
-// next request on it would time out.
+// maxIdleTime is how long a connection may be unused. A load balancer can silently drop an older one, and the next
+// request on it would time out.
 const maxIdleTime = 30 * time.Second
 
 type idleConn struct {

@@ -11,15 +11,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// ForStart returns a client that prepares many topics. It keeps its connections, and asks only once for each route,
-// for the version of each broker and for the group's settings there. Close its Pool afterwards.
+// ForStart returns a copy of g for the start of a consumer, which may have many topics. It keeps its connections, and
+// asks only once for each route, for the version of each broker and for the group's settings there. Close its Pool
+// afterwards.
 func (g GroupClient) ForStart() GroupClient {
 	g.Pool = new(remoting.Pool)
 	g.answers = new(sync.Map)
 	return g
 }
 
-// once returns the result of ask. If g is ForStart, only the first call with this question runs ask.
+// once returns the result of ask. A client from ForStart caches it, with question as the key.
 func once[T any](g GroupClient, question string, ask func() (T, error)) (T, error) {
 	if g.answers == nil {
 		return ask()
@@ -28,12 +29,13 @@ func once[T any](g GroupClient, question string, ask func() (T, error)) (T, erro
 	return first.(func() (T, error))()
 }
 
-// startingRoute is like QueueSets, but a client that is ForStart asks only once.
+// startingRoute is like QueueSets, but a client from ForStart caches the result.
 func (g GroupClient) startingRoute(ctx context.Context, topic string) ([]QueueSet, error) {
 	return once(g, "route of "+topic, func() ([]QueueSet, error) { return g.QueueSets(ctx, topic) })
 }
 
-// startingQueues returns the state of the readable queues on one broker. Like Position, it reads the ends last.
+// startingQueues returns the state of the readable queues on one broker. It reads the group's offsets before the ends
+// of the queues, so that a commit in between cannot look like an offset beyond the end.
 func (g GroupClient) startingQueues(ctx context.Context, s QueueSet, h History) (all []QueueState, err error) {
 	for id := range s.Read {
 		name := QueueName(s.Queue(id))

@@ -8,7 +8,8 @@
 // stores, "007" and "7" are different keys. All other keys go into a Bloom filter, which takes memory only if there
 // is such a key. Numbers that lie far apart, such as snowflake IDs, take 60 bytes each or more: use package filter.
 //
-// A set bit never skips a message. It says that the key was begun, and the store is then asked whether it is done.
+// A set bit never skips a message. It only says that the key has been seen, and the store is then asked whether it is
+// done.
 package bitmapfilter
 
 import (
@@ -149,7 +150,7 @@ func (s *set) addNumber(bitmap *roaring.Bitmap, number uint32) {
 }
 
 // split divides a numeric key into the last nine digits of its ID, which fit into 32 bits, and all that precedes them.
-// The number has a 1 before those digits, so that leading zeros count. Different keys never give the same result.
+// It puts a 1 before those digits, so that "007" differs from "7". Different keys never give the same result.
 func split(key store.Key) (prefix store.Key, number uint32, numeric bool) {
 	const maxDigits = 9
 	prefix = key.Bounded() // A scan knows a long tag only by its digest.

@@ -101,9 +101,9 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 	}, nil
 }
 
-// Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most.
-// While Redis does not answer, and before [Filter.Run] has made the first filter, it returns false
-// and may not add the key. Most keys are new, and true would cost each of them a read of the database.
+// Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most. While Redis does
+// not answer, and before [Filter.Run] has made the first filter, it returns false and may not add the key. Returning
+// true would cost every new key a read of the database.
 func (f *Filter) Seen(k store.Key) bool {
 	v := f.cached.Load()
 	if v == nil || time.Now().After(v.until) {

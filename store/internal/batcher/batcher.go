@@ -125,7 +125,8 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C) (pending <-chan struct{}, e
 	}
 }
 
-// overlapMemory is how long after two calls have overlapped a caller expects others. A single caller never yields.
+// overlapMemory is how long callers keep yielding after two calls have overlapped. Without concurrent calls, nobody
+// yields.
 const overlapMemory = 10 * time.Millisecond
 
 // yield lets the goroutines that are ready to run add their calls to b. Callers tend to wake up together, and would

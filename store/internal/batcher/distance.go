@@ -10,7 +10,7 @@ const (
 	window        = time.Second
 )
 
-// distance tells a distant server from a near one. The zero value says near.
+// distance tells a distant server from a near one. With the zero value, the server counts as near.
 type distance struct {
 	far       bool
 	lastQuick time.Time // the end of the last quick round trip
