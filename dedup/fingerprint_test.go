@@ -136,6 +136,12 @@ func pathsToDone() map[string]pathToDone {
 	unmarked := func(_, _ dedup.Delivery) []dedup.Delivery { return []dedup.Delivery{{Key: key("1")}} }
 	return map[string]pathToDone{
 		"a plain run": after(func(t *testing.T, b *fixture, d dedup.Delivery) { b.Deliver(t.Context(), d, succeed) }),
+		"an early claim": func(t *testing.T, first, second dedup.Delivery) (*fixture, dedup.Result) {
+			b := newFixture(t, nil)
+			b.Deliver(t.Context(), first, succeed)
+			b.DeliverAndClaimNext(t.Context(), dedup.Delivery{Key: key("previous")}, succeed, func() *dedup.Delivery { return &second })
+			return b, b.Deliver(t.Context(), second, mustNotRun(t))
+		},
 		"AlreadyDone": after(func(t *testing.T, b *fixture, d dedup.Delivery) {
 			b.Deliver(t.Context(), d, func(context.Context) error { return dedup.AlreadyDone(errBoom) })
 		}),

@@ -21,8 +21,8 @@ import (
 )
 
 // Guard runs handlers once per key. It is safe for concurrent use. Between deliveries it has no goroutine and no
-// timer, with one exception: it records successes that the store did not take in the background, until
-// [Guard.Flush] is called.
+// timer, with two exceptions: it records successes that the store did not take in the background, until
+// [Guard.Flush] is called, and it releases the unused claims of [Guard.DeliverAndClaimNext].
 type Guard struct {
 	clock
 	store      store.Store
@@ -44,6 +44,7 @@ type Guard struct {
 	deadLetters  deadLetters
 	limiter      *attemptLimiter
 	conflicts    *conflictChecker
+	earlyClaims  sync.Map // its keys are the *earlyClaim values that wait for their deliveries
 
 	stopWaiting func()          // closes draining; it may be called more than once
 	draining    <-chan struct{} // closed by StopWaiting
@@ -155,6 +156,7 @@ type Delivery struct {
 
 	wait        keyWait
 	observerCtx context.Context // from a RunObserver, if the handler has run in a failed transaction of its batch
+	early       *earlyClaim     // set by DeliverAndClaimNext
 }
 
 // Do runs fn unless k is done or another consumer is running it. It returns when fn has returned and its
@@ -178,6 +180,9 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 			a = g.tryTx(ctx, a, d.Tx)
 			g.limiter.limitTxAttempts(ctx, a, d.Policy.MaxAttempts)
 		} else {
+			if d.early != nil && d.early.key == d.Key && a.action.Kind == protocol.Claim {
+				d.early.use(ctx, a)
+			}
 			a = g.try(ctx, a, fn)
 		}
 		if a.machine.Result.Outcome != protocol.Deferred || !g.waitForKey(ctx, &d, &a.machine) {

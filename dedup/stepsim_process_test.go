@@ -46,7 +46,11 @@ type stepProcess struct {
 func (s *stepSim) newProcess() *stepProcess {
 	p := &stepProcess{sim: s, number: s.intN(1000), notStarted: map[store.Key]bool{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.guard, _ = dedup.New(p, dedup.Options{Logger: slog.New(slog.DiscardHandler)}) // these options are valid
+	var records store.Store = p
+	if s.wrap != nil {
+		records = s.wrap(p)
+	}
+	p.guard, _ = dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)}) // these options are valid
 	return p
 }
 

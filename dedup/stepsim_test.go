@@ -118,7 +118,8 @@ type stepSim struct {
 	records *memstore.Store
 	began   time.Time
 	policy  dedup.Policy
-	pending sync.WaitGroup // every goroutine of the simulation
+	wrap    func(*stepProcess) store.Store // optional: returns the store for the guard of a process
+	pending sync.WaitGroup                 // every goroutine of the simulation
 
 	mu        sync.Mutex // guards the fields below, and those of keys, steps and processes that change
 	rng       *rand.Rand

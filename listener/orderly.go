@@ -142,12 +142,16 @@ func (l *DedupOrderlyListener) consumeNext(
 	defer l.gate.leave()
 	q := l.queues.enter(c.MQ, msgs[0])
 	defer q.leave()
+	if q.head.batch == nil {
+		l.beginHead(ctx, c, r, q, msgs[q.finished:])
+	}
 	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && rmq.SimulationOf(ctx) == nil
 	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
 	q.head.Finish()
+	q.early = q.head.nextBatch
 	q.head = head{}
 	q.finished++
 	if q.finished == len(msgs) {
@@ -156,25 +160,43 @@ func (l *DedupOrderlyListener) consumeNext(
 	return q.first == nil, 0
 }
 
-// advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
-// queue may go on. If not, h.due says when to call it again.
-func (l *DedupOrderlyListener) advance(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
-) bool {
+// beginHead makes the first of the unfinished messages of a batch the head of its queue.
+func (l *DedupOrderlyListener) beginHead(
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, q *orderedQueue, msgs []*primitive.MessageExt,
+) {
+	h := &q.head
+	m := msgs[0]
 	if h.Head == nil {
 		h.Head = l.core.NewHead(core.Position{
 			Topic: c.MQ.Topic, Broker: c.MQ.BrokerName, Queue: c.MQ.QueueId, Offset: m.QueueOffset, MessageID: m.MsgId,
 		})
 	}
-	if managed := l.consumers.Current(); managed != nil && h.batch == nil {
+	if managed := l.consumers.Current(); managed != nil {
 		managed.Observe(ctx, m)
+		h.next = managed.After(c.MQ, m)
 	}
+	if len(msgs) > 1 {
+		h.next = msgs[1]
+	}
+	if q.early != nil && q.early.Items[0].Source == m {
+		h.batch = q.early
+	} else {
+		h.batch = l.core.NewRoutedBatch(r.Route, msgs[:1])
+	}
+	q.early = nil
+}
+
+// advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
+// queue may go on. If not, h.due says when to call it again.
+func (l *DedupOrderlyListener) advance(
+	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
+) bool {
 	// The batch is kept, so that every attempt has the same key.
-	if h.batch == nil || (h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil) {
+	if h.action != 0 && h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
 		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
 	}
 	if h.action != core.DeadLetter {
-		l.deliver(ctx, c, h)
+		l.deliver(ctx, c, r, h)
 	}
 	if h.action == core.DeadLetter {
 		h.Publishing()
@@ -184,13 +206,17 @@ func (l *DedupOrderlyListener) advance(
 }
 
 // deliver makes one attempt at the first unfinished message of a queue, and notes what to do next and when.
-func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.ConsumeOrderlyContext, h *head) {
+func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head) {
 	it := h.batch.Items[0]
 	reconsumed := it.Source.ReconsumeTimes
 	it.Source.ReconsumeTimes = int32(h.failures)
 	it.Delivery.Redelivered = it.Delivery.Redelivered || h.action != 0
 	it.BeforeDelivery(h.Head)
-	l.core.Process(ctx, h.batch.Items, 1)
+	if h.next == nil || h.nextBatch != nil {
+		l.core.Process(ctx, h.batch.Items, 1)
+	} else {
+		h.nextBatch = l.core.ProcessAndClaimNext(ctx, it, r.Route, h.next)
+	}
 	it.AfterDelivery(h.Head)
 	it.Source.ReconsumeTimes = reconsumed
 

@@ -20,18 +20,22 @@ type orderedQueue struct {
 	first    *primitive.MessageExt // identifies the unfinished batch by its first message; nil if there is none
 	finished int                   // how many messages of that batch are finished
 	head     head
+	early    *core.Batch[*primitive.MessageExt] // the nextBatch of the previous head
 }
 
 // head is the first unfinished message of a queue.
 type head struct {
 	*core.Head // nil before its first delivery
 
-	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message; nil before its first delivery
+	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message
 	action    core.Action                        // what to do next, as decided after its latest delivery
 	due       time.Time                          // when its pause ends
 	failures  int
 	published bool // it is in the dead-letter queue, but the store may not know that yet
 	logged    bool
+
+	next      *primitive.MessageExt              // the following message of the queue; nil if it is not known
+	nextBatch *core.Batch[*primitive.MessageExt] // that message with its early claim, once the handler has succeeded
 }
 
 // enter returns the state of a queue for a callback whose batch begins with first. Call leave afterwards.
@@ -45,7 +49,7 @@ func (s *orderedQueues) enter(name primitive.MessageQueue, first *primitive.Mess
 	}
 	if q.first != first {
 		q.head.Drop()
-		*q = orderedQueue{first: first}
+		*q = orderedQueue{first: first, early: q.early}
 	}
 	q.head.ExpireAt(time.Time{})
 	return q

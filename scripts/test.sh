@@ -13,7 +13,8 @@
 #
 # These set how long the chaos tests take: DEDUP_TEST_CHAOS with Redis, DEDUP_TEST_CHAOS_MYSQL with MariaDB,
 # DEDUP_TEST_CHAOS_TX with transactions, DEDUP_TEST_CHAOS_CHAIN with chains of transactions. Each is 45s;
-# a run of less than 40s never restarts the store. DEDUP_TEST_CHAOS_KAFKA (15s) applies to two runs with Kafka.
+# a run of less than 40s never restarts the store. DEDUP_TEST_CHAOS_KAFKA (15s) applies to two runs with Kafka;
+# setting it adds a third, with OrderPartition.
 # DEDUP_TEST_CHAOS_COMPACT (60s) applies to the run with compact records, which must last well over 30s.
 # DEDUP_TEST_KILLS (3) is how often a consumer is killed to look for missing records and repeated steps:
 #   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill

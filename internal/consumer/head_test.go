@@ -21,3 +21,20 @@ func TestTheHeadOfASuccessfulMessageAllocatesNothing(t *testing.T) {
 		t.Errorf("got %v allocations, want 0", got)
 	}
 }
+
+// BenchmarkHeads shows what a message pays for the mutex that all queues share, if the queues do nothing else.
+func BenchmarkHeads(b *testing.B) {
+	c := &Consumer[int]{heads: new(heads)}
+	b.ReportAllocs()
+	b.SetParallelism(16)
+	b.RunParallel(func(pb *testing.PB) {
+		it := &Item[int]{Result: dedup.Result{Outcome: dedup.Ran}}
+		for pb.Next() {
+			h := c.NewHead(Position{Topic: "orders"})
+			it.BeforeDelivery(h)
+			it.AfterDelivery(h)
+			h.Pause(0, nil)
+			h.Finish()
+		}
+	})
+}

@@ -96,6 +96,19 @@ func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel in
 	c.processGroups(ctx, items, parallel)
 }
 
+// ProcessAndClaimNext is Process for the first message of an ordered queue. If its handler succeeds, it decodes the
+// next message and claims its key; see [dedup.Guard.DeliverAndClaimNext]. It returns a batch of only that
+// message, or nil. Process that batch at the message's turn, or drop it.
+func (c *Consumer[M]) ProcessAndClaimNext(ctx context.Context, it *Item[M], route Route[M], next M) *Batch[M] {
+	var following *Batch[M]
+	handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
+	it.Result = c.Guard.DeliverAndClaimNext(ctx, it.Delivery, handle, func() *dedup.Delivery {
+		following = c.NewRoutedBatch(route, []M{next})
+		return &following.Items[0].Delivery
+	})
+	return following
+}
+
 // processGroups groups the messages by batch handler and delivers the groups concurrently.
 func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], parallel int) {
 	first := items[0].batchHandler()

@@ -38,6 +38,8 @@ type item struct {
 	timer     *time.Timer    // set while the item waits for a retry
 	head      *consumer.Head // set from the first delivery on, if the listener keeps order
 	finished  bool
+
+	early *consumer.Batch[*item] // the record with its early claim, until its first delivery; set by the previous item
 }
 
 // position returns where the record was fetched. A record from the retry topic keeps the ID of its original.

@@ -141,6 +141,12 @@ const maxBatch = 32
 
 // dispatch starts a goroutine for each batch of records that may run, until the scheduler is closed.
 func (r *run) dispatch(ctx context.Context) {
+	if r.options.Order == OrderPartition {
+		for items := r.scheduler.take(1); items != nil; items = r.scheduler.take(1) {
+			go r.deliverInOrder(ctx, items[0])
+		}
+		return
+	}
 	limit := maxBatch
 	if r.usesTx { // Separate transactions cannot share their calls to the store.
 		limit = 1
@@ -160,6 +166,23 @@ func (r *run) dispatch(ctx context.Context) {
 			r.consumer.ProcessEach(ctx, batch.Items, len(items), settle)
 		}()
 	}
+}
+
+// deliverInOrder delivers the first record of an ordered partition, and claims the next one while it records a success.
+func (r *run) deliverInOrder(ctx context.Context, it *item) {
+	batch := it.early
+	it.early = nil
+	if batch == nil {
+		batch = r.consumer.NewBatch([]*item{it})
+	}
+	defer r.consumer.Release(batch)
+	r.trackHeads(batch.Items)
+	if next := r.scheduler.successor(it); next == nil || next.early != nil {
+		r.consumer.Process(ctx, batch.Items, 1)
+	} else {
+		next.early = r.consumer.ProcessAndClaimNext(ctx, batch.Items[0], consumer.Route[*item]{}, next)
+	}
+	r.settle(ctx, batch.Items[0])
 }
 
 // trackHeads lets operators see and move the records that are about to be delivered, because later records wait for

@@ -216,6 +216,17 @@ func (s *scheduler) take(limit int) (items []*item) {
 	return nil
 }
 
+// successor returns the item that follows a running one. It returns nil if that item would have to wait for a delay or
+// for a worker.
+func (s *scheduler) successor(it *item) *item {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if it.next == nil || it.next.pause > 0 || s.running+s.ready.size() > s.parallel {
+		return nil
+	}
+	return it.next
+}
+
 // releaseWorker frees the worker of an item whose handler has returned. The caller must still call retryAfter or
 // finish for that item.
 func (s *scheduler) releaseWorker() {

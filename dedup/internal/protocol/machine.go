@@ -108,19 +108,20 @@ type InputKind uint8
 
 // The kinds of input. Each comment lists the fields of [Input] that belong to that kind.
 const (
-	Start       InputKind = iota + 1
-	Claimed               // the store answered a claim: Sent, and ClaimResult or Err
-	Aborted               // the delivery is refused before its claim is sent: Err
-	Resumed               // a wait for the store has ended: Turn, Aborted, or neither if it timed out
-	Verified              // the Verifier answered: Verdict or Err
-	Begin                 // the handler is about to be called
-	RunCounted            // the store answered the call that counts this run: ClaimResult or Err
-	Returned              // the handler returned: Err, ErrorKind
-	Tick                  // the time that Wake returned has come
-	Renewed               // the store answered a lease renewal: Sent, Err
-	Settled               // the store answered a complete, release or dead-letter call: CompleteResult or Err
-	Transacted            // the handler's transaction has ended: Err if it may not have been committed
-	WrittenBack           // the wait for the write-back queue has ended: CompleteResult or Err, Aborted
+	Start        InputKind = iota + 1
+	Claimed                // the store answered a claim: Sent, and ClaimResult or Err
+	Aborted                // the delivery is refused before its claim is sent: Err
+	Resumed                // a wait for the store has ended: Turn, Aborted, or neither if it timed out
+	Verified               // the Verifier answered: Verdict or Err
+	Begin                  // the handler is about to be called
+	RunCounted             // the store answered the call that counts this run: ClaimResult or Err
+	Returned               // the handler returned: Err, ErrorKind
+	Tick                   // the time that Wake returned has come
+	Renewed                // the store answered a lease renewal: Sent, Err
+	Settled                // the store answered a complete, release or dead-letter call: CompleteResult or Err
+	Transacted             // the handler's transaction has ended: Err if it may not have been committed
+	WrittenBack            // the wait for the write-back queue has ended: CompleteResult or Err, Aborted
+	ClaimedEarly           // like Claimed, for a claim that was sent before Start
 )
 
 // Input describes one event. Kind is required, and so is Now unless Kind is Aborted.
@@ -139,6 +140,14 @@ type Input struct {
 	Verdict        store.Verdict
 	CompleteResult store.CompleteResult
 	ErrorKind      ErrorKind // how the handler marked its error
+}
+
+// MayHaveClaimed reports whether the store may hold the claim that this input answers.
+func (in *Input) MayHaveClaimed() bool {
+	if in.Err != nil {
+		return store.ErrorClassOf(in.Err) == store.MaybeApplied
+	}
+	return in.ClaimResult.State == store.Claimed
 }
 
 // ErrorKind classifies the error that a handler returned.
@@ -194,6 +203,8 @@ func (m *Machine) Step(in Input) Action {
 		return Action{Kind: Claim}
 	case Claimed:
 		return m.claimed(in)
+	case ClaimedEarly:
+		return m.claimedEarly(in)
 	case Aborted:
 		return m.deferUnclaimed(in.Err)
 	case Resumed:

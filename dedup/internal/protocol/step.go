@@ -43,6 +43,19 @@ func (m *Machine) claimed(in Input) Action {
 	return m.claimFailed(in)
 }
 
+// claimedEarly takes the answer to a claim that was sent before the message's turn. It accepts only a recent answer
+// that the key is new or done. Otherwise the claim is repeated with the same owner ID, which adds no attempt, restarts
+// the lease, and makes the checks for dead letters and fingerprints that an early claim leaves out.
+func (m *Machine) claimedEarly(in Input) Action {
+	v := in.ClaimResult
+	newOrDone := v.State == store.Done || (v.State == store.Claimed && v.Attempt == 1)
+	if in.Err == nil && newOrDone && in.Now-in.Sent <= m.Config.Lease/10 {
+		return m.claimed(in)
+	}
+	m.maybeClaimed = in.MayHaveClaimed()
+	return Action{Kind: Claim}
+}
+
 // claimFailed retries a failed claim with the same owner ID, which is safe even if the earlier call was applied.
 // After ClaimTimeout the delivery waits for the store, runs without a claim, or is left for redelivery.
 func (m *Machine) claimFailed(in Input) Action {

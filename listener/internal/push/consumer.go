@@ -29,6 +29,7 @@ type Consumer struct {
 	monitor  *monitor
 	log      *slog.Logger
 	current  *atomic.Pointer[Consumer] // the only consumer of the listener that may get queues
+	pulled   pulledMessages
 
 	mu          sync.Mutex            // guards the fields below, and is held while a topic is prepared
 	stopMonitor func()                // nil until the consumer has started
@@ -54,6 +55,12 @@ func (c *Consumer) Observe(ctx context.Context, msg *primitive.MessageExt) {
 	if msg.QueueOffset == 0 {
 		c.monitor.remember(ctx, *msg.Queue, msg.StoreTimestamp)
 	}
+}
+
+// After returns the message that an orderly consumer will deliver after msg, or nil if that is not known. Call it once
+// for each message.
+func (c *Consumer) After(q primitive.MessageQueue, msg *primitive.MessageExt) *primitive.MessageExt {
+	return c.pulled.after(q, msg)
 }
 
 // Start commits the group's initial offsets, creates its retry topic, and starts the consumer and the monitor.

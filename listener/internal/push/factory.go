@@ -80,6 +80,9 @@ func (f *Factory) attach(given *clientSettings) []consumer.Option {
 		batches: f.Limits.BatchSize > 1, subscriptions: c.subscriptions, handledTopics: f.HandledTopics,
 		decompress: f.Decompress, sender: f.Sender, stopped: f.Stopped, log: log,
 	}
+	if f.Listener.Orderly && len(given.Interceptors) == 0 { // An interceptor may change or skip the next message.
+		filter.pulled = &c.pulled
+	}
 	overrides := []consumer.Option{
 		// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),

@@ -18,7 +18,8 @@ type pullFilter struct {
 	hooks     []hooks.FilterMessageHook // the user's filter hooks
 	namespace string
 	orderly   bool
-	batches   bool // the batch size is above 1
+	batches   bool            // the batch size is above 1
+	pulled    *pulledMessages // nil unless the listener claims the next message early
 
 	subscriptions func() map[string]consumer.MessageSelector // returns nil if they are unknown
 	handledTopics func() []string
@@ -46,6 +47,9 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 	}
 	if pull.MQ.Topic == rmq.RetryPrefix+f.sender.group {
 		return f.checkRetries(pull.MQ, msgs), nil
+	}
+	if f.pulled != nil && len(msgs) > 1 {
+		f.pulled.add(*pull.MQ, msgs)
 	}
 	return msgs, nil
 }

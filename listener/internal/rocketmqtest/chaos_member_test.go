@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
@@ -36,6 +37,7 @@ type process struct {
 	Hold            string // handlers do not end while this file exists
 	Credentials     primitive.Credentials
 	Lease, Work     time.Duration // Work is how long the handler takes
+	Killtest        bool          // it prints the lines of package killtest instead of events
 }
 
 func runProcess(settings string) error {
@@ -49,10 +51,18 @@ func runProcess(settings string) error {
 	if err != nil {
 		return err
 	}
-	l, err := listener.NewDedupOrderlyListener(p.Name, records, listener.Options{
+	o := listener.Options{
 		Key: key.Keys(), BatchSize: 4, Policy: dedup.Policy{Lease: p.Lease, MaxAttempts: 3},
 		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)).With("instance", p.Instance)},
-	})
+	}
+	handle := p.handle
+	if p.Killtest {
+		o.Guard = dedup.Options{Logger: slog.New(slog.DiscardHandler), Observer: dedup.ObserverFunc(killtest.Observe)}
+		handle = func(_ context.Context, m *primitive.MessageExt) error {
+			return killtest.Handle(m.Body, m.Queue.QueueId, m.QueueOffset)
+		}
+	}
+	l, err := listener.NewDedupOrderlyListener(p.Name, records, o)
 	if err != nil {
 		return err
 	}
@@ -62,7 +72,7 @@ func runProcess(settings string) error {
 	if err != nil {
 		return err
 	}
-	if err := l.Subscribe(c, p.Name, listener.Tags(), p.handle); err != nil {
+	if err := l.Subscribe(c, p.Name, listener.Tags(), handle); err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -72,7 +82,9 @@ func runProcess(settings string) error {
 	}()
 	go func() {
 		<-l.Ready()
-		event{what: ready, instance: p.Instance}.print(os.Stdout)
+		if !p.Killtest {
+			event{what: ready, instance: p.Instance}.print(os.Stdout)
+		}
 	}()
 	return l.Run(ctx, c)
 }

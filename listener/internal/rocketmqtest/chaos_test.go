@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
@@ -92,6 +93,34 @@ func TestOrderSurvivesChaos(t *testing.T) {
 	t.Run(on.name, func(t *testing.T) {
 		t.Parallel()
 		plan.run(newFleet(newDriver(t, on, false), plan))
+	})
+}
+
+// The handlers are quick, so kills also hit early claims. Each process has the same name, and so gets the queues at once.
+func TestAKillRepeatsOnlyTheRunningMessageOfAQueue(t *testing.T) {
+	t.Parallel()
+	if underTest() != v5 {
+		t.Skip("SKIPPED: this test does not depend on the broker's version")
+	}
+	f := newFleet(newDriver(t, v5, false), chaosPlan{lease: shortChaos.lease})
+	p := f.process
+	p.Instance = f.name + "-a"
+	p.Killtest = true
+	settings, err := json.Marshal(p)
+	f.must(err)
+	client := redis.NewClient(&redis.Options{Addr: p.Redis})
+	defer client.Close()
+	records, err := redisstore.New(client, redisstore.Options{})
+	f.must(err)
+	killtest.Run(t, killtest.Case{
+		Env: processEnv + "=" + string(settings), Group: f.name, Topic: f.name, Records: records, Ordered: true,
+		Send: func(ids ...string) {
+			for _, id := range ids {
+				m := primitive.NewMessage(f.name, []byte(id)).WithKeys([]string{id}).WithShardingKey(id)
+				_, err := f.producer.SendSync(t.Context(), m)
+				f.must(err)
+			}
+		},
 	})
 }
 

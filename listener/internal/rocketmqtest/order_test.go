@@ -34,6 +34,7 @@ func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 		{"a tag filter skips messages around one that fails", false, filteredTags},
 		{"a shutdown in the middle of a handler lets nobody overtake", false, shutdownInHandler},
 		{"a queue survives more failures than the client caches messages", false, manyFailures},
+		{"the next message is claimed while a success is recorded", false, func(o *ordered) { brokertest.ClaimNextEarly(o.Fixture) }},
 		{"a topic gets more queues", true, moreQueues},
 		{"a handler outlasts the lock and the pull expiry while its queue moves", true, slowHandler},
 	} {

@@ -32,6 +32,7 @@ var dimensions = map[string][]string{
 		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
 		"any client", "one try",
 	},
+	"subject":     {"first in its queue", "claimed early"},
 	"client hook": {"none", "passes", "fails once"},
 	"BatchSize":   {"1", "8"},
 	"topics":      {"one", "two", "one is added", "one is dropped"},

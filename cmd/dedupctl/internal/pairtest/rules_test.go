@@ -181,7 +181,7 @@ func (s *scenario) checkOthers(end ending) {
 		}
 		seen[m.id] = true
 	}
-	for id, fewest := range map[string]int{earlier: 1, next: 1, refund: 1, paymentRetry: 2, refundRetry: 1} {
+	for id, fewest := range map[string]int{earlier: 1, previous: 1, next: 1, refund: 1, paymentRetry: 2, refundRetry: 1} {
 		most := fewest
 		if s.batches() && (s.shadow() || s.unprotected()) {
 			most = retries + 1

@@ -25,6 +25,7 @@ const (
 // messages are valid, and end as done if they have a handler.
 const (
 	earlier      = "earlier"       // has the subject's key, and is done before the subject is sent
+	previous     = "previous"      // is sent with the subject and before it, so an ordered listener claims the subject early
 	subject      = "subject"       // a payment
 	next         = "next"          // follows the subject in its queue
 	refund       = "refund"        // has the subject's key on the second topic
@@ -89,8 +90,13 @@ func (s *scenario) run() {
 	if !s.is("topics", "one") && s.hasRetryTopic() {
 		s.mixRetries()
 	}
-	s.down.Store(s.is("outage", "yes"))
-	s.send(s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "7"))
+	messages := []message{s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "7")}
+	if s.is("subject", "claimed early") && (s.orderly() || s.is("listener", "Kafka by partition")) {
+		messages = slices.Insert(messages, 0, order(payments, previous, "P")) // Its handler starts the outage.
+	} else {
+		s.down.Store(s.is("outage", "yes"))
+	}
+	s.send(messages...)
 	end := s.awaitSubject()
 	if end != blocked {
 		s.awaitDone(next)

@@ -145,6 +145,9 @@ func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change fun
 	if m.id == paymentRetry && first {
 		return errFailure
 	}
+	if m.id == previous {
+		s.down.Store(s.is("outage", "yes"))
+	}
 	if m.id != subject {
 		return nil
 	}

@@ -21,6 +21,14 @@ func TestAnOperatorFreesABlockedPartition(t *testing.T) {
 	brokertest.FreeBlockedQueue(brokertest.NewFixture(t, d))
 }
 
+func TestAPartitionClaimsItsNextRecordWhileASuccessIsRecorded(t *testing.T) {
+	t.Parallel()
+	d := newDriver(t)
+	d.order = kafkalistener.OrderPartition
+	d.Create(orders, 1)
+	brokertest.ClaimNextEarly(brokertest.NewFixture(t, d))
+}
+
 func TestADeadLetterRequestSparesItsBatchAndReachesTheNextOwner(t *testing.T) {
 	t.Parallel()
 	d := newDriver(t)

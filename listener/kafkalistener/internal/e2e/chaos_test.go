@@ -35,13 +35,14 @@ func TestKilledConsumersLoseNothing(t *testing.T) {
 		if d, err = time.ParseDuration(text); err != nil {
 			t.Fatalf("DEDUP_TEST_CHAOS_KAFKA: %v", err)
 		}
+		t.Run("by partition", func(t *testing.T) { survive(t, guarded, kafkalistener.OrderPartition, d) })
 	}
 	for _, m := range []mode{first, last, loose, guarded, transacted} {
 		t.Run(string(m), func(t *testing.T) {
 			if m == guarded || m == transacted {
-				survive(t, m, d)
+				survive(t, m, kafkalistener.OrderKey, d)
 			} else {
-				survive(t, m, min(d, 15*time.Second))
+				survive(t, m, kafkalistener.OrderKey, min(d, 15*time.Second))
 			}
 		})
 	}
@@ -89,10 +90,10 @@ type chaosCase struct {
 	records, copies, runs, lost, repeated, disordered, kills int
 }
 
-func survive(t *testing.T, mode mode, d time.Duration) {
+func survive(t *testing.T, mode mode, order kafkalistener.Order, d time.Duration) {
 	r := newFixture(t, 8, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
 	m := member{
-		Mode: mode, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
+		Mode: mode, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: testserver.Shared(t, "DEDUP_TEST_KAFKA"), Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
 		LogFile: filepath.Join(t.TempDir(), "handlerLog"),
 	}

@@ -63,7 +63,7 @@ const (
 // member is a process that consumes until it is told to stop, or killed.
 type member struct {
 	Mode                          mode
-	Order                         kafkalistener.Order // if it is reporting
+	Order                         kafkalistener.Order
 	Kafka, Redis, MySQL           string
 	Topic, Group, Prefix, LogFile string
 	Compact                       int // redisstore.Options.Compact
@@ -91,7 +91,7 @@ func (m *member) consume() (err error) {
 		return m.naive(ctx, kafka)
 	}
 	o := kafkalistener.Options{
-		Key: body, Parallel: workers, Policy: dedup.Policy{Lease: memberLease},
+		Key: body, Order: m.Order, Parallel: workers, Policy: dedup.Policy{Lease: memberLease},
 		Retries: []time.Duration{100 * time.Millisecond, time.Second, time.Second, time.Second},
 		Guard:   dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	}
