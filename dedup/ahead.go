@@ -100,7 +100,8 @@ type earlyClaim struct {
 	answer protocol.Input
 	timer  *time.Timer
 
-	// lock guards the fields below. It is held during a release, when a mutex would stop the clock of a synctest bubble.
+	// lock guards the fields below. It is a channel because it is held during a store call, and waiting for a mutex
+	// would stop the clock in tests with synctest.
 	lock  chan struct{}
 	ended bool // the claim was used or has expired
 	held  bool // the store may hold the claim, and no attempt has used it

@@ -20,7 +20,7 @@ type orderedQueue struct {
 	first    *primitive.MessageExt // identifies the unfinished batch by its first message; nil if there is none
 	finished int                   // how many messages of that batch are finished
 	head     head
-	early    *core.Batch[*primitive.MessageExt] // the nextBatch of the previous head
+	early    *core.Batch[*primitive.MessageExt] // the next message to deliver, if it was claimed early
 }
 
 // head is the first unfinished message of a queue.

@@ -17,8 +17,8 @@ type pulledMessages struct {
 
 type weakMessage = weak.Pointer[primitive.MessageExt]
 
-// add appends the messages of one pull, and then a nil pointer. So the last of them has no successor: the client may
-// still be writing to the messages of the next pull.
+// add appends the messages of one pull, and then a nil pointer. That keeps after from looking beyond this pull, because
+// the client may still be writing to the messages of the next pull.
 func (p *pulledMessages) add(q primitive.MessageQueue, msgs []*primitive.MessageExt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
