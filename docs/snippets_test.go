@@ -79,6 +79,15 @@ func configured(ctx context.Context, charge listener.Handler) {
 	check(closeRecords())
 }
 
+func configuredTx(ctx context.Context, cfg config.Config, l listener.Listener, saveOrder listener.TxHandler) {
+	c, err := open.PushConsumer(cfg, l)
+	check(err)
+	for _, topic := range cfg.Topics {
+		check(l.SubscribeTx(c, topic.Name, consumer.MessageSelector{Expression: topic.Tags}, saveOrder))
+	}
+	check(l.Run(ctx, c))
+}
+
 func keys() listener.Options {
 	return listener.Options{
 		Topics: []key.Topic{
