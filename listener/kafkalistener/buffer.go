@@ -1,6 +1,7 @@
 package kafkalistener
 
 import (
+	"math/bits"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,27 +19,26 @@ func memorySize(r *kgo.Record) int64 {
 	return int64(recordBytes + headerBytes*len(r.Headers) + recordSize(r))
 }
 
-// buffer divides Options.BufferMB among the partitions. Any partition may grow until half of the buffer is used. The
-// other half is reserved in equal shares, so that blocked partitions cannot take the memory of healthy ones.
+// buffer divides Options.BufferMB among the partitions with a dynamic threshold (Choudhury and Hahne, 1998): a
+// partition may hold half as much as is still free, so each blocked partition leaves room for the next busy one. A
+// quarter of the buffer does not count as free. It is reserved in equal shares, so that no partition ever stops.
 type buffer struct {
 	limit int64 // in bytes
 	used  int64
 }
 
-// allowance returns how many bytes one partition may hold, given the number of partitions and their total size.
-func (b *buffer) allowance(partitions int, used int64) int64 {
-	if used < b.limit/2 {
-		return b.limit / 4
-	}
-	return b.limit / 2 / int64(max(partitions, 2))
+// pauseAt returns the size at which a partition is paused.
+func (b *buffer) pauseAt(partitions int) int64 {
+	reserved := b.limit / 4
+	free := b.limit - reserved - b.used
+	return max(free/2, reserved/int64(max(partitions, 1)))
 }
 
-// pauseAt returns the size at which a partition is paused.
-func (b *buffer) pauseAt(partitions int) int64 { return b.allowance(partitions, b.used) }
-
-// resumeAt returns the size at which a paused partition is fetched again. It is low enough that all partitions can
-// double in size before this one is paused again.
-func (b *buffer) resumeAt(partitions int) int64 { return b.allowance(partitions, 2*b.used) / 2 }
+// resumeAt returns the size at which a paused partition is fetched again: half of pauseAt, rounded down to a power of
+// two. The rounding makes changes rare, because all partitions must be checked after each increase.
+func (b *buffer) resumeAt(partitions int) int64 {
+	return (1 << bits.Len64(uint64(b.pauseAt(partitions)))) / 4
+}
 
 func (b *buffer) full() bool { return b.used >= b.limit }
 
@@ -98,5 +98,7 @@ func (f *fetchSizer) resize(client *kgo.Client, room int64) {
 		return int32(min(wanted, float64(most)))
 	}
 	perBroker := f.budget / int64(max(len(f.brokers), 1))
-	client.UpdateFetchMaxBytes(size(perBroker, f.maxBytes), size(room, f.maxPartitionBytes))
+	total := size(perBroker, f.maxBytes)
+	// Some servers, such as Oracle's, fail if the limit for a partition is above that for the response.
+	client.UpdateFetchMaxBytes(total, min(total, size(room, f.maxPartitionBytes)))
 }

@@ -116,7 +116,7 @@ func TestAPausedPartitionGoesOnWhenOthersFreeTheBuffer(t *testing.T) {
 			}
 			return nil
 		})
-		r.fill(backlog{records: 30, size: 10_000}, 1, 4)
+		r.fill(backlog{records: 30, size: 10_000}, 1, 16)
 		time.Sleep(5 * time.Second)
 		r.fill(backlog{records: 5, size: 10_000}, 0, 1)
 		producer, err := kgo.NewClient(append(slices.Clip(r.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -129,6 +129,85 @@ func TestAPausedPartitionGoesOnWhenOthersFreeTheBuffer(t *testing.T) {
 		}
 		close(release)
 		r.eventually("the record behind the failing key runs", ran.Load)
+	})
+}
+
+// fetchWatcher counts the records that a client has fetched, and its reads that have failed.
+type fetchWatcher struct{ records, failedReads atomic.Int64 }
+
+func (w *fetchWatcher) OnFetchRecordBuffered(*kgo.Record) { w.records.Add(1) }
+
+func (w *fetchWatcher) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
+	if err != nil {
+		w.failedReads.Add(1)
+	}
+}
+
+// Users of other consumers report what pauses cost: a wait for the next fetch (confluent-kafka-javascript#363), records
+// that are fetched again and again (KAFKA-7548), and broken connections (franz-go#585).
+func TestAFewBlockedPartitionsDoNotThrottleABusyOneAmongManyIdleOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const blocked = 3
+		b := backlog{records: 1000, size: 2000}
+		r := newFakeFixture(t, 256)
+		r.fill(b, 0, blocked)
+		var watcher fetchWatcher
+		r.kafka = append(r.kafka, kgo.WithHooks(&watcher))
+		var runs atomic.Int64
+		r.start(kafkalistener.Options{Key: kafkalistener.DefaultKey(), BufferMB: 8}, func(_ context.Context, m *kgo.Record) error {
+			if m.Partition < blocked {
+				return errTry
+			}
+			time.Sleep(time.Millisecond)
+			runs.Add(1)
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		watcher.records.Store(0)
+		began := time.Now()
+		r.fill(b, blocked, blocked+1)
+		r.eventuallyIn(5*time.Minute, "the busy partition is finished", func() bool { return runs.Load() == int64(b.records) })
+		t.Logf("%v, %d fetched records, %d failed reads", time.Since(began), watcher.records.Load(), watcher.failedReads.Load())
+		if time.Since(began) > 5*time.Second || watcher.records.Load() > 2*runs.Load() || watcher.failedReads.Load() > 0 {
+			t.Error("want at most 5s, two fetches of each record, and no failed read")
+		}
+	})
+}
+
+// pykafka#102: a record above the fetch size stalls its partition. franz-go#489 and zio-kafka#40: records arrive for a
+// paused partition, also during a rebalance.
+func TestPausedPartitionsWithLargeRecordsMoveToAnotherConsumer(t *testing.T) {
+	const partitions = 4
+	onEach(t, partitions, func(r *fixture) {
+		r.fill(backlog{records: 50, size: 100}, 0, partitions)
+		r.fill(backlog{records: 10, size: 120_000}, 0, partitions)
+		var runs [partitions]atomic.Int64
+		var failed atomic.Bool
+		o := kafkalistener.Options{Key: kafkalistener.DefaultKey(), Order: kafkalistener.OrderPartition, BufferMB: 1}
+		handle := func(_ context.Context, m *kgo.Record) error {
+			if want := runs[m.Partition].Add(1) - 1; m.Offset != want {
+				r.Errorf("partition %d: got offset %d, want %d", m.Partition, m.Offset, want)
+			}
+			return nil
+		}
+		stop := r.start(o, func(ctx context.Context, m *kgo.Record) error {
+			if m.Offset == 52 {
+				failed.Store(true)
+				return errTry
+			}
+			return handle(ctx, m)
+		})
+		r.eventually("the first consumer is blocked", failed.Load)
+		r.start(o, handle)
+		finished := func() (n int) {
+			for p := range runs {
+				n += int(runs[p].Load() / 60)
+			}
+			return n
+		}
+		r.eventuallyIn(time.Minute, "the second consumer has finished its partitions", func() bool { return finished() == partitions/2 })
+		r.must(stop())
+		r.eventuallyIn(time.Minute, "all partitions are finished", func() bool { return finished() == partitions })
 	})
 }
 
