@@ -171,19 +171,22 @@ func (l *DedupOrderlyListener) beginHead(
 			Topic: c.MQ.Topic, Broker: c.MQ.BrokerName, Queue: c.MQ.QueueId, Offset: m.QueueOffset, MessageID: m.MsgId,
 		})
 	}
+	h.batch = l.core.NewRoutedBatch(r.Route, msgs[:1])
+	changed := q.passEarlyClaim(h.batch.Items[0])
+	if q.early != nil {
+		l.core.Release(q.early)
+		q.early = nil
+	}
 	if managed := l.consumers.Current(); managed != nil {
+		if changed {
+			managed.StopLookingAhead()
+		}
 		managed.Observe(ctx, m)
 		h.next = managed.After(c.MQ, m)
 	}
 	if len(msgs) > 1 {
 		h.next = msgs[1]
 	}
-	if q.early != nil && q.early.Items[0].Source == m {
-		h.batch = q.early
-	} else {
-		h.batch = l.core.NewRoutedBatch(r.Route, msgs[:1])
-	}
-	q.early = nil
 }
 
 // advance delivers the first unfinished message of a queue, or publishes it as a dead letter. It reports whether the
@@ -215,6 +218,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if h.next == nil || h.nextBatch != nil {
 		l.core.Process(ctx, h.batch.Items, 1)
 	} else {
+		r.Preview = true
 		h.nextBatch = l.core.ProcessAndClaimNext(ctx, it, r.Route, h.next)
 	}
 	it.AfterDelivery(h.Head)

@@ -32,7 +32,8 @@ func (m *Message) Property(name string) string {
 }
 
 // Func returns the business key of a message. Messages with the same key are duplicates.
-// It is called once per delivery, before the handler, and from many goroutines at once.
+// It is called once per delivery, before the handler, and from many goroutines at once. RocketMQ's orderly
+// listener may call it once more, after the previous handler has returned, to claim the key early.
 //
 // The tag of the message is part of its key, unless KeyWithoutTag is set for the topic.
 // Return "" for a message without a key; the listener's MissingKey says what happens then,

@@ -22,6 +22,7 @@ type Handler[M any] struct {
 type Route[M any] struct {
 	Topic   string
 	Handler *Handler[M]
+	Preview bool // the messages may still change and are decoded again at their turn, so they cause no warning
 }
 
 // handlers maps topics to their handlers.

@@ -39,6 +39,8 @@ type Message struct {
 	// Origin is the original topic if the message is another group's dead letter. It becomes part of the key, because
 	// one dead-letter topic holds the messages of several topics.
 	Origin string
+
+	preview bool // see Route.Preview
 }
 
 // Keyed is a [Consumer], or a listener that embeds one as this interface. Its methods are unexported, so they do not

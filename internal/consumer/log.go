@@ -15,7 +15,7 @@ func (c *Consumer[M]) firstTime(text, topic string) bool {
 }
 
 func (c *Consumer[M]) warnOnce(m *Message, text string) {
-	if c.firstTime(text, m.Topic) {
+	if !m.preview && c.firstTime(text, m.Topic) {
 		c.Log.Warn("dedup: "+text, "consumerGroup", c.Options.Group, "topic", m.Topic, "msgId", c.messageID(m))
 	}
 }

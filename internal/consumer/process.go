@@ -53,6 +53,7 @@ func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 		m := &it.message
 		d := &it.Delivery
 		c.broker.Decode(source, m)
+		m.preview = route.Preview
 		r := c.ruleOf(m.Topic)
 		d.Err = c.fillDelivery(d, m, r)
 		it.handler = c.handlers.find(m.Topic, route)

@@ -63,6 +63,9 @@ func (c *Consumer) After(q primitive.MessageQueue, msg *primitive.MessageExt) *p
 	return c.pulled.after(q, msg)
 }
 
+// StopLookingAhead makes After return nil from now on.
+func (c *Consumer) StopLookingAhead() { c.pulled.stopped.Store(true) }
+
 // Start commits the group's initial offsets, creates its retry topic, and starts the consumer and the monitor.
 func (c *Consumer) Start(
 	ctx context.Context, push rocketmq.PushConsumer, topics map[string]consumer.MessageSelector,

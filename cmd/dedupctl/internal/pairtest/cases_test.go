@@ -107,6 +107,11 @@ func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
 func (c testCase) sql() bool      { return c.is("store", "MySQL", "SQLite") || c.layered() }
 func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }
 
+// hasPrevious reports whether the subject follows another message in an ordered queue.
+func (c testCase) hasPrevious() bool {
+	return c.is("subject", "claimed early") && (c.orderly() || c.is("listener", "Kafka by partition"))
+}
+
 func (c testCase) String() string {
 	var parts []string
 	for _, name := range dimensionNames {
@@ -177,5 +182,9 @@ func pairwiseCases() (cases []testCase) {
 // covers returns a function that reports whether a pair can show its effect in this case.
 func (c testCase) covers() func(pair) bool {
 	runs := len(c.remedies()) == 0 && c.expect().runs > 0
-	return func(p pair) bool { return runs && p.in(c) }
+	inEffect := maps.Clone(c)
+	if !c.hasPrevious() || c.inTx() || c.shadow() || (c.orderly() && !c.is("client hook", "none")) {
+		inEffect["subject"] = "first in its queue"
+	}
+	return func(p pair) bool { return runs && p.in(inEffect) }
 }

@@ -91,7 +91,7 @@ func (s *scenario) run() {
 		s.mixRetries()
 	}
 	messages := []message{s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "7")}
-	if s.is("subject", "claimed early") && (s.orderly() || s.is("listener", "Kafka by partition")) {
+	if s.hasPrevious() {
 		messages = slices.Insert(messages, 0, order(payments, previous, "P")) // Its handler starts the outage.
 	} else {
 		s.down.Store(s.is("outage", "yes"))

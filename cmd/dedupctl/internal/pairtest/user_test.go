@@ -109,8 +109,9 @@ func (s *scenario) storeIsDown() bool {
 
 func (s *scenario) customKey(m *key.Message) (string, error) {
 	if s.is("Key", "custom, asks for a retry") && m.Property("id") == subject {
-		call := s.record(keyCalls)
-		if call == 1 {
+		// The orderly listener ignores the error of a call that comes before the client has delivered the message.
+		early := s.orderly() && m.Property("CONSUME_START_TIME") == ""
+		if early || s.record(keyCalls) == 1 {
 			return "", dedup.RetryAfter(errFailure, requestedPause)
 		}
 	}
