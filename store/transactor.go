@@ -42,7 +42,10 @@ type Transactor interface {
 	//     Pass it again. At least one request is not left out.
 	//
 	// Errors are those of Transact, and apply to all keys. A locked key may also fail the whole call with NotApplied.
-	// do is not called again after it has failed, or after the server has rolled the transaction back.
+	// do is not called again after it has failed, or after the transaction has ended.
+	//
+	// If do breaks the rule and commits, the keys whose turn has not come must stay free, even if the process crashes.
+	// The error is then MaybeApplied, and does not wrap that of do.
 	TransactBatch(ctx context.Context, requests []TxRequest,
 		do func(ctx context.Context, tx *sql.Tx, index int) error) ([]ClaimResult, error)
 }

@@ -5,14 +5,18 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-// batchTransaction is a user's transaction that also inserts the done records of several new keys. One statement
-// inserts them all, so checking one record shows whether all were committed. The embedded transaction holds that
-// record.
+// batchTransaction is a user's transaction that also inserts the done records of several new keys. The embedded
+// transaction holds the record of the first handler, which tells whether anything has been committed.
+//
+// A handler must not be able to commit the done records of messages that have not run. A Connector therefore refuses
+// statements that could commit. Without one, the records are inserted as expired, which only locks their keys, and each
+// gets its real expiry just before its handler runs.
 type batchTransaction struct {
 	transaction
 	calls []call // in the order of the requests; those with the result Claimed are in the transaction
@@ -26,7 +30,10 @@ func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequ
 		return nil, tr.pool.transactFailed(err, store.NotApplied)
 	}
 	defer release()
-	x := &batchTransaction{transaction{pool: tr.pool, table: tr.table}, make([]call, min(len(requests), maxRows))}
+	x := &batchTransaction{
+		transaction: transaction{pool: tr.pool, table: tr.table, shared: true},
+		calls:       make([]call, min(len(requests), maxRows)),
+	}
 	sorted := make([]*call, len(x.calls))
 	for i := range x.calls {
 		sorted[i] = &x.calls[i]
@@ -65,7 +72,6 @@ func (tr *transactor) beginBatch(ctx context.Context, x *batchTransaction, calls
 		if len(calls) == 0 {
 			return false, nil
 		}
-		x.record = *calls[0]
 		written, err := tr.writeOrRead(ctx, &x.transaction, calls, try)
 		if written || err != nil {
 			return written, err
@@ -90,20 +96,40 @@ func (tr *transactor) newKeys(calls []*call) (absent []*call) {
 	return absent
 }
 
+// expiredCopies returns copies of the calls whose new records expired so long ago that no clock can disagree.
+func expiredCopies(calls []*call) []*call {
+	const year = 365 * 24 * time.Hour
+	copies := make([]*call, len(calls))
+	for i, c := range calls {
+		expired := *c
+		expired.record.Expires = -year.Milliseconds()
+		copies[i] = &expired
+	}
+	return copies
+}
+
 // run calls do for each key of the open transaction, and commits. It checks the transaction after every handler: if one
-// has hidden a deadlock, the statements of the next ones would be committed without their records.
+// has ended it or hidden a deadlock, the statements of the next ones would be committed one by one.
 func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sql.Tx, int) error) error {
 	defer x.rollback(ctx) // This does nothing after the commit.
 	for i := range x.calls {
-		if x.calls[i].claim.Result.State != store.Claimed {
+		c := &x.calls[i]
+		if c.claim.Result.State != store.Claimed {
 			continue
 		}
-		if err := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, i) }); err != nil {
-			return x.abortBatch(ctx, err, x.calls[i:])
+		if x.record.owner.IsZero() {
+			x.record = *c
 		}
-		if err := x.checkAfterHandler(ctx); err != nil {
+		err := x.beforeHandler(ctx, c)
+		if err == nil {
+			if err := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, i) }); err != nil {
+				return x.abortBatch(ctx, err)
+			}
+			err = x.afterHandler(ctx)
+		}
+		if err != nil {
 			x.rollback(ctx)
-			return x.abortBatch(ctx, x.pool.transactFailed(err, store.NotApplied), x.calls[i+1:])
+			return x.abortBatch(ctx, x.pool.transactFailed(withoutKeys(err, c), store.NotApplied))
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, endTimeout)
@@ -111,7 +137,25 @@ func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sq
 	return x.commit(ctx)
 }
 
-func (x *batchTransaction) checkAfterHandler(ctx context.Context) error {
+func (x *batchTransaction) beforeHandler(ctx context.Context, c *call) error {
+	if !x.expired {
+		x.tx.BeginSharedHandler()
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	defer cancel()
+	q := newStatement("UPDATE " + x.table.quotedName() + " SET expire_time = " + now + " + retention_ms WHERE ")
+	x.table.addOwned(q, c)
+	if err := x.write(ctx, q, nil); err != nil {
+		return err
+	}
+	_, err := x.tx.SQL.ExecContext(ctx, "SAVEPOINT dedup_batch")
+	return err
+}
+
+// afterHandler verifies that the transaction is still open. Releasing our savepoint also removes those of the handler,
+// so that the next handler cannot roll back to them.
+func (x *batchTransaction) afterHandler(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return neterr.NotSent(err) // NotSent keeps the pool's idle connections open.
 	}
@@ -120,26 +164,34 @@ func (x *batchTransaction) checkAfterHandler(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
-	return x.checkOpen(ctx)
+	if !x.expired {
+		return x.checkOpen(ctx)
+	}
+	_, err := x.tx.SQL.ExecContext(ctx, "RELEASE SAVEPOINT dedup_batch")
+	if errorNumber(err) == erNoSavepoint {
+		return errRolledBack
+	}
+	return err
 }
 
 var errBatchCommitted = errors.New("a handler has committed the transaction of its batch, with Commit or with a" +
-	" statement such as CREATE TABLE: remove that, because it can lose the other messages")
+	" statement such as TRUNCATE: remove that")
 
-// abortBatch rolls back and returns failure. If a handler has committed the transaction itself, all its keys are done
-// already. abortBatch then deletes the records of the unfinished calls, so that their messages still run.
-func (x *batchTransaction) abortBatch(ctx context.Context, failure error, unfinished []call) error {
-	if !errors.Is(x.abort(ctx, failure), errCommitted) {
+// abortBatch rolls back and returns failure. If a handler may have committed the transaction itself, it returns a
+// MaybeApplied error instead, because the earlier handlers must not be told that their work is undone.
+func (x *batchTransaction) abortBatch(ctx context.Context, failure error) error {
+	x.rollback(ctx)
+	if !x.expired {
 		return failure
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()
-	errs := []error{errBatchCommitted}
-	for i := range unfinished {
-		q := newStatement("DELETE FROM " + x.table.quotedName() + " WHERE ")
-		x.table.addOwned(q, &unfinished[i])
-		_, err := x.pool.exec(ctx, q)
-		errs = append(errs, withoutKeys(err, &unfinished[i]))
+	committed, err := x.committed(ctx, "")
+	if committed {
+		err = errBatchCommitted
 	}
-	return x.pool.transactFailed(errors.Join(errs...), store.MaybeApplied)
+	if err != nil {
+		return x.pool.transactFailed(err, store.MaybeApplied)
+	}
+	return failure
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -31,34 +33,93 @@ func txRequests(keys []store.Key) (requests []store.TxRequest) {
 	return requests
 }
 
-// After the batch, each key gets its own transaction, as in the engine.
+// After the batch, each key gets its own transaction, as in the engine. Goexit stands for a crash, because it leaves the
+// store no chance to repair records.
 func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "multiStatements=true")))
+		other := b.newStock()
+		executes(t, b.db, "CREATE PROCEDURE %s() BEGIN START TRANSACTION; COMMIT; END", other)
+		defer executes(t, b.db, "DROP PROCEDURE %s", other)
+		sends := func(statement string) func(context.Context, *sql.Tx) error {
+			return func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, statement)
+				return err
+			}
+		}
 		for name, second := range map[string]func(context.Context, *sql.Tx) error{
-			"fails":            func(context.Context, *sql.Tx) error { return errors.New("no stock") },
-			"hides a deadlock": func(ctx context.Context, tx *sql.Tx) error { b.deadlock(ctx, tx, lastOnes["a text"]); return nil },
-			"rolls back":       func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() },
-			"commits":          func(_ context.Context, tx *sql.Tx) error { return tx.Commit() },
+			"fails":                    func(context.Context, *sql.Tx) error { return errors.New("no stock") },
+			"hides a deadlock":         func(ctx context.Context, tx *sql.Tx) error { b.deadlock(ctx, tx, lastOnes["a text"]); return nil },
+			"rolls back":               func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() },
+			"commits":                  func(_ context.Context, tx *sql.Tx) error { return tx.Commit() },
+			"sends ROLLBACK":           sends("ROLLBACK"),
+			"sends BEGIN":              sends("BEGIN"),
+			"sends two statements":     sends("DO 1; COMMIT"),
+			"truncates":                sends("TRUNCATE " + other),
+			"calls a procedure":        sends("CALL " + other),
+			"uses a foreign savepoint": sends("ROLLBACK TO SAVEPOINT s0"),
+			"truncates and crashes": func(ctx context.Context, tx *sql.Tx) error {
+				defer runtime.Goexit()
+				return sends("TRUNCATE "+other)(ctx, tx)
+			},
+			"ignores rows.Err": func(ctx context.Context, tx *sql.Tx) error {
+				b.deadlock(ctx, tx, lastOnes["a later row of a query"])
+				return nil
+			},
+			"leaves rows open": func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.QueryContext(ctx, "SELECT * FROM "+b.sales)
+				return err
+			},
 		} {
 			t.Log("the second handler", name)
 			keys := newKeys(4)
-			_, err := b.sellBatch(keys, func(ctx context.Context, tx *sql.Tx, i int) error {
-				if i == 1 {
-					return second(ctx, tx)
+			var batch backport.WaitGroup
+			batch.Go(func() {
+				_, err := b.sellBatch(keys, func(ctx context.Context, tx *sql.Tx, i int) error {
+					if i == 1 {
+						return second(ctx, tx)
+					}
+					own := "SAVEPOINT s" + strconv.Itoa(i)
+					err := errors.Join(sends(own)(ctx, tx), sends("ROLLBACK TO "+own)(ctx, tx))
+					if i == 0 && err != nil {
+						t.Errorf("a nested transaction: %v", err)
+					}
+					return err
+				})
+				if err == nil {
+					t.Error("got no error")
 				}
-				return nil
 			})
-			if err == nil {
-				t.Error("got no error")
-			}
+			batch.Wait()
 			for _, k := range keys {
 				b.awaitEnd(k)
-				if _, err := b.transact(k, b.sell(k)); err != nil {
-					t.Error(err)
+				if v, err := b.transact(k, b.sell(k)); err != nil || v.Attempt > 1 {
+					t.Errorf("got %+v and %v, want the key done or its first attempt", v, err)
 				}
 				b.sold(k, 1)
 			}
+		}
+	})
+}
+
+// database/sql rolls back in the background when a context ends. A statement that followed would be committed alone.
+func TestACancelledBatchCommitsNothing(t *testing.T) {
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, longWaits)))
+		keys := newKeys(3)
+		ctx, cancel := context.WithCancel(within(t, ample))
+		defer cancel()
+		_, err := b.s.TransactBatch(ctx, txRequests(keys), func(_ context.Context, tx *sql.Tx, i int) error {
+			for b.sell(keys[i])(t.Context(), tx, 1) == nil && i == 1 {
+				cancel()
+			}
+			return nil
+		})
+		fails(t, "transact", err, store.NotApplied)
+		for _, k := range keys {
+			b.awaitEnd(k)
+			b.answersTx(k, store.Claimed)
+			b.sold(k, 1)
 		}
 	})
 }

@@ -206,7 +206,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // TransactBatch runs do for up to 128 new keys in one transaction. One statement inserts their records, in the order of
 // the table's key. The call fails if another transaction holds one of the keys for more than a second.
 //
-// The notes at [Store.Transact] apply. Without a [Connector], a record is read again after each call of do.
+// The notes at [Store.Transact] apply. With a [Connector], a statement that could end the transaction, such as TRUNCATE
+// or CALL, is refused and fails the batch. Without one, each call of do costs three more statements.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
 	for _, r := range requests {

@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -57,7 +58,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	}
 	defer tx.Rollback() // does nothing after the commit
 	results := make([]store.ClaimResult, len(requests))
-	var last *transaction // Any one record tells whether the commit has happened.
+	var first *transaction // Its record tells whether anything has been committed.
 	for i, r := range requests {
 		x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
 		results[i], err = x.claim(ctx, true)
@@ -67,18 +68,49 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 		if results[i].State != store.Claimed {
 			continue
 		}
-		if err := do(ctx, tx, i); err != nil {
-			return nil, err
+		first = cmp.Or(first, x)
+		if err := x.runShared(ctx, r, func() error { return do(ctx, tx, i) }); err != nil {
+			return nil, first.abortBatch(ctx, err)
 		}
-		if err := x.complete(ctx, r); err != nil {
-			return nil, err
-		}
-		last = x
 	}
-	if last == nil {
+	if first == nil {
 		return results, nil
 	}
-	return results, last.commit(ctx)
+	return results, first.commit(ctx)
+}
+
+// runShared runs one handler of a batch and completes its record. A savepoint shows whether the handler has ended the
+// transaction, after which the statements of the next handlers would be committed one by one.
+func (x *transaction) runShared(ctx context.Context, r store.TxRequest, handler func() error) error {
+	if _, err := x.tx.ExecContext(ctx, "SAVEPOINT dedup_batch"); err != nil {
+		return storeError("transact", classify(err), err)
+	}
+	if err := handler(); err != nil {
+		return err
+	}
+	if err := x.complete(ctx, r); err != nil {
+		return err
+	}
+	if _, err := x.tx.ExecContext(ctx, "RELEASE dedup_batch"); err != nil {
+		return storeError("transact", classify(err), err)
+	}
+	return nil
+}
+
+var errBatchCommitted = errors.New("a handler has committed the transaction of its batch: remove its Commit")
+
+// abortBatch rolls back and returns failure. If a handler may have committed the transaction itself, it returns a
+// MaybeApplied error instead, because the earlier handlers must not be told that their work is undone.
+func (x *transaction) abortBatch(ctx context.Context, failure error) error {
+	_ = x.tx.Rollback() // It fails if the transaction has ended, and the record then tells how.
+	committed, err := x.committed(ctx)
+	if committed {
+		err = errBatchCommitted
+	}
+	if err != nil {
+		return storeError("transact", store.MaybeApplied, err)
+	}
+	return failure
 }
 
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
@@ -158,17 +190,22 @@ func (x *transaction) commit(ctx context.Context) error {
 	}
 	class := classifyCommit(err)
 	if class == store.MaybeApplied {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
-		defer cancel()
-		row, _, errRead := x.store.readRecord(ctx, x.key)
-		switch {
-		case errRead == nil && row.Status == rule.Consumed && row.Owner == x.owner:
+		switch committed, errRead := x.committed(ctx); {
+		case committed:
 			return nil
 		case errRead == nil:
 			class = store.NotApplied
 		}
 	}
 	return storeError("transact", class, err)
+}
+
+// committed reports, after the transaction has ended, whether its done record was committed.
+func (x *transaction) committed(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
+	defer cancel()
+	row, _, err := x.store.readRecord(ctx, x.key)
+	return err == nil && row.Status == rule.Consumed && row.Owner == x.owner, err
 }
 
 // read returns the key's record, or a zero record if there is none.

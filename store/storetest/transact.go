@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -154,6 +155,17 @@ var transactCases = []Case{{
 		}
 	},
 }, {
+	Name:  "a function that ends the transaction of its batch does not harm the other keys",
+	Why:   "a message, or what it publishes, would be lost because of another message's handler",
+	needs: needTransactor,
+	run: func(x *tester) {
+		for _, statement := range []string{"COMMIT", "ROLLBACK"} {
+			x.endBatch(statement, "succeeds", func() error { return nil })
+			x.endBatch(statement, "fails", func() error { return errors.New("no stock") })
+			x.endBatch(statement, "crashes", func() error { runtime.Goexit(); return nil })
+		}
+	},
+}, {
 	Name:  "concurrent batches with common keys commit each key once",
 	Why:   "two consumers would book the same orders during a rebalance",
 	needs: needTransactor,
@@ -178,6 +190,42 @@ var transactCases = []Case{{
 		}
 	},
 }}
+
+// endBatch makes a batch whose second function executes a statement that ends the transaction, and then calls next.
+func (x *tester) endBatch(statement, name string, next func() error) {
+	name = "sends " + statement + " and " + name
+	requests := make([]store.TxRequest, 6)
+	for i := range requests {
+		requests[i] = store.TxRequest{Key: x.key(name + strconv.Itoa(i)), Owner: store.NewOwner(), Retention: long}
+	}
+	var ran []int
+	var ended bool
+	do := func(ctx context.Context, tx *sql.Tx, i int) error {
+		ran = append(ran, i)
+		if len(ran) != 2 {
+			return nil
+		}
+		if tx != nil { // A fake store may have no transaction.
+			_, err := tx.ExecContext(ctx, statement)
+			ended = err == nil
+		}
+		return next()
+	}
+	var err error
+	var call backport.WaitGroup
+	call.Go(func() { _, err = x.store.(store.Transactor).TransactBatch(x.ctx, requests, do) })
+	call.Wait()
+	if ended && len(ran) > 2 {
+		x.failf("a function %s: the next one ran without a transaction", name)
+	}
+	storeErr, ok := backport.AsType[*store.Error](err)
+	rolledBack := err != nil && (!ok || storeErr.Class != store.MaybeApplied)
+	for i, r := range requests {
+		if rolledBack || !slices.Contains(ran, i) {
+			x.wantAttempt(x.request(r.Key, store.NewOwner()), 1)
+		}
+	}
+}
 
 // transactBatch calls TransactBatch until no key is left out or a call fails. It returns the state of each key.
 func (x *tester) transactBatch(keys []store.Key, do func(index int) error) ([]store.State, error) {

@@ -91,6 +91,7 @@ var wrongTransacts = []wrong{{
 	change:  func(s *reference) { s.noBatchRollback = true },
 	caught: []string{
 		"a failure rolls back the transaction of a batch for all its keys",
+		"a function that ends the transaction of its batch does not harm the other keys",
 	},
 }, {
 	mistake: "wraps the error of the user's function",

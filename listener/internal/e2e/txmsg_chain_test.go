@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -29,9 +28,10 @@ type chain struct {
 	*testEnv
 	*shop
 	t       *testing.T
-	records store.Store // of the members that join from now on
-	next    string      // the topic of the second step
-	deaf    bool        // the members that join from now on do not tell the broker that asks, either
+	records store.Store      // of the members that join from now on
+	options listener.Options // of the members that book
+	next    string           // the topic of the second step
+	deaf    bool             // the members that join from now on do not tell the broker that asks, either
 
 	mu      sync.Mutex
 	halves  int                 // guarded by mu: stored by the broker
@@ -95,7 +95,7 @@ func (c *chain) book(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) (
 func (c *chain) books(h txmsg.Handler, mute bool) {
 	c.t.Helper()
 	c.testEnv.records = c.records
-	c.joinWith(listener.Options{}, func(m *member) error {
+	c.joinWith(c.options, func(m *member) error {
 		out, err := txmsg.New(m.DedupConcurrentListener)
 		if err != nil {
 			return err
@@ -261,8 +261,18 @@ func (b txFaultStore) Transact(ctx context.Context, r store.TxRequest,
 	return v, err
 }
 
-func (txFaultStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
-	return nil, errors.ErrUnsupported
+func (b txFaultStore) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	results, err := b.Store.(store.Transactor).TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, i int) error {
+		if err := do(ctx, tx, i); err != nil || i < len(requests)-1 {
+			return err
+		}
+		return b.before()
+	})
+	if err == nil {
+		err = b.after()
+	}
+	return results, err
 }
 
 func finished(e dedup.Event) bool { return e.Outcome.Finished() }

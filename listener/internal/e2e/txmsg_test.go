@@ -5,11 +5,14 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -120,6 +123,57 @@ func TestTxMsgIsPublishedOnceAfterAFailedOrUnknownCommit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// In one batch a handler fails, and in one a handler commits. Of two batches with an unknown end, one is committed.
+func TestTxMsgOfABatchIsPublishedOnce(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		c := newChain(t, on)
+		c.ships()
+		losesFirstReply := func() func() error {
+			var lost atomic.Bool
+			return func() error {
+				if lost.Swap(true) {
+					return nil
+				}
+				return &store.Error{Driver: "test", Op: "transact", Class: store.MaybeApplied, Err: errBoom}
+			}
+		}
+		c.records = batchFaultStore{txFaultStore{c.records, losesFirstReply(), losesFirstReply()}}
+		c.options = listener.Options{Topics: []key.Topic{{Name: c.Topic, BatchTx: true}}, BatchSize: 3}
+		var all []string
+		for i := range 36 {
+			all = append(all, fmt.Sprintf("A-%02d", i))
+		}
+		c.send(all...)
+		var seen sync.Map
+		var shared atomic.Int32
+		c.books(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*primitive.Message, error) {
+			next, err := c.book(ctx, tx, m)
+			if _, found := seen.LoadOrStore(tx, true); !found || err != nil {
+				return next, err
+			}
+			switch shared.Add(1) {
+			case 1:
+				err = errBoom
+			case 2:
+				_, err = tx.ExecContext(ctx, "COMMIT")
+			}
+			return next, err
+		}, false)
+		c.shipped(all...)
+		if shared.Load() < 6 {
+			t.Errorf("only %d messages shared a transaction", shared.Load())
+		}
+	})
+}
+
+// batchFaultStore has the faults only in the transactions of batches.
+type batchFaultStore struct{ txFaultStore }
+
+func (b batchFaultStore) Transact(ctx context.Context, r store.TxRequest,
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
+	return b.Store.(store.Transactor).Transact(ctx, r, do)
 }
 
 func TestTxMsgIsNotCommittedBeforeTheBrokerHasTheMessage(t *testing.T) {

@@ -83,6 +83,19 @@ func (c *watchedConn) checkUsable() error {
 	return nil
 }
 
+// checkStatement is checkUsable for a statement. It also applies the rule of [Tx.BeginSharedHandler].
+func (c *watchedConn) checkStatement(query string) error {
+	if err := c.checkUsable(); err != nil || c.state == nil {
+		return err
+	}
+	if h := c.state.shared.Load(); h != nil && !h.allows(query) {
+		c.state.failed.Store(true)
+		c.state.aborted.Store(true)
+		return errMayEndTx
+	}
+	return nil
+}
+
 // errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
 var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
 	" return the error of that statement")
@@ -106,7 +119,7 @@ func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.T
 func (c *watchedConn) IsValid() bool { return !c.txLeftOpen && c.fullConn.IsValid() }
 
 func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if err := c.checkUsable(); err != nil {
+	if err := c.checkStatement(query); err != nil {
 		return nil, err
 	}
 	c.markUnwatchedIf(mayHideErrors(query))
@@ -115,7 +128,7 @@ func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driv
 }
 
 func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	if err := c.checkUsable(); err != nil {
+	if err := c.checkStatement(query); err != nil {
 		return nil, err
 	}
 	c.markUnwatchedIf(mayHideErrors(query))
@@ -124,7 +137,7 @@ func (c *watchedConn) QueryContext(ctx context.Context, query string, args []dri
 }
 
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	if err := c.checkUsable(); err != nil {
+	if err := c.checkStatement(query); err != nil {
 		return nil, err
 	}
 	stmt, err := c.fullConn.PrepareContext(ctx, query)
@@ -132,7 +145,7 @@ func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.
 		return nil, err
 	}
 	if full, ok := stmt.(fullStmt); ok {
-		return watchedStmt{full, c, mayHideErrors(query)}, nil
+		return watchedStmt{full, c, query, mayHideErrors(query)}, nil
 	}
 	c.hasUnwatchedStmt = true
 	c.markUnwatchedIf(true)

@@ -17,11 +17,12 @@ type fullStmt interface {
 type watchedStmt struct {
 	fullStmt
 	conn          *watchedConn
+	query         string
 	mayHideErrors bool
 }
 
 func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	if err := s.conn.checkUsable(); err != nil {
+	if err := s.conn.checkStatement(s.query); err != nil {
 		return nil, err
 	}
 	s.conn.markUnwatchedIf(s.mayHideErrors)
@@ -30,7 +31,7 @@ func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) 
 }
 
 func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	if err := s.conn.checkUsable(); err != nil {
+	if err := s.conn.checkStatement(s.query); err != nil {
 		return nil, err
 	}
 	s.conn.markUnwatchedIf(s.mayHideErrors)

@@ -25,6 +25,7 @@ type Tx struct {
 	failed  atomic.Bool // a statement failed or could not be watched, so a rollback is possible
 	aborted atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
 
+	shared atomic.Pointer[sharedHandler]   // nil unless several handlers share the transaction
 	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
 }
 
