@@ -10,7 +10,8 @@ import (
 
 const (
 	probeInterval = time.Second
-	probeTries    = 8 // One quick answer proves that the server is near, but a slow one may be due to load.
+	nearInterval  = time.Minute // A near server seldom moves away, but under load it often seems to.
+	probeTries    = 8           // One quick answer proves that the server is near, but a slow one may be due to load.
 )
 
 // distanceProbe tells a distant server from one with slow commits, by timing a statement that does nothing. Batches are
@@ -21,15 +22,15 @@ type distanceProbe struct {
 	limit   atomic.Int64
 
 	// While running is set, only the measuring goroutine may use these fields.
-	last       time.Time
-	idleClosed int64 // the pool's MaxIdleClosed at the last measurement
-	share      int   // the connections that batches may take
+	next       time.Time // when the next measurement is due
+	idleClosed int64     // the pool's MaxIdleClosed at the last measurement
+	share      int       // the connections that batches may take
 }
 
 // maxBatches returns how many batches may be in flight without waiting for each other. It starts a measurement in the
 // background if the last one is old. It must not be called concurrently.
 func (d *distanceProbe) maxBatches() int {
-	if !d.running.Load() && time.Since(d.last) >= probeInterval {
+	if !d.running.Load() && !time.Now().Before(d.next) {
 		d.running.Store(true)
 		d.pool.background.Go(d.measure)
 	}
@@ -39,38 +40,51 @@ func (d *distanceProbe) maxBatches() int {
 func (d *distanceProbe) measure() {
 	defer d.running.Store(false)
 	stats := d.pool.db.Stats()
-	most := batcher.PoolShare(stats.MaxOpenConnections)
+	most := batcher.PoolShare(stats.MaxOpenConnections) / max(int(d.pool.shards.Load()), 1)
 	switch {
-	case d.last.IsZero():
+	case d.next.IsZero():
 		d.share = most
 	case stats.MaxIdleClosed > d.idleClosed: // The pool keeps too few idle connections, and reconnects all the time.
 		d.share /= 2
 	default:
 		d.share = min(d.share+1, most)
 	}
-	if d.share > 1 && d.isDistant() {
-		d.limit.Store(int64(d.share))
-	} else {
-		d.limit.Store(0)
-	}
 	d.idleClosed = stats.MaxIdleClosed
-	d.last = time.Now()
+	limit := 0
+	interval := probeInterval
+	if d.share > 1 {
+		switch near, err := d.isNear(); {
+		case near:
+			interval = nearInterval
+		case err == nil:
+			limit = d.share
+		}
+	}
+	d.limit.Store(int64(limit))
+	d.next = time.Now().Add(interval)
 }
 
-// isDistant reports whether the server answers, but never quickly. A ping would not do, because proxies answer it.
-func (d *distanceProbe) isDistant() bool {
+// isNear reports whether the server answers quickly at least once. A ping would not do, because proxies answer it.
+func (d *distanceProbe) isNear() (bool, error) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), probeInterval)
 	defer cancel()
 	conn, err := d.pool.db.Conn(ctx)
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer conn.Close()
 	for range probeTries {
 		sent := time.Now()
-		if _, err := conn.ExecContext(ctx, "DO 0"); err != nil || time.Since(sent) < batcher.NearRoundTrip {
-			return false
+		if _, err := conn.ExecContext(ctx, "DO 0"); err != nil {
+			return false, err
+		}
+		if time.Since(sent) < batcher.NearRoundTrip {
+			return true, nil
+		}
+		if time.Since(began) > probeInterval/2 { // Another try could time out, which would close the connection.
+			break
 		}
 	}
-	return true
+	return false, nil
 }

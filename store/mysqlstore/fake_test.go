@@ -178,7 +178,9 @@ type fakeConn struct {
 func (c fakeConn) Rollback() error { return nil }
 
 func (c fakeConn) Close() error {
-	c.server.reply("disconnect")
+	if delay, ok := c.server.reply("disconnect").(time.Duration); ok {
+		time.Sleep(delay)
+	}
 	return nil
 }
 

@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"slices"
 	"sync"
 	"time"
@@ -29,7 +30,7 @@ func (p *pool) takeShortened(ctx context.Context, waits *lockWaits) (shortenedCo
 		return shortenedConn{}, p.noConn(err)
 	}
 	for c := p.kept.pop(); c != nil; c = p.kept.pop() {
-		if c.waits == waits {
+		if c.waits == waits && isAlive(ctx, c.conn) {
 			return *c, nil
 		}
 		discard(c.conn)
@@ -51,12 +52,22 @@ func (p *pool) takeShortened(ctx context.Context, waits *lockWaits) (shortenedCo
 	return c, nil
 }
 
+// isAlive makes the check that database/sql makes before it reuses a connection. It takes no round trip.
+func isAlive(ctx context.Context, conn *sql.Conn) bool {
+	err := conn.Raw(func(driverConn any) error {
+		if resetter, ok := driverConn.(driver.SessionResetter); ok {
+			return resetter.ResetSession(ctx)
+		}
+		return nil
+	})
+	return err == nil
+}
+
 // mayKeep reports whether c may wait for our next statement. It may not if the pool has no other connection left.
 func (p *pool) mayKeep(c shortenedConn) bool {
 	stats := p.db.Stats()
 	exhausted := stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections
-	open := c.conn.Raw(func(any) error { return nil }) == nil
-	return open && !exhausted && time.Since(c.taken) < maxKeep
+	return !exhausted && time.Since(c.taken) < maxKeep
 }
 
 // keep lets c wait for our next statement, and returns it to the pool if none comes.

@@ -193,6 +193,50 @@ func TestTheServiceNeverGetsAConnectionThatTheStoreHasKept(t *testing.T) {
 	})
 }
 
+func TestAKeptConnectionIsNotUsedAfterAFailure(t *testing.T) {
+	t.Parallel()
+	getMetadata := func(t *testing.T, s *mysqlstore.Store) {
+		t.Helper()
+		wantFailure(t, errorOf(s.GetMetadata(t.Context(), []string{"group"})), failure{})
+	}
+	t.Run("the connection is closed", func(t *testing.T) {
+		address := testserver.SharedSQL(t)
+		name := strings.Trim(migrated(t, pool(t, address, ""), mysqlstore.Options{}).Table(), "`")
+		config, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?" + longWaits)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var socket net.Conn
+		config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+			socket, err = new(net.Dialer).DialContext(ctx, network, addr)
+			return socket, err
+		}
+		connector, err := mysql.NewConnector(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := over(t, poolOver(t, mysqlstore.Connector(connector)), name)
+		for range 5 {
+			getMetadata(t, s)
+			socket.Close()
+		}
+	})
+	for name, pause := range map[string]time.Duration{"a call follows a failover": 0, "none follows": time.Second} {
+		replies := script{
+			sqlTimeouts: {resultSet{{int64(50), int64(60)}}}, "@@binlog_format": {resultSet{{false}}},
+			"BEGIN": {errReadOnly},
+		}
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
+			getMetadata(t, f.s)
+			err := f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(""))
+			wantFailure(t, err, notApplied(errReadOnly))
+			time.Sleep(pause)
+			getMetadata(t, f.s)
+			f.wantSent("disconnect", 3)
+		})
+	}
+}
+
 func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 	t.Parallel()
 	onFake(t, "two are idle", nil, func(t *testing.T, f *fakeServer) {

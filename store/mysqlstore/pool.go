@@ -30,6 +30,7 @@ type pool struct {
 	tableLockProbe string                    // a statement that waits for locks on the whole table, but for no row
 	lockWaits      atomic.Pointer[lockWaits] // nil if they are not known
 	kept           keptConns
+	shards         atomic.Int64 // how many shards use db; 0 if the Store is not a shard
 
 	background batcher.Tasks
 }
@@ -114,11 +115,11 @@ func (p *pool) closeIdleConns(err error) {
 		return
 	}
 	p.lockWaits.Store(nil) // New connections may have other settings.
-	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-	defer cancel()
 	for n := p.db.Stats().Idle; n > 0 && p.db.Stats().Idle > 0; n-- {
+		// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 		conn, err := p.db.Conn(ctx)
+		cancel()
 		if err != nil {
 			return
 		}

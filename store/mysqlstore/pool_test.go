@@ -38,7 +38,7 @@ func TestIdleConnectionsAreClosedOnlyIfNewOnesMayHelp(t *testing.T) {
 		closed[&mysql.MySQLError{Number: n}] = 0
 	}
 	for err, want := range closed {
-		onFake(t, err.Error(), script{"DELETE": {err}}, func(t *testing.T, f *fakeServer) {
+		onFake(t, err.Error(), script{"DELETE": {err}, "disconnect": {time.Second}}, func(t *testing.T, f *fakeServer) {
 			wantMentions(t, f.s.Forget(t.Context(), newKey()), "forget")
 			f.wantSent("disconnect", want)
 		})
@@ -272,17 +272,30 @@ func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
 
 func TestBatchesTakeMoreConnectionsOnlyForADistantServer(t *testing.T) {
 	t.Parallel()
+	const near = 100 * time.Microsecond
+	const far = time.Millisecond
 	for name, c := range map[string]struct {
-		probe                   any
-		open, idle, least, most int
+		probes                          []any
+		shards, open, idle, least, most int
 	}{
-		"distant":                    {time.Millisecond, 40, 40, 7, 7},
-		"near, with slow commits":    {100 * time.Microsecond, 40, 40, 1, 1},
-		"the probe fails":            {errKilled, 40, 40, 1, 1},
-		"a small pool":               {time.Millisecond, 6, 6, 3, 3},
-		"a pool that keeps few open": {time.Millisecond, 0, 2, 1, 4},
+		"distant":                    {[]any{far}, 1, 40, 40, 7, 7},
+		"on another continent":       {[]any{200 * time.Millisecond}, 1, 40, 40, 7, 8},
+		"near, with slow commits":    {[]any{near}, 1, 40, 40, 1, 1},
+		"near, and then overloaded":  {[]any{near, far}, 1, 40, 40, 1, 1},
+		"the probe fails":            {[]any{errKilled}, 1, 40, 40, 1, 1},
+		"the probe fails once":       {[]any{errKilled, far}, 1, 40, 40, 7, 7},
+		"a small pool":               {[]any{far}, 1, 6, 6, 3, 3},
+		"a pool for four shards":     {[]any{far}, 4, 40, 40, 4, 4},
+		"a pool that keeps few open": {[]any{far}, 1, 0, 2, 1, 4},
 	} {
-		onFake(t, name, script{"DO 0": {c.probe}, sqlComplete: {10 * time.Millisecond}}, func(t *testing.T, f *fakeServer) {
+		onFake(t, name, script{"DO 0": c.probes, sqlComplete: {10 * time.Millisecond}}, func(t *testing.T, f *fakeServer) {
+			shards := []*mysqlstore.Store{f.s}
+			for i := 1; i < c.shards; i++ {
+				shards = append(shards, over(t, f.db, fmt.Sprint("records", i)))
+			}
+			if _, err := mysqlstore.NewSharded(func(store.Key) int { return 0 }, shards...); err != nil {
+				t.Fatal(err)
+			}
 			f.db.SetMaxOpenConns(c.open)
 			f.db.SetMaxIdleConns(c.idle)
 			var inUse int

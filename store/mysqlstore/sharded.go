@@ -57,6 +57,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 		table string
 	}
 	taken := map[place]int{}
+	perPool := map[*sql.DB]int64{}
 	for i, s := range shards {
 		if s == nil {
 			errs = append(errs, fmt.Errorf("shard %d is nil", i))
@@ -69,6 +70,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 			continue
 		}
 		taken[at] = i
+		perPool[at.db]++
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("mysqlstore: sharded: %w", err)
@@ -76,6 +78,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 	for _, s := range shards {
 		first := slices.IndexFunc(shards, func(other *Store) bool { return other.pool.db == s.pool.db })
 		s.transactor.limiter.Store(shards[first].transactor.limiter.Load())
+		s.pool.shards.Store(perPool[s.pool.db])
 	}
 	return &Sharded{pick: pick, shards: append([]*Store(nil), shards...)}, nil
 }

@@ -55,7 +55,7 @@ func sending() string {
 	text := make([]byte, 4<<20)
 	text = text[:runtime.Stack(text, true)]
 	for stack := range strings.SplitSeq(string(text), "\n\n") {
-		if strings.Contains(stack, "mysqlstore.(*Store).exchange") {
+		if strings.Contains(stack, "mysqlstore.(*executor).execBatch") {
 			return stack
 		}
 	}

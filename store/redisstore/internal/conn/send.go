@@ -83,7 +83,7 @@ func (c *Client) newBatcher() *cmdBatcher {
 		MaxInFlight: 2, FullSize: 16,
 		SlowAfter: 20 * time.Millisecond, MaxSlow: 8, // A slow connection must not block the others.
 		MinTimeout: c.settings.timeout,
-		MaxDistant: func() int { return batcher.PoolShare(c.settings.poolSize) },
+		MaxDistant: func() int { return c.settings.maxDistant },
 	}
 	return batcher.New[string](limits, &c.background, nil, c.sendBatch)
 }

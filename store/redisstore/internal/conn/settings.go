@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // clientSettings holds the options of a go-redis client that affect timeouts, retries and routing.
@@ -19,7 +21,7 @@ type clientSettings struct {
 	retries                int
 	minBackoff, maxBackoff time.Duration
 	readsFromReplicas      bool
-	poolSize               int // the most connections to one server
+	maxDistant             int // the most batches in flight to a distant server
 
 	// The following two fields are computed by [clientSettings.fitted].
 	timeout    time.Duration // how long one try waits for its answer
@@ -40,7 +42,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries:    o.MaxRetries,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
-			poolSize: min(o.PoolSize, cmp.Or(o.MaxActiveConns, o.PoolSize)),
+			maxDistant: poolShare(o.PoolSize, o.MaxActiveConns, o.MaxIdleConns),
 		}, nil
 	case interface{ Options() *redis.ClusterOptions }:
 		o := c.Options()
@@ -49,7 +51,7 @@ func settingsOf(client redis.UniversalClient) (clientSettings, error) {
 			contextTimeout: o.ContextTimeoutEnabled, read: o.ReadTimeout, write: o.WriteTimeout,
 			retries:    o.MaxRedirects,
 			minBackoff: o.MinRetryBackoff, maxBackoff: o.MaxRetryBackoff,
-			poolSize:          min(o.PoolSize, cmp.Or(o.MaxActiveConns, o.PoolSize)),
+			maxDistant:        poolShare(o.PoolSize, o.MaxActiveConns, o.MaxIdleConns),
 			readsFromReplicas: o.ReadOnly || o.RouteByLatency || o.RouteRandomly,
 		}, nil
 	case interface{ Options() *redis.RingOptions }:
@@ -97,4 +99,11 @@ func (l clientSettings) validate() error {
 			" which lag behind; set them to false")
 	}
 	return errors.Join(errs...)
+}
+
+// poolShare returns how many connections the batches to a distant server may take. With more than maxIdle, the client
+// would close and open connections all the time. A limit of 0 is not set.
+func poolShare(size, maxActive, maxIdle int) int {
+	share := batcher.PoolShare(min(size, cmp.Or(maxActive, size)))
+	return min(share, cmp.Or(maxIdle, share))
 }

@@ -10,7 +10,7 @@ import (
 func TestSettingsAreReadFromBothKindsOfClient(t *testing.T) {
 	t.Parallel()
 	want := clientSettings{
-		server: "127.0.0.1:1", contextTimeout: true, poolSize: 6, read: 1, write: 2, retries: 7, minBackoff: 4, maxBackoff: 5,
+		server: "127.0.0.1:1", contextTimeout: true, maxDistant: 3, read: 1, write: 2, retries: 7, minBackoff: 4, maxBackoff: 5,
 	}
 	single := redis.NewClient(&redis.Options{
 		Addr: "127.0.0.1:1", ContextTimeoutEnabled: true, PoolSize: 9, MaxActiveConns: 6, ReadTimeout: 1, WriteTimeout: 2,
@@ -59,6 +59,19 @@ func TestAllTriesFitIntoAThirdOfTheLease(t *testing.T) {
 		l := clientSettings{contextTimeout: c.deadlines, read: c.read, retries: c.retries}.fitted(30 * s)
 		if got := (limits{l.timeout, l.retries, l.background}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestBatchesTakeNoMoreConnectionsThanTheClientKeepsOpen(t *testing.T) {
+	t.Parallel()
+	for idle, want := range map[int]int{0: 10, 2: 2, 15: 10} {
+		for _, addrs := range [][]string{{"127.0.0.1:1"}, {"127.0.0.1:1", "127.0.0.1:2"}} {
+			client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: addrs, PoolSize: 20, MaxIdleConns: idle})
+			defer client.Close()
+			if got, err := settingsOf(client); err != nil || got.maxDistant != want {
+				t.Errorf("%T with MaxIdleConns %d: got %d, %v, want %d", client, idle, got.maxDistant, err, want)
+			}
 		}
 	}
 }
