@@ -45,9 +45,11 @@ func TestAFailoverToAReplicaThatLaggedCostsWhatItLost(t *testing.T) {
 	t.Parallel()
 	set, client := underSentinels(t)
 	replica := connect(t, set.Replica.Addr(), nil)
+	var cutOff time.Time
 	found := runFailureScenario(t, failureScenario{
 		client: client,
 		before: func() { // a wrong password keeps it from coming back
+			cutOff = time.Now()
 			if err := replica.ConfigSet(t.Context(), "masterauth", "wrong").Err(); err != nil {
 				t.Error(err)
 			}
@@ -57,7 +59,18 @@ func TestAFailoverToAReplicaThatLaggedCostsWhatItLost(t *testing.T) {
 		},
 		strike: set.Master.Kill,
 		heir:   set.Replica,
-		crown:  set.Watch,
+		crown: func() {
+			// Sentinels never promote a replica that was cut off for more than ten times this setting.
+			downAfter := time.Second + time.Since(cutOff)/5
+			for _, addr := range set.Addrs() {
+				sentinel := connect(t, addr, func(o *redis.Options) { o.ReadTimeout = ample })
+				err := sentinel.Do(t.Context(), "sentinel", "set", testserver.MasterName,
+					"down-after-milliseconds", downAfter.Milliseconds()).Err()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+		},
 	})
 	if found.dones < found.certain { // a busy machine may leave nothing that is certain
 		t.Errorf("got %d done records lost, want at least the %d that the replica never saw", found.dones, found.certain)
