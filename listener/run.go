@@ -25,8 +25,8 @@ import (
 //
 //   - ConsumeFromLastOffset, the default, applies only to the first start of the group on a topic. A queue
 //     that appears later is read from its oldest message.
-//   - Every five seconds the offsets are compared with the queues. One that is out of range is reported and
-//     moved, and a topic that was created again is read from its oldest message.
+//   - The offsets are compared with the queues every five seconds, or once a minute while a queue is idle. One that
+//     is out of range is reported and moved, and a topic that was created again is read from its oldest message.
 //   - If an interceptor fails or panics, the messages that it has not passed on come again.
 //   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
 //     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last

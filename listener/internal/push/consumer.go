@@ -172,7 +172,7 @@ func (c *Consumer) ensurePrepared(topic string) error {
 
 // prepareAll prepares the topics of a start, and then the retry topic. The names have no namespace.
 func (c *Consumer) prepareAll(ctx context.Context, topics map[string]consumer.MessageSelector) error {
-	brokers := c.brokers.ForStart()
+	brokers := c.brokers.Caching()
 	defer brokers.Pool.Close()
 	names := slices.Sorted(maps.Keys(topics))
 	qualified := make([]string, len(names))
@@ -188,7 +188,7 @@ func (c *Consumer) prepareAll(ctx context.Context, topics map[string]consumer.Me
 
 // prepareLater prepares a topic of a consumer that is already running.
 func (c *Consumer) prepareLater(topic string, selector consumer.MessageSelector) error {
-	brokers := c.brokers.ForStart()
+	brokers := c.brokers.Caching()
 	defer brokers.Pool.Close()
 	return c.prepare(context.Background(), brokers, topic, selector)
 }

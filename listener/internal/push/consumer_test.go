@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -212,4 +213,20 @@ func TestAStartWithManyTopicsSendsFewRequests(t *testing.T) {
 			t.Errorf("got %d requests for each topic, want at most 13", got)
 		}
 	})
+}
+
+func TestAFirstStartReadsTheOffsetsAgainOnlyIfAnotherHasBegun(t *testing.T) {
+	for marker, want := range map[int64]int{0: 1, rmq.MarkerStarting: 2} {
+		withMember(t, func(t *testing.T, m *member) {
+			m.setQueue(fakeQueue{end: 9})
+			m.broker.put(ordersTopic, markerID, fakeQueue{offset: marker})
+			_, err := m.brokers.PrepareOffsets(t.Context(), ordersTopic, false)
+			must(t, err)
+			reads := map[string]int{}
+			for _, id := range m.broker.received(remoting.QueryOffset, "queueId") {
+				reads[id]++
+			}
+			wantEqual(t, "reads of the offset", reads["1"], want)
+		})
+	}
 }

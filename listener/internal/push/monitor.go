@@ -15,7 +15,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -60,8 +59,13 @@ type topicState struct {
 	reported map[string]int64           // for each queue, the offset up to which deleted messages were already reported
 }
 
+// forgetChecks makes the next poll check everything on a broker.
+func (t *topicState) forgetChecks(broker string) {
+	maps.DeleteFunc(t.checked, func(s rmq.QueueSet, _ time.Time) bool { return s.Broker == broker })
+}
+
 func newMonitor(brokers rmq.GroupClient) *monitor {
-	brokers.Pool = new(remoting.Pool)
+	brokers = brokers.Caching()
 	brokers.Timeout = monitorTimeout
 	return &monitor{brokers: brokers, queues: newAssignment(), activity: newActivity()}
 }
@@ -104,6 +108,7 @@ func (m *monitor) start() (stop func()) {
 }
 
 func (m *monitor) poll(ctx context.Context) {
+	m.brokers.ClearCache()
 	topics := m.subscribedTopics()
 	_ = parallel.Each(len(topics), func(i int) error { // It fails only if the monitor is stopping.
 		m.pollTopic(ctx, topics[i])
@@ -138,10 +143,10 @@ func (m *monitor) subscribedTopics() (topics []*topicState) {
 	return topics
 }
 
-// pollTopic checks the route and the active queues of a topic. It sends no request if all queues are idle, unless
-// the topic has a problem or its full check is due.
+// pollTopic checks the route and the active queues of a topic. If all queues are idle it only pings the brokers,
+// unless the topic has a problem or its full check is due.
 func (m *monitor) pollTopic(ctx context.Context, state *topicState) {
-	full := state.polls%pollsPerFullCheck == 0 || len(state.problems) > 0
+	full := state.polls%pollsPerFullCheck == 0 || len(state.problems) > 0 || m.hasMasterDown(ctx, state)
 	state.polls++
 	active := slices.DeleteFunc(m.queues.of(state.name), m.activity.isIdle)
 	if !full && len(active) == 0 && m.activity.processQueues != nil {
@@ -155,7 +160,7 @@ func (m *monitor) pollTopic(ctx context.Context, state *topicState) {
 			state.masters[s.Broker] = s.Master
 		}
 		if p := m.pollQueues(ctx, s, state, active, full); p != nil {
-			delete(state.checked, s)
+			state.forgetChecks(s.Broker)
 			state.problems = append(state.problems, p)
 		}
 	}
@@ -164,10 +169,24 @@ func (m *monitor) pollTopic(ctx context.Context, state *topicState) {
 	}
 }
 
+// hasMasterDown reports whether a master of the topic does not answer. A restart or a failover can truncate an idle
+// queue, and the client's waiting pull does not show the outage for up to 30 seconds.
+func (m *monitor) hasMasterDown(ctx context.Context, state *topicState) bool {
+	for broker, master := range state.masters {
+		if m.brokers.Ping(ctx, rmq.QueueSet{Topic: state.name, Broker: broker, Master: master}) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // pollQueues checks the active queues on one broker. A full check covers the permissions and the idle queues, too.
 func (m *monitor) pollQueues(
 	ctx context.Context, s rmq.QueueSet, state *topicState, active []primitive.MessageQueue, full bool,
 ) (found *rmq.Problem) {
+	if err := m.brokers.Ping(ctx, s); err != nil { // A timeout for each topic would delay the check of other brokers.
+		return m.brokers.BrokerProblem(s, err)
+	}
 	if _, unchanged := state.checked[s]; full || !unchanged {
 		active = m.queues.on(s)
 		found = m.checkReadable(ctx, s, state)
@@ -186,7 +205,7 @@ func (m *monitor) checkReadable(ctx context.Context, s rmq.QueueSet, state *topi
 	if s.Readable && s.Write <= s.Read && time.Since(state.checked[s]) < searchInterval {
 		return m.brokers.CheckAccess(ctx, s)
 	}
-	maps.DeleteFunc(state.checked, func(other rmq.QueueSet, _ time.Time) bool { return other.Broker == s.Broker })
+	state.forgetChecks(s.Broker)
 	state.checked[s] = time.Now()
 	return m.brokers.CheckQueues(ctx, s)
 }

@@ -209,6 +209,7 @@ func TestPermissionsAreCheckedEveryMinuteAndAfterAProblem(t *testing.T) {
 		m.broker.respondWith(remoting.PullMessage, remoting.NoPermission)
 		m.broker.respondWith(remoting.QueryOffset, hangUp)
 		m.wantPoll("does not answer")
+		m.broker.respondWith(remoting.QueryOffset, remoting.Success)
 		m.wantPoll(refused)
 	})
 }
@@ -310,11 +311,12 @@ func (m *member) runIdle() *fakePulls {
 func TestAnIdleTopicCostsLessThanHalfOfTheClientsOwnRequests(t *testing.T) {
 	// In a minute, the client sends 12 commits and 3 pulls for each queue, and 5 requests for the topic.
 	const clientPerMinute = 2*15 + 5
+	const pings = 12 // All topics of a broker share them.
 	withMember(t, func(t *testing.T, m *member) {
 		m.runIdle()
 		m.broker.countRequests()
 		advance(20 * time.Minute)
-		if got := m.broker.countRequests() / 20; got > clientPerMinute/2 {
+		if got := m.broker.countRequests()/20 - pings; got > clientPerMinute/2 {
 			t.Errorf("got %d requests a minute, want at most %d", got, clientPerMinute/2)
 		}
 	})
@@ -354,4 +356,32 @@ func TestAnIdleTopicWithAProblemIsCheckedInEveryPoll(t *testing.T) {
 		m.broker.put(ordersTopic, 2, fakeQueue{offset: 4, end: 4})
 		m.wantPoll(recovered)
 	})
+}
+
+func TestAnIdleQueueIsCheckedAsSoonAsItsBrokerIsBack(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.runIdle()
+		m.broker.respondWith(remoting.QueryOffset, hangUp)
+		m.wantPoll("does not answer")
+		m.broker.respondWith(remoting.QueryOffset, remoting.Success)
+		m.setQueue(fakeQueue{offset: 5, end: 3, storeTime: 100}) // Two new messages would hide the truncation.
+		m.wantPoll("cause=truncated", recovered)
+	})
+}
+
+func TestAPollWaitsOnlyOnceForABrokerThatIsDown(t *testing.T) {
+	for name, route := range map[string]int{"listed": remoting.Success, "unlisted": remoting.TopicNotExist} {
+		withMember(t, func(t *testing.T, m *member) {
+			m.run()
+			m.broker.respondWith(remoting.GetRoute, route)
+			m.broker.respondWith(remoting.QueryOffset, hangUp)
+			m.broker.respondWith(remoting.PullMessage, hangUp)
+			m.wantPoll("does not answer", "does not answer")
+			m.broker.countRequests()
+			advance(monitorInterval)
+			asked := m.broker.received(remoting.QueryOffset, "topic")
+			asked = append(asked, m.broker.received(remoting.PullMessage, "topic")...)
+			wantEqual(t, "the topics that have waited for the "+name+" broker", len(slices.Compact(asked)), 1)
+		})
+	}
 }

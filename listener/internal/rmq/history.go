@@ -117,7 +117,10 @@ func (g GroupClient) UnlistedMasters(
 			continue
 		}
 		s := QueueSet{Topic: topic, Broker: broker, Master: masters[broker]}
-		err := g.checkPull(ctx, s)
+		err := g.Ping(ctx, s)
+		if err == nil {
+			err = g.checkPull(ctx, s)
+		}
 		if err == nil || IsRefused(err) {
 			delete(masters, broker)
 			continue

@@ -95,9 +95,13 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	if err != nil {
 		return done, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
+	untouched := noOffsets
+	for _, marker := range markers { // A marker means that another process may be committing offsets right now.
+		untouched = untouched && marker == markerAbsent
+	}
 	var queues []QueueState
 	for _, s := range sets {
-		more, err := g.startingQueues(ctx, s, before)
+		more, err := g.startingQueues(ctx, s, before, untouched)
 		if err != nil {
 			return done, fmt.Errorf("offsets of %s: %w", topic, err)
 		}

@@ -30,7 +30,7 @@ type GroupClient struct {
 	Health      *health.Reporter
 	behindProxy *atomic.Bool // a request has shown that the servers are a proxy
 	toolRefused *atomic.Bool // Read had to use the listener's group; nil unless the client is Pooled
-	answers     *sync.Map    // the cache of the function once; only ForStart sets it
+	answers     *sync.Map    // the cache of the function once; only Caching sets it
 }
 
 // requestTimeout is long enough for a busy broker to answer during a start or to accept a large message.

@@ -11,16 +11,24 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
-// ForStart returns a copy of g for the start of a consumer, which may have many topics. It keeps its connections, and
-// asks only once for each route, for the version of each broker and for the group's settings there. Close its Pool
-// afterwards.
-func (g GroupClient) ForStart() GroupClient {
+// Caching returns a copy of g that prepares or checks many topics. It keeps its connections, and caches the routes of
+// a start, the results of Ping, the version of each broker and the group's settings there. Close its Pool afterwards.
+func (g GroupClient) Caching() GroupClient {
 	g.Pool = new(remoting.Pool)
 	g.answers = new(sync.Map)
 	return g
 }
 
-// once returns the result of ask. A client from ForStart caches it, with question as the key.
+// ClearCache makes a client from Caching ask the servers again.
+func (g GroupClient) ClearCache() { g.answers.Clear() }
+
+// Ping returns an error if the master of s does not answer. A client from Caching asks only once for all topics.
+func (g GroupClient) Ping(ctx context.Context, s QueueSet) error {
+	_, err := once(g, "ping "+s.Broker+" at "+s.Master, func() (int64, error) { return g.Marker(ctx, s) })
+	return err
+}
+
+// once returns the result of ask. A client from Caching caches it, with question as the key.
 func once[T any](g GroupClient, question string, ask func() (T, error)) (T, error) {
 	if g.answers == nil {
 		return ask()
@@ -29,18 +37,23 @@ func once[T any](g GroupClient, question string, ask func() (T, error)) (T, erro
 	return first.(func() (T, error))()
 }
 
-// startingRoute is like QueueSets, but a client from ForStart caches the result.
+// startingRoute is like QueueSets, but a client from Caching caches the result.
 func (g GroupClient) startingRoute(ctx context.Context, topic string) ([]QueueSet, error) {
 	return once(g, "route of "+topic, func() ([]QueueSet, error) { return g.QueueSets(ctx, topic) })
 }
 
 // startingQueues returns the state of the readable queues on one broker. It reads the group's offsets before the ends
-// of the queues, so that a commit in between cannot look like an offset beyond the end.
-func (g GroupClient) startingQueues(ctx context.Context, s QueueSet, h History) (all []QueueState, err error) {
+// of the queues, so that a commit in between cannot look like an offset beyond the end. noOffsets says that the broker
+// has just answered that the group has no offset in these queues.
+func (g GroupClient) startingQueues(
+	ctx context.Context, s QueueSet, h History, noOffsets bool,
+) (all []QueueState, err error) {
 	for id := range s.Read {
 		name := QueueName(s.Queue(id))
 		q := QueueState{Position: health.Position{Topic: s.Topic, Queue: name}, Set: s, ID: id, seen: h.StoreTimes[name]}
-		q.Offset, q.committed, err = g.committed(ctx, s, id)
+		if !noOffsets {
+			q.Offset, q.committed, err = g.committed(ctx, s, id)
+		}
 		if err != nil {
 			return nil, err
 		}
