@@ -11,5 +11,5 @@
 // down to 1,000 records a second.
 //
 // The first pass, and a pass that is late, have a speed limit, so that they do not delay the consumers. The limit rises
-// with the backlog of expired records that the pass finds.
+// with the backlog of expired records that the pass finds, and slowly with the size of the store.
 package sweep

@@ -235,6 +235,18 @@ func TestShortLivedProcessesCatchUpWithAFullTable(t *testing.T) {
 	}
 }
 
+func TestAPassOvertakesConsumersThatWriteAsFastAsItsSpeedLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newTable(t, 30_000, 90*time.Minute, false)
+		time.Sleep(b.retention - time.Minute)
+		l, _ := start(t, b, sweep.Options{})
+		time.Sleep(b.retention)
+		if _, _, left := b.counts(); l.Stats().Passes == 0 {
+			t.Errorf("the first pass has not ended after a whole retention, and %d expired records are left", left)
+		}
+	})
+}
+
 func TestALoopRunsOnceAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := start(t, newTable(t, 1, day, false), sweep.Options{})

@@ -34,6 +34,10 @@ const (
 	// backlogPerSpeedup is the backlog that doubles the speed limit. Twice that backlog triples it, and so on.
 	backlogPerSpeedup = 500_000
 
+	// growthPerSpeedup is how many records beyond those of the pass before double the speed limit. With rising keys, a
+	// pass ends only if it is faster than the consumers, and it does not see the records that expire behind it.
+	growthPerSpeedup = 100_000_000
+
 	// longestFirstPass is how long the first pass may take at most before it has a lag. It never ends if records are
 	// added faster than they are examined.
 	longestFirstPass = 8 * time.Hour
@@ -86,14 +90,15 @@ func (p *pass) backlog() int64 {
 }
 
 // speedLimit returns the most work per second, in examined records. Without a limit, the first pass and a late one
-// would run without pauses and delay the consumers. The limit rises with the backlog, so that the loop catches up
-// however fast records expire.
+// would run without pauses and delay the consumers. The limit rises with the backlog and with the growth of the store,
+// so that the loop catches up however fast records are added or expire.
 func (p *pass) speedLimit() float64 {
 	limit := float64(baseSpeed)
 	if p.Period > 0 {
 		limit = max(limit, catchUpFactor*p.Last.cost()/p.Period.Seconds())
 	}
-	return limit * (1 + float64(p.backlog())/backlogPerSpeedup)
+	growth := max(0, p.Done.Examined-p.Last.Examined)
+	return limit * (1 + float64(p.backlog())/backlogPerSpeedup + float64(growth)/growthPerSpeedup)
 }
 
 // shortestStep returns the least time from the start of a step with this result to the start of the next one.
