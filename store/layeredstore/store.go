@@ -33,6 +33,7 @@ type Options struct {
 	// Filter is optional. It remembers which keys have been begun, so that Transact does not look for the record
 	// of a new key. Seen adds k and reports whether k may have been added before; a wrong answer only costs a
 	// statement. It must be safe for concurrent use. Packages filter, bitmapfilter and redisfilter each have one.
+	// If it also has a method SeenAll, like the filter in Redis, TransactBatch calls that once for all keys.
 	Filter interface{ Seen(k store.Key) bool }
 }
 

@@ -105,6 +105,40 @@ func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 	})
 }
 
+// seenTogether is an exact filter that counts the batches it gets.
+type seenTogether struct {
+	seen
+	batches int
+}
+
+func (f *seenTogether) SeenAll(keys []store.Key) (all []bool) {
+	f.batches++
+	for _, k := range keys {
+		all = append(all, f.Seen(k))
+	}
+	return all
+}
+
+func TestABatchAsksADistantFilterOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := &index{Store: memory(t)}
+		f := new(seenTogether)
+		s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{Filter: f})
+		done := newKey()
+		transacts(t, s, done, store.Claimed)
+		got, err := s.TransactBatch(t.Context(), []store.TxRequest{
+			{Key: newKey(), Owner: store.NewOwner(), Retention: keepTime},
+			{Key: done, Owner: store.NewOwner(), Retention: keepTime},
+		}, func(context.Context, *sql.Tx, int) error { return nil })
+		if err != nil || got[0].State != store.Claimed || got[1].State != store.Done {
+			t.Errorf("got %v, %v, want claimed and done", got, err)
+		}
+		if reads := x.reads.Load(); f.batches != 1 || reads != 1 {
+			t.Errorf("got %d calls of SeenAll and %d reads, want one of each", f.batches, reads)
+		}
+	})
+}
+
 func TestWithoutAFilterTransactionsReadFirstOnlyIfMostAreDuplicates(t *testing.T) {
 	const messages = 10_000
 	for duplicatesOfTen, want := range map[int]bool{2: false, 9: true} {

@@ -102,7 +102,11 @@ func (s *Store) findInCache(ctx context.Context, requests []store.TxRequest, res
 // findInIndex asks the database for the keys that are likely to be done. This read takes no lock, and saves a duplicate
 // the transaction that would try to write its record.
 func (s *Store) findInIndex(ctx context.Context, requests []store.TxRequest, results []store.ClaimResult) {
-	queries, indexes := selectQueries(requests, results, s.mayBeDone)
+	mayBeDone := s.mayBeDone
+	if f, ok := s.filter.(batchFilter); ok && len(requests) > 1 {
+		mayBeDone = askTogether(f, requests, results)
+	}
+	queries, indexes := selectQueries(requests, results, mayBeDone)
 	if len(queries) == 0 {
 		return
 	}
@@ -129,6 +133,24 @@ func (s *Store) mayBeDone(k store.Key) bool {
 		return s.filter.Seen(k)
 	}
 	return s.reads.shouldLookUp(&k)
+}
+
+// batchFilter is a filter that saves round trips if it gets the keys of a batch together.
+type batchFilter interface{ SeenAll(keys []store.Key) []bool }
+
+// askTogether asks a filter about all requests that have no result yet, and returns a function that has the answers.
+func askTogether(f batchFilter, requests []store.TxRequest, results []store.ClaimResult) func(store.Key) bool {
+	var keys []store.Key
+	for i := range requests {
+		if results[i].State == 0 {
+			keys = append(keys, requests[i].Key)
+		}
+	}
+	answers := map[store.Key]bool{}
+	for i, seen := range f.SeenAll(keys) {
+		answers[keys[i]] = seen
+	}
+	return func(k store.Key) bool { return answers[k] }
 }
 
 // selectQueries returns a query, and its index, for each request that has no result yet and whose key is worth looking

@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +94,28 @@ func FuzzNumbersHaveNoFalsePositives(f *testing.F) {
 			t.Errorf("%q after %q: got %v", b, a, got)
 		}
 	})
+}
+
+// Roaring bitmaps are not safe for concurrent use, and some releases miscount ranges that have gaps.
+func TestConcurrentCallersFindEachNumberNewOnce(t *testing.T) {
+	const keys = 140_000
+	m, _ := newFilter(t, 2*keys, filter.ManagerOptions{})
+	var unknown atomic.Int64
+	var callers sync.WaitGroup
+	for _, stride := range []int{1, 1023, 2049} {
+		callers.Go(func() {
+			for n := range keys {
+				if !m.Seen(number(1_000_000 + n*stride%keys)) {
+					unknown.Add(1)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	synctest.Test(t, func(t *testing.T) { run(t, m, time.Second) })
+	if got := m.Stats(); unknown.Load() != keys || got.Keys != keys || got.Bytes > 18_000 {
+		t.Errorf("got %d new keys and %+v, want %d in two bit arrays and an interval", unknown.Load(), got, keys)
+	}
 }
 
 func heap() float64 {

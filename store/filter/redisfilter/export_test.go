@@ -3,6 +3,7 @@ package redisfilter
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -21,7 +22,7 @@ func (f *Filter) Turn(ctx context.Context) error { return f.maintainIfLeader(ctx
 func (f *Filter) SeenAfter(ctx context.Context, event func() error, k store.Key) error {
 	s, err := f.readState(ctx)
 	if err = errors.Join(err, event()); err == nil {
-		_, err = f.testAndAdd(ctx, s, k)
+		_, err = f.testAndAdd(ctx, s, []store.Key{k})
 	}
 	return err
 }
@@ -29,10 +30,13 @@ func (f *Filter) SeenAfter(ctx context.Context, event func() error, k store.Key)
 // Unknown adds keys and counts the new ones. Unlike Seen, it waits for a slow Redis.
 func (f *Filter) Unknown(ctx context.Context, keys []store.Key) (n int, err error) {
 	s, err := f.readState(ctx)
-	for i := 0; i < len(keys) && err == nil; i++ {
-		var seen bool
-		if seen, err = f.testAndAdd(ctx, s, keys[i]); !seen {
-			n++
+	for batch := range slices.Chunk(keys, 32) {
+		all, errBatch := f.testAndAdd(ctx, s, batch)
+		err = errors.Join(err, errBatch)
+		for _, seen := range all {
+			if !seen {
+				n++
+			}
 		}
 	}
 	return n, err

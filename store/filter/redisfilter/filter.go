@@ -104,28 +104,25 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 // Seen adds a key, and reports whether it may have been added before. It takes 0.1 seconds at most. While Redis does
 // not answer, and before [Filter.Run] has made the first filter, it returns false and may not add the key. Returning
 // true would cost every new key a read of the database.
-func (f *Filter) Seen(k store.Key) bool {
+func (f *Filter) Seen(k store.Key) bool { return f.SeenAll([]store.Key{k})[0] }
+
+// SeenAll is [Filter.Seen] for the keys of a batch, in one round trip. It returns one result for each key.
+func (f *Filter) SeenAll(keys []store.Key) []bool {
 	v := f.cached.Load()
 	if v == nil || time.Now().After(v.until) {
-		return false
+		return make([]bool, len(keys))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), seenTimeout)
 	defer cancel()
-	if !f.obeysDeadlines {
-		return f.seenInBackground(ctx, v.state, k)
+	own := slices.Clone(keys) // A call in the background can outlive this one.
+	var seen []bool
+	ask := func() { seen, _ = f.testAndAdd(ctx, v.state, own) } // Run logs a Redis that fails.
+	if f.obeysDeadlines {
+		ask()
+	} else if err := f.background.Await(ctx, ask); err != nil {
+		return make([]bool, len(keys))
 	}
-	seen, err := f.testAndAdd(ctx, v.state, k)
-	return seen && err == nil
-}
-
-// seenInBackground is Seen for a client that would keep waiting for Redis after ctx has ended.
-func (f *Filter) seenInBackground(ctx context.Context, s state, k store.Key) bool {
-	var seen bool
-	var errRedis error
-	if err := f.background.Await(ctx, func() { seen, errRedis = f.testAndAdd(ctx, s, k) }); err != nil {
-		return false
-	}
-	return seen && errRedis == nil
+	return seen
 }
 
 // obeysDeadlines reports whether the client ends a call at the deadline of its context. By default it does not.
@@ -150,21 +147,27 @@ func (f *Filter) Gauges() []store.Gauge {
 	return s.Gauges()
 }
 
-// testAndAdd adds a key to the current filter and to its replacement, and reports whether the current filter may have
-// had the key before.
-func (f *Filter) testAndAdd(ctx context.Context, s state, k store.Key) (bool, error) {
-	hash := bloom.HashKey(k)
-	var old *redis.IntSliceCmd
+// testAndAdd adds keys to the current filter and to its replacement, and reports for each whether the current filter
+// may have had it before. A key whose command has failed counts as new.
+func (f *Filter) testAndAdd(ctx context.Context, s state, keys []store.Key) ([]bool, error) {
+	var oldBits []*redis.IntSliceCmd
 	_, err := f.client.Pipelined(ctx, func(p redis.Pipeliner) error {
-		if s.Next != nil {
-			f.add(ctx, p, s.Next, hash)
-		}
-		if s.Now != nil {
-			old = f.add(ctx, p, s.Now, hash)
+		for _, k := range keys {
+			hash := bloom.HashKey(k)
+			if s.Next != nil {
+				f.add(ctx, p, s.Next, hash)
+			}
+			if s.Now != nil {
+				oldBits = append(oldBits, f.add(ctx, p, s.Now, hash))
+			}
 		}
 		return nil
 	})
-	return old != nil && !slices.Contains(old.Val(), 0), err
+	seen := make([]bool, len(keys))
+	for i, old := range oldBits {
+		seen[i] = len(old.Val()) == bitsPerKey && !slices.Contains(old.Val(), 0)
+	}
+	return seen, err
 }
 
 // add queues the commands that set a key's bits in one filter. The returned command yields the bits' old values.

@@ -207,6 +207,26 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	}
 }
 
+func TestAFullRedisCostsNoReadsOfTheDatabase(t *testing.T) {
+	t.Parallel()
+	client := redis.NewClient(&redis.Options{Addr: testserver.Redis(t).Addr(), ContextTimeoutEnabled: true})
+	defer client.Close()
+	filled := member(t, client, "filled", newTable(t))
+	run(t, filled)
+	ready(t, filled)
+	if err := client.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if got := filled.SeenAll([]store.Key{key(1), key(2)}); got[0] || got[1] {
+		t.Errorf("got %v, want both keys to count as new", got)
+	}
+	x := newTable(t)
+	x.scan = func() { t.Error("the database was scanned for a filter that Redis cannot take") }
+	if err := member(t, client, "new", x).Turn(t.Context()); err == nil {
+		t.Error("got no error from a full Redis")
+	}
+}
+
 func TestNewListsEveryMistake(t *testing.T) {
 	t.Parallel()
 	_, err := redisfilter.New(nil, "a b", nil, 1e9, redisfilter.Options{MaxBytes: 1})

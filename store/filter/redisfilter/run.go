@@ -129,6 +129,9 @@ func (f *Filter) maintain(ctx context.Context, renew func() error) error {
 		}
 	}
 	if s.Next == nil { // otherwise continue the rebuild of a process that died
+		if err := f.writeState(ctx, s); err != nil { // Do not scan the database while Redis is full or read-only.
+			return err
+		}
 		if s.Next, err = f.newGeneration(ctx, renew); err != nil {
 			return err
 		}
