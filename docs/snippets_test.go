@@ -42,7 +42,7 @@ import (
 
 // They are compiled and never run.
 var _ = []any{
-	topics, wrap, configured, keys, afterPrefix, tags, batchTransactions,
+	topics, wrap, configured, configuredTx, keys, afterPrefix, tags, batchTransactions,
 	afterTx, inTransaction, connector, layers, routed, filtered, numeric, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
