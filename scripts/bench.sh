@@ -131,7 +131,7 @@ part_kafka() {
 part_filters() {
   shared # The benchmark starts servers of its own, from the same programs.
   go test -run '^$' -bench '^BenchmarkFilters$' -benchtime 1x ./store/layeredstore/internal/e2e \
-    -rounds "$runs" -time "${seconds}s" -records $((10000 * percent)) | tee "$work/filters" >&2
+    -rounds "$runs" -time "${seconds}s" -records $((5000 * percent)) | tee "$work/filters" >&2
   sed -n '/^|/,/^Median/p' "$work/filters" | publish filters docs/layers.md
 }
 

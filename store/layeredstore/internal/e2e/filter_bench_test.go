@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	records = flag.Int64("records", 1_000_000, "BenchmarkFilters: the rows of the full table")
+	records = flag.Int64("records", 500_000, "BenchmarkFilters: the rows of the full table")
 	rounds  = flag.Int("rounds", 5, "BenchmarkFilters: the runs of each filter")
 	callers = flag.Int("callers", 20, "BenchmarkFilters: the concurrent transactions")
 	runTime = flag.Duration("time", 3*time.Second, "BenchmarkFilters: the time of one run")
