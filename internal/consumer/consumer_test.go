@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -366,6 +367,40 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 		}
 		if err := run("orders", "refunds"); err != nil {
 			t.Errorf("got %v, want nil, because the handler may be that of refunds", err)
+		}
+	}
+}
+
+// filtered is a store that claims to have a filter.
+type filtered struct{ transactor }
+
+func (filtered) Gauges() []store.Gauge { return filter.ManagerStats{}.Gauges() }
+
+func TestAFilterWithoutATransactionHandlerIsReported(t *testing.T) {
+	t.Parallel()
+	memory, _ := memstore.New(memstore.Options{})
+	plain := &consumer.Handler[message]{One: func(context.Context, message) error { return nil }}
+	inTx := &consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }}
+	for name, row := range map[string]struct {
+		store   store.Store
+		refunds *consumer.Handler[message]
+		warns   bool
+	}{
+		"no filter":       {transactor{memory}, plain, false},
+		"no transaction":  {filtered{transactor{memory}}, plain, true},
+		"one transaction": {filtered{transactor{memory}}, inTx, false},
+	} {
+		var log strings.Builder
+		guard := dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		c, err := consumer.New(broker, row.store, consumer.Options{Group: "billing", Key: key.Keys(), Guard: guard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.SetHandler("orders", plain)
+		c.SetHandler("refunds", row.refunds)
+		err = c.Run(t.Context(), c.Topics(), func() error { return nil })
+		if err != nil || strings.Contains(log.String(), "store.layered.filter") != row.warns {
+			t.Errorf("%s: got %v and the log %q, want a warning: %v", name, err, log.String(), row.warns)
 		}
 	}
 }

@@ -29,6 +29,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	if err != nil {
 		return fmt.Errorf("%s: run: %w", c.broker.Name, err)
 	}
+	c.warnOfUnusedFilter(topics)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks backport.WaitGroup
 	defer tasks.Wait()
@@ -67,6 +68,19 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 		}
 	}
 	return c.Health.CheckKeys(ctx, topics...)
+}
+
+// warnOfUnusedFilter logs a warning if the store has a filter and no topic has a transaction handler. That is no error,
+// because another listener on the same store, or a topic that is added later, may use the filter.
+func (c *Consumer[M]) warnOfUnusedFilter(topics []string) {
+	s, ok := store.As[store.Gauger](c.store)
+	if !ok || len(topics) == 0 || slices.ContainsFunc(topics, c.mayHaveTx) {
+		return
+	}
+	if slices.ContainsFunc(s.Gauges(), func(g store.Gauge) bool { return g.Name == "filter_bytes" }) {
+		c.Log.Warn("dedup: this listener has no transaction handler, so it does not use the store's filter: "+
+			"use SubscribeTx, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
+	}
 }
 
 // Watch detects lost records and saves counts and settings for dedupctl until ctx ends; see [dedup.Guard.Watch].
