@@ -140,7 +140,9 @@ func (e *earlyClaim) expire(ctx context.Context) {
 	e.guard.earlyClaims.Delete(e)
 }
 
-// release sends one release if the store may hold the claim. The caller holds the lock.
+// release asks the store to free the key that was claimed early, without counting an attempt. It does nothing if the
+// claim was refused, used or already released. If the request fails, the next call tries again. The caller must hold
+// e.lock.
 func (e *earlyClaim) release(ctx context.Context) {
 	if !e.held {
 		return

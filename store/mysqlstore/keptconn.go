@@ -93,7 +93,8 @@ func (c shortenedConn) release(ctx context.Context) {
 	_ = c.conn.Close() // It fails only if the connection is closed already.
 }
 
-// keptConns are the connections that wait for our next statement.
+// keptConns holds idle connections whose lock timeouts are still shortened to one second. The store keeps them out of
+// the application's pool for a few milliseconds, so that its next statement need not change the timeouts again.
 type keptConns struct {
 	mu    sync.Mutex // guards conns
 	conns []*shortenedConn

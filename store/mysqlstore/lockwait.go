@@ -71,7 +71,9 @@ func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
 	return cmp.Or(p.lockWaits.Load(), waits), nil // All callers need the same pointer; see shortenedConn.
 }
 
-// withSender calls use with a sender for the SQL text, which then waits at most a second for each lock.
+// withSender borrows a connection for one SQL statement, and passes both to the function use, which executes the
+// statement. The server lets that statement wait at most a second for each lock. If the pool's lock timeouts are
+// longer, they are shortened: by a prefix to the statement where MariaDB allows it, and otherwise on the connection.
 func (p *pool) withSender(ctx context.Context, text string, use func(sender) error) error {
 	waits, err := p.knownLockWaits(ctx)
 	if err != nil {
