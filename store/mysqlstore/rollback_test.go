@@ -85,6 +85,25 @@ func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 	})
 }
 
+func TestATransactionThatItsHandlerHasRolledBackIsNotCommitted(t *testing.T) {
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		for _, statement := range []string{"ROLLBACK", "/* undo */ rollback and chain"} {
+			k := newKey()
+			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
+				if err := b.sell(k)(ctx, tx, attempt); err != nil {
+					return err
+				}
+				_, err := tx.ExecContext(ctx, statement)
+				return err
+			})
+			b.sold(k, 0)
+			fails(t, statement, err, store.NotApplied)
+			b.answersTx(k, store.Claimed)
+		}
+	})
+}
+
 // There is a record from before, and the deadlock has brought that back.
 func TestATakeOverThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {

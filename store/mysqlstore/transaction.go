@@ -24,8 +24,8 @@ type transaction struct {
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
 // nil.
-var errRolledBack = errors.New("an error such as a deadlock or a lock wait timeout has ended the transaction, and the" +
-	" handler did not return it: return the errors of your statements")
+var errRolledBack = errors.New("a ROLLBACK, or an error such as a deadlock or a lock wait timeout, has ended the" +
+	" transaction, but the handler returned nil: return the errors of your statements, and send no ROLLBACK")
 
 // errCommitted means that the handler failed after it had committed the transaction, including the done
 // record.

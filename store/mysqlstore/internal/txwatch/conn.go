@@ -122,7 +122,7 @@ func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driv
 	if err := c.checkStatement(query); err != nil {
 		return nil, err
 	}
-	c.markUnwatchedIf(mayHideErrors(query))
+	c.markUnwatchedIf(mayHideRollback(query))
 	result, err := c.fullConn.ExecContext(ctx, query, args)
 	return result, c.observe(err)
 }
@@ -131,7 +131,7 @@ func (c *watchedConn) QueryContext(ctx context.Context, query string, args []dri
 	if err := c.checkStatement(query); err != nil {
 		return nil, err
 	}
-	c.markUnwatchedIf(mayHideErrors(query))
+	c.markUnwatchedIf(mayHideRollback(query))
 	rows, err := c.fullConn.QueryContext(ctx, query, args)
 	return c.watchRows(rows, err)
 }
@@ -145,14 +145,14 @@ func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.
 		return nil, err
 	}
 	if full, ok := stmt.(fullStmt); ok {
-		return watchedStmt{full, c, query, mayHideErrors(query)}, nil
+		return watchedStmt{full, c, query, mayHideRollback(query)}, nil
 	}
 	c.hasUnwatchedStmt = true
 	c.markUnwatchedIf(true)
 	return stmt, nil
 }
 
-// markUnwatchedIf notes, if unwatched is true, that a statement may fail without this wrapper seeing the error.
+// markUnwatchedIf notes, if unwatched is true, that a statement may roll back without this wrapper seeing an error.
 // Tx.MaybeRolledBack then returns true.
 func (c *watchedConn) markUnwatchedIf(unwatched bool) {
 	if unwatched && c.state != nil {
@@ -160,10 +160,12 @@ func (c *watchedConn) markUnwatchedIf(unwatched bool) {
 	}
 }
 
-// mayHideErrors reports whether a statement might catch an error on the server, as stored procedures and
-// MariaDB's compound statements can. A false positive, such as a column named "handler", costs only one query.
-func mayHideErrors(query string) bool {
-	return containsFold(query, "call") || containsFold(query, "handler")
+// mayHideRollback reports whether a statement might roll the transaction back and still succeed. ROLLBACK does so,
+// stored procedures and MariaDB's compound statements can catch a deadlock, and EXECUTE can run any of these. A false
+// positive, such as a column named "handler", costs only one query.
+func mayHideRollback(query string) bool {
+	return containsFold(query, "call") || containsFold(query, "handler") ||
+		containsFold(query, "rollback") || containsFold(query, "execute")
 }
 
 // containsFold reports whether the query contains a lower-case word, ignoring case. It does not copy the

@@ -16,16 +16,16 @@ type fullStmt interface {
 // watchedStmt wraps a prepared statement and records its errors, so that a Tx notices a rollback.
 type watchedStmt struct {
 	fullStmt
-	conn          *watchedConn
-	query         string
-	mayHideErrors bool
+	conn            *watchedConn
+	query           string
+	mayHideRollback bool
 }
 
 func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
 	if err := s.conn.checkStatement(s.query); err != nil {
 		return nil, err
 	}
-	s.conn.markUnwatchedIf(s.mayHideErrors)
+	s.conn.markUnwatchedIf(s.mayHideRollback)
 	result, err := s.fullStmt.ExecContext(ctx, args)
 	return result, s.conn.observe(err)
 }
@@ -34,7 +34,7 @@ func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue)
 	if err := s.conn.checkStatement(s.query); err != nil {
 		return nil, err
 	}
-	s.conn.markUnwatchedIf(s.mayHideErrors)
+	s.conn.markUnwatchedIf(s.mayHideRollback)
 	rows, err := s.fullStmt.QueryContext(ctx, args)
 	return s.conn.watchRows(rows, err)
 }

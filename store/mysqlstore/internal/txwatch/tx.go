@@ -55,7 +55,7 @@ func (t *Tx) Watched() bool { return t.watched.Load() }
 func (t *Tx) Aborted() bool { return t.aborted.Load() }
 
 // MaybeRolledBack reports whether the server may have rolled the transaction back. It is false only if the connection
-// has seen every statement succeed.
+// has seen every statement succeed, and none of them can roll back without an error.
 func (t *Tx) MaybeRolledBack() bool { return !t.Watched() || t.failed.Load() }
 
 // Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context.

@@ -142,10 +142,11 @@ func TestAConnectionWorksAgainAfterItsDeadlockedTransaction(t *testing.T) {
 	wantState(t, begin(t, db), state{})
 }
 
-func TestAStatementThatCanCatchErrorsMayHaveRolledBack(t *testing.T) {
+func TestAStatementThatSucceedsMayHaveRolledBack(t *testing.T) {
 	t.Parallel()
 	for query, want := range map[string]bool{
 		"CALL p": true, " call p": true, "DECLARE CONTINUE Handler": true, "SELECT cal, handle": false,
+		"ROLLBACK": true, "DO 1; rollback": true, "EXECUTE s": true,
 	} {
 		inEveryWay(t, query, func(t *testing.T, _ *fakeConn, tx *Tx, send func() error) {
 			wantError(t, send(), nil)
@@ -286,7 +287,7 @@ func TestASharedTransactionRefusesStatementsThatCouldEndIt(t *testing.T) {
 				if sent := slices.Contains(c.calls, query); !errors.Is(err, want) || sent != (want == nil) {
 					t.Errorf("%q: got %v and the calls %q, want %v", query, err, c.calls, want)
 				}
-				wantState(t, tx, state{want != nil, want != nil})
+				wantState(t, tx, state{want != nil || containsFold(query, "rollback"), want != nil})
 			})
 		}
 	}
