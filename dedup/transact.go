@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -163,7 +164,10 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	if r.action.Kind != protocol.Run {
 		return errRolledBack
 	}
-	handler := func(ctx context.Context) error { return r.tx.handler(ctx, tx) }
+	handler := func(ctx context.Context) error {
+		pool.Stack() // The handler calls the database from a new goroutine.
+		return r.tx.handler(ctx, tx)
+	}
 	if err := call(g.reporter.observeRun(r), handler); err != nil {
 		g.handlerReturned(r, err, false)
 		return err
