@@ -116,7 +116,7 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
         no-test-libraries:
           list-mode: lax
-          files: [$all, "!**test/*.go", "!${config-path}/internal/testkit/testserver/**", "!$test"]
+          files: [$all, "!**test/*.go", "!**/e2e/*.go", "!${config-path}/internal/testkit/testserver/**", "!$test"]
           deny:
             - {pkg: testing, desc: only for tests and packages named ...test}
             - {pkg: github.com/anishathalye/porcupine, desc: only for tests and packages named ...test}

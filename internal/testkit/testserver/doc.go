@@ -3,7 +3,7 @@
 // needs a working server, use [Shared].
 //
 // [Redis] starts a private redis-server, [Cluster] a Redis Cluster, [Sentinel] a
-// master with a replica under sentinels, and [SQL] or [MariaDB] an SQL server.
+// master with a replica under sentinels, and [SQL], [MariaDB] or [Postgres] an SQL server.
 // [NewProxy] sits between a client and any TCP server, such as Redis, MySQL or a
 // RocketMQ broker, and loses or delays replies or cuts connections. [NewCA] makes valid
 // and invalid certificates for a TLS server. [NewBrowser] starts Chromium for tests of the

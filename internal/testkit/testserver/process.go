@@ -14,7 +14,8 @@ import (
 // process is a running server process together with the output that it has written so far.
 type process struct {
 	cmd   *exec.Cmd
-	ended chan struct{} // closed when the process has closed its output
+	end   func(*os.Process) error // ends the process at once
+	ended chan struct{}           // closed when the process has closed its output
 
 	mu   sync.Mutex // guards the fields below
 	log  strings.Builder
@@ -23,7 +24,7 @@ type process struct {
 
 func start(t testing.TB, cmd *exec.Cmd) *process {
 	t.Helper()
-	p := &process{cmd: cmd, ended: make(chan struct{}), more: make(chan struct{})}
+	p := &process{cmd: cmd, end: (*os.Process).Kill, ended: make(chan struct{}), more: make(chan struct{})}
 	out, err := p.cmd.StdoutPipe()
 	must(t, err)
 	p.cmd.Stderr = p.cmd.Stdout
@@ -66,7 +67,7 @@ func (p *process) await(text string) bool {
 
 // kill ends the process and waits for it to exit. It is safe to call more than once.
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // An error means that the process has already ended.
+	_ = p.end(p.cmd.Process) // An error means that the process has already ended.
 	<-p.ended
 	_ = p.cmd.Wait() // The expected error is "signal: killed".
 }

@@ -1,6 +1,7 @@
 package testserver
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
@@ -19,23 +20,24 @@ import (
 // a MySQL connection, the greeting is the first reply, the answer to the login the second,
 // and the answer to the first statement the third.
 type Proxy struct {
-	t      testing.TB
-	addr   string
-	target string
-	done   chan struct{} // closed when the test ends
-	wg     backport.WaitGroup
+	t    testing.TB
+	addr string
+	done chan struct{} // closed when the test ends
+	wg   backport.WaitGroup
 
 	mu     sync.Mutex // guards all below
+	target string
 	listen net.Listener
 	conns  map[net.Conn]struct{}
 	faults faults
 }
 
 type faults struct {
-	swallow       int // how many more replies to drop
-	cut           int // how many more replies to replace by closing the connection
-	halveRequests int // how many more requests to cut off in the middle
-	halveReplies  int // how many more replies to cut off in the middle
+	swallow       int    // how many more replies to drop
+	cut           int    // how many more replies to replace by closing the connection
+	cutWith       string // the text that a reply must contain to be cut
+	halveRequests int    // how many more requests to cut off in the middle
+	halveReplies  int    // how many more replies to cut off in the middle
 	hole          bool
 	delay         time.Duration
 }
@@ -61,7 +63,22 @@ func (p *Proxy) Addr() string { return p.addr }
 func (p *Proxy) SwallowReplies(n int) { p.set(func(f *faults) { f.swallow = n }) }
 
 // CutReplies drops the next n replies and closes the connection instead.
-func (p *Proxy) CutReplies(n int) { p.set(func(f *faults) { f.cut = n }) }
+func (p *Proxy) CutReplies(n int) { p.CutRepliesWith("", n) }
+
+// CutRepliesWith is like CutReplies, but applies only to replies that contain text.
+func (p *Proxy) CutRepliesWith(text string, n int) {
+	p.set(func(f *faults) { f.cutWith, f.cut = text, n })
+}
+
+// CutsLeft returns how many replies the proxy has yet to cut.
+func (p *Proxy) CutsLeft() int { return p.current().cut }
+
+// Redirect sends new connections to another server, as a load balancer does after a failover.
+func (p *Proxy) Redirect(target string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.target = target
+}
 
 // BreakReplies cuts the next n replies in the middle: the client gets the first half, then
 // the connection ends. A pipeline thus gets only some of its answers.
@@ -169,7 +186,10 @@ func (p *Proxy) serve(client net.Conn) {
 		_, _ = io.Copy(io.Discard, client) // The copy ends when the client or Cut closes the connection.
 		return
 	}
-	server, err := net.Dial("tcp", p.target)
+	p.mu.Lock()
+	target := p.target
+	p.mu.Unlock()
+	server, err := net.Dial("tcp", target)
 	if err != nil {
 		return // The client's connection is closed, as a real proxy would do.
 	}
@@ -202,12 +222,12 @@ const (
 
 // forward copies data from src to dst until one of them is closed. For each chunk, decide says whether to pass
 // it on, drop it, truncate it or disconnect.
-func forward(dst, src net.Conn, decide func() action) {
+func forward(dst, src net.Conn, decide func(chunk []byte) action) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := src.Read(buf)
 		if n > 0 {
-			switch decide() {
+			switch decide(buf[:n]) {
 			case disconnect:
 				return
 			case truncate:
@@ -225,7 +245,7 @@ func forward(dst, src net.Conn, decide func() action) {
 	}
 }
 
-func (p *Proxy) request() action {
+func (p *Proxy) request([]byte) action {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := &p.faults
@@ -239,8 +259,8 @@ func (p *Proxy) request() action {
 	return pass
 }
 
-func (p *Proxy) reply() action {
-	act, delay := p.nextReplyFault()
+func (p *Proxy) reply(chunk []byte) action {
+	act, delay := p.nextReplyFault(chunk)
 	if delay > 0 {
 		select {
 		case <-time.After(delay):
@@ -251,7 +271,7 @@ func (p *Proxy) reply() action {
 	return act
 }
 
-func (p *Proxy) nextReplyFault() (action, time.Duration) {
+func (p *Proxy) nextReplyFault(chunk []byte) (action, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := &p.faults
@@ -261,7 +281,7 @@ func (p *Proxy) nextReplyFault() (action, time.Duration) {
 	case f.swallow > 0:
 		f.swallow--
 		return drop, 0
-	case f.cut > 0:
+	case f.cut > 0 && bytes.Contains(chunk, []byte(f.cutWith)):
 		f.cut--
 		return disconnect, 0
 	case f.halveReplies > 0:

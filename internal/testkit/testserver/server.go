@@ -1,6 +1,7 @@
 package testserver
 
 import (
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -13,8 +14,9 @@ type Server struct {
 	t        testing.TB
 	port     int
 	command  func(port string) *exec.Cmd
-	readyLog string   // the log text that shows that the server is ready
-	proc     *process // nil after Kill
+	readyLog string                  // the log text that shows that the server is ready
+	end      func(*os.Process) error // replaces SIGKILL, if it is set
+	proc     *process                // nil after Kill
 }
 
 // startAll starts the servers that newServers returns, and stops them when the test ends. If a server does not
@@ -76,6 +78,9 @@ func (s *Server) Resume() {
 func (s *Server) start() {
 	s.t.Helper()
 	s.proc = start(s.t, s.command(strconv.Itoa(s.port)))
+	if s.end != nil {
+		s.proc.end = s.end
+	}
 }
 
 // wantLog waits until the server has logged text, and fails the test if it does not.
