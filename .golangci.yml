@@ -59,7 +59,7 @@ linters:
             - "${config-path}/{admin,admin/console,dedup}/*.go"
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
-            - "${config-path}/store/{filter,internal/*,layeredstore,memstore,reconcile,sweep}/*.go"
+            - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
             - "!${config-path}/internal/{demo,testkit/delayproxy,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
@@ -107,11 +107,16 @@ linters:
             - {pkg: unsafe, desc: "it would also allow go:linkname, which the compiler cannot check"}
         drivers-are-the-users-choice:
           list-mode: lax
-          files: [$all, "!${config-path}/{cmd,config/open,config/openkafka,sample}/**", "!**test/*.go", "!$test"]
+          files:
+            - $all
+            - "!${config-path}/{cmd,config/open,config/openkafka,sample,store/pgstore}/**"
+            - "!**test/*.go"
+            - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore$, desc: take a store.Store}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore$, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore$, desc: take a store.Store}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
         no-test-libraries:

@@ -5,6 +5,7 @@
 #
 #   scripts/matrix.sh                         all entries; those of MySQL, Redis and Valkey need micromamba
 #   scripts/matrix.sh mysql-8.0 redis-7.4     only these entries, which may name any version
+#   scripts/matrix.sh postgres-18             an entry that runs only if you name it; it needs micromamba, too
 #   scripts/matrix.sh -write                  the same, and write docs/versions.md; use it after test.sh has passed
 #   DEDUP_MATRIX_STRICT=1 scripts/matrix.sh   "not run" is a failure, too
 #
@@ -43,12 +44,20 @@ fetch_lowest_drivers() {
 
 fetch() { if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else services fetch; fi; }
 
+# test_lowest_pgx uses a workspace without dedupctl and the samples, which select the newest pgx.
+test_lowest_pgx() (
+  export GOWORK=$PWD/$results/go.work
+  sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
+  go_test -parallel 4 -run '^TestContract$/^pgx$' ./store/pgstore/internal/e2e && go_test ./store/pgstore/pgxstore
+)
+
 # With GOWORK=off the root module has the versions of its own go.mod. The tests in scripts/install use them, too.
 test_lowest_drivers() {
   local code=0
   GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' ./store/{redis,mysql,sqlite}store ||
     code=1
   GOWORK=off go_test ./config ./dedup/key ./store/filter/redisfilter || code=1
+  test_lowest_pgx || code=1
   go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./scripts/install || code=1
   return $code
 }
@@ -96,6 +105,7 @@ test_entry() (
   case $entry in
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
+    postgres-*) run_tests TestContract go_test -parallel 4 ./store/pgstore/{internal/e2e,pgxstore} ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # The real servers behind the integration tests: RocketMQ in two clusters; Redis as a single server, as a cluster of
-# three masters, and as a master with a replica under three sentinels; MariaDB with a database "dedup"; Kafka;
-# RabbitMQ. Prometheus and Chromium are only installed: tests start their own. All come from the distribution's
-# packages or from their makers' Maven artifacts.
+# three masters, and as a master with a replica under three sentinels; MariaDB and PostgreSQL with a database "dedup";
+# PgBouncer; Kafka; RabbitMQ. Prometheus and Chromium are only installed: tests start their own. All come from the
+# distribution's packages or from their makers' Maven artifacts.
 #
 # Each RocketMQ cluster has its own name server. The open cluster is one broker without access control. Cluster 5
 # is RocketMQ 5 with ACL 2.0, and cluster 4 of the version matrix is RocketMQ 4 with ACL 1.0. These two have the
@@ -16,7 +16,7 @@
 #   services.sh env [strict]   print the export lines for "go test"; strict: a missing server fails
 #   services.sh versions       print the version of each server, such as "MariaDB 10.11.14"
 #   services.sh alone [SERVER OPTION...]
-#                              for benchmarks: start or restart a separate mariadb, mysql or redis with more
+#                              for benchmarks: start or restart a separate mariadb, mysql, postgres or redis with more
 #                              options, and print its address and version; without SERVER, stop and delete them
 #
 # Set DEDUP_SERVICES_ENTRY to an entry of scripts/matrix.sh, such as mysql-8.4, to apply a command to the servers of
@@ -24,9 +24,9 @@
 #
 # The servers write only to .services/ in this tree, and listen on loopback. Their ports begin at
 # DEDUP_SERVICES_PORT (name server +0, broker +9 +11 +12, Redis +20, cluster +30 to +35, master and
-# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, Kafka +60 +61, RabbitMQ +65 to +67,
-# RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block from 21000 if that
-# is not set. Servers that are already there are never touched.
+# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, PostgreSQL +55, PgBouncer +56, Kafka +60 +61,
+# RabbitMQ +65 to +67, RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block
+# from 21000 if that is not set. Servers that are already there are never touched.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 
@@ -39,7 +39,7 @@ prometheus=$downloads/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
 # The services, in the order in which they start. They start concurrently unless "prerequisite" says otherwise.
-services=(redis cluster sentinel epmd namesrv namesrv5 broker5 broker kafka rabbitmq mariadb)
+services=(redis cluster sentinel epmd namesrv namesrv5 broker5 broker kafka rabbitmq postgres mariadb pgbouncer)
 
 say() { printf 'services: %s\n' "$*" >&2; }
 die() { say "$@"; exit 1; }
@@ -55,6 +55,8 @@ unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 . "$conf/rabbitmq.sh"
 # shellcheck source=scripts/services/mysql.sh
 . "$conf/mysql.sh"
+# shellcheck source=scripts/services/postgres.sh
+. "$conf/postgres.sh"
 # shellcheck source=scripts/services/entry.sh
 . "$conf/entry.sh"
 
@@ -65,6 +67,7 @@ use_base() {
   base=$1 namesrv_port=$1 broker_port=$(($1 + 11)) redis_port=$(($1 + 20))
   mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51)) rabbitmq_port=$(($1 + 65)) epmd_port=$(($1 + 67))
   kafka_port=$(($1 + 60)) namesrv4_port=$(($1 + 70)) namesrv5_port=$(($1 + 80)) proxy5_port=$(($1 + 90))
+  postgres_port=$(($1 + 55)) pgbouncer_port=$(($1 + 56))
 }
 
 # ports SERVICE prints the ports that clients of the service connect to.
@@ -98,6 +101,7 @@ prerequisite() {
     broker*) echo "namesrv$(cluster_of "$1")" ;;
     proxy5) echo broker5 ;;
     rabbitmq) echo epmd ;;
+    pgbouncer) echo postgres ;;
   esac
 }
 
@@ -120,7 +124,7 @@ listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 block_is_free() {
   local offset
-  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 60 61 {65..67} {70..78} {80..88} 90 91; do
+  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 55 56 60 61 {65..67} {70..78} {80..88} 90 91; do
     ! listening $(($1 + offset)) || return 1
   done
 }
@@ -195,7 +199,10 @@ stop() {
   for name in "$@"; do
     alive "$name" || continue
     say "stopping $name"
-    kill "$(pid_of "$name")"
+    case $name in
+      postgres) kill -INT "$(pid_of "$name")" ;; # After SIGTERM it would wait for its clients to leave.
+      *) kill "$(pid_of "$name")" ;;
+    esac
   done
   for name in "$@"; do
     while alive "$name" && [ $SECONDS -lt $until ]; do sleep 0.1; done
@@ -306,6 +313,7 @@ fetch() {
   fetch_rocketmq "$managed_lib"
   fetch_jars "$kafka_lib" kafka.xml
   fetch_rabbitmq
+  fetch_postgres
   fetch_prometheus
 }
 
@@ -330,12 +338,12 @@ down() {
   exec 9>"$downloads/lock"
   flock -w 600 9 || die "a 'services.sh up' has been running for ten minutes"
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
-  stop kafka rabbitmq proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql
-  stop epmd namesrv namesrv{4,5} replica master cluster-{1,2,3} redis
+  stop kafka rabbitmq proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql pgbouncer
+  stop epmd namesrv namesrv{4,5} replica master cluster-{1,2,3} redis postgres
 }
 
 alone() {
-  services=(mariadb mysql redis) data=$downloads/alone server_options=("${@:2}")
+  services=(mariadb mysql postgres redis) data=$downloads/alone server_options=("${@:2}")
   unset DEDUP_SERVICES_PORT # that block of ports belongs to the main set of servers
   if [ $# = 0 ]; then
     stop "${services[@]}"
@@ -376,12 +384,13 @@ pids() {
 # variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
 variables_of() {
   case $1 in
-    redis | namesrv | kafka | rabbitmq | mariadb) echo "${1^^}=$(addresses "$1")" ;;
+    redis | namesrv | kafka | rabbitmq | mariadb | pgbouncer) echo "${1^^}=$(addresses "$1")" ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
     broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
     namesrv4 | namesrv5) echo "ROCKETMQ$(cluster_of "$1")=$(addresses "$1")" ;;
     proxy5) echo "ROCKETMQ5_PROXY=$(addresses "$1")" ;;
+    postgres) printf 'POSTGRES=%s\nPOSTGRES_BIN=%q\n' "$(addresses "$1")" "$(postgres_bin)" ;;
     mysql) printf 'MYSQL=%s\nMYSQL_HOME=%q\n' "$(addresses "$1")" "$conda_prefix" ;;
   esac
 }
@@ -406,6 +415,8 @@ version_of() {
     kafka) echo "Kafka ${kafka_lib##*-}" ;;
     rabbitmq) rabbitmq_home | sed 's/.*-/RabbitMQ /' ;;
     mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
+    postgres) echo "PostgreSQL $(postgres_version "$postgres_port")" ;;
+    pgbouncer) [ -n "$entry" ] || "$pgbouncer" --version | sed -n 1p ;;
     mysql) echo "MySQL $(sql_version "$mysql_port" | cut -d - -f 1)" ;;
   esac
 }

@@ -20,6 +20,8 @@
 #   DEDUP_TEST_KILLS=50 scripts/test.sh -run Kill
 # For batch transactions, with running servers:
 #   go test ./listener/internal/e2e -run BatchTransactionsSurviveKills -batch-kills 200
+# For PostgreSQL, with 200 kills for each driver and longer outages:
+#   go test -v ./store/pgstore/internal/e2e/broker -long -timeout 30m
 # DEDUP_TEST_AUDIT (50) is the number of messages among which an audit must find those that an offset reset has skipped:
 #   DEDUP_TEST_AUDIT=100000 scripts/test.sh -run 'Scenarios/an_audit|Scenarios/./an_audit' -timeout 30m
 # DEDUP_TEST_ORDER=1 selects the long forms for ordered consumers. They take 12 minutes:
@@ -36,7 +38,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 #
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
-uses_brokers='/(listener|cmd|config/open|config/openkafka|docs|sample|internal/(demo|testkit/testserver))(/|$)'
+uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/(demo|testkit/testserver))(/|$)'
 # The tests of these packages mostly wait, and they have their brokers to themselves.
 own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.

@@ -43,6 +43,11 @@ jobs:
           go-version: "1.24"
       - run: scripts/test.sh install
       - run: go build ./...
+      - name: Build pgxstore
+        working-directory: store/pgstore/pgxstore
+        run: |
+          go mod edit -replace github.com/rocketmq-dedup/rocketmq-dedup-go=../../..
+          go build ./...
       - name: Run the old service
         shell: bash
         run: |

@@ -2,6 +2,7 @@ package install_test
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,8 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 		"github.com/RoaringBitmap/roaring/v2": {"store/filter/bitmapfilter", "config/open", "config/openkafka"},
 		"modernc.org/sqlite":                  {"store/sqlitestore", "config/open", "config/openkafka"},
 		"github.com/go-sql-driver/mysql":      {"store/mysqlstore", "config/open", "config/openkafka"},
+		"github.com/jackc/pgx/v5":             {"store/pgstore/pgxstore"},
+		"github.com/lib/pq":                   nil,
 	}
 	deps := listPackages(t, `{{join .Deps " "}}`)
 	testImports := listPackages(t, `{{join .TestImports " "}} {{join .XTestImports " "}}`)
@@ -37,6 +40,20 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 			if want := slices.Contains(allowed[driver], folder); got != want {
 				t.Errorf("users of %s get %s: got %v (through %q or its tests), want %v", folder, driver, got, cause, want)
 			}
+		}
+	}
+}
+
+// A line in the go.mod of a library raises its users' versions, even if only a test needs it.
+func TestNoLibraryButPgxstoreRequiresADriverForPostgreSQL(t *testing.T) {
+	t.Parallel()
+	allowed := []string{"/store/pgstore/pgxstore", "/store/pgstore/internal/e2e", "/cmd/dedupctl", "/sample"}
+	driver := regexp.MustCompile(`github\.com/(jackc/|lib/pq)`)
+	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
+		folder := strings.TrimPrefix(module, root)
+		got := driver.Match(readFile(t, "../.."+folder+"/go.mod"))
+		if want := slices.Contains(allowed, folder); got != want {
+			t.Errorf("%s requires a driver: got %v, want %v", module, got, want)
 		}
 	}
 }

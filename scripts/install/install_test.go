@@ -29,6 +29,9 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 	modules := map[string]string{} // folders by module path
 	for line := range strings.Lines(goCommand(t, ".", nil, "list", "-m", "-f", "{{.Path}} {{.Dir}}")) {
 		module, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if strings.Contains(module, "/internal/") {
+			continue // It is not released.
+		}
 		modules[module] = dir
 		publish(t, proxy, module, version, dir)
 	}

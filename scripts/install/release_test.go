@@ -21,7 +21,9 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
 		folder := "." + strings.TrimPrefix(module, root)
 		files = append(files, path.Join(folder, "go.mod"))
-		want = append(want, path.Join(folder, "v1.20.0"))
+		if !strings.Contains(module, "/internal/") {
+			want = append(want, path.Join(folder, "v1.20.0"))
+		}
 	}
 	slices.Sort(want)
 	shell := func(line string) (string, error) {

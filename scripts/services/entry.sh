@@ -1,17 +1,18 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # this file shares its variables with services.sh
 # The servers of the version matrix for services.sh, which reads this file. An entry is named PRODUCT-VERSION.
-# RocketMQ comes from its makers' Maven artifacts, and MySQL, Redis and Valkey come from conda-forge.
+# RocketMQ comes from its makers' Maven artifacts, and MySQL, PostgreSQL, Redis and Valkey come from conda-forge.
 
 # select_entry ENTRY replaces the usual services with those of the entry, which get a folder and ports of their own.
 select_entry() {
-  [[ $1 =~ ^(mysql|redis|valkey|rocketmq|proxy)-[0-9]+(\.[0-9]+)+$ ]] ||
-    die "got the entry '$1', want mysql, redis, valkey, rocketmq or proxy with a version, such as mysql-8.4"
+  [[ $1 =~ ^((mysql|redis|valkey|rocketmq|proxy)-[0-9]+\.|postgres-)[0-9]+(\.[0-9]+)*$ ]] ||
+    die "got the entry '$1', want mysql, postgres, redis, valkey, rocketmq or proxy with a version, such as mysql-8.4"
   data=$downloads/matrix/$1
   conda_prefix=$downloads/$1
   PATH=$conda_prefix/bin:$PATH
   unset DEDUP_SERVICES_PORT # that block of ports belongs to the usual services
   case $1 in
     mysql-*) services=(mysql) ;;
+    postgres-*) services=(postgres pgbouncer) ;;
     redis-* | valkey-*) services=(redis cluster sentinel) ;;
     rocketmq-4.*) services=(namesrv4 broker4) managed_lib=$downloads/$1 ;;
     rocketmq-*) services=(namesrv5 broker5) managed_lib=$downloads/$1 ;;
@@ -22,6 +23,7 @@ select_entry() {
 fetch_entry() {
   case $entry in
     mysql-5.*) fetch_conda mysql ;;
+    postgres-*) fetch_conda postgresql ;;
     rocketmq-*) fetch_rocketmq "$managed_lib" ;;
     proxy-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
     *) fetch_conda "${entry%-*}-server" ;;

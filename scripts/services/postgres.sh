@@ -1,0 +1,73 @@
+# shellcheck shell=bash disable=SC2154 # services.sh sets what is not set here
+# PostgreSQL and PgBouncer for services.sh, which reads this file. The superuser is postgres, and no user needs a
+# password. An entry of the version matrix replaces only PostgreSQL.
+
+postgres_files=$downloads/postgres-packages
+pgbouncer=$postgres_files/usr/sbin/pgbouncer
+
+# Both servers refuse to run as root. The user nobody runs them instead, with root's access to files, because this tree
+# may be in a private folder.
+not_as_root=()
+[ "$(id -u)" != 0 ] || not_as_root=(setpriv --reuid=nobody --securebits=+no_setuid_fixup
+  --inh-caps=+dac_override --ambient-caps=+dac_override)
+
+# dependencies PATTERN PACKAGE... prints the direct dependencies of the packages whose names begin with the pattern.
+dependencies() { apt-cache depends "${@:2}" | sed -nE "s/^ +Depends: ($1.*)/\\1/p" | sort -u; }
+
+# fetch_postgres unpacks the distribution's packages and installs their libraries. Installing the packages themselves
+# would start both servers.
+fetch_postgres() {
+  local server packages libraries
+  ! { "$pgbouncer" --version && "$(postgres_bin)/postgres" --version; } &>/dev/null || return 0
+  say "fetching PostgreSQL and PgBouncer (about 20 MB, once)"
+  logged apt as_root apt-get update -qq
+  server=$(dependencies 'postgresql-[0-9]' postgresql)
+  packages=("$server" "${server/-/-client-}" pgbouncer)
+  mapfile -t libraries < <(dependencies lib "${packages[@]}")
+  install_packages --no-upgrade tzdata "${libraries[@]}"
+  unpack_packages "$postgres_files.part" "${packages[@]}"
+  rm -rf "$postgres_files"
+  mv "$postgres_files.part" "$postgres_files"
+}
+
+postgres_bin() {
+  if [[ $entry == postgres-* ]]; then echo "$conda_prefix/bin"; else echo "$postgres_files"/usr/lib/postgresql/*/bin; fi
+}
+
+# initialize_postgres creates the data folder with the database "dedup".
+initialize_postgres() {
+  local part=$data/postgres/data.part
+  [ ! -d "$data/postgres/data" ] || return 0
+  rm -rf "$part"
+  logged postgres-install "${not_as_root[@]}" "$(postgres_bin)/initdb" --username=postgres --auth=trust \
+    --encoding=UTF8 --locale=C.UTF-8 --no-sync "$part"
+  logged postgres-install "${not_as_root[@]}" "$(postgres_bin)/postgres" --single -D "$part" postgres \
+    <<<'CREATE DATABASE dedup'
+  mv "$part" "$data/postgres/data"
+}
+
+start_postgres() {
+  fetch_postgres # "alone" and the entries of the matrix have not done it
+  initialize_postgres
+  launch postgres "${not_as_root[@]}" "$(postgres_bin)/postgres" -D "$data/postgres/data" --port="$postgres_port" \
+    --listen_addresses=127.0.0.1 --unix_socket_directories= --max_connections=600
+}
+
+start_pgbouncer() {
+  echo '"postgres" ""' >"$data/pgbouncer/users.txt"
+  {
+    cat "$conf/pgbouncer.conf"
+    printf '%s\n' "listen_port = $pgbouncer_port" '[databases]' "* = host=127.0.0.1 port=$postgres_port"
+  } >"$data/pgbouncer/pgbouncer.ini"
+  launch pgbouncer "${not_as_root[@]}" "$pgbouncer" pgbouncer.ini
+}
+
+# postgres_version PORT prints the version of the PostgreSQL that answers on the port.
+postgres_version() {
+  timeout 5 "$(postgres_bin)/psql" --no-psqlrc --no-align --tuples-only --command='SHOW server_version' \
+    "postgres://postgres@127.0.0.1:$1/dedup?sslmode=disable" 2>/dev/null | cut -d ' ' -f 1
+}
+
+works_postgres() { postgres_version "$postgres_port" >/dev/null; }
+
+works_pgbouncer() { postgres_version "$pgbouncer_port" >/dev/null; }
