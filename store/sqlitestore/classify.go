@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // Primary result codes of SQLite; see https://sqlite.org/rescode.html.
@@ -66,8 +67,12 @@ func classifyCommit(err error) store.ErrorClass {
 	return classify(err)
 }
 
+const driverName = "sqlitestore"
+
+func wrapInvalid(op string, err error) error { return sqlstore.WrapInvalid(driverName, op, err) }
+
 func storeError(op string, class store.ErrorClass, err error) error {
-	return &store.Error{Driver: "sqlitestore", Op: op, Class: class, Err: err}
+	return &store.Error{Driver: driverName, Op: op, Class: class, Err: err}
 }
 
 // remedies tells users how to fix errors in opening the database, by SQLite's primary result code.

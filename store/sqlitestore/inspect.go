@@ -6,71 +6,62 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // Get returns the record of k. If the record has lost its expiry, Get shows the one that
 // the next call will set.
 func (s *Store) Get(ctx context.Context, k store.Key) (store.Record, error) {
-	if err := wrapInvalid("get", k.Validate()); err != nil {
-		return store.Record{}, err
-	}
-	bounded := k.Bounded()
-	row, now, err := s.readRecord(ctx, bounded)
-	if err != nil {
-		return store.Record{}, storeError("get", classify(err), err)
-	}
-	if row.Absent(now) {
-		return store.Record{}, store.ErrNoRecord
-	}
-	r := recordOf(bounded, &row, now)
-	r.Steps = row.Steps
-	return r, nil
+	return s.records.Get(ctx, k)
 }
 
 // LookUp tells which keys are done, with one SELECT for each. It does not wait for writers.
 func (s *Store) LookUp(ctx context.Context, queries []store.DoneQuery) {
-	for i := range queries {
-		q := &queries[i]
-		q.ExpiresIn = 0
-		q.Fingerprint = 0
-		q.Err = wrapInvalid("look up", q.Validate())
-		if q.Err != nil {
-			continue
-		}
-		row, now, err := s.readRecord(ctx, q.Key.Bounded())
-		if err != nil {
-			q.Err = storeError("look up", classify(err), err)
-			continue
-		}
-		row.LookUp(q, now)
-	}
-}
-
-// readRecord returns a key's record (zero if none) and the current time. The key must come from [store.Key.Bounded].
-func (s *Store) readRecord(ctx context.Context, bounded store.Key) (row rule.Record, now int64, err error) {
-	row, _, err = readRow(s.db.QueryRowContext(ctx, s.withTable(findQuery), appendKeys(nil, bounded)...))
-	return row, time.Now().UnixMilli(), err
-}
-
-func recordOf(bounded store.Key, row *rule.Record, now int64) store.Record {
-	r := row.View(now)
-	r.Key, r.Hashed = bounded.Unbounded()
-	return r
+	s.records.LookUp(ctx, queries)
 }
 
 // Forget removes the record of k.
-func (s *Store) Forget(ctx context.Context, k store.Key) error {
-	if err := wrapInvalid("forget", k.Validate()); err != nil {
-		return err
+func (s *Store) Forget(ctx context.Context, k store.Key) error { return s.records.Forget(ctx, k) }
+
+// Scan lists records in the order of their keys. A scan for running, retrying or dead records reads no done ones.
+func (s *Store) Scan(ctx context.Context, q store.Query) (store.Page, error) {
+	scan, err := sqlstore.NewScan(q)
+	if err != nil {
+		return store.Page{}, wrapInvalid("scan", err)
 	}
-	return s.writeOne(ctx, "forget", k, func(row *rule.Record, now int64) (bool, error) {
-		switch {
-		case row.Absent(now):
-			return false, store.ErrNoRecord
-		case row.InFlight(now):
-			return false, store.ErrInFlight
+	page, err := scan.Read(ctx, s.db, scanQuery(s.options.Table, scan.UnfinishedOnly()), time.Now().UnixMilli())
+	if err != nil {
+		return store.Page{}, storeError("scan", classify(err), err)
+	}
+	return page, nil
+}
+
+// scanQuery returns the statement for [sqlstore.Scan.Read]. Its extra argument is the current time.
+func scanQuery(table string, unfinishedOnly bool) string {
+	const key = sqlstore.KeyColumns
+	where := ` WHERE `
+	if unfinishedOnly {
+		where = ` INDEXED BY "` + table + `_unfinished" WHERE ` + sqlstore.Unfinished + ` AND `
+	}
+	return `SELECT ` + key + `, ` + sqlstore.RecordColumns + `, ?10 FROM "` + table + `"` + where +
+		`(` + key + `) > (?1, ?2, ?3, ?4) AND (` + key + `) <= (?5, ?6, ?7, ?8) ORDER BY ` + key + ` LIMIT ?9`
+}
+
+// read is the Read of [sqlstore.Records].
+func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sqlstore.Snapshot, error) {
+	found := make([]sqlstore.Snapshot, len(bounded))
+	for i, k := range bounded {
+		row, _, err := s.find(ctx, s.db, k)
+		if err != nil {
+			return nil, storeError(op, classify(err), err)
 		}
-		*row = rule.Record{}
-		return true, nil
-	})
+		found[i] = sqlstore.Snapshot{Record: row, Now: time.Now().UnixMilli()}
+	}
+	return found, nil
+}
+
+// find returns the record of a key, and whether it exists.
+func (s *Store) find(ctx context.Context, from sqlrows.Querier, bounded store.Key) (rule.Record, bool, error) {
+	return readRow(from.QueryRowContext(ctx, s.withTable(findQuery), sqlstore.AppendKeys(nil, bounded)...))
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 var _ store.Monitor = (*Store)(nil)
@@ -42,19 +42,13 @@ func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error
 // GetMetadata reads the groups with one statement. It does not wait for writers.
 func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
 	now := time.Now().UnixMilli()
-	args := []any{now}
+	args := []any{now, now}
 	for _, group := range groups {
 		args = append(args, []byte(group))
 	}
-	query := `SELECT board, name, text, post_time FROM ` + s.metadataTable() +
+	query := `SELECT board, name, text, ? - post_time FROM ` + s.metadataTable() +
 		` WHERE +expire_time > ? AND board IN (NULL` + strings.Repeat(", ?", len(groups)) + `)`
-	var entries []store.Metadata
-	var n store.Metadata
-	var posted int64
-	err := sqlrows.ForEach(ctx, s.db, query, []any{&n.Group, &n.Name, &n.Text, &posted}, func() {
-		n.Age = time.Duration(max(now-posted, 0)) * time.Millisecond
-		entries = append(entries, n)
-	}, args...)
+	entries, err := sqlstore.ReadMetadata(ctx, s.db, query, args...)
 	if err != nil {
 		return nil, storeError("get metadata", classify(err), err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // readers is how many connections Open allows besides the write connection.
@@ -104,6 +105,7 @@ func (s *Store) start(ctx context.Context) error {
 		return err
 	}
 	s.queue = newWriteQueue(w, s.options.BusyTimeout)
+	s.records = sqlstore.Records{Driver: driverName, Read: s.read, Update: s.writeOne}
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
@@ -53,7 +54,7 @@ func FuzzRow(f *testing.F) {
 	) {
 		const now = int64(1) << 40
 		most := store.MaxDuration.Milliseconds()
-		row := sqlitestore.Decode([11]any{status, owner, attempts, runs, lease, horizon, retention, fence, expires, int64(0)})
+		row := (&sqlstore.Row{status, owner, attempts, runs, lease, horizon, retention, fence, expires, int64(0)}).Record()
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
 			row.Expires != expires || row.FencingToken != fence) {
 			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 //go:embed schema.sql
@@ -72,8 +73,8 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 			wrong = append(wrong, fmt.Sprintf("%s is %s, want %s", want.name, cmp.Or(got, "missing"), want.kind))
 		}
 	}
-	if key := found[primaryKey]; key != keyColumns {
-		wrong = append(wrong, fmt.Sprintf("the primary key is %s, want %s", cmp.Or(key, "missing"), keyColumns))
+	if key := found[primaryKey]; key != sqlstore.KeyColumns {
+		wrong = append(wrong, "the primary key is "+cmp.Or(key, "missing")+", want "+sqlstore.KeyColumns)
 	}
 	if len(wrong) > 0 {
 		return fmt.Errorf("table %q has the wrong columns: %s; %s", table, strings.Join(wrong, ", "), remedy(table))

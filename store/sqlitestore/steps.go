@@ -8,31 +8,18 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 var _ store.StepTransactor = (*Store)(nil)
 
 // SaveSteps replaces the steps of k. Concurrent calls share a transaction.
 func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
-	if err := wrapInvalid("save steps", errors.Join(k.ValidateOwned(t), steps.Validate())); err != nil {
-		return err
-	}
-	return s.writeOne(ctx, "save steps", k, func(row *rule.Record, now int64) (bool, error) {
-		return row.SaveSteps(t, steps, now)
-	})
+	return s.records.SaveSteps(ctx, k, t, steps)
 }
 
 // LoadSteps returns the steps of k. It does not wait for writers.
 func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (store.Steps, error) {
-	if err := wrapInvalid("load steps", k.ValidateOwned(t)); err != nil {
-		return "", err
-	}
-	row, now, err := s.readRecord(ctx, k.Bounded())
-	if err != nil {
-		return "", storeError("load steps", classify(err), err)
-	}
-	return row.LoadSteps(t, now)
+	return s.records.LoadSteps(ctx, k, t)
 }
 
 var errStepEnded = fmt.Errorf("sqlitestore: transact step: %w: the transaction ended inside the step, so its data may"+

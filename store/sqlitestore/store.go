@@ -4,11 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // Store is a store in a table of an SQLite database. It is safe for concurrent
@@ -19,6 +19,7 @@ type Store struct {
 	db      *sql.DB
 	owned   bool // Open has opened db, so Close must close it
 	queue   *writeQueue
+	records sqlstore.Records
 }
 
 var (
@@ -91,24 +92,11 @@ func writeAll[E any](ctx context.Context, q *writeQueue, requests []E,
 // FencingToken returns a higher number than every one before for k, and at least the time in
 // milliseconds.
 func (s *Store) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
-	if err := wrapInvalid("fencing token", k.ValidateOwned(t)); err != nil {
-		return 0, err
-	}
-	token := new(int64) // may still be written after this call has returned
-	err := s.writeOne(ctx, "fencing token", k, func(row *rule.Record, now int64) (bool, error) {
-		n, err := row.NextFencingToken(t, now)
-		*token = n
-		return err == nil, err
-	})
-	if err != nil {
-		return 0, err
-	}
-	return *token, nil
+	return s.records.FencingToken(ctx, k, t)
 }
 
 // writeOne reads a key's record, lets decide edit it, and saves it, in one transaction. It returns decide's error.
-func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
-	decide func(*rule.Record, int64) (bool, error)) error {
+func (s *Store) writeOne(ctx context.Context, op string, k store.Key, decide sqlstore.Decide) error {
 	found := new(error) // may still be written after this call has returned
 	err := s.queue.do(ctx, &call{op: op, changes: []change{changeOf(k, func(row *rule.Record, now int64) bool {
 		changed, err := decide(row, now)
@@ -123,12 +111,4 @@ func (s *Store) writeOne(ctx context.Context, op string, k store.Key,
 
 func changeOf(k store.Key, decide func(*rule.Record, int64) bool) change {
 	return change{key: k.Bounded(), decide: decide}
-}
-
-// wrapInvalid adds the driver's and the operation's name to a validation error. It returns nil for nil.
-func wrapInvalid(op string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("sqlitestore: %s: %w", op, err)
 }

@@ -204,13 +204,13 @@ func (x *transaction) commit(ctx context.Context) error {
 func (x *transaction) committed(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
 	defer cancel()
-	row, _, err := x.store.readRecord(ctx, x.key)
+	row, _, err := x.store.find(ctx, x.store.db, x.key)
 	return err == nil && row.Status == rule.Consumed && row.Owner == x.owner, err
 }
 
 // read returns the key's record, or a zero record if there is none.
 func (x *transaction) read(ctx context.Context) (row rule.Record, found bool, err error) {
-	return readRow(x.tx.QueryRowContext(ctx, x.store.withTable(findQuery), appendKeys(nil, x.key)...))
+	return x.store.find(ctx, x.tx, x.key)
 }
 
 func (x *transaction) write(ctx context.Context, row *rule.Record, found bool) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // writer is the one connection for the store's own write transactions, with its prepared statements. It is not safe
@@ -25,10 +26,10 @@ type writer struct {
 
 const (
 	// The driver copies the name of each column for every query. A name of one letter needs no allocation.
-	findQuery   = `SELECT ` + rowColumns + `, CAST(steps AS BLOB) AS s FROM dedup_record WHERE ` + keyEquals
-	insertQuery = `INSERT INTO dedup_record (` + rowColumns + `, steps, ` + keyColumns + `)
+	findQuery   = `SELECT ` + sqlstore.RecordColumns + `, CAST(steps AS BLOB) AS s FROM dedup_record WHERE ` + keyEquals
+	insertQuery = `INSERT INTO dedup_record (` + sqlstore.RecordColumns + `, steps, ` + sqlstore.KeyColumns + `)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	updateQuery = `UPDATE dedup_record SET (` + rowColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+	updateQuery = `UPDATE dedup_record SET (` + sqlstore.RecordColumns + `, steps) = (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 		WHERE ` + keyEquals
 )
 
@@ -149,7 +150,7 @@ type loadedRow struct {
 }
 
 func (w *writer) find(s *change) (*loadedRow, error) {
-	row, exists, err := readRow(w.selectRow.QueryRow(appendKeys(nil, s.key)...))
+	row, exists, err := readRow(w.selectRow.QueryRow(sqlstore.AppendKeys(nil, s.key)...))
 	return &loadedRow{change: s, row: row, exists: exists}, err
 }
 
@@ -157,7 +158,7 @@ func (w *writer) find(s *change) (*loadedRow, error) {
 func (w *writer) write(f *loadedRow) (err error) {
 	switch {
 	case f.row == rule.Record{}:
-		_, err = w.deleteRow.Exec(appendKeys(nil, f.change.key)...)
+		_, err = w.deleteRow.Exec(sqlstore.AppendKeys(nil, f.change.key)...)
 	case f.exists:
 		_, err = w.update.Exec(arguments(f.change.key, &f.row)...)
 	default:
