@@ -36,7 +36,10 @@ func newDispatcher(e *executor, retries int) *dispatcher {
 		otherSlots: make(semaphore, maxOtherBatches),
 	}
 	limits := batchLimits
-	limits.MaxDistant = (&distanceProbe{pool: e.pool}).maxBatches
+	probe := &batcher.SQLProbe{
+		DB: e.pool.db, Statement: "DO 0", Batchers: e.pool.shards.Load, Background: &e.pool.background,
+	}
+	limits.MaxDistant = probe.MaxBatches
 	d.batcher = batcher.New(limits, &e.pool.background, (*call).key, e.execBatch)
 	return d
 }

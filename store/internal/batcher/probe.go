@@ -1,11 +1,10 @@
-package mysqlstore
+package batcher
 
 import (
 	"context"
+	"database/sql"
 	"sync/atomic"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 const (
@@ -14,10 +13,14 @@ const (
 	probeTries    = 8           // One quick answer proves that the server is near, but a slow one may be due to load.
 )
 
-// distanceProbe tells a distant server from one with slow commits, by timing a statement that does nothing. Batches are
+// SQLProbe tells a distant server from one with slow commits, by timing a statement that does nothing. Batches are
 // slow in both cases. More batches in flight help with a distant server, but only add work if commits are slow.
-type distanceProbe struct {
-	pool    *pool
+type SQLProbe struct {
+	DB         *sql.DB
+	Statement  string       // does nothing
+	Batchers   func() int64 // returns how many batchers share DB
+	Background *Tasks
+
 	running atomic.Bool
 	limit   atomic.Int64
 
@@ -27,20 +30,20 @@ type distanceProbe struct {
 	share      int       // the connections that batches may take
 }
 
-// maxBatches returns how many batches may be in flight without waiting for each other. It starts a measurement in the
+// MaxBatches returns how many batches may be in flight without waiting for each other. It starts a measurement in the
 // background if the last one is old. It must not be called concurrently.
-func (d *distanceProbe) maxBatches() int {
+func (d *SQLProbe) MaxBatches() int {
 	if !d.running.Load() && !time.Now().Before(d.next) {
 		d.running.Store(true)
-		d.pool.background.Go(d.measure)
+		d.Background.Go(d.measure)
 	}
 	return int(d.limit.Load())
 }
 
-func (d *distanceProbe) measure() {
+func (d *SQLProbe) measure() {
 	defer d.running.Store(false)
-	stats := d.pool.db.Stats()
-	most := batcher.PoolShare(stats.MaxOpenConnections) / max(int(d.pool.shards.Load()), 1)
+	stats := d.DB.Stats()
+	most := PoolShare(stats.MaxOpenConnections) / max(int(d.Batchers()), 1)
 	switch {
 	case d.next.IsZero():
 		d.share = most
@@ -65,21 +68,21 @@ func (d *distanceProbe) measure() {
 }
 
 // isNear reports whether the server answers quickly at least once. A ping would not do, because proxies answer it.
-func (d *distanceProbe) isNear() (bool, error) {
+func (d *SQLProbe) isNear() (bool, error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), probeInterval)
 	defer cancel()
-	conn, err := d.pool.db.Conn(ctx)
+	conn, err := d.DB.Conn(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer conn.Close()
 	for range probeTries {
 		sent := time.Now()
-		if _, err := conn.ExecContext(ctx, "DO 0"); err != nil {
+		if _, err := conn.ExecContext(ctx, d.Statement); err != nil {
 			return false, err
 		}
-		if time.Since(sent) < batcher.NearRoundTrip {
+		if time.Since(sent) < NearRoundTrip {
 			return true, nil
 		}
 		if time.Since(began) > probeInterval/2 { // Another try could time out, which would close the connection.
