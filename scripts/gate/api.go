@@ -15,7 +15,7 @@ import (
 
 const (
 	apiFile     = "api.txt"
-	maxPackages = 28
+	maxPackages = 30
 	maxNames    = 440
 )
 

@@ -1,0 +1,157 @@
+package pgstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+// Options are the settings of a [Store]. The zero value uses the defaults.
+type Options struct {
+	// Table is the table of the records, as "name" or "schema.name". Without a schema, the search_path applies. Both
+	// parts are case-sensitive, and consist of letters, digits, _ and -. The name has at most 52 characters. Default
+	// "dedup_record".
+	Table string
+}
+
+// Store keeps the records in a table of PostgreSQL. It is safe for concurrent use, and needs no closing.
+type Store struct {
+	pool    *pool
+	table   *table
+	updater *updater
+}
+
+// New returns a Store that uses db, which can be your service's own pool. New does no I/O and reports all mistakes at
+// once. Then call [Store.Migrate] to create the table, and [Store.Check] to test it and the server.
+func New(db *sql.DB, o Options) (*Store, error) {
+	t, err := newTable(cmp.Or(o.Table, settings.Table))
+	if db == nil {
+		err = errors.Join(errors.New("db is nil"), err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("pgstore: %w", err)
+	}
+	p := &pool{db: db}
+	return &Store{pool: p, table: t, updater: newUpdater(p, t)}, nil
+}
+
+// Schema returns the statements that create the tables and the index.
+func (s *Store) Schema() string { return strings.Join(s.table.createStatements(), ";\n") + ";\n" }
+
+// Wait blocks until the statements of calls that have timed out have ended, or until ctx ends.
+func (s *Store) Wait(ctx context.Context) error { return s.pool.background.Wait(ctx) }
+
+// lockedResult returns the answer to a claim whose key another transaction has locked. The remaining lease is a guess.
+func lockedResult() store.ClaimResult {
+	return store.ClaimResult{State: store.Busy, LeaseLeft: 2 * time.Second}
+}
+
+// Claim asks for the right to run each key. New keys take one statement, which concurrent calls share, and duplicates
+// take a second one. The answer is Busy if another transaction has locked the key.
+func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
+	copies := slices.Clone(claims)
+	changes := make([]change, len(claims))
+	for i := range copies {
+		c := &copies[i]
+		decide := func(r *rule.Record, now int64) bool { return r.Claim(c, now) }
+		changes[i] = change{key: c.Key.Bounded(), decide: decide, claims: true, err: c.Validate()}
+	}
+	for i, err := range s.updater.run(ctx, s.updater.claims, changes) {
+		switch {
+		case err == nil:
+			claims[i] = copies[i]
+		case isConflict(err) && classify(err) == store.NotApplied:
+			claims[i].Result = lockedResult()
+			claims[i].Err = nil
+		default:
+			claims[i].Result = store.ClaimResult{}
+			claims[i].Err = storeError("claim", err)
+		}
+	}
+}
+
+// Settle ends each claim. Completing one's own claims takes one statement, which concurrent calls share. For other
+// settlements the rows are read first.
+func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
+	copies := slices.Clone(settlements)
+	changes := make([]change, len(settlements))
+	for i := range copies {
+		t := &copies[i]
+		decide := func(r *rule.Record, now int64) bool { return r.Settle(t, now) }
+		changes[i] = change{key: t.Key.Bounded(), decide: decide, err: t.Validate()}
+		if t.End == store.Complete {
+			changes[i].completes = &t.Result
+		}
+	}
+	for i, err := range s.updater.run(ctx, s.updater.settlements, changes) {
+		t := &settlements[i]
+		t.Result = 0
+		t.Err = storeError(t.End.String(), err)
+		if err == nil {
+			*t = copies[i]
+		}
+	}
+}
+
+// Renew restarts the stored lease of each claim. It does not queue behind claims or settlements.
+func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
+	answers := make([]error, len(renewals))
+	changes := make([]change, len(renewals))
+	for i, n := range renewals {
+		decide := func(r *rule.Record, now int64) (changed bool) {
+			changed, answers[i] = r.Renew(n.Owner, now)
+			return changed
+		}
+		changes[i] = change{key: n.Key.Bounded(), decide: decide, err: n.Validate()}
+	}
+	for i, err := range s.updater.run(ctx, s.updater.others, changes) {
+		renewals[i].Err = storeError("renew", err)
+		if err == nil {
+			renewals[i].Err = answers[i]
+		}
+	}
+}
+
+// update lets decide edit the record of k atomically, and returns its error. It may call decide several times, and
+// also after it has returned an error of its own.
+func (s *Store) update(ctx context.Context, op string, k store.Key,
+	decide func(r *rule.Record, now int64) (changed bool, err error)) error {
+	var answer error
+	c := change{key: k.Bounded(), decide: func(r *rule.Record, now int64) (changed bool) {
+		changed, answer = decide(r, now)
+		return changed
+	}}
+	if err := s.updater.run(ctx, s.updater.others, []change{c})[0]; err != nil {
+		return storeError(op, err)
+	}
+	return answer
+}
+
+// read returns a row for each key. It waits until a synchronous standby has the done records among them.
+func (s *Store) read(ctx context.Context, bounded []store.Key) ([]*row, error) {
+	rows := make([]*row, len(bounded))
+	for i, k := range bounded {
+		rows[i] = &row{key: k}
+	}
+	for part := range slices.Chunk(rows, maxRows) {
+		err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) error {
+			if err := s.table.read(ctx, conn, part); err != nil {
+				return err
+			}
+			return s.table.awaitStandby(ctx, conn, part)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}

@@ -1,0 +1,92 @@
+package pgstore
+
+import (
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+const (
+	keyColumns    = `application, topic, tag, id`
+	recordColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, fingerprint`
+
+	// nowMillis is the server's time in milliseconds since 1970. The function now() would stand still in a transaction.
+	nowMillis = `(date_part('epoch', clock_timestamp()) * 1000::float8)::bigint`
+)
+
+type column struct{ name, kind string }
+
+// columns lists keyColumns, recordColumns and the steps. The key is bytea, because text refuses some bytes.
+var columns = []column{
+	{"application", "bytea"}, {"topic", "bytea"}, {"tag", "bytea"}, {"id", "bytea"},
+	{"status", "text"}, {"owner", "bytea"}, {"attempts", "integer"}, {"runs", "integer"},
+	{"lease_ms", "bigint"}, {"horizon_ms", "bigint"}, {"keep_ms", "bigint"}, {"fence", "bigint"},
+	{"expire_time", "bigint"}, {"fingerprint", "bigint"}, {"steps", "bytea"},
+}
+
+// table has the names of the store's tables, and the statements that read and write records.
+type table struct {
+	schema, name   string // without quotes; schema may be empty
+	records, notes string // as SQL, with quotes and schema
+	lockSeed       int64
+	statements     statements
+	sizeClass      atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
+}
+
+// tablePattern leaves room for the suffix of the index, because PostgreSQL cuts names after 63 bytes.
+var tablePattern = regexp.MustCompile(`^(?:([\w-]{1,63})\.)?([\w-]{1,52})$`)
+
+func newTable(name string) (*table, error) {
+	parts := tablePattern.FindStringSubmatch(name)
+	if parts == nil {
+		return nil, fmt.Errorf("Options.Table is %q, want name or schema.name, of letters, digits, _ and -,"+
+			" with at most 52 characters in the name", name)
+	}
+	quoted := `"` + strings.Replace(name, ".", `"."`, 1)
+	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, notes: quoted + `_notes"`}
+	t.lockSeed = hash(store.Key{ID: name})
+	t.statements = newStatements(t.records)
+	return t, nil
+}
+
+// createStatements returns the statements that create the table of records, its index and the table of metadata.
+func (t *table) createStatements() []string {
+	return []string{
+		`CREATE TABLE IF NOT EXISTS ` + t.records + " (\n" + list(columns, "  {name} {kind} NOT NULL", ",\n") + `,
+  PRIMARY KEY (` + keyColumns + `)
+)`,
+		`CREATE INDEX IF NOT EXISTS "` + t.name + `_unfinished" ON ` + t.records + ` (` + keyColumns + `)
+  WHERE status <> 'CONSUMED'`,
+		`CREATE TABLE IF NOT EXISTS ` + t.notes + ` (
+  board bytea NOT NULL,
+  name bytea NOT NULL,
+  text bytea NOT NULL,
+  post_time bigint NOT NULL,
+  expire_time bigint NOT NULL,
+  PRIMARY KEY (board, name)
+)`,
+	}
+}
+
+// lockID returns the number of a key's advisory lock. Writers try to take that lock, and so need not wait for each
+// other. The primary key and the row versions keep the records correct even without it.
+func (t *table) lockID(bounded store.Key) int64 { return t.lockSeed ^ hash(bounded) }
+
+func hash(k store.Key) int64 {
+	sum := rule.Hash(k)
+	return int64(binary.BigEndian.Uint64(sum[:]))
+}
+
+// list repeats a pattern for each column. It fills in {name}, {kind}, and {n}, which counts from 1.
+func list(of []column, pattern, separator string) string {
+	parts := make([]string, len(of))
+	for i, c := range of {
+		parts[i] = strings.NewReplacer("{name}", c.name, "{kind}", c.kind, "{n}", fmt.Sprint(i+1)).Replace(pattern)
+	}
+	return strings.Join(parts, separator)
+}
