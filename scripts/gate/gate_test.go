@@ -72,7 +72,7 @@ func TestTooManyPackagesAndNamesAreReported(t *testing.T) {
 	if err := writeAPI(dir); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"29 importable packages, want 28 at most", "493 exported top-level names, want 440 at most"}
+	want := []string{"31 importable packages, want 30 at most", "527 exported top-level names, want 440 at most"}
 	if got := findings(t, checkAPI, dir); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

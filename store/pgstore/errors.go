@@ -36,6 +36,14 @@ func markUnknown(err error, maybeApplied bool) error {
 	return unknownOutcome{err}
 }
 
+// withEarlier adds the error of the previous try, if there was one, to that of an ended context.
+func withEarlier(err, earlier error) error {
+	if earlier == nil {
+		return err
+	}
+	return markUnknown(fmt.Errorf("%w; the previous try: %v", err, earlier), neterr.As[unknownOutcome](earlier))
+}
+
 // sqlState returns the server's error code, or "". See https://www.postgresql.org/docs/current/errcodes-appendix.html.
 func sqlState(err error) string {
 	if err == nil {

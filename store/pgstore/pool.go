@@ -46,6 +46,9 @@ func (p *pool) do(ctx context.Context, use func(context.Context, *sql.Conn) erro
 // use may therefore still be running. A success after the end of ctx counts as an error, because the driver may have
 // cancelled the commit's wait for a synchronous standby.
 func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) error) error {
+	if err := ctx.Err(); err != nil {
+		return neterr.NotSent(err)
+	}
 	var connected atomic.Bool
 	var err error
 	ended := p.background.Await(ctx, func() {
@@ -68,6 +71,9 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 			p.failed(conn, err)
 		}
 	})
+	if p.isSilent(ended) {
+		p.background.Go(p.closeIdle)
+	}
 	switch {
 	case ended == nil:
 		return err
@@ -87,15 +93,20 @@ func (p *pool) noConnection(err error) error {
 }
 
 // failed closes conn if a new connection might avoid the error. After a restart or a failover the idle connections
-// are useless too, so it closes them as well. A timeout counts only if no other statement has succeeded lately.
+// are useless too, so it closes them as well.
 func (p *pool) failed(conn *sql.Conn, err error) {
 	stale := isStale(err)
 	if stale {
 		discard(conn)
 	}
-	if stale || (errors.Is(err, context.DeadlineExceeded) && p.resets.Allow(false)) {
+	if stale || p.isSilent(err) {
 		p.closeIdle()
 	}
+}
+
+// isSilent reports whether err is a timeout and no statement has succeeded lately. It is true at most once a second.
+func (p *pool) isSilent(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && p.resets.Allow(false)
 }
 
 // closeIdle closes the idle connections. It takes them concurrently, because pgx pings each before it hands it out.

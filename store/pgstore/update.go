@@ -77,7 +77,7 @@ func (u *updater) run(ctx context.Context, q *queue, changes []change) []error {
 		}
 		if err := submit(ctx, q, c, try); err != nil {
 			for _, i := range pending {
-				errs[i] = markUnknown(err, neterr.As[unknownOutcome](errs[i]))
+				errs[i] = withEarlier(err, errs[i])
 			}
 			break
 		}
