@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"encoding/hex"
-	"math"
 	"strconv"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -20,49 +19,6 @@ type row struct {
 
 	written  bool // the last write has taken place
 	hasLease bool // the written row has been claimed at some time
-}
-
-func keyArgs(k store.Key) []any {
-	return []any{[]byte(k.Application), []byte(k.Topic), []byte(k.Tag), []byte(k.ID)}
-}
-
-// keyTargets returns the arguments for Rows.Scan that read keyColumns into k.
-func keyTargets(k *store.Key) []any { return []any{&k.Application, &k.Topic, &k.Tag, &k.ID} }
-
-// recordTargets returns the arguments for Rows.Scan that read recordColumns into r. Call markCorrupt after the scan.
-func recordTargets(r *rule.Record) []any {
-	return []any{&r.Status, (*ownerColumn)(&r.Owner), &r.Attempts, &r.Runs, &r.Lease, &r.AttemptRetention,
-		&r.Retention, &r.FencingToken, &r.Expires, (*fingerprintColumn)(&r.Fingerprint)}
-}
-
-// markCorrupt clears the status of a record that this library cannot have written.
-func markCorrupt(r *rule.Record) {
-	if !r.Valid() || r.Owner.IsZero() ||
-		min(r.Attempts, r.Runs, r.Lease, r.AttemptRetention, r.Retention, r.FencingToken) < 0 ||
-		max(r.Attempts, r.Runs) >= math.MaxInt32 ||
-		max(r.Lease, r.AttemptRetention, r.Retention) > store.MaxDuration.Milliseconds() {
-		r.Status = ""
-	}
-}
-
-// ownerColumn scans an owner ID. A value of the wrong length gives the zero ID.
-type ownerColumn store.Owner
-
-func (o *ownerColumn) Scan(value any) error {
-	*o = ownerColumn{}
-	if b, ok := value.([]byte); ok && len(b) == len(o) {
-		copy(o[:], b)
-	}
-	return nil
-}
-
-// fingerprintColumn scans a fingerprint, which the table keeps as a signed number.
-type fingerprintColumn store.Fingerprint
-
-func (f *fingerprintColumn) Scan(value any) error {
-	n, _ := value.(int64)
-	*f = fingerprintColumn(n)
-	return nil
 }
 
 // arrayOf returns an array in PostgreSQL's text format, which every driver can send. The elements are []byte, int64,

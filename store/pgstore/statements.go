@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // maxRows limits the rows of one statement. Each takes an advisory lock, and with default settings all sessions
@@ -27,7 +28,7 @@ type statement struct {
 // statements are all statements on records by key. Those that write skip the keys that another transaction has locked,
 // and return the keys that they have written.
 type statements struct {
-	read     statement // returns a row for each key, with zeros if it has no record
+	read     statement // returns a row for each key, with the version 0 if it has no record
 	share    statement // locks one of the rows without getting in the way of updates, and returns it
 	insert   statement // writes the rows that do not exist
 	claim    statement // like insert, but only for use outside a transaction
@@ -70,7 +71,7 @@ func newStatements(records string) statements {
 	}
 	const fromNow = `expire_time + ` + nowMillis
 	return statements{
-		read: build(key, `SELECT `+list(record, "coalesce(r.{name}, '0')", ", ")+`, coalesce(r.version, 0), i.n, `+
+		read: build(key, `SELECT `+recordColumns+`, steps, coalesce(r.version, 0), i.n, `+
 			nowMillis+`, pg_is_in_recovery(), current_setting('synchronous_standby_names') <> '',
 			(SELECT pg_relation_size('`+records+`')) FROM {input} LEFT JOIN LATERAL
 			(SELECT `+recordColumns+`, steps, xmin::text::bigint AS version`+find+` LIMIT 1) r ON true`),
@@ -88,7 +89,7 @@ func newStatements(records string) statements {
 	}
 }
 
-// validClaim is the condition that markCorrupt accepts a claim. It is stricter about leases, which is harmless.
+// validClaim is the condition that sqlstore.Row accepts a claim. It is stricter about leases, which is harmless.
 var validClaim = `least(r.lease_ms, r.horizon_ms) > 0 AND least(r.attempts, r.runs, r.fence) >= 0
 	AND greatest(r.attempts, r.runs, r.lease_ms) < 2147483647
 	AND r.horizon_ms <= ` + strconv.FormatInt(store.MaxDuration.Milliseconds(), 10)
@@ -96,14 +97,15 @@ var validClaim = `least(r.lease_ms, r.horizon_ms) > 0 AND least(r.attempts, r.ru
 // read fills in the rows from the table. It takes no locks, and fails on a standby, whose rows may be old.
 func (t *table) read(ctx context.Context, q sqlrows.Querier, rows []*row) error {
 	var got row
+	var values sqlstore.Row
 	var n int
 	var size uint64
 	var isStandby, hasStandby bool
-	targets := append(recordTargets(&got.Record), &got.Steps, &got.version, &n, &got.now, &isStandby, &hasStandby, &size)
+	targets := sqlrows.Targets(values[:], &got.version, &n, &got.now, &isStandby, &hasStandby, &size)
 	err := t.query(ctx, q, &t.statements.read, rows, targets, func() {
-		markCorrupt(&got.Record)
-		if got.version == 0 {
-			got.Record = rule.Record{}
+		got.Record = rule.Record{}
+		if got.version != 0 {
+			got.Record = values.Record()
 		}
 		got.key = rows[n-1].key
 		got.needsStandby = hasStandby && !got.Absent(got.now) && (got.Status == rule.Consumed || got.Status == rule.Dead)
@@ -168,7 +170,7 @@ func (t *table) save(ctx context.Context, q sqlrows.Querier, s *statement, rows 
 	}
 	var k store.Key
 	var lease int64
-	return t.query(ctx, q, s, rows, append(keyTargets(&k), &lease), func() {
+	return t.query(ctx, q, s, rows, append(sqlstore.KeyTargets(&k), &lease), func() {
 		if r := byKey[k]; r != nil {
 			r.written = true
 			r.hasLease = lease > 0
@@ -203,7 +205,8 @@ func (t *table) arguments(rows []*row, n int) []any {
 		if r.version == 0 {
 			expires -= r.now
 		}
-		values[i] = append(keyArgs(r.key), r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.AttemptRetention,
+		values[i] = append(sqlstore.AppendKeys(nil, r.key),
+			r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.AttemptRetention,
 			r.Retention, r.FencingToken, expires, int64(r.Fingerprint), []byte(r.Steps), t.lockID(r.key), r.version)
 	}
 	if len(rows) == 1 {

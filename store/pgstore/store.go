@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 // Options are the settings of a [Store]. The zero value uses the defaults.
@@ -28,6 +29,7 @@ type Store struct {
 	pool    *pool
 	table   *table
 	updater *updater
+	records sqlstore.Records
 }
 
 // New returns a Store that uses db, which can be your service's own pool. New does no I/O and reports all mistakes at
@@ -41,7 +43,9 @@ func New(db *sql.DB, o Options) (*Store, error) {
 		return nil, fmt.Errorf("pgstore: %w", err)
 	}
 	p := &pool{db: db}
-	return &Store{pool: p, table: t, updater: newUpdater(p, t)}, nil
+	s := &Store{pool: p, table: t, updater: newUpdater(p, t)}
+	s.records = sqlstore.Records{Driver: "pgstore", Read: s.read, Update: s.update}
+	return s, nil
 }
 
 // Schema returns the statements that create the tables and the index.
@@ -123,8 +127,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 
 // update lets decide edit the record of k atomically, and returns its error. It may call decide several times, and
 // also after it has returned an error of its own.
-func (s *Store) update(ctx context.Context, op string, k store.Key,
-	decide func(r *rule.Record, now int64) (changed bool, err error)) error {
+func (s *Store) update(ctx context.Context, op string, k store.Key, decide sqlstore.Decide) error {
 	var answer error
 	c := change{key: k.Bounded(), decide: func(r *rule.Record, now int64) (changed bool) {
 		changed, answer = decide(r, now)
@@ -136,8 +139,8 @@ func (s *Store) update(ctx context.Context, op string, k store.Key,
 	return answer
 }
 
-// read returns a row for each key. It waits until a synchronous standby has the done records among them.
-func (s *Store) read(ctx context.Context, bounded []store.Key) ([]*row, error) {
+// read returns the record of each key. It waits until a synchronous standby has the done records among them.
+func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sqlstore.Snapshot, error) {
 	rows := make([]*row, len(bounded))
 	for i, k := range bounded {
 		rows[i] = &row{key: k}
@@ -150,8 +153,12 @@ func (s *Store) read(ctx context.Context, bounded []store.Key) ([]*row, error) {
 			return s.table.awaitStandby(ctx, conn, part)
 		})
 		if err != nil {
-			return nil, err
+			return nil, readError(op, err)
 		}
 	}
-	return rows, nil
+	found := make([]sqlstore.Snapshot, len(rows))
+	for i, r := range rows {
+		found[i] = sqlstore.Snapshot{Record: r.Record, Now: r.now}
+	}
+	return found, nil
 }

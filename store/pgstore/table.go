@@ -9,11 +9,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
 const (
-	keyColumns    = `application, topic, tag, id`
-	recordColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, fingerprint`
+	keyColumns    = sqlstore.KeyColumns
+	recordColumns = sqlstore.RecordColumns
 
 	// nowMillis is the server's time in milliseconds since 1970. The function now() would stand still in a transaction.
 	nowMillis = `(date_part('epoch', clock_timestamp()) * 1000::float8)::bigint`
@@ -61,7 +62,7 @@ func (t *table) createStatements() []string {
   PRIMARY KEY (` + keyColumns + `)
 )`,
 		`CREATE INDEX IF NOT EXISTS "` + t.name + `_unfinished" ON ` + t.records + ` (` + keyColumns + `)
-  WHERE status <> 'CONSUMED'`,
+  WHERE ` + sqlstore.Unfinished,
 		`CREATE TABLE IF NOT EXISTS ` + t.notes + ` (
   board bytea NOT NULL,
   name bytea NOT NULL,

@@ -34,7 +34,7 @@ func (v *Row) Record() rule.Record {
 		to   *int64
 		most int64
 	}{
-		{&r.Attempts, math.MaxInt32}, {&r.Runs, math.MaxInt32},
+		{&r.Attempts, maxCount}, {&r.Runs, maxCount},
 		{&r.Lease, maxDuration}, {&r.AttemptRetention, maxDuration}, {&r.Retention, maxDuration},
 		{&r.FencingToken, math.MaxInt64}, {&r.Expires, math.MaxInt64},
 	} {
@@ -55,5 +55,8 @@ func (v *Row) Record() rule.Record {
 	}
 	return r
 }
+
+// maxCount leaves room to count one more attempt or run in 32 bits.
+const maxCount = math.MaxInt32 - 1
 
 var maxDuration = store.MaxDuration.Milliseconds()
