@@ -98,7 +98,7 @@ var remedies = map[string]string{
 	"25006": "connect to the primary, with default_transaction_read_only off",
 	"26000": poolerRemedy,
 	"42P05": poolerRemedy,
-	"42P01": "create the tables with Migrate or dedupctl migrate, and check the search_path",
+	"42P01": "create the tables with Migrate, and check the search_path",
 	"42501": "the account needs USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on the store's tables",
 	"53200": "if shared memory is short, raise max_locks_per_transaction or use smaller batches",
 	"53300": "lower SetMaxOpenConns, or raise max_connections",

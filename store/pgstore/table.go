@@ -3,10 +3,10 @@ package pgstore
 import (
 	"encoding/binary"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync/atomic"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
@@ -30,6 +30,13 @@ var columns = []column{
 	{"expire_time", "bigint"}, {"fingerprint", "bigint"}, {"steps", "bytea"},
 }
 
+// noteColumns lists the columns of the table of metadata, beginning with noteKey.
+var noteColumns = []column{
+	{"board", "bytea"}, {"name", "bytea"}, {"text", "bytea"}, {"post_time", "bigint"}, {"expire_time", "bigint"},
+}
+
+const noteKey = `board, name`
+
 // table has the names of the store's tables, and the statements that read and write records.
 type table struct {
 	schema, name   string // without quotes; schema may be empty
@@ -39,14 +46,10 @@ type table struct {
 	sizeClass      atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
 }
 
-// tablePattern leaves room for the suffix of the index, because PostgreSQL cuts names after 63 bytes.
-var tablePattern = regexp.MustCompile(`^(?:([\w-]{1,63})\.)?([\w-]{1,52})$`)
-
 func newTable(name string) (*table, error) {
-	parts := tablePattern.FindStringSubmatch(name)
+	parts := settings.PostgresTable.FindStringSubmatch(name)
 	if parts == nil {
-		return nil, fmt.Errorf("Options.Table is %q, want name or schema.name, of letters, digits, _ and -,"+
-			" with at most 52 characters in the name", name)
+		return nil, fmt.Errorf("Options.Table is %q, want %s", name, settings.PostgresTableForm)
 	}
 	quoted := `"` + strings.Replace(name, ".", `"."`, 1)
 	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, notes: quoted + `_notes"`}
@@ -63,13 +66,8 @@ func (t *table) createStatements() []string {
 )`,
 		`CREATE INDEX IF NOT EXISTS "` + t.name + `_unfinished" ON ` + t.records + ` (` + keyColumns + `)
   WHERE ` + sqlstore.Unfinished,
-		`CREATE TABLE IF NOT EXISTS ` + t.notes + ` (
-  board bytea NOT NULL,
-  name bytea NOT NULL,
-  text bytea NOT NULL,
-  post_time bigint NOT NULL,
-  expire_time bigint NOT NULL,
-  PRIMARY KEY (board, name)
+		`CREATE TABLE IF NOT EXISTS ` + t.notes + " (\n" + list(noteColumns, "  {name} {kind} NOT NULL", ",\n") + `,
+  PRIMARY KEY (` + noteKey + `)
 )`,
 	}
 }

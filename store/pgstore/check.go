@@ -1,0 +1,115 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+)
+
+var _ store.Checker = (*Store)(nil)
+
+// oldestVersion is the first PostgreSQL that can read a range of pages, which Sweep relies on.
+const oldestVersion = 14
+
+// Check tests the connection, the server, the tables and the account's rights, and writes and removes a test record. It
+// returns nil, one or more [*store.Problem] joined, or the error that stopped it.
+//
+// The account needs USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on both tables. To recognize PgBouncer
+// reliably, Check needs two free connections for a moment.
+func (s *Store) Check(ctx context.Context) error {
+	err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		if err := s.checkConnection(ctx, conn); err != nil {
+			return err
+		}
+		tables, err := s.table.inspect(ctx, conn)
+		if err != nil {
+			return err
+		}
+		return checkTables(tables)
+	})
+	if err != nil {
+		return problemOrError("check", err)
+	}
+	return s.checkTestRecord(ctx)
+}
+
+// checkConnection returns a problem if the store cannot write through conn, whatever its tables are like.
+func (s *Store) checkConnection(ctx context.Context, conn *sql.Conn) error {
+	if err := checkPgBouncer(ctx, s.pool.db, conn); err != nil {
+		return err
+	}
+	var version int
+	var standby, readOnly bool
+	err := conn.QueryRowContext(ctx, `SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(),
+		current_setting('transaction_read_only')::bool`).Scan(&version, &standby, &readOnly)
+	switch {
+	case err != nil:
+		return err
+	case version < oldestVersion:
+		return newProblem("server", fmt.Sprintf("it is PostgreSQL %d", version),
+			fmt.Sprintf("upgrade it to %d or later", oldestVersion))
+	case standby:
+		discard(conn) // The next connection may lead to the primary.
+		return newProblem("server", "it is a standby, which takes no writes",
+			"connect to the primary; if the DSN lists several hosts, add target_session_attrs=read-write")
+	case readOnly:
+		return newProblem("default_transaction_read_only", "it is on, so no record can be written",
+			"turn it off in the DSN, or for this account or database")
+	}
+	return nil
+}
+
+// checkTestRecord finds causes that the catalog does not show, such as a trigger that drops rows.
+func (s *Store) checkTestRecord(ctx context.Context) error {
+	one := single.Of(s)
+	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
+	for _, want := range []store.State{store.Claimed, store.Done} {
+		c := store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Minute}
+		got, err := one.Claim(ctx, c)
+		if err != nil {
+			return err
+		}
+		if got.State != want {
+			return newProblem("table "+s.table.records, fmt.Sprintf("a test record is %v, want %v", got.State, want),
+				"remove the table's triggers, and send all statements to the primary")
+		}
+		if _, err := one.Complete(ctx, k, c.Owner, time.Minute); err != nil {
+			return err
+		}
+	}
+	return s.Forget(ctx, k)
+}
+
+// checkTables returns all problems of the tables, joined.
+func checkTables(tables []tableInfo) error {
+	statements, err := plan(tables)
+	if err != nil {
+		return err
+	}
+	var problems []error
+	for _, t := range tables {
+		if len(t.pending()) > 0 {
+			return t.problem(t.describeMissing(), "call Migrate, or run: "+oneLine(statements))
+		}
+		problems = append(problems, t.checkAccess())
+	}
+	return errors.Join(problems...)
+}
+
+func newProblem(field, text, remedy string) error {
+	return &store.Problem{Driver: "pgstore", Field: field, Text: text, Remedy: remedy}
+}
+
+// problemOrError is like storeError, but returns problems unchanged.
+func problemOrError(op string, err error) error {
+	if neterr.As[*store.Problem](err) {
+		return err
+	}
+	return storeError(op, err)
+}
