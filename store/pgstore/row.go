@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -21,10 +22,57 @@ type row struct {
 	hasLease bool // the written row has been claimed at some time
 }
 
+// inputs lists the values of a row that statements can take as arguments.
+var inputs = slices.Concat(columns,
+	[]column{{"lifetime", "bigint"}, {"lock", "bigint"}, {"version", "bigint"}, {"n", "integer"}})
+
+// input returns one of the inputs for r, which has the index n among the rows of its statement.
+func (t *table) input(name string, r *row, n int) any {
+	switch name {
+	case "application":
+		return []byte(r.key.Application)
+	case "topic":
+		return []byte(r.key.Topic)
+	case "tag":
+		return []byte(r.key.Tag)
+	case "id":
+		return []byte(r.key.ID)
+	case "status":
+		return r.Status
+	case "owner":
+		return r.Owner[:]
+	case "attempts":
+		return r.Attempts
+	case "runs":
+		return r.Runs
+	case "lease_ms":
+		return r.Lease
+	case "horizon_ms":
+		return r.AttemptRetention
+	case "keep_ms":
+		return r.Retention
+	case "fence":
+		return r.FencingToken
+	case "expire_time":
+		return r.Expires
+	case "fingerprint":
+		return int64(r.Fingerprint)
+	case "steps":
+		return []byte(r.Steps)
+	case "lifetime":
+		return r.Expires - r.now
+	case "lock":
+		return t.lockID(r.key)
+	case "version":
+		return r.version
+	}
+	return int64(n)
+}
+
 // arrayOf returns an array in PostgreSQL's text format, which every driver can send. The elements are []byte, int64,
 // or strings of letters.
 func arrayOf(elements []any) string {
-	text := append(make([]byte, 0, 1024), '{')
+	text := append(make([]byte, 0, 48*len(elements)+2), '{')
 	for i, element := range elements {
 		if i > 0 {
 			text = append(text, ',')

@@ -2,8 +2,8 @@ package pgstore
 
 import (
 	"context"
+	"database/sql"
 	"math/bits"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,71 +21,78 @@ const maxRows = 256
 // statement is SQL that takes its arguments as the rows of a relation i.
 type statement struct {
 	one, many string // the text for one row, and for an array in each argument
-	arguments int    // how many it takes; see [table.arguments]
-	searches  bool   // the planner chooses how the statement finds its rows
+	arguments []column
+	searches  bool // the planner chooses how the statement finds its rows
 }
 
 // statements are all statements on records by key. Those that write skip the keys that another transaction has locked,
 // and return the keys that they have written.
 type statements struct {
-	read     statement // returns a row for each key, with the version 0 if it has no record
+	read     statement // returns a row for each key, with NULLs if it has no record
 	share    statement // locks one of the rows without getting in the way of updates, and returns it
 	insert   statement // writes the rows that do not exist
-	claim    statement // like insert, but only for use outside a transaction
-	complete statement // like claim, and also completes the rows that the same owner has claimed
+	claim    statement // inserts first claims; only for use outside a transaction
+	complete statement // completes absent keys and the owners' claims; only for use outside a transaction
 	update   statement // writes the rows whose version is unchanged
 	remove   statement // deletes the rows whose version is unchanged
 }
 
+const (
+	sameKey   = `(r.application, r.topic, r.tag, r.id) = (i.application, i.topic, i.tag, i.id)`
+	tryLock   = `pg_try_advisory_xact_lock(i.lock)`
+	returning = ` RETURNING r.application, r.topic, r.tag, r.id, r.lease_ms`
+
+	// waitBriefly keeps a session that takes no advisory locks, such as an operator's, from blocking a whole batch. The
+	// setting ends with the transaction.
+	waitBriefly = ` AND set_config('lock_timeout', '100', true) IS NOT NULL`
+)
+
 func newStatements(records string) statements {
-	const (
-		sameKey   = `(r.application, r.topic, r.tag, r.id) = (i.application, i.topic, i.tag, i.id)`
-		tryLock   = `pg_try_advisory_xact_lock(i.lock)`
-		returning = ` RETURNING r.application, r.topic, r.tag, r.id, r.lease_ms`
-		// Sessions that take no advisory locks, such as an operator's, must not block a whole batch for long. The
-		// setting ends with the transaction.
-		briefly = ` AND set_config('lock_timeout', '100', true) IS NOT NULL`
-	)
 	find := ` FROM ` + records + ` r WHERE ` + sameKey
 	unchanged := func(lock string) string {
 		return `CASE WHEN ` + tryLock + ` THEN EXISTS (SELECT` + find +
 			` AND r.xmin::text::bigint = i.version FOR ` + lock + ` SKIP LOCKED) END`
 	}
 	// Every write but the DELETE is an INSERT, because ON CONFLICT uses the primary key whatever the statistics say.
-	upsert := func(expiry, condition, action string) string {
-		names := list(columns, "{name}", ", ")
-		return `INSERT INTO ` + records + ` AS r (` + names + `) SELECT ` + strings.Replace(names, "expire_time", expiry, 1) +
-			` FROM {input} WHERE ` + condition + ` ON CONFLICT (` + keyColumns + `) DO ` + action + returning
+	upsert := func(values, condition, action string) statement {
+		return newStatement(`INSERT INTO ` + records + ` AS r (` + list(columns, "{name}", ", ") + `)
+			SELECT i.application, i.topic, i.tag, i.id, ` + values + ` FROM {input} WHERE ` + condition + `
+			ON CONFLICT (` + keyColumns + `) DO ` + action + returning)
 	}
-	key, record := columns[:4], columns[4:]
-	fresh := slices.Concat(columns, []column{{"lock", "bigint"}})
-	versioned := slices.Concat(fresh, []column{{"version", "bigint"}})
-	build := func(arguments []column, text string) statement {
-		one := `(SELECT ` + list(arguments, "${n}::{kind} AS {name}", ", ") + `, 1 AS n) i`
-		many := `unnest(` + list(arguments, "${n}::{kind}[]", ", ") + `) WITH ORDINALITY i (` +
-			list(arguments, "{name}", ", ") + `, n)`
-		return statement{
-			one: strings.Replace(text, "{input}", one, 1), many: strings.Replace(text, "{input}", many, 1),
-			arguments: len(arguments), searches: strings.Contains(text, find),
-		}
-	}
-	const fromNow = `expire_time + ` + nowMillis
+	record := columns[4:]
+	all := list(record, "i.{name}", ", ")
 	return statements{
-		read: build(key, `SELECT `+recordColumns+`, steps, coalesce(r.version, 0), i.n, `+
-			nowMillis+`, pg_is_in_recovery(), current_setting('synchronous_standby_names') <> '',
-			(SELECT pg_relation_size('`+records+`')) FROM {input} LEFT JOIN LATERAL
-			(SELECT `+recordColumns+`, steps, xmin::text::bigint AS version`+find+` LIMIT 1) r ON true`),
-		share:  build(key, `SELECT true FROM {input}, LATERAL (SELECT`+find+` FOR KEY SHARE SKIP LOCKED) r LIMIT 1`),
-		insert: build(fresh, upsert(fromNow, tryLock, `NOTHING`)),
-		claim:  build(fresh, upsert(fromNow, tryLock+briefly, `NOTHING`)),
-		complete: build(fresh, upsert(fromNow, tryLock+briefly, `UPDATE SET status = excluded.status,
-			keep_ms = excluded.keep_ms, expire_time = excluded.expire_time, fingerprint = excluded.fingerprint, steps = ''
+		read: newStatement(`SELECT r.*, i.n, ` + nowMillis + `, pg_is_in_recovery(),
+			current_setting('synchronous_standby_names') <> '', (SELECT pg_relation_size('` + records + `'))
+			FROM {input} LEFT JOIN LATERAL (SELECT ` + recordColumns + `, steps, xmin::text::bigint` + find + ` LIMIT 1) r
+			ON true`),
+		share:  newStatement(`SELECT true FROM {input}, LATERAL (SELECT` + find + ` FOR KEY SHARE SKIP LOCKED) r LIMIT 1`),
+		insert: upsert(strings.Replace(all, "i.expire_time", "i.lifetime + "+nowMillis, 1), tryLock, `NOTHING`),
+		// These two run for every message. They have constants where they can, because each argument costs time.
+		claim: upsert(`'CONSUMING', i.owner, 1, 0, i.lease_ms, i.horizon_ms, 0, 0,
+			i.lease_ms + i.horizon_ms + `+nowMillis+`, 0, ''`, tryLock+waitBriefly, `NOTHING`),
+		complete: upsert(`'CONSUMED', i.owner, 0, 0, 0, 0, i.keep_ms, 0, i.keep_ms + `+nowMillis+`, i.fingerprint, ''`,
+			tryLock+waitBriefly, `UPDATE SET status = excluded.status, keep_ms = excluded.keep_ms,
+			expire_time = excluded.expire_time, fingerprint = excluded.fingerprint, steps = ''
 			WHERE r.status = 'CONSUMING' AND r.owner = excluded.owner
-			AND r.expire_time > excluded.expire_time - excluded.keep_ms AND `+validClaim)),
-		update: build(versioned, upsert(`expire_time`, unchanged(`NO KEY UPDATE`),
-			`UPDATE SET `+list(record, "{name} = excluded.{name}", ", "))),
-		remove: build(versioned, `DELETE FROM `+records+` r USING {input} WHERE `+sameKey+` AND `+unchanged(`UPDATE`)+
-			returning),
+			AND r.expire_time > excluded.expire_time - excluded.keep_ms AND `+validClaim),
+		update: upsert(all, unchanged(`NO KEY UPDATE`), `UPDATE SET `+list(record, "{name} = excluded.{name}", ", ")),
+		remove: newStatement(`DELETE FROM ` + records + ` r USING {input} WHERE ` + sameKey + ` AND ` +
+			unchanged(`UPDATE`) + returning),
+	}
+}
+
+// newStatement replaces {input} in the text by the relation i, with those of the inputs that the text uses.
+func newStatement(text string) statement {
+	used := batcher.Filter(inputs, func(c column) bool { return strings.Contains(text, "i."+c.name) })
+	with := func(pattern string) string {
+		return strings.Replace(text, "{input}", `(SELECT `+list(used, pattern, ", ")+`) i`, 1)
+	}
+	return statement{
+		one:       with("${n}::{kind} AS {name}"),
+		many:      with("unnest(${n}::{kind}[]) AS {name}"), // In a FROM clause, unnest would copy each array first.
+		arguments: used,
+		searches:  strings.Contains(text, sameKey),
 	}
 }
 
@@ -98,18 +105,20 @@ var validClaim = `least(r.lease_ms, r.horizon_ms) > 0 AND least(r.attempts, r.ru
 func (t *table) read(ctx context.Context, q sqlrows.Querier, rows []*row) error {
 	var got row
 	var values sqlstore.Row
+	var version sql.NullInt64
 	var n int
 	var size uint64
 	var isStandby, hasStandby bool
-	targets := sqlrows.Targets(values[:], &got.version, &n, &got.now, &isStandby, &hasStandby, &size)
+	targets := sqlrows.Targets(values[:], &version, &n, &got.now, &isStandby, &hasStandby, &size)
 	err := t.query(ctx, q, &t.statements.read, rows, targets, func() {
 		got.Record = rule.Record{}
-		if got.version != 0 {
+		got.version = version.Int64
+		if version.Valid {
 			got.Record = values.Record()
 		}
-		got.key = rows[n-1].key
+		got.key = rows[n].key
 		got.needsStandby = hasStandby && !got.Absent(got.now) && (got.Status == rule.Consumed || got.Status == rule.Dead)
-		*rows[n-1] = got
+		*rows[n] = got
 		t.sizeClass.Store(int64(bits.Len64(size>>16) / 2))
 	})
 	if err == nil && isStandby {
@@ -196,29 +205,18 @@ func (t *table) query(ctx context.Context, q sqlrows.Querier, s *statement, rows
 	return sqlrows.ForEach(ctx, q, text, targets, visit, t.arguments(rows, s.arguments)...)
 }
 
-// arguments returns the first n of these values: the columns, the lock ID and the version. For several rows, each is an
-// array. The expiry of a new row counts from now, because the caller may not know the server's time.
-func (t *table) arguments(rows []*row, n int) []any {
-	values := make([][]any, len(rows))
-	for i, r := range rows {
-		expires := r.Expires
-		if r.version == 0 {
-			expires -= r.now
+// arguments returns a value for each input, or an array if there are several rows.
+func (t *table) arguments(rows []*row, used []column) []any {
+	args := make([]any, len(used))
+	values := make([]any, len(rows))
+	for i, input := range used {
+		for n, r := range rows {
+			values[n] = t.input(input.name, r, n)
 		}
-		values[i] = append(sqlstore.AppendKeys(nil, r.key),
-			r.Status, r.Owner[:], r.Attempts, r.Runs, r.Lease, r.AttemptRetention,
-			r.Retention, r.FencingToken, expires, int64(r.Fingerprint), []byte(r.Steps), t.lockID(r.key), r.version)
-	}
-	if len(rows) == 1 {
-		return values[0][:n]
-	}
-	arrays := make([]any, n)
-	elements := make([]any, len(rows))
-	for a := range arrays {
-		for i := range rows {
-			elements[i] = values[i][a]
+		args[i] = values[0]
+		if len(rows) > 1 {
+			args[i] = arrayOf(values)
 		}
-		arrays[a] = arrayOf(elements)
 	}
-	return arrays
+	return args
 }
