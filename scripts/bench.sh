@@ -8,6 +8,7 @@
 # else those of scripts/services.sh.
 #
 #   far-redis far-mariadb        default settings, with the store 1 ms away
+#   far-postgres inbox-postgres  the same on PostgreSQL, also in batches; its inbox against one by hand
 #   orderly                      the orderly listener, with Redis 1 ms away
 #   latency cpu                  the added latency and CPU time at a fixed rate
 #   peak-redis peak-mariadb      a local store and a handler that does nothing
@@ -22,6 +23,8 @@
 #   batch-tx                     one transaction for a batch, against one for each message
 #   compact                      whole consumers with 5 million compact records
 #   mariadb mysql                an empty table and one of 3 million rows, with a buffer pool of 32 MB
+#   postgres                     an empty table and one of 2 million rows, with 32 MB of shared buffers
+#   steady-postgres              16 minutes in which those 2 million rows are written, and replaced three times
 #   redis redis8 valkey          an empty store and one of 5 million records, plain and compact
 #   steady-mysql steady-redis    ten minutes with a retention of one minute
 #   steady                       those two at the same time
@@ -37,8 +40,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
-[ "$*" != full ] || set -- mariadb mysql redis redis8 valkey steady
-[ $# != 0 ] || set -- far-redis far-mariadb orderly latency cpu peak-redis peak-mariadb kafka
+[ "$*" != full ] || set -- mariadb mysql postgres steady-postgres redis redis8 valkey steady
+[ $# != 0 ] || set -- far-redis far-mariadb far-postgres inbox-postgres orderly latency cpu peak-redis peak-mariadb kafka
 
 mysql='mysql-9.6' # an entry of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-3} percent=${DEDUP_BENCH_PERCENT:-100}
@@ -102,6 +105,18 @@ part_latency() { shared; consume $tables '-distance 1ms -work 1ms -rate 500'; }
 part_cpu() { shared; consume $tables '-callbacks 64 -work 1ms -rate 5000 -messages 30000 -contenders hand,ours,plain'; }
 part_peak-mariadb() { shared; consume $tables '-callbacks 64 -store mysql -messages 80000'; }
 
+part_far-postgres() {
+  shared
+  start PostgreSQL postgres
+  consume $tables "-store postgres -postgres $address -distance 1ms" '-work 5ms' '-batch 32 -messages 150000'
+}
+
+part_inbox-postgres() {
+  shared
+  start PostgreSQL postgres
+  consume $tables "-store postgres -postgres $address -tx -messages 40000" '-distance 1ms' ''
+}
+
 part_peak-redis() {
   shared
   consume $tables '-callbacks 64' '-callbacks 1 -messages 60000' '-messages 200000' '-batch 32 -messages 400000'
@@ -160,7 +175,7 @@ part_compact() {
 # start NAME SERVER OPTION... starts a server for this part alone, and sets address and servers.
 start() {
   local started
-  scripts/services.sh fetch
+  [ "$2" = postgres ] || scripts/services.sh fetch # PostgreSQL is fetched when it starts.
   started=$(scripts/services.sh alone "${@:2}")
   address=${started% *} servers="$1 ${started#* }"
 }
@@ -248,6 +263,28 @@ part_mariadb() {
   local layered='-tx -dup 90 -contenders layered-full'
   full_sql full-mariadb MariaDB mariadb -redis "$address" -load "$layered" -load "$layered -batch 32"
   scale
+}
+
+# Each load gets a new table, because its runs use up the expired records.
+part_postgres() {
+  local keys batch
+  for keys in rising uuid; do
+    for batch in 1 32; do
+      clean_up
+      start PostgreSQL postgres -c shared_buffers=1GB -c fsync=off
+      full_store full-postgres -store postgres -postgres "$address" -contenders ours,ours-full -keys "$keys" \
+        -batch "$batch" -prefill $((20000 * percent)) -time $((30 * percent))ms \
+        -after-prefill 'scripts/services.sh alone postgres -c shared_buffers=32MB && sync'
+    done
+  done
+  publish full-postgres $tables <"$work/full-postgres"
+}
+
+part_steady-postgres() {
+  start PostgreSQL postgres -c shared_buffers=32MB
+  "$work/dedupbench" steady -store postgres -postgres "$address" -callbacks 20 -batch 32 -dup 5 -rate 8800 \
+    -retention $((2400 * percent))ms -time $((9600 * percent))ms | tee "$work/rows" >&2
+  publish "$part" $tables <"$work/rows"
 }
 
 part_mysql() { DEDUP_SERVICES_ENTRY=$mysql full_sql full-mysql MySQL mysql; }

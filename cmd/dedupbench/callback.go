@@ -31,6 +31,9 @@ func newCallback(
 	case s.Candidate == handName && s.Store == inMySQL:
 		java, err := newJavaSQL(ctx, s, calls)
 		return each(java.deduplicate(s.Group, rows.withInsert(handle))), nil, err
+	case s.Candidate == handName && s.Store == inPostgres:
+		handle, err = newOnConflict(ctx, s, calls, rows, handle)
+		return each(handle), nil, err
 	case s.Candidate == handName:
 		client := closeAfter(ctx, redis.NewClient(redisOptions(s, calls)))
 		return each(setNX(client, s.Prefix, time.Minute, handle)), nil, nil

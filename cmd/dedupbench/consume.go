@@ -133,7 +133,7 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) (f me
 	} else {
 		defer b.servers.removeRecords(s)
 	}
-	redis, mysql := b.servers.cpu(ctx)
+	redis, database := b.servers.cpu(ctx)
 	began := time.Now()
 	r, cpu, err := c.start(ctx, append(s.env(), "TMPDIR="+b.temp))
 	took := time.Since(began)
@@ -145,9 +145,9 @@ func (b *bench) runOnce(ctx context.Context, c *candidate, full fullBench) (f me
 	}
 	messages := cmp.Or(r.Messages, s.Messages-r.Warmup)
 	f = r.measurements(float64(messages), took, cpu)
-	redisAfter, mysqlAfter := b.servers.cpu(ctx)
+	redisAfter, databaseAfter := b.servers.cpu(ctx)
 	f[redisCPU] = (redisAfter - redis) * 1e6 / float64(messages+r.Warmup)
-	f[mysqlCPU] = (mysqlAfter - mysql) * 1e6 / float64(messages+r.Warmup)
+	f[databaseCPU] = (databaseAfter - database) * 1e6 / float64(messages+r.Warmup)
 	if r.Deferred > 0 {
 		fmt.Fprintf(b.log, "  %d messages were redelivered because their key was running\n", r.Deferred)
 	}

@@ -11,15 +11,19 @@ import (
 
 // counters reads the running totals of this process and of the servers. Those of a server include its other clients.
 func (v servers) counters(ctx context.Context) (f measurements) {
-	redis, mysql := v.cpu(ctx)
+	redis, database := v.cpu(ctx)
 	f[cpuTime] = micros(processCPU())
 	f[redisCPU] = redis * 1e6
-	f[mysqlCPU] = mysql * 1e6
+	f[databaseCPU] = database * 1e6
+	if v.postgres != nil {
+		f[logBytes] = v.postgresValue(ctx, "SELECT pg_current_wal_lsn() - '0/0'")
+		f[deadlocks] = v.postgresValue(ctx, "SELECT sum(deadlocks) FROM pg_stat_database")
+	}
 	if v.mysql == nil {
 		return f
 	}
 	f[pages] = v.sum(ctx, "SHOW GLOBAL STATUS WHERE variable_name IN ('Innodb_pages_read', 'Innodb_pages_written')")
-	f[binlogBytes] = v.sum(ctx, "SHOW BINARY LOGS")
+	f[logBytes] = v.sum(ctx, "SHOW BINARY LOGS")
 	f[lockWaits] = v.sum(ctx, "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'")
 	f[deadlocks] = v.sum(ctx, selectMetric, "lock_deadlocks")
 	return f
@@ -80,8 +84,11 @@ func (v servers) flush(ctx context.Context, t *traffic) error {
 	return errors.Join(err, unlockErr)
 }
 
-// size returns the bytes of the MySQL table of s, with its reserved pages, or else all the memory that Redis uses.
+// size returns the bytes of the table of s, with indexes and free pages, or else all the memory that Redis uses.
 func (v servers) size(ctx context.Context, s workload) float64 {
+	if v.postgres != nil {
+		return v.postgresValue(ctx, "SELECT pg_total_relation_size($1::regclass)", s.Table)
+	}
 	if v.mysql == nil {
 		return number(v.redis.InfoMap(ctx, "memory").Item("Memory", "used_memory"))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/delayproxy"
 )
 
-// addDistance replaces the addresses of Redis and MySQL with those of proxies that delay each round trip, until ctx
+// addDistance replaces the addresses of the stores with those of proxies that delay each round trip, until ctx
 // ends. The proxies run in this process, so their CPU time does not count as a consumer's.
 func (s *workload) addDistance(ctx context.Context, distance time.Duration) (err error) {
 	if distance == 0 {
@@ -19,6 +19,15 @@ func (s *workload) addDistance(ctx context.Context, distance time.Duration) (err
 		if s.Redis, err = delayproxy.Start(ctx, s.Redis, distance); err != nil {
 			return err
 		}
+	}
+	if s.Store == inPostgres {
+		u, err := s.postgresURL()
+		if err != nil {
+			return err
+		}
+		u.Host, err = delayproxy.Start(ctx, u.Host, distance)
+		s.Postgres = u.String()
+		return err
 	}
 	if s.Store != inMySQL {
 		return nil

@@ -29,10 +29,11 @@ type settings struct {
 }
 
 const (
-	inRedis  = "redis"
-	inMySQL  = "mysql"
-	inSQLite = "sqlite"
-	inMemory = "memory"
+	inRedis    = "redis"
+	inMySQL    = "mysql"
+	inPostgres = "postgres"
+	inSQLite   = "sqlite"
+	inMemory   = "memory"
 
 	plainName       = "plain"
 	handName        = "hand"
@@ -73,18 +74,20 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 	f := flag.NewFlagSet("dedupbench "+command, flag.ContinueOnError)
 	f.SetOutput(log)
 	f.Usage = func() { help(f) }
-	f.StringVar(&s.Store, "store", inRedis, "`where` to keep records: redis, mysql, sqlite or memory")
+	f.StringVar(&s.Store, "store", inRedis, "`where` to keep records: redis, mysql, postgres, sqlite or memory")
 	f.StringVar(&s.Redis, "redis", os.Getenv("DEDUP_TEST_REDIS"), "`host:port` of Redis")
 	f.StringVar(&s.MySQL, "mysql", "", "`host:port` of MySQL or MariaDB, for root without password and the database "+
 		"dedup, or user:password@tcp(host:port)/database (default: DEDUP_TEST_MARIADB)")
+	f.StringVar(&s.Postgres, "postgres", "", "`host:port` of PostgreSQL, for postgres without password and the "+
+		"database dedup, or postgres://user:password@host:port/database (default: DEDUP_TEST_POSTGRES)")
 	f.IntVar(&s.Batch, "batch", 1, "`number` of messages in a callback at most")
 	f.IntVar(&s.Callbacks, "callbacks", s.Callbacks, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates")
 	f.BoolVar(&s.Transact, "tx", false,
-		"the handler adds a row to a table of MySQL; ours does it in the transaction of the record")
+		"the handler adds a row to a table; ours, and hand on postgres, do it in the transaction of the record")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
 	f.StringVar(&own, "contenders", "",
-		"`names` of the consumers to run; the first is the baseline: plain, hand (needs redis or mysql), ours, or a "+
+		"`names` of the consumers to run; the first is the baseline: plain, hand (needs a server), ours, or a "+
 			"variant of ours: compact (records in redis), layered (Redis in front of mysql), shared-pool (the service's "+
 			"mysql pool), batch-tx (one transaction for a batch) or intercepted (with an interceptor); "+
 			"a name with -full behind it has a prefilled store")
@@ -102,6 +105,7 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 		return s, err
 	}
 	s.MySQL = cmp.Or(s.MySQL, os.Getenv("DEDUP_TEST_MARIADB"))
+	s.Postgres = cmp.Or(s.Postgres, os.Getenv("DEDUP_TEST_POSTGRES"))
 	switch {
 	case own != "":
 	case command == steadyCommand:
@@ -123,7 +127,7 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 func (s *settings) brokerFlags(f *flag.FlagSet) {
 	f.StringVar(&s.NameServer, "namesrv", os.Getenv("DEDUP_TEST_NAMESRV"), "`host:port` of the name server")
 	f.DurationVar(&s.Work, "work", 0, "`time` that the handler takes for a message (it sleeps)")
-	f.DurationVar(&s.Distance, "distance", 0, "`time` that a proxy adds to each round trip to Redis and MySQL")
+	f.DurationVar(&s.Distance, "distance", 0, "`time` that a proxy adds to each round trip to the store")
 	f.IntVar(&s.Messages, "messages", 20_000, "`number` of messages in the topic; it grows if -time needs more")
 	f.DurationVar(&s.Time, "time", 3*time.Second, "shortest `time` of a run; 0: read -messages once")
 	f.BoolVar(&s.Orderly, "orderly", false, "consume each of the 8 queues in order")
@@ -179,6 +183,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 			all = append(all, fmt.Errorf(format, args...))
 		}
 	}
+	onServer := slices.Contains([]string{inRedis, inMySQL, inPostgres}, s.Store)
 	check(len(rest) == 0, "%q are not flags", rest)
 	if command == consumeCommand {
 		check(s.NameServer != "", "-namesrv is missing; set it or DEDUP_TEST_NAMESRV")
@@ -186,7 +191,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 		check(s.Messages >= 100, "-messages is %d, want 100 or more", s.Messages)
 		check(s.DuplicatePercent >= 0 && s.DuplicatePercent <= 90, "-dup is %d, want 0 to 90", s.DuplicatePercent)
 	} else {
-		check(s.Store == inRedis || s.Store == inMySQL, "-store is %q, but %s needs redis or mysql", s.Store, command)
+		check(onServer, "-store is %q, but %s needs redis, mysql or postgres", s.Store, command)
 		check(!s.has(interceptedName), "-contenders: intercepted needs the subcommand consume")
 		check(s.Keys == risingKeys || s.Keys == randomKeys, "-keys is %q, want rising or uuid", s.Keys)
 		check(s.Time > 0 && s.Prefill >= 0, "-time and -prefill are %v and %d, want more than 0", s.Time, s.Prefill)
@@ -197,11 +202,13 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	check(command != steadyCommand || (len(s.Candidates) == 1 && !s.has(handName)), "-contenders: want one of ours")
 	check(s.Store != inRedis || s.Redis != "", "-redis is missing; set it or DEDUP_TEST_REDIS")
 	check(s.Store != inMySQL || s.MySQL != "", "-mysql is missing; set it or DEDUP_TEST_MARIADB")
-	check(slices.Contains([]string{inRedis, inMySQL, inSQLite, inMemory}, s.Store),
-		"-store is %q, want redis, mysql, sqlite or memory", s.Store)
+	check(s.Store != inPostgres || s.Postgres != "", "-postgres is missing; set it or DEDUP_TEST_POSTGRES")
+	check(s.BinaryLog == "" || s.Store == inMySQL, "-binlog needs -store mysql")
+	check(onServer || s.Store == inSQLite || s.Store == inMemory,
+		"-store is %q, want redis, mysql, postgres, sqlite or memory", s.Store)
 	check(s.Distance >= 0, "-distance is %v, want 0 or more", s.Distance)
-	check(s.Distance == 0 || s.Store == inRedis || s.Store == inMySQL, "-distance needs -store redis or mysql")
-	check(!s.Transact || s.Store == inMySQL, "-tx needs -store mysql")
+	check(s.Distance == 0 || onServer, "-distance needs -store redis, mysql or postgres")
+	check(!s.Transact || s.Store == inMySQL || s.Store == inPostgres, "-tx needs -store mysql or postgres")
 	check(!s.has(batchTxName) || (s.Transact && s.Batch > 1), "-contenders: batch-tx needs -tx, and -batch above 1")
 	check(!s.has(layeredName) || (s.Store == inMySQL && s.Redis != ""),
 		"-contenders: layered needs -store mysql, and -redis")
@@ -217,8 +224,8 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 	for _, c := range s.Candidates {
 		check(c.Command != "" || slices.Contains(known, c.kind()), "-contenders: %q is unknown, want one of %s",
 			c.Name, strings.Join(known, ", "))
-		check(c.Command != "" || c.Name != handName || s.Store == inRedis || s.Store == inMySQL,
-			"-contenders: hand needs -store redis or mysql")
+		check(c.Command != "" || c.Name != handName || onServer,
+			"-contenders: hand needs -store redis, mysql or postgres")
 		check(!c.isFull() || (s.Prefill > 0 && c.kind() != plainName),
 			"-contenders: %s needs -prefill, and a consumer with records", c.Name)
 		check(!c.isFull() || command == fullCommand || s.Store == inRedis, // Only full runs the sweeper.

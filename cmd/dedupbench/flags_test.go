@@ -43,11 +43,16 @@ func TestEachStoreNeedsItsServerOnlyAndHandAServer(t *testing.T) {
 
 func TestNoPasswordIsPrinted(t *testing.T) {
 	t.Setenv("DEDUP_TEST_MARIADB", "root:secret@tcp(h:1)/dedup")
+	t.Setenv("DEDUP_TEST_POSTGRES", "postgres://u:secret@h:1/dedup")
 	var help strings.Builder
 	_, _ = parse(consumeCommand, []string{"-h"}, &help) // it only prints
 	_, err := openMySQL(t.Context(), workload{MySQL: "root:secret@tcp(h:1/dedup"}, new(roundTrips), 1)
 	if err == nil || help.Len() == 0 || strings.Contains(help.String()+err.Error(), "secret") {
 		t.Errorf("got %v and help\n%s\nwant an error, and both without the password", err, help.String())
+	}
+	_, err = openPostgres(t.Context(), workload{Postgres: "postgres://u:secret@h:port/dedup"}, new(roundTrips), 1)
+	if err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("got %v, want an error without the password", err)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // named returns the workload for a consumer, with a new table and key prefix. The prefix is as long as the default.
 func (s workload) named(c *candidate) workload {
-	id := rand.Text()[:5]
+	id := strings.ToLower(rand.Text()[:5]) // PostgreSQL would need quotes for upper case
 	s.Candidate = c.kind()
 	s.Group = orderGroup
 	s.Table = "dedupbench_" + id
@@ -157,7 +157,7 @@ func (f measurements) since(before measurements, keys, messages int, took time.D
 	for n := range f {
 		f[n] -= before[n]
 	}
-	for _, n := range []int{cpuTime, redisCPU, mysqlCPU, binlogBytes} {
+	for _, n := range []int{cpuTime, redisCPU, databaseCPU, logBytes} {
 		f[n] /= float64(max(1, messages))
 	}
 	f[rate] = float64(messages) / took.Seconds()
@@ -168,8 +168,11 @@ func (f measurements) since(before measurements, keys, messages int, took time.D
 // fullTable prints medians. Lock waits and deadlocks are rare, so it prints their sums over all runs.
 func fullTable(out io.Writer, loads []settings) {
 	shown := []int{rate, lowToHigh, cpuTime, redisCPU, recordBytes}
-	if loads[0].Store == inMySQL {
-		shown = []int{rate, lowToHigh, cpuTime, redisCPU, mysqlCPU, recordBytes, pages, removed, binlogBytes}
+	switch loads[0].Store {
+	case inPostgres:
+		shown = []int{rate, lowToHigh, cpuTime, databaseCPU, recordBytes, removed, logBytes}
+	case inMySQL:
+		shown = []int{rate, lowToHigh, cpuTime, redisCPU, databaseCPU, recordBytes, pages, removed, logBytes}
 		shown = append(shown, lockWaits, deadlocks)
 	}
 	pick := func(cells []string) (picked []string) {
@@ -178,7 +181,7 @@ func fullTable(out io.Writer, loads []settings) {
 		}
 		return picked
 	}
-	rows := [][]string{slices.Concat([]string{"load", "consumer", "× first", "× empty"}, pick(titles[:]))}
+	rows := [][]string{slices.Concat([]string{"load", "consumer", "× first", "× empty"}, pick(loads[0].columnTitles()))}
 	for _, s := range loads {
 		for _, c := range s.Candidates {
 			cells := c.row(s.ratesOf(s.Candidates[0].Name))

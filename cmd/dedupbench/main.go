@@ -4,7 +4,7 @@
 //	dedupbench consume -namesrv HOST:PORT -redis HOST:PORT -distance 1ms -work 5ms
 //
 // Three consumers read the same messages, one after the other: "plain" without deduplication,
-// "hand" with SETNX and SET or the SQL of the Java library, and "ours" with this library.
+// "hand" with SETNX and SET or INSERT and UPDATE, and "ours" with this library.
 // docs/dedupbench.md explains the table and how to measure a consumer of your own.
 // "dedupbench consume -h" lists the flags.
 //

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"os"
@@ -72,7 +73,10 @@ func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
 
 // sharedStores returns the address of the shared server for each kind of store.
 func sharedStores(t *testing.T) map[string]string {
-	return map[string]string{inRedis: testserver.Shared(t, "DEDUP_TEST_REDIS"), inMySQL: testserver.SharedSQL(t)}
+	return map[string]string{
+		inRedis: testserver.Shared(t, "DEDUP_TEST_REDIS"), inMySQL: testserver.SharedSQL(t),
+		inPostgres: testserver.Shared(t, "DEDUP_TEST_POSTGRES"),
+	}
 }
 
 func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
@@ -97,6 +101,7 @@ func TestEveryConsumerWaitsForADistantStore(t *testing.T) {
 	addresses := sharedStores(t)
 	for kind, flags := range map[string][]string{
 		inRedis: {"-contenders", "hand,intercepted", "-orderly", "-batch", "2"}, inMySQL: {"-contenders", "ours,shared-pool"},
+		inPostgres: {"-contenders", "hand,ours", "-tx"},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -158,6 +163,19 @@ func TestAFullTableLosesAsManyRecordsAsItGains(t *testing.T) {
 		if got, err := strconv.ParseFloat(cell, 64); err != nil || got < c.low || got > c.high {
 			t.Errorf("%s, %s: got %q, want %v to %v in\n%s", c.consumer, c.column, cell, c.low, c.high, &out)
 		}
+	}
+}
+
+func TestOnPostgreSQLTheCopiedRecordsAreSweptAndBothInboxesSkipDuplicates(t *testing.T) {
+	t.Parallel()
+	var out, log bytes.Buffer
+	code := run(t.Context(), []string{
+		"full", "-store", "postgres", "-postgres", testserver.Shared(t, "DEDUP_TEST_POSTGRES"), "-prefill", "2500",
+		"-time", "200ms", "-rate", "500", "-reps", "1", "-callbacks", "8", "-tx", "-dup", "20",
+	}, &out, &log)
+	full := tableRows(out.String(), "consumer")["ours-full"]
+	if code != 0 || number(full["bytes"]) < 100 || number(full["removed"]) < 1 || full["WAL"] == "–" {
+		t.Errorf("got exit code %d and\n%s%s\nwant 0, and the bytes, removed records and WAL of ours-full", code, &out, &log)
 	}
 }
 
@@ -224,7 +242,7 @@ func TestTheRecordsOfARunAreRemoved(t *testing.T) {
 	for kind, address := range sharedStores(t) {
 		t.Run(kind, func(t *testing.T) {
 			id := store.NewOwner().String()
-			s := workload{Store: kind, Redis: address, MySQL: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
+			s := workload{Store: kind, Redis: address, MySQL: address, Postgres: address, Prefix: "test:" + id, Table: "test_" + id, Callbacks: 1}
 			v, err := openServers(t.Context(), s, false)
 			if err != nil {
 				t.Fatal(err)
@@ -241,7 +259,7 @@ func TestTheRecordsOfARunAreRemoved(t *testing.T) {
 			if v.redis != nil && v.redis.Exists(t.Context(), s.Prefix+"key").Val() != 0 {
 				t.Error("the key is still there")
 			}
-			if v.mysql != nil && v.mysql.QueryRow("SELECT 1 FROM "+s.Table).Err() == nil {
+			if db := cmp.Or(v.mysql, v.postgres); db != nil && db.QueryRow("SELECT 1 FROM "+s.Table).Err() == nil {
 				t.Error("the table is still there")
 			}
 		})

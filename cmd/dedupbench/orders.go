@@ -22,10 +22,18 @@ func openOrders(ctx context.Context, s workload, calls *roundTrips) (o orders, e
 	if !s.Transact {
 		return o, nil
 	}
-	o.insert = "INSERT INTO " + s.ordersTable() + " (id) VALUES (?)"
-	if o.db, err = openMySQL(ctx, s, calls, s.Callbacks); err == nil {
+	open := openMySQL
+	placeholder := "?"
+	serial := "BIGINT AUTO_INCREMENT"
+	if s.Store == inPostgres {
+		open = openPostgres
+		placeholder = "$1"
+		serial = "BIGSERIAL"
+	}
+	o.insert = "INSERT INTO " + s.ordersTable() + " (id) VALUES (" + placeholder + ")"
+	if o.db, err = open(ctx, s, calls, s.Callbacks); err == nil {
 		_, err = o.db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS "+s.ordersTable()+
-			" (n BIGINT AUTO_INCREMENT PRIMARY KEY, id VARCHAR(64))")
+			" (n "+serial+" PRIMARY KEY, id VARCHAR(64))")
 	}
 	return o, err
 }

@@ -22,9 +22,28 @@ type fullStore struct {
 	after   string        // the sweeper's position
 }
 
-// prefill writes the records with as many callers as a run has, in batches of 32, so that they fill their pages as
-// those of a consumer do. The connections last until ctx ends.
-func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
+// prefill fills the store and measures the size of a record. The connections last until ctx ends.
+func (f *fullStore) prefill(ctx context.Context, v servers, records int) (err error) {
+	before := v.size(ctx, f.workload)
+	if f.Store == inPostgres {
+		err = f.copyRecord(ctx, v.postgres, records)
+	} else {
+		err = f.writeAll(ctx, records)
+	}
+	if err != nil {
+		return err
+	}
+	if f.Candidate == compactName {
+		v.awaitExpiry(ctx, f.workload)
+	}
+	f.next = records
+	f.bytes = (v.size(ctx, f.workload) - before) / float64(records)
+	return ctx.Err()
+}
+
+// writeAll writes the records with as many callers as a run has, in batches of 32, so that they fill their pages as
+// those of a consumer do.
+func (f *fullStore) writeAll(ctx context.Context, records int) error {
 	write, err := f.writer(ctx)
 	if err != nil {
 		return err
@@ -37,7 +56,6 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	before := v.size(ctx, f.workload)
 	var taken atomic.Int64
 	var callers backport.WaitGroup
 	for range writers {
@@ -54,11 +72,6 @@ func (f *fullStore) prefill(ctx context.Context, v servers, records int) error {
 		})
 	}
 	callers.Wait()
-	if f.Candidate == compactName {
-		v.awaitExpiry(ctx, f.workload)
-	}
-	f.next = records
-	f.bytes = (v.size(ctx, f.workload) - before) / float64(records)
 	return context.Cause(ctx)
 }
 
@@ -88,19 +101,24 @@ func (f *fullStore) open(ctx context.Context, s workload) (records store.Store, 
 	return records, err
 }
 
-// complete claims and completes keys as a consumer does. In a store with a sweeper, a seventh of them expire at once,
+// retention returns how long the prefilled key n is kept. In a store with a sweeper, a seventh of them expire at once,
 // which is the share that a sweep.Loop finds in a pass. These are ranges of keys spread over the whole table, so that
 // even a short run reads and removes rows in the usual ratio.
-func (f *fullStore) complete(ctx context.Context, records store.Store, first, end int) (err error) {
+func (f *fullStore) retention(n int) time.Duration {
 	const stretch = 512
+	if f.sweeper != nil && n/stretch%7 == 0 {
+		return time.Millisecond
+	}
+	return limits.Retention
+}
+
+// complete claims and completes keys as a consumer does.
+func (f *fullStore) complete(ctx context.Context, records store.Store, first, end int) (err error) {
 	var claims []store.Claim
 	var completes []store.Settlement
 	for n := first; n < end; n++ {
 		k := store.Key{Application: orderGroup, Topic: orderTopic, Tag: orderTag, ID: f.orderID(n)}
-		done := store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: limits.Retention}
-		if f.sweeper != nil && n/stretch%7 == 0 {
-			done.Retention = time.Millisecond
-		}
+		done := store.Settlement{Key: k, Owner: store.NewOwner(), End: store.Complete, Retention: f.retention(n)}
 		if f.Fingerprint {
 			done.Fingerprint = ^store.Fingerprint(n)
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -12,10 +13,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// servers holds connections to the Redis and MySQL servers under test, to read their CPU time and to clean up.
+// servers holds connections to the servers under test, to read their CPU time and to clean up.
 type servers struct {
-	redis *redis.Client
-	mysql *sql.DB
+	redis    *redis.Client
+	mysql    *sql.DB
+	postgres *sql.DB
 }
 
 func openServers(ctx context.Context, s workload, layered bool) (v servers, err error) {
@@ -33,6 +35,14 @@ func openServers(ctx context.Context, s workload, layered bool) (v servers, err 
 			return v, fmt.Errorf("-mysql: %w", err)
 		}
 	}
+	if s.Store == inPostgres {
+		if v.postgres, err = openPostgres(context.WithoutCancel(ctx), s, new(roundTrips), 1); err != nil {
+			return v, err
+		}
+		if err := v.postgres.PingContext(ctx); err != nil {
+			return v, fmt.Errorf("-postgres: %w", err)
+		}
+	}
 	return v, nil
 }
 
@@ -41,21 +51,24 @@ func (v servers) close() {
 	if v.redis != nil {
 		_ = v.redis.Close()
 	}
-	if v.mysql != nil {
-		_ = v.mysql.Close()
+	if db := cmp.Or(v.mysql, v.postgres); db != nil {
+		_ = db.Close()
 	}
 }
 
 // cpu is the processor time in seconds that each server has used, 0 if that is unknown.
-func (v servers) cpu(ctx context.Context) (redis, mysql float64) {
+func (v servers) cpu(ctx context.Context) (redis, database float64) {
 	if v.redis != nil {
 		info := v.redis.InfoMap(ctx, "cpu")
 		redis = number(info.Item("CPU", "used_cpu_user")) + number(info.Item("CPU", "used_cpu_sys"))
 	}
 	if v.mysql != nil {
-		mysql = v.mysqlCPU(ctx)
+		database = v.mysqlCPU(ctx)
 	}
-	return redis, mysql
+	if v.postgres != nil {
+		database = v.postgresCPU(ctx)
+	}
+	return redis, database
 }
 
 // mysqlCPU reads the MySQL server's CPU time from /proc, because MySQL does not report it. It returns 0 for a
@@ -67,14 +80,24 @@ func (v servers) mysqlCPU(ctx context.Context) float64 {
 		return 0
 	}
 	pid, _ := os.ReadFile(file)
-	stat, _ := os.ReadFile("/proc/" + string(bytes.TrimSpace(pid)) + "/stat")
-	// The name of the process is in brackets and may have spaces. User and system time are the
-	// 12th and 13th field behind it, in hundredths of a second.
+	_, seconds := readProcess(string(bytes.TrimSpace(pid)))
+	return seconds
+}
+
+// readProcess returns the parent of a process, and its CPU time with that of its ended children. It returns zero
+// values for an unknown process.
+func readProcess(pid string) (parent string, seconds float64) {
+	stat, _ := os.ReadFile("/proc/" + pid + "/stat")
+	// The name of the process is in brackets and may have spaces. The parent is the 2nd field behind it. The times
+	// are the 12th to 15th, in hundredths of a second.
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return 0
+	if pid == "" || len(fields) < 15 {
+		return "", 0
 	}
-	return (number(fields[11]) + number(fields[12])) / 100
+	for _, field := range fields[11:15] {
+		seconds += number(field) / 100
+	}
+	return fields[1], seconds
 }
 
 func number(text string) float64 {
@@ -82,12 +105,12 @@ func number(text string) float64 {
 	return v
 }
 
-// removeRecords deletes the Redis keys and MySQL tables of a run. Errors are ignored: leftovers only take up
+// removeRecords deletes the Redis keys and the tables of a run. Errors are ignored: leftovers only take up
 // space.
 func (v servers) removeRecords(s workload) {
 	ctx := context.Background()
-	if v.mysql != nil {
-		_, _ = v.mysql.ExecContext(ctx, "DROP TABLE IF EXISTS "+s.Table+", "+s.ordersTable())
+	if db := cmp.Or(v.mysql, v.postgres); db != nil {
+		_, _ = db.ExecContext(ctx, "DROP TABLE IF EXISTS "+s.Table+", "+s.Table+"_notes, "+s.ordersTable())
 	}
 	if v.redis == nil {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// measureSteady runs one consumer and a sweeper with default options. It prints a row after each retention period,
+// measureSteady runs one consumer and a sweeper with default options. It prints a row at least every minute,
 // and returns an error if a key was lost or ran again within its retention.
 func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 	s.workload = s.named(s.Candidates[0])
@@ -61,18 +61,19 @@ func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 	return nil
 }
 
-// printPeriods prints the rate and the store's size after each retention period, until the traffic ends.
+// printPeriods prints the rate and the store's size after each minute or shorter retention, until the traffic ends.
 func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int64, out io.Writer) {
 	fmt.Fprintln(out, "| time | messages/s | MB | server µs | pages | removed | deadlocks |")
 	fmt.Fprintln(out, "|--:|--:|--:|--:|--:|--:|--:|")
-	ticker := time.NewTicker(t.Retention)
+	period := min(t.Retention, time.Minute)
+	ticker := time.NewTicker(period)
 	defer ticker.Stop()
 	before := v.counters(ctx)
 	keysBefore := 0
 	messagesBefore := 0
 	sweptBefore := int64(0)
 	last := time.Now()
-	for end := t.Retention; end <= t.Time; end += t.Retention {
+	for end := period; end <= t.Time; end += period {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -84,7 +85,7 @@ func (t *traffic) printPeriods(ctx context.Context, v servers, swept func() int6
 		sweptNow := swept()
 		m := counters.since(before, keys-keysBefore, messages-messagesBefore, now.Sub(last))
 		fmt.Fprintf(out, "| %v | %s | %s | %s | %s | %s | %.0f |\n", end, formatNumber(m[rate]),
-			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[redisCPU]+m[mysqlCPU]), formatNumber(m[pages]),
+			formatNumber(v.size(ctx, t.workload)/1e6), formatNumber(m[redisCPU]+m[databaseCPU]), formatNumber(m[pages]),
 			formatNumber(float64(sweptNow-sweptBefore)/float64(max(1, keys-keysBefore))), m[deadlocks])
 		before = counters
 		keysBefore = keys

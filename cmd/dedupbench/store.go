@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
@@ -40,6 +41,8 @@ func openStore(ctx context.Context, s workload, calls *roundTrips) (store.Store,
 			return nil, err
 		}
 		return layeredstore.New(records, recent, layeredstore.Options{})
+	case inPostgres:
+		return openPostgresStore(ctx, s, calls)
 	case inSQLite:
 		return sqlitestore.Open(ctx, filepath.Join(os.TempDir(), s.Table+".db"), sqlitestore.Options{})
 	}
@@ -105,10 +108,14 @@ func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*s
 	if s.Transact {
 		connector = mysqlstore.Connector(connector) // as docs/transactions.md recommends
 	}
+	return openPool(ctx, connector, size), nil
+}
+
+func openPool(ctx context.Context, connector driver.Connector, size int) *sql.DB {
 	db := closeAfter(ctx, sql.OpenDB(connector))
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
-	return db, nil
+	return db
 }
 
 func isDSN(where string) bool { return strings.Contains(where, "/") }

@@ -21,13 +21,13 @@ const (
 	p99
 	trips
 	redisCPU
-	mysqlCPU
+	databaseCPU
 
 	// "dedupbench consume" does not measure the rest.
 	recordBytes
 	pages
 	removed
-	binlogBytes
+	logBytes
 	lockWaits
 	deadlocks
 )
@@ -37,12 +37,22 @@ var titles = [...]string{
 	"bytes", "pages", "removed", "binary log", "lock waits", "deadlocks",
 }
 
+// columnTitles returns titles with the terms of the chosen store.
+func (s *settings) columnTitles() []string {
+	head := titles
+	if s.Store == inPostgres {
+		head[databaseCPU] = "PostgreSQL µs"
+		head[logBytes] = "WAL"
+	}
+	return head[:]
+}
+
 // table prints medians as Markdown that is readable in a terminal, too.
 func (s *settings) table(out io.Writer) {
 	var rows [][]string
 	row := func(cells []string) {
 		cells = cells[:5+recordBytes]
-		for n := mysqlCPU; n >= redisCPU; n-- { // omit the CPU column of an unused server
+		for n := databaseCPU; n >= redisCPU; n-- { // omit the CPU column of an unused server
 			if !slices.ContainsFunc(s.Candidates, func(c *candidate) bool { return slices.Max(append(c.column(n), 0)) > 0 }) {
 				cells = slices.Delete(cells, 5+n, 6+n)
 			}
@@ -50,9 +60,9 @@ func (s *settings) table(out io.Writer) {
 		rows = append(rows, cells)
 	}
 	baseline := s.Candidates[0].Name
-	head := titles
+	head := s.columnTitles()
 	head[toBaseline] = "× " + baseline
-	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, head[:]...))
+	row(append([]string{"batch", "callbacks", "duplicates", "handler", "consumer"}, head...))
 	load := []string{
 		strconv.Itoa(s.Batch), strconv.Itoa(s.Callbacks), strconv.Itoa(s.DuplicatePercent) + " %", s.describeLoad(),
 	}

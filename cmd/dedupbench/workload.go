@@ -16,8 +16,9 @@ type workload struct {
 	Work                     time.Duration
 	StopAfter                time.Duration // the time to measure after a warm-up; 0 to measure the whole topic
 	Transact, Orderly        bool
-	Store, Redis, MySQL      string
-	Prefix, Table            string // the Redis key prefix and the MySQL table of this run
+	Store                    string
+	Redis, MySQL, Postgres   string
+	Prefix, Table            string // the Redis key prefix and the table of this run
 	Candidate, Profile       string
 	RedisDatabase            int // 0 except for a prefilled store
 
@@ -39,7 +40,7 @@ func (s *workload) variables() *flag.FlagSet {
 	for name, field := range map[string]*string{
 		"NAMESRV": &s.NameServer, "TOPIC": &s.Topic, "GROUP": &s.Group,
 		"STORE": &s.Store, "REDIS": &s.Redis, "PREFIX": &s.Prefix, "MYSQL": &s.MySQL, "TABLE": &s.Table,
-		"CONTENDER": &s.Candidate, "PROFILE": &s.Profile,
+		"POSTGRES": &s.Postgres, "CONTENDER": &s.Candidate, "PROFILE": &s.Profile,
 	} {
 		f.StringVar(field, "DEDUPBENCH_"+name, *field, "")
 	}

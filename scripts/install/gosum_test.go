@@ -47,7 +47,7 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 // A line in the go.mod of a library raises its users' versions, even if only a test needs it.
 func TestNoLibraryButPgxstoreRequiresADriverForPostgreSQL(t *testing.T) {
 	t.Parallel()
-	allowed := []string{"/store/pgstore/pgxstore", "/store/pgstore/internal/e2e", "/cmd/dedupctl", "/sample"}
+	allowed := []string{"/store/pgstore/pgxstore", "/store/pgstore/internal/e2e", "/cmd/dedupbench", "/cmd/dedupctl", "/sample"}
 	driver := regexp.MustCompile(`github\.com/(jackc/|lib/pq)`)
 	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
 		folder := strings.TrimPrefix(module, root)

@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
+)
+
+// errPostgresFlag replaces the errors of the parsers, which can contain the password.
+var errPostgresFlag = errors.New("-postgres: want host:port, or postgres://user:password@host:port/database")
+
+// postgresURL parses the flag -postgres.
+func (s workload) postgresURL() (*url.URL, error) {
+	where := s.Postgres
+	if !isDSN(where) {
+		where = "postgres://postgres@" + where + "/dedup?sslmode=disable"
+	}
+	u, err := url.Parse(where)
+	if err != nil || u.Port() == "" {
+		return nil, errPostgresFlag
+	}
+	return u, nil
+}
+
+// openPostgres opens a pool with the given number of connections, until ctx ends. pgx keeps its prepared statements,
+// so a statement takes one round trip.
+func openPostgres(ctx context.Context, s workload, calls *roundTrips, size int) (*sql.DB, error) {
+	u, err := s.postgresURL()
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := pgx.ParseConfig(u.String())
+	if err != nil {
+		return nil, errPostgresFlag
+	}
+	cfg.DialFunc = calls.dial
+	return openPool(ctx, stdlib.GetConnector(*cfg), size), nil
+}
+
+func openPostgresStore(ctx context.Context, s workload, calls *roundTrips) (*pgstore.Store, error) {
+	db, err := openPostgres(ctx, s, calls, s.Callbacks+2)
+	if err != nil {
+		return nil, err
+	}
+	records, err := pgstore.New(db, pgstore.Options{Table: s.Table})
+	if err != nil {
+		return nil, err
+	}
+	return records, records.Migrate(ctx)
+}
+
+// onConflict is the usual hand-written deduplication on PostgreSQL. Its key has the same parts as ours, and is compared
+// by its bytes, too. It has no leases and removes no records.
+type onConflict struct {
+	db                   *sql.DB
+	group                string
+	insert, read, update string
+}
+
+// newOnConflict returns the handler of the consumer "hand".
+func newOnConflict(
+	ctx context.Context, s workload, calls *roundTrips, rows orders, handle listener.Handler,
+) (listener.Handler, error) {
+	db, err := openPostgres(ctx, s, calls, s.Callbacks)
+	if err != nil {
+		return nil, err
+	}
+	const where = " WHERE application = $1 AND topic = $2 AND tag = $3 AND id = $4"
+	c := onConflict{
+		db: db, group: s.Group,
+		insert: "INSERT INTO " + s.Table + " VALUES ($1, $2, $3, $4, $5, now()) ON CONFLICT DO NOTHING",
+		read:   "SELECT done FROM " + s.Table + where,
+		update: "UPDATE " + s.Table + " SET done = true" + where,
+	}
+	_, err = db.ExecContext(ctx, "CREATE TABLE "+s.Table+` (
+		application text COLLATE "C", topic text COLLATE "C", tag text COLLATE "C", id text COLLATE "C",
+		done boolean NOT NULL, created timestamptz NOT NULL, PRIMARY KEY (application, topic, tag, id))`)
+	if s.Transact {
+		return c.inbox(rows.withTxInsert(handle)), err
+	}
+	return c.deduplicate(handle), err
+}
+
+// deduplicate inserts a row before the handler, and updates it afterwards.
+func (c onConflict) deduplicate(handle listener.Handler) listener.Handler {
+	return func(ctx context.Context, m *primitive.MessageExt) error {
+		key := []any{c.group, m.Topic, m.GetTags(), m.GetKeys()}
+		fresh, err := inserted(c.db.ExecContext(ctx, c.insert, append(key, false)...))
+		if err != nil {
+			return err
+		}
+		if !fresh {
+			var done bool
+			if err := c.db.QueryRowContext(ctx, c.read, key...).Scan(&done); err != nil || done {
+				return err
+			}
+			return errConsuming
+		}
+		if err := handle(ctx, m); err != nil {
+			return err
+		}
+		_, err = c.db.ExecContext(ctx, c.update, key...)
+		return err
+	}
+}
+
+// inbox inserts a done row in the handler's transaction.
+func (c onConflict) inbox(handle listener.TxHandler) listener.Handler {
+	return func(ctx context.Context, m *primitive.MessageExt) error {
+		tx, err := c.db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		fresh, err := inserted(tx.ExecContext(ctx, c.insert, c.group, m.Topic, m.GetTags(), m.GetKeys(), true))
+		if fresh {
+			err = handle(ctx, tx, m)
+		}
+		if err != nil {
+			return errors.Join(err, tx.Rollback())
+		}
+		return tx.Commit()
+	}
+}
+
+func inserted(result sql.Result, err error) (bool, error) {
+	if err != nil {
+		return false, err
+	}
+	rows, err := result.RowsAffected()
+	return rows == 1, err
+}
+
+// copyRecord prefills a table of PostgreSQL. The store writes the last record, and the server copies it for all other
+// keys, which is many times faster. The table is then vacuumed, as one of that age would be.
+func (f *fullStore) copyRecord(ctx context.Context, db *sql.DB, records int) error {
+	write, err := f.writer(ctx)
+	if err != nil {
+		return err
+	}
+	last := records - 1
+	if err := write(ctx, last, records); err != nil {
+		return err
+	}
+	var columns string
+	if err := db.QueryRowContext(ctx, `SELECT string_agg(attname, ', ') FROM pg_attribute
+		WHERE attrelid = $1::regclass AND attnum > 0 AND attname NOT IN ('id', 'expire_time')`, f.Table,
+	).Scan(&columns); err != nil {
+		return err
+	}
+	ids := make([][]byte, last)
+	expiries := make([]int64, last)
+	for n := range last {
+		ids[n] = []byte(f.orderID(n))
+		expiries[n] = expiryMillis(f.retention(n))
+	}
+	insert := fmt.Sprintf(`INSERT INTO %[1]s (id, expire_time, %[2]s)
+		SELECT unnest($1::bytea[]), unnest($2::bigint[]), %[2]s FROM %[1]s`, f.Table, columns)
+	if _, err := db.ExecContext(ctx, insert, ids, expiries); err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, "VACUUM ANALYZE "+f.Table)
+	return err
+}
+
+// postgresValue returns the result of a query, or 0, which tables show as a dash, if the server refuses it.
+func (v servers) postgresValue(ctx context.Context, query string, args ...any) (value float64) {
+	if err := v.postgres.QueryRowContext(ctx, query, args...).Scan(&value); err != nil {
+		return 0
+	}
+	return value
+}
+
+// postgresCPU adds up the CPU time of the server's processes. It returns 0 for a server on another machine.
+func (v servers) postgresCPU(ctx context.Context) (seconds float64) {
+	pid := v.postgresValue(ctx, "SELECT pg_backend_pid() WHERE inet_client_addr() = inet_server_addr()")
+	server, _ := readProcess(fmt.Sprintf("%.0f", pid))
+	if server == "" {
+		return 0
+	}
+	folders, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+	for _, folder := range folders {
+		process := filepath.Base(folder)
+		if parent, cpu := readProcess(process); process == server || parent == server {
+			seconds += cpu
+		}
+	}
+	return seconds
+}
