@@ -57,8 +57,8 @@ func StepOnce[T any](ctx context.Context, name string, fn func(context.Context) 
 
 // StepTx is a [Step] whose changes through tx are committed together with its result, so they happen exactly once. fn
 // must not end the transaction. Other steps of the run wait for it. If the result cannot be saved, the changes are
-// rolled back. The store must be on MySQL or SQLite, else the error wraps [ErrTxUnsupported]. With RunUnprotected
-// during an outage, StepTx returns an error and does not call fn. In shadow mode it commits in each run.
+// rolled back. The store must be on MySQL, PostgreSQL or SQLite, else the error wraps [ErrTxUnsupported]. With
+// RunUnprotected during an outage, StepTx returns an error and does not call fn. In shadow mode it commits in each run.
 //
 // The example is in package sqlitestore.
 func StepTx[T any](ctx context.Context, name string, fn func(context.Context, *sql.Tx) (T, error)) (T, error) {

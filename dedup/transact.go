@@ -16,7 +16,7 @@ import (
 )
 
 // ErrTxUnsupported says that the store is no [store.Transactor] or, for [StepTx], no [store.StepTransactor].
-var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore or sqlitestore")
+var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore, pgstore or sqlitestore")
 
 // errShadowTx refuses transactions in shadow mode. Shadow mode must run duplicates, but the record in the
 // transaction would keep them out.

@@ -34,6 +34,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -44,7 +45,7 @@ import (
 var _ = []any{
 	topics, wrap, configured, configuredTx, keys, afterPrefix, tags, batchTransactions,
 	afterTx, inTransaction, connector, layers, routed, filtered, numeric, shared, indexed, chain, verify, onRedis,
-	besideV8, onMySQL, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
+	besideV8, onMySQL, onPostgres, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
 func check(err error) {
@@ -278,6 +279,13 @@ func onMySQL(ctx context.Context) {
 	records, err := mysqlstore.New(db, mysqlstore.Options{})
 	check(err)
 	check(records.Migrate(ctx)) // creates the table
+	check(records.Check(ctx))
+}
+
+func onPostgres(ctx context.Context, db *sql.DB) {
+	records, err := pgstore.New(db, pgstore.Options{})
+	check(err)
+	check(records.Migrate(ctx))
 	check(records.Check(ctx))
 }
 

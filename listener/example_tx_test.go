@@ -16,7 +16,7 @@ import (
 // Tx runs the handler in a transaction of the database that has both the records and the orders, so an order and its
 // record are saved together or not at all. sample/recipes/orm has handlers that use sqlx and GORM.
 func ExampleDedupConcurrentListener_Tx() {
-	var records store.Store // a mysqlstore or sqlitestore in the database of the orders
+	var records store.Store // a mysqlstore, pgstore or sqlitestore in the database of the orders
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no")})
 	if err != nil {
 		log.Fatal(err)

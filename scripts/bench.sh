@@ -265,7 +265,7 @@ part_mariadb() {
   scale
 }
 
-# Each load gets a new table, because its runs use up the expired records.
+# The runs use up the expired records. So each load gets a new table, and the runs with batches are shorter.
 part_postgres() {
   local keys batch
   for keys in rising uuid; do
@@ -273,7 +273,7 @@ part_postgres() {
       clean_up
       start PostgreSQL postgres -c shared_buffers=1GB -c fsync=off
       full_store full-postgres -store postgres -postgres "$address" -contenders ours,ours-full -keys "$keys" \
-        -batch "$batch" -prefill $((20000 * percent)) -time $((30 * percent))ms \
+        -batch "$batch" -prefill $((20000 * percent)) -time $(((batch == 1 ? 30 : 20) * percent))ms \
         -after-prefill 'scripts/services.sh alone postgres -c shared_buffers=32MB && sync'
     done
   done

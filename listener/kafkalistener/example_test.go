@@ -35,7 +35,7 @@ func Example() {
 }
 
 func ExampleListener_SubscribeTx() {
-	var l *kafkalistener.Listener // over mysqlstore or sqlitestore
+	var l *kafkalistener.Listener // over mysqlstore, pgstore or sqlitestore
 	subscribe := func() (err error) {
 		err = l.SubscribeTx("orders", func(ctx context.Context, tx *sql.Tx, r *kgo.Record) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", r.Value)

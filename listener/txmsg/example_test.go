@@ -20,7 +20,7 @@ import (
 func ExamplePublisher() {
 	ctx := context.Background()
 	nameServers := []string{"127.0.0.1:9876"}
-	var records store.Store // Use a store of mysqlstore or sqlitestore, in the database of the orders.
+	var records store.Store // Use a store of mysqlstore, pgstore or sqlitestore, in the database of the orders.
 
 	l, err := listener.NewDedupConcurrentListener("booking", records, listener.Options{Key: key.Keys()})
 	check(err)

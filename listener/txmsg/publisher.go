@@ -38,7 +38,7 @@ var errNotStored = errors.New(
 	"the broker did not store the message safely, or this is not the listener of the producer")
 
 // New returns a Publisher for the handlers of l. The store of l must support transactions and reading records, as
-// mysqlstore and sqlitestore do.
+// mysqlstore, pgstore and sqlitestore do.
 func New(l listener.Listener) (*Publisher, error) {
 	settings := rmq.SettingsOf(l)
 	if _, ok := settings.Store.(store.Transactor); !ok {

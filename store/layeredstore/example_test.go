@@ -14,7 +14,7 @@ import (
 // The second delivery of a message is answered from memory.
 func Example() {
 	ctx := context.Background()
-	index := openDatabase() // Use a store of mysqlstore or sqlitestore.
+	index := openDatabase() // Use a store of mysqlstore, pgstore or sqlitestore.
 	recent, err := memstore.New(memstore.Options{})
 	if err != nil {
 		log.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Index is the durable layer: a Store of mysqlstore or sqlitestore.
+// Index is the durable layer: a Store of mysqlstore, pgstore or sqlitestore.
 type Index interface {
 	store.Store
 	store.Inspector

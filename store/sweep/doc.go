@@ -1,6 +1,6 @@
-// Package sweep removes expired records in the background. Use this when you keep records in MySQL, MariaDB or
-// SQLite: they do not remove expired ones by themselves. Skipping this only costs disk space, because expired records
-// count as absent.
+// Package sweep removes expired records in the background. Use this when you keep records in MySQL, MariaDB, PostgreSQL
+// or SQLite: they do not remove expired ones by themselves. Skipping this only costs disk space, because expired
+// records count as absent.
 //
 // Start with [New] and run [Loop.Run] beside the consumer, in every process. Only one of them sweeps at a time. It
 // saves its progress in the store, and another process continues from there if this one stops, fails or hangs.

@@ -51,7 +51,7 @@ const (
 
 // Defaults of the stores.
 const (
-	Table             = "dedup_record"     // in MySQL and SQLite
+	Table             = "dedup_record"     // in SQL databases
 	JavaTable         = "t_rocketmq_dedup" // the table of the Java library
 	MySQLSkew         = 10 * time.Second
 	RedisPrefix       = "dedup:"

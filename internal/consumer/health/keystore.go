@@ -85,7 +85,7 @@ func (s *keyStore) check(ctx context.Context, topics []string) error {
 	saved, err := s.metadata.GetMetadata(ctx, groups)
 	if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
 		return fmt.Errorf("the key setting cannot be compared with the store's metadata; "+
-			"a Redis user needs +hset +hgetall, and MySQL the tables of Migrate: %w", err)
+			"a Redis user needs +hset +hgetall, and a database the tables of Migrate: %w", err)
 	}
 	var cached []store.Metadata
 	if err == nil && s.cache != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 func ExampleNew() {
-	index, err := memstore.New(memstore.Options{}) // A consumer uses mysqlstore or sqlitestore.
+	index, err := memstore.New(memstore.Options{}) // A consumer uses mysqlstore, pgstore or sqlitestore.
 	if err != nil {
 		panic(err)
 	}

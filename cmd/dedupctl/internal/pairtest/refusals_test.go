@@ -18,7 +18,7 @@ var refusals = []struct {
 }{
 	{
 		"a transaction handler, and a store on Redis or in memory", "事务处理函数，搭配 Redis 或内存存储",
-		"use mysqlstore or sqlitestore",
+		"use mysqlstore, pgstore or sqlitestore",
 		func(c testCase) bool { return c.inTx() && !c.sql() },
 	},
 	{
