@@ -321,6 +321,7 @@ func TestSummaryOfRatesIsThatOfTheTables(t *testing.T) {
 		{"far-redis", "", oursName, bilingual{"Redis, 5 ms handler", "Redis，处理耗时 5 ms"}},
 		{"far-mariadb", "", oursName, bilingual{"MariaDB with `mysqlstore.Open`, 5 ms handler", "MariaDB，`mysqlstore.Open`，处理耗时 5 ms"}},
 		{"far-mariadb", "", sharedPoolName, bilingual{"the same on your pool, with its DSN unchanged", "同上，但共用你的连接池且不改 DSN"}},
+		{"far-postgres", "| 1 |", oursName, bilingual{"PostgreSQL, 5 ms handler", "PostgreSQL，处理耗时 5 ms"}},
 		{"orderly", "", oursName, bilingual{"Redis, 8 queues in order, 1 ms handler", "Redis，8 个队列顺序消费，处理耗时 1 ms"}},
 		{"orderly", "", interceptedName, bilingual{"the same with an interceptor", "同上，但带拦截器"}},
 	})
