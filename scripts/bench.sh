@@ -273,7 +273,7 @@ part_postgres() {
       clean_up
       start PostgreSQL postgres -c shared_buffers=1GB -c fsync=off
       full_store full-postgres -store postgres -postgres "$address" -contenders ours,ours-full -keys "$keys" \
-        -batch "$batch" -prefill $((20000 * percent)) -time $(((batch == 1 ? 30 : 20) * percent))ms \
+        -batch "$batch" -prefill $((20000 * percent)) -time $(((batch == 1 ? 30 : 15) * percent))ms \
         -after-prefill 'scripts/services.sh alone postgres -c shared_buffers=32MB && sync'
     done
   done
