@@ -59,6 +59,8 @@ type Census struct {
 	// Estimates of the storage used: memory in Redis, or disk space in MySQL with random keys. SQLite is similar.
 	MemoryBytes int64 `json:"redis_bytes"`
 	DiskBytes   int64 `json:"sql_bytes"`
+
+	PostgresBytes int64 `json:"postgres_bytes"` // estimate of the disk space in PostgreSQL
 }
 
 // Census lists all records. It calls progress, if that is not nil, with the number so far.
@@ -70,6 +72,7 @@ func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) 
 		c.Records[e.Status]++
 		c.MemoryBytes += int64(r.Redis()[0].Bytes)
 		c.DiskBytes += int64(r.MySQL(false)[0].Bytes)
+		c.PostgresBytes += int64(r.Postgres()[0].Bytes)
 		n++
 		if progress != nil {
 			progress(n)

@@ -57,14 +57,15 @@ type RocketMQ struct {
 
 // Store is where records are kept.
 type Store struct {
-	Type          string  `yaml:"type"`            // redis, mysql, sqlite, layered or memory
-	Watch         bool    `yaml:"watch"`           // detect lost records, and save the counts for dedupctl
-	SaveErrorText bool    `yaml:"save_error_text"` // save the text of errors for dedupctl; it may hold customer data
-	Layered       Layered `yaml:"layered"`         // a cache in front of a database
-	Redis         Redis   `yaml:"redis"`
-	MySQL         MySQL   `yaml:"mysql"`
-	SQLite        SQLite  `yaml:"sqlite"`
-	Sweep         Sweep   `yaml:"sweep"` // deletes expired records in mysql and sqlite
+	Type          string   `yaml:"type"`            // redis, mysql, postgres, sqlite, layered or memory
+	Watch         bool     `yaml:"watch"`           // detect lost records, and save the counts for dedupctl
+	SaveErrorText bool     `yaml:"save_error_text"` // save the text of errors for dedupctl; it may hold customer data
+	Layered       Layered  `yaml:"layered"`         // a cache in front of a database
+	Redis         Redis    `yaml:"redis"`
+	MySQL         MySQL    `yaml:"mysql"`
+	Postgres      Postgres `yaml:"postgres"`
+	SQLite        SQLite   `yaml:"sqlite"`
+	Sweep         Sweep    `yaml:"sweep"` // deletes expired records in an SQL database
 }
 
 // Redis is the section of a Redis server, a cluster, or a master behind sentinels.
@@ -171,6 +172,9 @@ func Default() Config {
 				DialTimeout: settings.MySQLDialTimeout,
 				ReadTimeout: settings.MySQLReadTimeout,
 				Skew:        settings.MySQLSkew,
+			},
+			Postgres: Postgres{
+				MaxOpen: 40, MaxLifetime: 30 * time.Minute, DialTimeout: 5 * time.Second, Table: settings.Table,
 			},
 			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},
 			Sweep:  Sweep{Enabled: true, Batch: settings.SweepBatch},

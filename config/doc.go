@@ -89,11 +89,11 @@
 //	kafka.sasl.password       none             its password; prefer the environment or a file
 //	kafka.sasl.password_file  none             file that holds the password
 //
-//	store.type             redis  redis, mysql, sqlite, layered or memory
+//	store.type             redis  redis, mysql, postgres, sqlite, layered or memory
 //	store.watch            true   detect lost records (not with sqlite), and save counts for dedupctl
 //	store.save_error_text  false  save the text of errors for dedupctl; it may hold customer data
 //
-//	store.layered.index        mysql  mysql or sqlite: the database that holds the records
+//	store.layered.index        mysql  mysql, postgres or sqlite: the database that holds the records
 //	store.layered.recent       redis  the cache of done keys: redis, or memory if all duplicates reach the same process
 //	store.layered.retention    15m    how long the cache remembers a done key, 1s or more
 //	store.layered.filter       none   the filter for transactions: bloom, bitmap for numeric keys, or redis to share one
@@ -149,13 +149,34 @@
 //	store.mysql.java_compatible  false         share records with consumers that use the Java library
 //	store.mysql.skew             10s           allowed clock offset of Java consumers, up to 1h; needs java_compatible
 //
+//	store.postgres.dsn              none          postgres://user:password@host:port/database, or keyword=value pairs;
+//	                                              prefer the environment or a file
+//	store.postgres.dsn_file         none          file that holds the dsn
+//	store.postgres.address          required      host:port of the server; leave it and the next four out with a dsn
+//	store.postgres.database         required      database that holds the table
+//	store.postgres.username         required      user of the database
+//	store.postgres.password         none          its password; prefer the environment or a file
+//	store.postgres.password_file    none          file that holds the password
+//	store.postgres.tls.enabled      false         encrypt the connection and verify the server
+//	store.postgres.tls.insecure     false         encrypt, but do not verify the server
+//	store.postgres.tls.ca_file      the system's  PEM file with the authorities to trust
+//	store.postgres.tls.cert_file    none          PEM file with the certificate of this client; needs key_file
+//	store.postgres.tls.key_file     none          PEM file with its private key
+//	store.postgres.tls.server_name  from address  cannot be set, because the drivers have no such parameter
+//	store.postgres.pgbouncer        false         true behind PgBouncer in transaction mode
+//	store.postgres.max_open         40            connections, 4 to 10000
+//	store.postgres.max_lifetime     30m           age at which a connection is replaced
+//	store.postgres.dial_timeout     5s            whole seconds to connect; connect_timeout in the dsn has priority
+//	store.postgres.table            dedup_record  table of the records; may name its schema, such as billing.inbox
+//	store.postgres.migrate          false         create the table at start
+//
 //	store.sqlite.file          required      database file; created if it is missing
 //	store.sqlite.table         dedup_record  table of the records
 //	store.sqlite.synchronous   full          full survives a power cut; normal is faster and survives a crash of the
 //	                                         process
 //	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
 //
-//	store.sweep.enabled  true  delete expired records; with mysql and sqlite
+//	store.sweep.enabled  true  delete expired records; with mysql, postgres and sqlite
 //	store.sweep.batch    5000  most records examined at a time, 1 to 10000
 //
 //	defaults.lease              30s          how long a key stays blocked when its consumer dies

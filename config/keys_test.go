@@ -86,6 +86,7 @@ func (r keyRow) values(t *testing.T, typ reflect.Type) (values []string) {
 // around returns the other settings that are needed for key to be in use with this value.
 func around(key, value string) map[string]any {
 	s := map[string]any{"topics[].name": "orders", "topics[].key": "keys", "store.redis.addrs": "a:1",
+		"store.postgres.address": "a:1", "store.postgres.database": "d", "store.postgres.username": "u",
 		"store.mysql.address": "a:1", "store.mysql.database": "d", "store.mysql.username": "u", "store.sqlite.file": "f"}
 	section := strings.Split(key, ".")
 	if section[0] == "kafka" {

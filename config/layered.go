@@ -6,9 +6,9 @@ import (
 )
 
 // Layered is the section of a store with a cache of done keys (Recent) in front of a database (Index); see package
-// layeredstore. Their servers are set in the sections redis, mysql and sqlite.
+// layeredstore. Their servers are set in the sections redis, mysql, postgres and sqlite.
 type Layered struct {
-	Index     string        `yaml:"index"`     // mysql or sqlite
+	Index     string        `yaml:"index"`     // mysql, postgres or sqlite
 	Recent    string        `yaml:"recent"`    // redis or memory
 	Retention time.Duration `yaml:"retention"` // how long the cache remembers a done key
 
@@ -18,7 +18,7 @@ type Layered struct {
 
 func (s Store) checkLayers(r *report) {
 	const path = "store.layered"
-	r.oneOf(path+".index", s.Layered.Index, "mysql", "sqlite")
+	r.oneOf(path+".index", s.Layered.Index, "mysql", "postgres", "sqlite")
 	r.oneOf(path+".recent", s.Layered.Recent, "redis", "memory")
 	r.atLeast(path+".retention", s.Layered.Retention, time.Second)
 	s.Layered.checkFilter(r)

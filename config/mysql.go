@@ -37,9 +37,8 @@ var mysqlTable = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{0,
 
 func (c MySQL) check(r *report) {
 	const path = "store.mysql"
-	if c.DSN == "" {
-		c.checkFields(r)
-	} else {
+	login{c.DSN, c.Address, c.Database, c.Username, c.Password}.check(path, r)
+	if c.DSN != "" {
 		c.checkDSN(r)
 	}
 	c.TLS.check(path+".tls", r)
@@ -56,35 +55,9 @@ func (c MySQL) check(r *report) {
 	}
 }
 
-func (c MySQL) checkFields(r *report) {
-	const path = "store.mysql"
-	if !r.valid(path+".dsn", path+".dsn_file") {
-		return // the user meant to set a DSN, so the separate fields are not missing
-	}
-	switch {
-	case c.Address == "":
-		r.wrong(path+".address", "", "missing; want host:port of the server, or store.mysql.dsn instead")
-	case !isAddress(c.Address):
-		r.wrong(path+".address", shown(c.Address), "want host:port")
-	}
-	if c.Database == "" {
-		r.wrong(path+".database", "", "missing; want the database that the table is in")
-	}
-	if c.Username == "" {
-		r.wrong(path+".username", "", "missing; want the user of the database")
-	}
-}
-
 // checkDSN validates the DSN. Its messages never quote the DSN, because the wrong part may be the password.
 func (c MySQL) checkDSN(r *report) {
 	const path = "store.mysql"
-	for key, value := range map[string]string{
-		"address": c.Address, "database": c.Database, "username": c.Username, "password": string(c.Password),
-	} {
-		if value != "" {
-			r.wrong(path+"."+key, "", "store.mysql.dsn is set too; want one of the two")
-		}
-	}
 	database, params, ok := parseDSN(c.DSN.Reveal())
 	switch {
 	case mysqlURL.MatchString(c.DSN.Reveal()):

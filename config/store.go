@@ -24,7 +24,7 @@ func (s Store) Validate() error {
 }
 
 func (s Store) check(r *report) {
-	r.oneOf("store.type", s.Type, "redis", "mysql", "sqlite", "layered", "memory")
+	r.oneOf("store.type", s.Type, "redis", "mysql", "postgres", "sqlite", "layered", "memory")
 	switch {
 	case s.Type == "layered":
 		s.checkLayers(r)
@@ -37,16 +37,19 @@ func (s Store) check(r *report) {
 	if s.Uses("mysql") {
 		s.MySQL.check(r)
 	}
+	if s.Uses("postgres") {
+		s.Postgres.check(r)
+	}
 	if s.Uses("sqlite") {
 		s.SQLite.check(r)
 	}
-	if s.needsSweeper() {
+	if s.usesSQL() {
 		s.Sweep.check(r)
 	}
 }
 
-// needsSweeper reports whether the store keeps expired records until a sweeper deletes them.
-func (s Store) needsSweeper() bool { return s.Uses("mysql") || s.Uses("sqlite") }
+// usesSQL reports whether the records are in an SQL database, which has transactions and needs a sweeper.
+func (s Store) usesSQL() bool { return s.Uses("mysql") || s.Uses("postgres") || s.Uses("sqlite") }
 
 // checkDefaultType handles a file that fills in another store's section but leaves store.type at its default, redis.
 // It reports the forgotten type instead of the missing Redis address.
@@ -71,6 +74,8 @@ func (s Store) usedSections() []storeSection {
 		{"store.redis.addrs", "redis", len(s.Redis.Addrs) > 0},
 		{"store.mysql.dsn", "mysql", s.MySQL.DSN != ""},
 		{"store.mysql.address", "mysql", s.MySQL.Address != ""},
+		{"store.postgres.dsn", "postgres", s.Postgres.DSN != ""},
+		{"store.postgres.address", "postgres", s.Postgres.Address != ""},
 		{"store.sqlite.file", "sqlite", s.SQLite.File != ""},
 	}, func(section storeSection) bool { return !section.used })
 }
@@ -85,7 +90,7 @@ func (s Store) warn(r *report) {
 			r.warn(section.key, "not used by store.type %s", s.Type)
 		}
 	}
-	if s.needsSweeper() && !s.Sweep.Enabled {
+	if s.usesSQL() && !s.Sweep.Enabled {
 		r.warn("store.sweep.enabled", "false: expired records take up disk space until you delete them")
 	}
 }

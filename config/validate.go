@@ -203,8 +203,8 @@ func (c Config) checkFingerprint(field string, t Topic, r *report) {
 // checkBatchTx reports the settings that rule out one transaction for a batch.
 func (c Config) checkBatchTx(field string, r *report) {
 	switch {
-	case !c.Store.Uses("mysql") && !c.Store.Uses("sqlite"):
-		r.wrong(field, "true", "needs transactions: leave it out, or use a store on MySQL or SQLite")
+	case !c.Store.usesSQL():
+		r.wrong(field, "true", "needs transactions: leave it out, or use a store on MySQL, PostgreSQL or SQLite")
 	case c.UsesKafka():
 		if c.Kafka.Order == "partition" {
 			r.wrong(field, "true", "needs batches: leave it out, or set kafka.order to key or none")

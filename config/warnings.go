@@ -56,13 +56,14 @@ func (c Config) checkCombinations(r *report) {
 	if c.RocketMQ.TLS {
 		r.warn("rocketmq.tls", "the client encrypts the connection but does not verify the server")
 	}
-	c.checkPoolSize(r)
+	c.checkPoolSize("mysql", c.Store.MySQL.MaxOpen, r)
+	c.checkPoolSize("postgres", c.Store.Postgres.MaxOpen, r)
 	c.Store.warn(r)
 }
 
-// checkPoolSize warns if the MySQL pool is too small for all handlers to run a transaction at once.
-func (c Config) checkPoolSize(r *report) {
-	const path = "store.mysql.max_open"
+// checkPoolSize warns if a database's pool is too small for all handlers to run a transaction at once.
+func (c Config) checkPoolSize(kind string, maxOpen int, r *report) {
+	path := "store." + kind + ".max_open"
 	field := "rocketmq.consume_goroutines"
 	handlers := c.RocketMQ.ConsumeGoroutines
 	if c.UsesKafka() {
@@ -70,8 +71,8 @@ func (c Config) checkPoolSize(r *report) {
 		handlers = c.Kafka.Parallel
 	}
 	needed := handlers + settings.MySQLReservedConns
-	if c.Store.Uses("mysql") && r.valid(path, field) && c.Store.MySQL.MaxOpen < needed {
+	if c.Store.Uses(kind) && r.valid(path, field) && maxOpen < needed {
 		r.warn(path, "%d: handlers that use transactions or StepTx will wait for each other, because %s is %d; "+
-			"if yours do, set %d or more", c.Store.MySQL.MaxOpen, field, handlers, needed)
+			"if yours do, set %d or more", maxOpen, field, handlers, needed)
 	}
 }

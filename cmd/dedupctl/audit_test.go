@@ -128,6 +128,11 @@ func TestAnAuditOnlyReadsEveryKindOfStore(t *testing.T) {
 			"', database: dedup, username: root, table: "+table+"}} #")
 		audit(t, s, unaccounted, "DEDUP_STORE_MYSQL_USERNAME="+user, "DEDUP_STORE_MYSQL_PASSWORD=password")
 	})
+	t.Run("PostgreSQL", func(t *testing.T) {
+		t.Parallel()
+		section, reader := inPostgres(t)
+		audit(t, newFixture(t, fixtureStore, "store: {type: postgres, "+section+"}"), unaccounted, reader)
+	})
 	t.Run("Redis in front of SQLite", func(t *testing.T) {
 		t.Parallel()
 		audit(t, newFixture(t).withLayers(t, "redis"), unaccounted)

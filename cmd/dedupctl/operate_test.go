@@ -172,6 +172,10 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	defer run("DROP USER " + user + "@'127.0.0.1'")
 	run("GRANT SELECT ON " + table + " TO " + user + "@'127.0.0.1'")
 	reads(f, s, "DEDUP_STORE_MYSQL_USERNAME="+user, "DEDUP_STORE_MYSQL_PASSWORD=password")
+
+	section, reader := inPostgres(t)
+	f, s = inUse(t, "type: postgres, "+section)
+	reads(f, s, reader)
 }
 
 // withDeadKeys returns the file of a store with so many dead keys of the application g.

@@ -237,6 +237,10 @@ func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
 	for name, move := range map[string]func(*testing.T, fixture) fixture{
 		"redis":  func(_ *testing.T, s fixture) fixture { return s },
 		"layers": func(t *testing.T, s fixture) fixture { return s.withLayers(t, "redis") },
+		"postgres": func(t *testing.T, s fixture) fixture {
+			section, _ := inPostgres(t)
+			return s.variant(t, "consumer.yaml", "store: {", "store: {type: postgres, "+section+", ")
+		},
 		"mysql": func(t *testing.T, s fixture) fixture {
 			address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 			table := newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })

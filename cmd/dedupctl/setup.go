@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	_ "github.com/jackc/pgx/v5/stdlib" // Package open uses the PostgreSQL driver that the program has registered.
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"

@@ -138,6 +138,7 @@ func estimates(r sizing.Record, rate float64, cacheRetention time.Duration) ([]e
 		line("mysql, rising keys", "disk", r.MySQL(true)),
 		line("mysql, random keys", "disk", r.MySQL(false)),
 		line("mysql, binary log of a day", "disk", r.BinaryLog()),
+		line("postgres, random keys", "disk", r.Postgres()),
 		line("sqlite", "disk", r.SQLite()),
 		line("memory", "heap", r.Memory()),
 		{"bloom filter", "heap", records, float64(filterBytes)},

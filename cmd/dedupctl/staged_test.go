@@ -77,6 +77,21 @@ var stagedIncidents = []stagedIncident{
 		get:    answer{0, `status: +dead`},
 	},
 	{
+		name: "a handler fails every time, with PostgreSQL",
+		stage: func(w *world) {
+			section, _ := inPostgres(w.t)
+			w.edit("store: {", "store: {type: postgres, "+section+"} #")
+			w.set("max_attempts: 2")
+			w.start()
+			w.send("fail")
+		},
+		truth:  truth{dead: 1, counted: 1},
+		stuck:  answer{1, `1 dead: exit status 3`},
+		doctor: answer{0, `warning +dead letters`},
+		get:    answer{0, `status: +dead`},
+		page:   `1 × exit status 3`,
+	},
+	{
 		name: "seven messages have no key",
 		stage: func(w *world) {
 			w.set("missing_key: dead_letter")

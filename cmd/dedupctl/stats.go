@@ -75,6 +75,9 @@ func (op *operator) census(ctx context.Context, a *admin.Admin) error {
 			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
 		}
 		bytes := c.DiskBytes
+		if op.config.Store.Uses("postgres") {
+			bytes = c.PostgresBytes
+		}
 		of := "disk"
 		if op.config.Store.Type == "redis" {
 			bytes = c.MemoryBytes

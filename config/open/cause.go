@@ -97,7 +97,7 @@ var rocketCauses = []cause{
 }
 
 // explained puts the configuration key to check in front of each error that err joins. It keeps one error for each
-// key, except for errors about a MySQL table: each of those has its own repair statement.
+// key, except for errors about a table: each of those has its own repair statement.
 func explained(err error, causes []cause) error {
 	var errs []error
 	var seen []string
@@ -107,7 +107,7 @@ func explained(err error, causes []cause) error {
 			errs = append(errs, fmt.Errorf("open: %w", e))
 			continue
 		}
-		if c := causes[i]; mysqlProblem("table ")(e) || !slices.Contains(seen, c.setting) {
+		if c := causes[i]; sqlProblem("table ")(e) || !slices.Contains(seen, c.setting) {
 			seen = append(seen, c.setting)
 			errs = append(errs, &settingError{c, e})
 		}
@@ -160,6 +160,14 @@ func redisProblem(field string) func(error) bool {
 	return func(err error) bool {
 		var f *store.Problem
 		return errors.As(err, &f) && f.Field == field
+	}
+}
+
+// sqlProblem matches a problem of MySQL or PostgreSQL whose field begins with the text.
+func sqlProblem(field string) func(error) bool {
+	return func(err error) bool {
+		var p *store.Problem
+		return errors.As(err, &p) && strings.HasPrefix(p.Field, field)
 	}
 }
 

@@ -1,6 +1,8 @@
 // Package open creates the store, the listener and the RocketMQ clients from a
 // configuration. Use this when your program is configured by a file or by its
-// environment. It links the drivers of all stores.
+// environment. It links the drivers of all stores except PostgreSQL. For that, import one yourself:
+//
+//	import _ "github.com/jackc/pgx/v5/stdlib" // or "github.com/lib/pq"; with both, pgx is used
 //
 // A whole consumer, with errors left out:
 //

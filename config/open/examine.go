@@ -32,6 +32,7 @@ func Examine(ctx context.Context, c config.Store) (all []dedup.Finding) {
 		all = append(all, check(ctx)...)
 	}
 	examine("mysql", func(ctx context.Context) []dedup.Finding { return examineMySQL(ctx, c.MySQL) })
+	examine("postgres", func(ctx context.Context) []dedup.Finding { return examinePostgres(ctx, c.Postgres) })
 	examine("sqlite", func(ctx context.Context) []dedup.Finding { return examineSQLite(ctx, c.SQLite) })
 	examine("redis", func(ctx context.Context) []dedup.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
 	return all

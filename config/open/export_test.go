@@ -10,6 +10,7 @@ var (
 	ConsumerOptions = consumerOptions
 	ListenerOptions = listenerOptions
 	DriverOptions   = driverOptions
+	PostgresDSN     = postgresDSN
 	StoreOptions    = storeOptions
 )
 

@@ -82,5 +82,6 @@ var serverStates = []struct {
 	{hasText("BUSY "), "is blocked by a script", "wait, or run redis-cli SCRIPT KILL"},
 	{hasText("NOREPLICAS "), "has too few replicas to accept writes", "start the replicas"},
 	{hasText("max number of clients"), "has too many connections", "raise maxclients, or close connections"},
+	{hasSQLState("57P03"), "is starting or stopping", "wait, or read the server's log"},
 	{hasErrorNumber(1047, 1053), "is starting, stopping or cut off from its cluster", "read the server's log"},
 }

@@ -154,13 +154,13 @@ func mysqlCauses(c config.MySQL) []cause {
 		password = own + "dsn"
 	}
 	return append([]cause{
-		{mysqlProblem("sql_select_limit"), own + "dsn", "queries could leave out records"},
-		{mysqlProblem("autocommit"), own + "dsn", "autocommit is off, so nothing would be saved"},
-		{mysqlProblem("read_only"), address, "the server is a replica"},
-		{mysqlProblem("binlog_format"), address, "the server refuses every write"},
-		{mysqlProblem("server"), address, "this server cannot be used"},
-		{both(mysqlProblem("table "), hasText("; call Migrate")), own + "migrate", "set this to true to correct the table"},
-		{mysqlProblem("table "), own + "table", "this table cannot be used"},
+		{sqlProblem("sql_select_limit"), own + "dsn", "queries could leave out records"},
+		{sqlProblem("autocommit"), own + "dsn", "autocommit is off, so nothing would be saved"},
+		{sqlProblem("read_only"), address, "the server is a replica"},
+		{sqlProblem("binlog_format"), address, "the server refuses every write"},
+		{sqlProblem("server"), address, "this server cannot be used"},
+		{both(sqlProblem("table "), hasText("; call Migrate")), own + "migrate", "set this to true to correct the table"},
+		{sqlProblem("table "), own + "table", "this table cannot be used"},
 		{hasErrorNumber(1044, 1049), database, "the server has no such database, or the user may not use it"},
 		{hasErrorNumber(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
 		{hasErrorNumber(3118, 3955, 4151), username, "the account is locked"},
@@ -176,13 +176,6 @@ func mysqlCauses(c config.MySQL) []cause {
 		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), is(driver.ErrBadConn), as[net.Error]),
 			address, noAnswer},
 	)...)
-}
-
-func mysqlProblem(field string) func(error) bool {
-	return func(err error) bool {
-		var p *store.Problem
-		return errors.As(err, &p) && strings.HasPrefix(p.Field, field)
-	}
 }
 
 // hasErrorNumber matches MySQL server errors with one of the given error numbers.

@@ -25,6 +25,8 @@ func Records(ctx context.Context, c config.Store) (store.Store, func() error, er
 		return redisRecords(ctx, c.Redis)
 	case "mysql":
 		return mysqlRecords(ctx, c.MySQL)
+	case "postgres":
+		return postgresRecords(ctx, c.Postgres)
 	case "sqlite":
 		return sqliteRecords(ctx, c.SQLite)
 	case "layered":
@@ -52,6 +54,14 @@ func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() erro
 	}
 	if err := db.PingContext(ctx); err != nil {
 		return nil, nil, errors.Join(explained(err, mysqlCauses(c)), db.Close())
+	}
+	return s, db.Close, nil
+}
+
+func postgresRecords(ctx context.Context, c config.Postgres) (store.Store, func() error, error) {
+	db, s, err := connectPostgres(ctx, c)
+	if err != nil {
+		return nil, nil, err
 	}
 	return s, db.Close, nil
 }

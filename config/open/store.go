@@ -29,7 +29,7 @@ const startTimeout = 10 * time.Second
 // With store.type layered it starts even if the cache cannot be used, and logs an
 // error that names the setting to check.
 //
-// With store.mysql.migrate it creates or updates the table, for as long as ctx allows.
+// With store.mysql.migrate or store.postgres.migrate it creates or updates the table, for as long as ctx allows.
 // Expired records are deleted by the listener's Run, not by the store itself.
 // Use [store.As] to find its abilities, or the driver's own type.
 func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func() error, err error) {
@@ -41,6 +41,8 @@ func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func
 		return redisStore(ctx, c)
 	case "mysql":
 		return mysqlStore(ctx, c)
+	case "postgres":
+		return postgresStore(ctx, c.Store.Postgres)
 	case "sqlite":
 		return sqliteStore(ctx, c)
 	case "layered":
@@ -72,6 +74,13 @@ func CheckStore(c config.Config) error {
 	}
 	if c.Store.Uses("mysql") {
 		db, _, err := newMySQL(c.Store.MySQL)
+		if err != nil {
+			return err
+		}
+		_ = db.Close() // it has no connection
+	}
+	if c.Store.Uses("postgres") {
+		db, _, err := newPostgres(c.Store.Postgres)
 		if err != nil {
 			return err
 		}

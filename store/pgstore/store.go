@@ -150,7 +150,11 @@ func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sql
 			if err := s.table.read(ctx, conn, part); err != nil {
 				return err
 			}
-			return s.table.awaitStandby(ctx, conn, part)
+			err := s.table.awaitStandby(ctx, conn, part)
+			if hasState(err, "42501") {
+				return nil // An operator's read-only account cannot lock rows, and acknowledges no messages.
+			}
+			return err
 		})
 		if err != nil {
 			return nil, readError(op, err)

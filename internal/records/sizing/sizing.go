@@ -93,6 +93,10 @@ func (r Record) MySQL(risingKeys bool) []Part {
 	return r.swept(row / 0.66)
 }
 
+// Postgres returns the parts of a record with a random key in PostgreSQL: the row, a second copy of the key in the
+// primary key, and the space of claims that await VACUUM. The tests of package pgstore calibrate it.
+func (r Record) Postgres() []Part { return r.swept(170 + 2.9*r.keyBytes()) }
+
 // SQLite returns the parts of a record in SQLite, whose pages are about as full with keys in any order.
 func (r Record) SQLite() []Part { return r.swept((55 + r.keyBytes() + r.fingerprint(8)) / 0.74) }
 

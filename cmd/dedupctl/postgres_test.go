@@ -1,0 +1,107 @@
+//go:build unix
+
+package main_test
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// inPostgres creates a table on the shared server. It returns the section store.postgres, and the environment variable
+// that selects an account that can only read.
+func inPostgres(t *testing.T) (section, reader string) {
+	t.Helper()
+	address := testserver.Shared(t, "DEDUP_TEST_POSTGRES")
+	name := "ctl_" + store.NewOwner().String()
+	db := openPostgres(t, address)
+	run := func(statements string) {
+		if _, err := db.Exec(strings.ReplaceAll(statements, "NAME", name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run("CREATE SCHEMA NAME; CREATE USER NAME")
+	t.Cleanup(func() { run("DROP SCHEMA NAME CASCADE; DROP USER NAME") })
+	section = "postgres: {address: '" + address + "', database: dedup, username: postgres, migrate: true, table: " + name + ".inbox}"
+	inUse(t, "type: postgres, "+section)
+	run("GRANT USAGE ON SCHEMA NAME TO NAME; GRANT SELECT ON NAME.inbox, NAME.inbox_notes TO NAME")
+	return section, "DEDUP_STORE_POSTGRES_USERNAME=" + name
+}
+
+func openPostgres(t *testing.T, address string) *sql.DB {
+	db, err := sql.Open("pgx/v5", testserver.PostgresDSN(address))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func TestAnErrorOfPostgresNamesTheSettingAndNoPassword(t *testing.T) {
+	t.Parallel()
+	addresses := strings.NewReplacer("SERVER", testserver.Shared(t, "DEDUP_TEST_POSTGRES"),
+		"POOLER", testserver.Shared(t, "DEDUP_TEST_PGBOUNCER"))
+	const account = "database: dedup, username: postgres, password: hunter2, "
+	for section, want := range map[string]string{
+		account + "address: '127.0.0.1:1'":                             "address: no server answers there",
+		account + "address: 'POOLER'":                                  "pgbouncer: set this to true",
+		account + "address: 'POOLER', pgbouncer: true, table: missing": "migrate: set this to true",
+		account + "address: 'SERVER', table: missing.t, migrate: true": "table: .*CREATE SCHEMA",
+		account + "address: 'SERVER', tls: {enabled: true}":            "tls.enabled: the server does not speak TLS",
+		"address: 'SERVER', database: missing, username: postgres":     "database: the server has no such database",
+		"address: 'SERVER', database: dedup, username: missing":        "username: the server does not admit",
+		"dsn: 'postgres://postgres:hunter2@SERVER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
+		"dsn: 'postgres://postgres:hunter2@POOLER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
+		`dsn: "port=x password='a\\' hunter2'"`:                        "dsn: the driver cannot read it",
+	} {
+		section = "{type: postgres, postgres: {" + addresses.Replace(section) + "}}"
+		f := file(t, strings.Replace(valid, `{redis: {addrs: ["127.0.0.1:1"]}}`, section, 1))
+		p := call(t, nil, "consume", "-exec", "true", "-config", f)
+		<-p.ended
+		matches(t, p.stderr.String(), "store.postgres."+want)
+		if strings.Contains(p.stderr.String(), "hunter2") {
+			t.Errorf("it shows the password: %s", p.stderr.String())
+		}
+	}
+}
+
+func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
+	t.Parallel()
+	at := func(address string) string {
+		return "type: postgres, postgres: {migrate: true, dsn: '" + testserver.PostgresDSN(address) + "'}"
+	}
+	server := testserver.Postgres(t, "fsync=on")
+	f, s := inUse(t, at(server.Addr()))
+	standby := server.SynchronousStandby()
+	fixture{file: f}.answers(t, "doctor", `ok +postgres`, `ok +clock`, `ok +persistence`, `ok +replicas`, `ok +vacuum`)
+	fixture{file: file(t, "store: {"+at(standby.Addr())+"}")}.answers(t, "doctor", `problem +postgres: .*standby`)
+
+	// A consumer locks a done record to wait for the standby. An account that may only read cannot do that.
+	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
+	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	reportFirstStart(t, s)
+	server.Exec("CREATE USER oncall IN ROLE pg_read_all_data")
+	reader := "DEDUP_STORE_POSTGRES_DSN=" + testserver.PostgresDSN(server.Addr(), "user=oncall")
+	call(t, []string{reader}, "get", "-c", f, k.String()).exits(t, 0)
+
+	server.Exec("ALTER ROLE postgres SET synchronous_commit = off")
+	server.Exec("ALTER TABLE dedup_record SET UNLOGGED")
+	old, err := openPostgres(t, server.Addr()).BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pid string
+	if err := old.QueryRow("SELECT pg_backend_pid()").Scan(&pid); err != nil {
+		t.Fatal(err)
+	}
+	server.Exec("DO $$ BEGIN FOR i IN 1..100000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$")
+	fixture{file: f}.answers(t, "doctor", `problem +postgres: .*unlogged`, "SET LOGGED", `warning +replicas`,
+		`warning +persistence: synchronous_commit is off`, `warning +vacuum: session `+pid)
+}

@@ -1,0 +1,101 @@
+package open
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+)
+
+func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
+	server := storeServer{"postgres", "PostgreSQL", storeUnusable}
+	db, s, err := connectPostgres(ctx, c)
+	if err != nil {
+		return server.findings(err)
+	}
+	defer db.Close()
+	err = s.Check(ctx)
+	all := server.findings(explained(err, postgresCauses(c)))
+	if sqlProblem("PgBouncer")(err) {
+		return all // The other queries would fail for the same reason.
+	}
+	all = append(all, checkClock(server.name, func() (now time.Time, err error) {
+		err = db.QueryRowContext(ctx, "SELECT clock_timestamp()").Scan(&now)
+		return now, err
+	}))
+	all = append(all, checkCommits(ctx, db)...)
+	return append(all, checkSnapshots(ctx, db))
+}
+
+// checkCommits reports whether a commit waits for the disk, and for a standby.
+func checkCommits(ctx context.Context, db *sql.DB) []dedup.Finding {
+	var commit, fsync, standbys string
+	err := db.QueryRowContext(ctx, `SELECT current_setting('synchronous_commit'), current_setting('fsync'),
+		current_setting('synchronous_standby_names')`).Scan(&commit, &fsync, &standbys)
+	if err != nil {
+		return []dedup.Finding{diag.Unchecked("persistence", err)}
+	}
+	return []dedup.Finding{
+		diag.Found("persistence", "synchronous_commit is %s, and fsync is %s", commit, fsync).
+			If(commit == "off" || fsync == "off", diag.Warning,
+				"a crash loses the last commits, although their messages are acknowledged",
+				"turn both on; for this account only: ALTER ROLE CURRENT_USER SET synchronous_commit = on"),
+		diag.Found("replicas", "synchronous_standby_names is %q, and synchronous_commit is %s", standbys, commit).
+			If(standbys == "" || commit == "off" || commit == "local", diag.Warning,
+				"a failover to a standby can lose records, and their keys run again",
+				"if you fail over: name the standby in synchronous_standby_names, and set synchronous_commit = on"),
+	}
+}
+
+// A snapshot is reported as old from either of these ages. Only the age in transactions is known for replication
+// slots and for the sessions of other accounts.
+const (
+	oldSnapshotTransactions = 100_000
+	oldSnapshotTime         = 15 * time.Minute
+)
+
+// oldestSnapshot finds what holds back VACUUM in this database the most. It returns no row, or the holder, the
+// statement that ends it, and its age in transactions and in seconds (0 if unknown).
+const oldestSnapshot = `
+SELECT holder, remedy, transactions, coalesce(extract(epoch FROM now() - since), 0)::bigint FROM (
+	SELECT format('session %s', pid), format('SELECT pg_terminate_backend(%s)', pid),
+		greatest(age(backend_xmin), age(backend_xid)), xact_start
+	FROM pg_stat_activity
+	WHERE (datname = current_database() OR datname IS NULL) AND pid <> pg_backend_pid()
+		AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
+	UNION ALL
+	SELECT format('replication slot %s', slot_name), format('SELECT pg_drop_replication_slot(%L)', slot_name),
+		age(xmin), NULL
+	FROM pg_replication_slots
+	UNION ALL
+	SELECT format('prepared transaction %L', gid), format('ROLLBACK PREPARED %L', gid), age(transaction), prepared
+	FROM pg_prepared_xacts WHERE database = current_database()
+) AS holders (holder, remedy, transactions, since)
+WHERE transactions IS NOT NULL ORDER BY transactions DESC, since LIMIT 1`
+
+func checkSnapshots(ctx context.Context, db *sql.DB) dedup.Finding {
+	const check = "vacuum"
+	var holder, remedy string
+	var transactions, seconds int64
+	err := db.QueryRowContext(ctx, oldestSnapshot).Scan(&holder, &remedy, &transactions, &seconds)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return diag.Passed(check, "nothing holds an old snapshot")
+	case err != nil:
+		return diag.Unchecked(check, err)
+	}
+	age := fmt.Sprintf("%d transactions", transactions)
+	held := time.Duration(seconds) * time.Second
+	if held > 0 {
+		age += " and " + held.String()
+	}
+	return diag.Found(check, "%s holds the oldest snapshot, which is %s old", holder, age).
+		If(transactions >= oldSnapshotTransactions || held >= oldSnapshotTime, diag.Warning,
+			"VACUUM cannot free the space of deleted records, so the table grows",
+			"let it finish, or if it is abandoned: "+remedy)
+}
