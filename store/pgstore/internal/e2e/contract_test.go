@@ -16,7 +16,8 @@ var everySetting = flag.Bool("every-setting", false, "run the contract with ever
 
 func TestContract(t *testing.T) {
 	t.Parallel()
-	const isolation, mode = "default_transaction_isolation=", "default_query_exec_mode="
+	const isolation = "default_transaction_isolation="
+	const mode = "default_query_exec_mode="
 	run := func(r Route, params ...string) {
 		t.Run(fmt.Sprint(r, params), func(t *testing.T) {
 			t.Parallel()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
@@ -155,9 +156,10 @@ func TestAHostileRowIsCorruptUntilItIsCompleted(t *testing.T) {
 
 func TestPlansForATinyTableAreNotKept(t *testing.T) {
 	t.Parallel()
-	db := PGX.Open(t)
+	// On the shared server, each CREATE SCHEMA of another test would discard all plans.
+	db := PGX.OpenAt(t, testserver.Postgres(t, "autovacuum=off").Addr())
 	db.SetMaxOpenConns(1)
-	table := Schema(t) + ".record"
+	const table = "record"
 	s := storeWithTable(t, db, table)
 	work := func() {
 		for _, n := range slices.Repeat([]int{1, 8}, 8) { // The server keeps a plan after five executions.
@@ -174,7 +176,6 @@ func TestPlansForATinyTableAreNotKept(t *testing.T) {
 		Exec(t, db, "SELECT pg_stat_force_next_flush()")
 		return Value[int](t, db, "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relid = $1::regclass", table)
 	}
-	Exec(t, db, "ALTER TABLE "+table+" SET (autovacuum_enabled = off)")
 	wantClaims(t, s, newClaims(2), store.Claimed)
 	Exec(t, db, "VACUUM ANALYZE "+table)
 	work()
