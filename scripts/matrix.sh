@@ -48,7 +48,7 @@ fetch() { if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else serv
 test_lowest_pgx() (
   export GOWORK=$PWD/$results/go.work
   sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
-  go_test -parallel 4 -run '^TestContract$/^pgx$' ./store/pgstore/internal/e2e && go_test ./store/pgstore/pgxstore
+  go_test -parallel 4 -run '^TestContract$/^pgx' ./store/pgstore/internal/e2e && go_test ./store/pgstore/pgxstore
 )
 
 # With GOWORK=off the root module has the versions of its own go.mod. The tests in scripts/install use them, too.
