@@ -70,7 +70,7 @@ func (c Config) checkPoolSize(kind string, maxOpen int, r *report) {
 		field = "kafka.parallel"
 		handlers = c.Kafka.Parallel
 	}
-	needed := handlers + settings.MySQLReservedConns
+	needed := handlers + settings.ReservedConns
 	if c.Store.Uses(kind) && r.valid(path, field) && maxOpen < needed {
 		r.warn(path, "%d: handlers that use transactions or StepTx will wait for each other, because %s is %d; "+
 			"if yours do, set %d or more", maxOpen, field, handlers, needed)

@@ -25,7 +25,7 @@ type batchTransaction struct {
 // transactBatch inserts the done records of the new keys, runs do for each and commits. The requests must be valid.
 func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
-	release, err := tr.limiter.Load().acquire(ctx, tr.pool.db)
+	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
 	if err != nil {
 		return nil, tr.pool.transactFailed(err, store.NotApplied)
 	}

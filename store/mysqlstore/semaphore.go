@@ -2,13 +2,8 @@ package mysqlstore
 
 import (
 	"context"
-	"database/sql"
-	"fmt"
 	"sync"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // These constants limit the concurrent batches that bypass the batcher, and so the connections that they take. Claims
@@ -52,41 +47,5 @@ func (g semaphore) acquire(ctx context.Context) (release func(), err error) {
 	}, nil
 }
 
-// txLimiter keeps the transactions of handlers from taking all connections of a pool. Otherwise no lease could be
-// renewed, and every step that takes longer than its lease would be cancelled.
-type txLimiter struct {
-	mu    sync.Mutex // guards slots
-	slots chan struct{}
-}
-
-// acquire waits until another transaction may begin, and returns the function to call after its end. The slot is also
-// released when ctx ends, because database/sql then frees the connection even if the handler does not return.
-func (l *txLimiter) acquire(ctx context.Context, db *sql.DB) (release func(), _ error) {
-	size := db.Stats().MaxOpenConnections
-	if size == 0 || ctx.Err() != nil { // With a context that has ended, no transaction begins.
-		return func() {}, nil
-	}
-	slots := l.resized(max(size-settings.MySQLReservedConns, 1))
-	select {
-	case slots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, neterr.NotSent(fmt.Errorf("%w: transactions hold %d of the pool's %d connections, and the others are"+
-			" reserved: raise SetMaxOpenConns or store.mysql.max_open", ctx.Err(), cap(slots), size))
-	}
-	stop := context.AfterFunc(ctx, func() { <-slots })
-	return func() {
-		if stop() {
-			<-slots
-		}
-	}, nil
-}
-
-// resized returns the slots. It makes new ones if the user has changed the size of the pool.
-func (l *txLimiter) resized(size int) chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if cap(l.slots) != size {
-		l.slots = make(chan struct{}, size)
-	}
-	return l.slots
-}
+// poolSizeSetting tells users where the size of the pool is set.
+const poolSizeSetting = "SetMaxOpenConns or store.mysql.max_open"

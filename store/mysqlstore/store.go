@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // Store keeps the records in a table of MySQL or MariaDB. Make one with [New] or [Open]. It is safe for concurrent use.
@@ -86,7 +87,7 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 	scopes := f.newScopes(metadata)
 	claims := &claimWriter{pool: p, table: t, reader: reader, writeSlots: make(semaphore, maxLargeWrites)}
 	transactor := &transactor{pool: p, table: t, reader: reader, steps: steps, scopes: scopes}
-	transactor.limiter.Store(new(txLimiter))
+	transactor.limiter.Store(new(batcher.TxLimiter))
 	return &Store{
 		pool:       p,
 		table:      t,

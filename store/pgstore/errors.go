@@ -96,6 +96,7 @@ const poolerRemedy = "behind PgBouncer, add default_query_exec_mode=exec (pgx) o
 // remedies tells users what to do, by SQLSTATE.
 var remedies = map[string]string{
 	"25006": "connect to the primary, with default_transaction_read_only off",
+	"25P03": "do not wait inside a transaction, or raise idle_in_transaction_session_timeout",
 	"26000": poolerRemedy,
 	"42P05": poolerRemedy,
 	"42P01": "create the tables with Migrate, and check the search_path",

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
 )
 
 // These are the numbers of retries.
@@ -28,6 +29,13 @@ type pool struct {
 	db         *sql.DB
 	resets     neterr.ResetLimiter
 	background batcher.Tasks
+	limiter    batcher.TxLimiter
+}
+
+// admit waits until the pool has room for a handler's transaction. Call release after its end.
+func (p *pool) admit(ctx context.Context) (release func(), err error) {
+	release, err = p.limiter.Acquire(ctx, p.db, "SetMaxOpenConns, pool_max_conns or store.postgres.max_open")
+	return release, readError(opTransact, err)
 }
 
 // do is like once, but calls use again after a conflict or on a stale connection.
@@ -129,7 +137,14 @@ func (p *pool) closeIdle() {
 
 // discard closes a connection instead of giving it back to the pool.
 func discard(conn *sql.Conn) {
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // Raw only returns the same error.
+	_ = conn.Raw(func(c any) error { // Raw only returns the same error.
+		if pgConn := txconn.Unwrap(c).PgConn; pgConn != nil { // A pgxpool would keep the connection if it were open.
+			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+			defer cancel()
+			_ = pgConn.Close(ctx) // It closes the socket in any case.
+		}
+		return driver.ErrBadConn
+	})
 }
 
 // closeIfStuck closes a connection of lib/pq a second after ctx has ended, unless stop is called before. That driver

@@ -35,6 +35,14 @@ type statements struct {
 	complete statement // completes absent keys and the owners' claims; only for use outside a transaction
 	update   statement // writes the rows whose version is unchanged
 	remove   statement // deletes the rows whose version is unchanged
+
+	insertDone statement // inserts the done records of first attempts, and evaluates markTransaction
+
+	// These change the owner's claim in a step's transaction, and wait for the lock. Without a row they insert one that
+	// has no lease, which must be rolled back. A search would make concurrent steps conflict under SERIALIZABLE.
+	saveSteps statement
+	renewOwn  statement
+	lockOwn   statement
 }
 
 const (
@@ -59,6 +67,12 @@ func newStatements(records string) statements {
 			SELECT i.application, i.topic, i.tag, i.id, ` + values + ` FROM {input} WHERE ` + condition + `
 			ON CONFLICT (` + keyColumns + `) DO ` + action + returning)
 	}
+	changeOwn := func(assignment, condition string) statement {
+		return upsert(`'', i.owner, 0, 0, 0, 0, 0, 0, `+nowMillis+`, 0, i.steps`,
+			`pg_advisory_xact_lock(i.lock) IS NOT NULL`,
+			`UPDATE SET `+assignment+` WHERE r.status = 'CONSUMING' AND r.owner = excluded.owner
+			AND r.expire_time > excluded.expire_time AND `+validClaim+condition)
+	}
 	record := columns[4:]
 	all := list(record, "i.{name}", ", ")
 	return statements{
@@ -79,6 +93,12 @@ func newStatements(records string) statements {
 		update: upsert(all, unchanged(`NO KEY UPDATE`), `UPDATE SET `+list(record, "{name} = excluded.{name}", ", ")),
 		remove: newStatement(`DELETE FROM ` + records + ` r USING {input} WHERE ` + sameKey + ` AND ` +
 			unchanged(`UPDATE`) + returning),
+		insertDone: upsert(`'CONSUMED', i.owner, 1, 0, 0, 0, i.keep_ms, 0, i.keep_ms + `+nowMillis+`, i.fingerprint, ''`,
+			tryLock+` AND `+markTransaction, `NOTHING`),
+		saveSteps: changeOwn(`steps = excluded.steps`, // The first eight bytes are the version.
+			` AND (r.steps < substr(excluded.steps, 1, 8) OR r.steps = excluded.steps)`),
+		renewOwn: changeOwn(`expire_time = excluded.expire_time + r.lease_ms + r.horizon_ms`, ``),
+		lockOwn:  changeOwn(`owner = r.owner`, ``),
 	}
 }
 

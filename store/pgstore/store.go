@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -30,6 +31,9 @@ type Store struct {
 	table   *table
 	updater *updater
 	records sqlstore.Records
+
+	// lockedBySteps has the claimID of each running step that has locked its record, and whether a renewal is due.
+	lockedBySteps sync.Map
 }
 
 // New returns a Store that uses db, which can be your service's own pool. New does no I/O and reports all mistakes at
@@ -113,7 +117,7 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	for i, n := range renewals {
 		decide := func(r *rule.Record, now int64) (changed bool) {
 			changed, answers[i] = r.Renew(n.Owner, now)
-			return changed
+			return changed && !s.leaveRenewalToStep(claimID{n.Key, n.Owner})
 		}
 		changes[i] = change{key: n.Key.Bounded(), decide: decide, err: n.Validate()}
 	}
@@ -145,6 +149,18 @@ func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sql
 	for i, k := range bounded {
 		rows[i] = &row{key: k}
 	}
+	if err := s.readRows(ctx, rows); err != nil {
+		return nil, readError(op, err)
+	}
+	found := make([]sqlstore.Snapshot, len(rows))
+	for i, r := range rows {
+		found[i] = sqlstore.Snapshot{Record: r.Record, Now: r.now}
+	}
+	return found, nil
+}
+
+// readRows is like read, and fills in the rows. After an error they may still be in use.
+func (s *Store) readRows(ctx context.Context, rows []*row) error {
 	for part := range slices.Chunk(rows, maxRows) {
 		err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) error {
 			if err := s.table.read(ctx, conn, part); err != nil {
@@ -157,12 +173,8 @@ func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sql
 			return err
 		})
 		if err != nil {
-			return nil, readError(op, err)
+			return err
 		}
 	}
-	found := make([]sqlstore.Snapshot, len(rows))
-	for i, r := range rows {
-		found[i] = sqlstore.Snapshot{Record: r.Record, Now: r.now}
-	}
-	return found, nil
+	return nil
 }

@@ -61,8 +61,8 @@ const (
 	CacheRetention    = 15 * time.Minute // of the cache in a layered store
 )
 
-// MySQLReservedConns is how many connections of a pool transactions leave free, for renewals and other store calls.
-const MySQLReservedConns = 2
+// ReservedConns is how many connections of a pool transactions leave free, for renewals and other store calls.
+const ReservedConns = 2
 
 // Defaults and bounds of the sweeper.
 const (

@@ -1,0 +1,93 @@
+// Package txconn gives package pgxstore the connection of a transaction, for as long as a handler runs. It finds the
+// connection by the *sql.Tx, because a handler's context can hold the values of an earlier run.
+package txconn
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"reflect"
+	"sync"
+	"sync/atomic"
+)
+
+// PgConn has the methods of pgx's *pgconn.PgConn that the store needs.
+type PgConn interface {
+	TxStatus() byte
+	ParameterStatus(name string) string
+	Conn() net.Conn
+	Close(ctx context.Context) error
+}
+
+// PGX is a connection of pgx. It is zero for other drivers, and for drivers that wrap pgx.
+type PGX struct {
+	Conn   any // a *pgx.Conn
+	PgConn PgConn
+}
+
+// Unwrap returns what is behind a driver's connection. It uses reflection, because this module must not import pgx.
+func Unwrap(driverConn any) PGX {
+	v := reflect.ValueOf(driverConn)
+	if v.Kind() != reflect.Pointer || v.Type().Elem().PkgPath() != "github.com/jackc/pgx/v5/stdlib" {
+		return PGX{}
+	}
+	conn := v.MethodByName("Conn").Call(nil)[0]
+	pgConn, _ := conn.MethodByName("PgConn").Call(nil)[0].Interface().(PgConn)
+	return PGX{conn.Interface(), pgConn}
+}
+
+// Access is one handler's permission to use a connection.
+type Access struct {
+	PGX
+
+	tx      *sql.Tx
+	inUse   sync.Mutex
+	revoked atomic.Bool
+}
+
+var granted sync.Map // from *sql.Tx to *Access
+
+// Grant lets Find return the connection of tx, until Revoke is called.
+func Grant(tx *sql.Tx, conn PGX) *Access {
+	a := &Access{PGX: conn, tx: tx}
+	granted.Store(tx, a)
+	return a
+}
+
+// Find returns the access of the handler that is running in tx, or nil.
+func Find(tx *sql.Tx) *Access {
+	found, _ := granted.Load(tx)
+	a, _ := found.(*Access)
+	return a
+}
+
+var errBusy = errors.New("pgxstore: another call is using the transaction")
+
+// Use calls f, which may use the connection. It returns ifEnded if the handler has returned, or if the transaction has
+// ended, because a statement would then be committed on its own.
+func (a *Access) Use(ifEnded error, f func() error) error {
+	if a.revoked.Load() {
+		return ifEnded
+	}
+	if !a.inUse.TryLock() {
+		return errBusy
+	}
+	defer a.inUse.Unlock()
+	if a.revoked.Load() || a.PgConn.TxStatus() == 'I' {
+		return ifEnded
+	}
+	return f()
+}
+
+// Revoke ends the access. If a call is still running, the handler's work is incomplete. Revoke then closes the socket,
+// which rolls the transaction back, and waits for the call. It must be called only once.
+func (a *Access) Revoke() {
+	granted.Delete(a.tx)
+	a.revoked.Store(true)
+	if !a.inUse.TryLock() {
+		_ = a.PgConn.Conn().Close() // The call reports the failure.
+		a.inUse.Lock()
+	}
+	a.inUse.Unlock()
+}

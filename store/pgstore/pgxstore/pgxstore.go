@@ -1,0 +1,52 @@
+// Package pgxstore connects package pgstore to pgx. Use this when your service has a pgxpool.Pool, or when your
+// handlers need a pgx.Tx, as the code that sqlc generates does.
+//
+//	records, err := pgxstore.New(pool, pgstore.Options{})
+//	…
+//	err = queries.WithTx(pgxstore.Tx(tx)).CreateOrder(ctx, no) // in a transaction handler
+//
+// Start with [New] and [Tx].
+package pgxstore
+
+import (
+	"database/sql"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
+)
+
+// New is [pgstore.New] for a pool of pgx. The store keeps no idle connections of its own. Its transactions leave two
+// connections of the pool free, so set pool_max_conns to at least two more than the handlers that run at once.
+func New(pool *pgxpool.Pool, o pgstore.Options) (*pgstore.Store, error) {
+	if pool == nil {
+		return nil, errors.New("pgxstore: pool is nil")
+	}
+	db := stdlib.OpenDBFromPool(pool)
+	db.SetMaxOpenConns(int(pool.Config().MaxConns))
+	s, err := pgstore.New(db, o)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return s, nil
+}
+
+// Tx returns the transaction of a running handler or step as a pgx.Tx. The store can come from [New], from a
+// configuration file, or from [pgstore.New] with pgx's own driver. With any other store, every statement fails.
+//
+// Commit and Rollback only return an error: the handler's result decides. Begin starts a nested transaction, which
+// you end as usual. After the handler has returned, the transaction and its rows, batches and nested transactions
+// return [pgx.ErrTxClosed]. Conn and LargeObjects panic, because their results would stay usable.
+//
+// You can use both tx and the result, but not concurrently.
+func Tx(tx *sql.Tx) pgx.Tx {
+	t := &transaction{access: txconn.Find(tx)}
+	if t.access != nil {
+		t.conn, _ = t.access.Conn.(*pgx.Conn)
+	}
+	return t
+}

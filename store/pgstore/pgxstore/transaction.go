@@ -1,0 +1,130 @@
+package pgxstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
+)
+
+var (
+	errNoHandler = fmt.Errorf("pgxstore: no handler of a pgstore.Store is running in the transaction: %w", pgx.ErrTxClosed)
+	errDriver    = errors.New("pgxstore: the store does not use pgx's own driver: make it with pgxstore.New")
+	errEnd       = errors.New("pgxstore: the handler must not end its transaction: return nil or an error")
+)
+
+// savepoints numbers the nested transactions.
+var savepoints atomic.Int64
+
+// transaction is a handler's pgx.Tx, or a nested transaction in it.
+type transaction struct {
+	access *txconn.Access // nil outside a handler
+	conn   *pgx.Conn      // nil with another driver
+
+	savepoint string // only of a nested transaction
+	ended     atomic.Bool
+}
+
+// use calls f if the handler may still use the connection, and if none of the queries is a commit.
+func (t *transaction) use(f func() error, queries ...string) error {
+	switch {
+	case t.access == nil:
+		return errNoHandler
+	case t.conn == nil:
+		return errDriver
+	case t.ended.Load():
+		return pgx.ErrTxClosed
+	case slices.ContainsFunc(queries, commits):
+		return errEnd
+	}
+	return t.access.Use(pgx.ErrTxClosed, f)
+}
+
+// get is like use for a function with a result.
+func get[T any](t *transaction, f func() (T, error), queries ...string) (result T, err error) {
+	err = t.use(func() error {
+		result, err = f()
+		return err
+	}, queries...)
+	return result, err
+}
+
+// commits recognizes the usual ways to write a commit. The store notices the others after the handler has returned.
+func commits(query string) bool {
+	forms := []string{"commit", "commit work", "commit transaction", "commit and chain", "end transaction"}
+	for statement := range strings.SplitSeq(query, ";") {
+		statement = strings.TrimSpace(statement)
+		if slices.ContainsFunc(forms, func(form string) bool { return strings.EqualFold(statement, form) }) {
+			return true
+		}
+	}
+	return strings.EqualFold(strings.Trim(query, "; \t\n"), "end") // After a semicolon, END may belong to a DO block.
+}
+
+func (t *transaction) Begin(ctx context.Context) (pgx.Tx, error) {
+	savepoint := "SAVEPOINT dedup_" + strconv.FormatInt(savepoints.Add(1), 10)
+	if _, err := t.Exec(ctx, savepoint); err != nil {
+		return nil, err
+	}
+	return &transaction{access: t.access, conn: t.conn, savepoint: savepoint}, nil
+}
+
+func (t *transaction) Commit(ctx context.Context) error   { return t.end(ctx, "RELEASE ") }
+func (t *transaction) Rollback(ctx context.Context) error { return t.end(ctx, "ROLLBACK TO ") }
+
+func (t *transaction) end(ctx context.Context, command string) error {
+	if t.savepoint == "" {
+		return t.use(func() error { return errEnd })
+	}
+	_, err := t.Exec(ctx, command+t.savepoint)
+	t.ended.Store(true)
+	return err
+}
+
+func (t *transaction) Exec(ctx context.Context, query string, args ...any) (pgconn.CommandTag, error) {
+	return get(t, func() (pgconn.CommandTag, error) { return t.conn.Exec(ctx, query, args...) }, query)
+}
+
+func (t *transaction) Prepare(ctx context.Context, name, query string) (*pgconn.StatementDescription, error) {
+	return get(t, func() (*pgconn.StatementDescription, error) { return t.conn.Prepare(ctx, name, query) }, query)
+}
+
+func (t *transaction) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,
+	source pgx.CopyFromSource) (int64, error) {
+	return get(t, func() (int64, error) { return t.conn.CopyFrom(ctx, table, columns, source) })
+}
+
+func (t *transaction) Query(ctx context.Context, query string, args ...any) (pgx.Rows, error) {
+	inner, err := get(t, func() (pgx.Rows, error) { return t.conn.Query(ctx, query, args...) }, query)
+	return &rows{result{t, err}, inner}, err
+}
+
+func (t *transaction) QueryRow(ctx context.Context, query string, args ...any) pgx.Row {
+	inner, err := get(t, func() (pgx.Row, error) { return t.conn.QueryRow(ctx, query, args...), nil }, query)
+	return &row{result{t, err}, inner}
+}
+
+func (t *transaction) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	queries := make([]string, len(b.QueuedQueries))
+	for i, q := range b.QueuedQueries {
+		queries[i] = q.SQL
+	}
+	inner, err := get(t, func() (pgx.BatchResults, error) { return t.conn.SendBatch(ctx, b), nil }, queries...)
+	return &batchResults{result{t, err}, inner}
+}
+
+func (t *transaction) Conn() *pgx.Conn {
+	panic("pgxstore: a handler cannot have the connection: use the methods of the transaction")
+}
+
+func (t *transaction) LargeObjects() pgx.LargeObjects {
+	panic("pgxstore: LargeObjects is not supported: use the SQL functions lo_from_bytea, lo_put and lo_get")
+}

@@ -1,0 +1,147 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+var _ store.StepTransactor = (*Store)(nil)
+
+// claimID identifies a claim.
+type claimID struct {
+	key   store.Key
+	owner store.Owner
+}
+
+// stepTx is one call of TransactStep.
+type stepTx struct {
+	claimID
+	store  *Store
+	locked bool // the transaction has locked the record from its start
+	renews bool // Renew was called while the record was locked
+}
+
+// leaveRenewalToStep reports whether a running step has locked the claim's record, and will renew it at its end.
+func (s *Store) leaveRenewalToStep(id claimID) bool {
+	return s.lockedBySteps.CompareAndSwap(id, false, true) || s.lockedBySteps.CompareAndSwap(id, true, true)
+}
+
+// TransactStep calls do, saves the steps that it returns and commits. The server refuses a commit by do.
+//
+// Above READ COMMITTED, a transaction cannot write a record that was renewed after its start. There the step locks the
+// record instead, which keeps other consumers out, and renewals are written when the step ends.
+func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
+	claim := store.Renewal{Key: k, Owner: t}
+	if err := claim.Validate(); err != nil {
+		return readError(opTransact, err)
+	}
+	release, err := s.pool.admit(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	step := &stepTx{claimID: claimID{k, t}, store: s}
+	x, err := step.begin(ctx)
+	if err != nil {
+		return readError(opTransact, err)
+	}
+	err = step.run(ctx, x, do)
+	if err != nil && step.renews { // The transaction's own renewal is rolled back.
+		ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
+		defer cancel()
+		s.Renew(ctx, []store.Renewal{claim})
+	}
+	return err
+}
+
+func (s *stepTx) begin(ctx context.Context) (*transaction, error) {
+	const setUp = `SELECT current_setting('transaction_isolation') NOT LIKE 'read %', ` + markTransaction
+	hasClaim := true
+	for try := 0; ; try++ {
+		x, err := s.store.pool.begin(ctx, func(tx *sql.Tx) error {
+			var keepsSnapshot bool
+			if err := tx.QueryRowContext(ctx, setUp).Scan(&keepsSnapshot, new(bool)); err != nil {
+				return err
+			}
+			s.locked = keepsSnapshot && hasClaim
+			if _, err := tx.ExecContext(ctx, forbidCommit); err != nil || !s.locked {
+				return err
+			}
+			return s.write(ctx, tx, &s.store.table.statements.lockOwn, "")
+		})
+		if errors.Is(err, store.ErrNotOwner) { // Shadow mode runs steps without a claim.
+			hasClaim = false
+		} else if !isConflict(err) || try >= conflictRetries || !backoff(ctx, try) {
+			return x, err
+		}
+	}
+}
+
+// run calls do and ends the transaction.
+func (s *stepTx) run(ctx context.Context, x *transaction,
+	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	defer x.close()
+	var steps store.Steps
+	err := x.run(ctx, func() (err error) {
+		if s.locked {
+			s.store.lockedBySteps.Store(s.claimID, false)
+			defer func() {
+				due, _ := s.store.lockedBySteps.LoadAndDelete(s.claimID)
+				s.renews, _ = due.(bool)
+			}()
+		}
+		steps, err = do(ctx, x.tx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = x.commit(ctx, func() error { return s.save(x, steps) })
+	switch {
+	case errors.Is(err, store.ErrNotOwner):
+		return err
+	case errors.Is(err, errEnded) && !errors.Is(err, sql.ErrTxDone):
+		err = fmt.Errorf("%w: %w; its later statements were committed on their own", store.ErrInvalid, err)
+	case neterr.As[unknownOutcome](err) && steps != "":
+		// Another record proves nothing, because a new owner may have taken over after the commit.
+		isOurs := func(found *row) bool { return found.Owner == s.owner && found.Steps == steps }
+		if committed, _ := s.store.readBack(ctx, s.key, isOurs); committed {
+			return nil
+		}
+	}
+	return commitError(err)
+}
+
+// save makes the transaction ready for its commit.
+func (s *stepTx) save(x *transaction, steps store.Steps) error {
+	statements := &s.store.table.statements
+	if s.renews {
+		if err := s.write(x.life, x.tx, &statements.renewOwn, ""); err != nil {
+			return err
+		}
+	}
+	if err := x.allowCommit(); err != nil || steps == "" {
+		return err
+	}
+	if err := steps.Validate(); err != nil {
+		return err
+	}
+	return s.write(x.life, x.tx, &statements.saveSteps, steps)
+}
+
+// write runs a statement on the owner's claim. After ErrNotOwner, the transaction must be rolled back.
+func (s *stepTx) write(ctx context.Context, tx *sql.Tx, q *statement, steps store.Steps) error {
+	record := &row{key: s.key.Bounded(), Record: rule.Record{Owner: s.owner, Steps: steps}}
+	err := s.store.table.save(ctx, tx, q, []*row{record})
+	if err == nil && !record.hasLease {
+		return store.ErrNotOwner
+	}
+	return err
+}

@@ -1,0 +1,260 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
+)
+
+var _ store.Transactor = (*Store)(nil)
+
+const (
+	opTransact = "transact"
+
+	// maxBatch limits the keys of a transaction to the default of max_locks_per_transaction, so that the server has room
+	// for the locks of all its sessions.
+	maxBatch = 64
+
+	// transactTries is how often Transact tries to write a record before it answers Busy.
+	transactTries = 3
+)
+
+var errCommitted = errors.New("pgstore: the key is done although the handler failed, because the handler had" +
+	" committed its transaction: remove that")
+
+// Transact writes the done record, calls do and commits. With pgx, a new key takes three round trips besides those of
+// do. Other drivers need one more statement, which checks that do has not ended the transaction. The answer is Busy if
+// another transaction has locked the key.
+func (s *Store) Transact(ctx context.Context, r store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
+	if err := r.Validate(); err != nil {
+		return store.ClaimResult{}, readError(opTransact, err)
+	}
+	release, err := s.pool.admit(ctx)
+	if err != nil {
+		return store.ClaimResult{}, err
+	}
+	defer release()
+	x, result, err := s.beginWithRecord(ctx, r)
+	if x == nil {
+		return result, readError(opTransact, err)
+	}
+	defer x.close()
+	if failure := x.run(ctx, func() error { return do(ctx, x.tx, result.Attempt) }); failure != nil {
+		err = x.finish(ctx, nil)
+		x.close()
+		if errors.Is(err, errEnded) && s.confirm(ctx, r, unknownOutcome{err}) == nil {
+			return result, errors.Join(failure, errCommitted)
+		}
+		return result, failure
+	}
+	err = x.commit(ctx, nil)
+	return result, s.confirm(ctx, r, markUnknown(err, errors.Is(err, errEnded)))
+}
+
+// beginWithRecord returns a transaction that has written the done record, or nil if the claim is not granted. It first
+// assumes that the key is new. It reads outside the transaction, whose snapshot may be older than its lock.
+func (s *Store) beginWithRecord(ctx context.Context, r store.TxRequest) (*transaction, store.ClaimResult, error) {
+	record := &row{key: r.Key.Bounded()}
+	for try := 0; ; try++ {
+		result, err := claimAndComplete(record, r)
+		if err != nil || result.State != store.Claimed {
+			return nil, result, err
+		}
+		if try == transactTries {
+			return nil, lockedResult(), nil
+		}
+		x, err := s.pool.begin(ctx, func(tx *sql.Tx) error { return s.writeDone(ctx, tx, record) })
+		if err == nil {
+			return x, result, nil
+		}
+		if isConflict(err) && backoff(ctx, try) {
+			err = s.readRows(ctx, []*row{record})
+		}
+		if err != nil {
+			return nil, store.ClaimResult{}, err
+		}
+	}
+}
+
+// claimAndComplete makes the record done in memory, if the claim is granted.
+func claimAndComplete(record *row, r store.TxRequest) (store.ClaimResult, error) {
+	c := store.Claim{Owner: r.Owner, Lease: r.Retention, AttemptRetention: r.Retention}
+	record.Claim(&c, record.now)
+	if c.Result.State == store.Claimed {
+		done := store.Settlement{Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint}
+		record.Settle(&done, record.now)
+	}
+	c.Result.ExpiryRestored = false // The record of a refused claim is not written.
+	return c.Result, c.Err
+}
+
+// writeDone writes done records and marks the transaction. Several rows must all be new. It returns errConflict if it
+// has written none.
+func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
+	write := &s.table.statements.insertDone
+	if rows[0].version != 0 {
+		write = &s.table.statements.update
+		if _, err := tx.ExecContext(ctx, `SELECT `+markTransaction); err != nil {
+			return err
+		}
+	}
+	err := s.table.save(ctx, tx, write, rows)
+	if err == nil && !slices.ContainsFunc(rows, func(r *row) bool { return r.written }) {
+		return errConflict
+	}
+	return err
+}
+
+// confirm returns the error that the user gets for the result of a commit. If the outcome is unknown, the record of r
+// decides.
+func (s *Store) confirm(ctx context.Context, r store.TxRequest, err error) error {
+	unknown, ok := backport.AsType[unknownOutcome](err)
+	if !ok {
+		return commitError(err)
+	}
+	committed, known := s.readBack(ctx, r.Key, func(found *row) bool {
+		return found.Status == rule.Consumed && found.Owner == r.Owner
+	})
+	if committed {
+		return nil
+	}
+	return commitError(markUnknown(unknown.error, !known))
+}
+
+// readBack finds out whether a transaction that has written the record of k was committed. That transaction may still
+// be committing, so a missing record counts only if the key's lock was free before the read.
+func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) bool) (committed, known bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
+	defer cancel()
+	for try := 0; backoff(ctx, try); try++ {
+		found := &row{key: k.Bounded()}
+		var unlocked bool
+		err := s.pool.once(ctx, func(ctx context.Context, conn *sql.Conn) error {
+			lock := conn.QueryRowContext(ctx, `SELECT pg_try_advisory_xact_lock($1::bigint)`, s.table.lockID(found.key))
+			if err := lock.Scan(&unlocked); err != nil {
+				return err
+			}
+			if err := s.table.read(ctx, conn, []*row{found}); err != nil {
+				return err
+			}
+			found.needsStandby = isOurs(found)
+			return s.table.awaitStandby(ctx, conn, []*row{found})
+		})
+		if err == nil && (unlocked || isOurs(found)) {
+			return isOurs(found), true
+		}
+	}
+	return false, false
+}
+
+// TransactBatch is Transact for up to 64 keys. A locked key is Busy and does not delay the others. The server refuses a
+// commit by do, because that would also commit the records of the later keys.
+func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
+	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	b := batchTx{store: s, requests: requests, results: make([]store.ClaimResult, len(requests))}
+	for i, r := range requests {
+		if err := r.Validate(); err != nil {
+			return nil, readError(opTransact, err)
+		}
+		b.add(i)
+	}
+	if len(b.rows) == 0 {
+		return nil, nil
+	}
+	if err := b.transact(ctx, do); err != nil {
+		return nil, err
+	}
+	b.findDone(ctx)
+	return b.results, nil
+}
+
+// batchTx is one call of TransactBatch.
+type batchTx struct {
+	store    *Store
+	requests []store.TxRequest
+	results  []store.ClaimResult
+
+	rows    []*row // of the requests that are not left out
+	indexes []int  // of each row's request
+}
+
+// add includes a request, unless the batch is full or has its key already.
+func (b *batchTx) add(i int) {
+	record := &row{key: b.requests[i].Key.Bounded()}
+	if len(b.rows) == maxBatch || slices.ContainsFunc(b.rows, func(r *row) bool { return r.key == record.key }) {
+		return
+	}
+	_, _ = claimAndComplete(record, b.requests[i]) // The claim of an absent record is always granted.
+	b.rows = append(b.rows, record)
+	b.indexes = append(b.indexes, i)
+	b.results[i] = lockedResult()
+}
+
+// transact runs and commits the new keys, if there are any.
+func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx, int) error) error {
+	s := b.store
+	release, err := s.pool.admit(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	x, err := s.pool.begin(ctx, func(tx *sql.Tx) error {
+		if err := s.writeDone(ctx, tx, b.rows...); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, forbidCommit)
+		return err
+	})
+	if isConflict(err) {
+		return nil
+	}
+	if err != nil {
+		return readError(opTransact, err)
+	}
+	defer x.close()
+	last := -1
+	for n, i := range b.indexes {
+		if !b.rows[n].written {
+			continue
+		}
+		if last >= 0 {
+			if err := x.finish(ctx, nil); err != nil {
+				return commitError(err)
+			}
+		}
+		if err := x.run(ctx, func() error { return do(ctx, x.tx, i) }); err != nil {
+			return err
+		}
+		b.results[i] = store.ClaimResult{State: store.Claimed, Attempt: 1}
+		last = i
+	}
+	return s.confirm(ctx, b.requests[last], x.commit(ctx, x.allowCommit))
+}
+
+// findDone reads the keys that have not run. If that fails they stay Busy, because the others are committed already.
+func (b *batchTx) findDone(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
+	defer cancel()
+	var rows []*row
+	var indexes []int
+	for n, i := range b.indexes {
+		if b.results[i].State == store.Busy {
+			rows = append(rows, b.rows[n])
+			indexes = append(indexes, i)
+		}
+	}
+	if b.store.readRows(ctx, rows) != nil {
+		return
+	}
+	for n, i := range indexes {
+		if result, _ := claimAndComplete(rows[n], b.requests[i]); result.State == store.Done {
+			b.results[i] = result
+		}
+	}
+}

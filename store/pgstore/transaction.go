@@ -1,0 +1,246 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
+)
+
+// A handler's context may have no deadline, so the statements after the handler have their own.
+const (
+	commitTimeout   = 10 * time.Second
+	readBackTimeout = 5 * time.Second
+	rollbackTimeout = time.Second // After that the connection is closed, which also rolls back.
+)
+
+const (
+	// marker is a setting that is on until our transaction ends, even if the handler then begins another one. It has no
+	// effect on a running transaction. The server reports its changes, so pgx knows it without a round trip.
+	marker = "default_transaction_read_only"
+
+	// markTransaction is a true condition. It sets the marker, and limits how long a frozen process keeps its locks,
+	// unless the user has set a limit.
+	markTransaction = `set_config('` + marker + `', 'on', true) = 'on' AND
+		(current_setting('idle_in_transaction_session_timeout') <> '0' OR
+		set_config('idle_in_transaction_session_timeout', '10min', true) <> '')`
+
+	// After forbidCommit, the server answers a commit with an error and rolls back: a commit runs the query of an open
+	// cursor WITH HOLD, and this query fails.
+	forbidCommit = `DECLARE dedup_no_commit CURSOR WITH HOLD FOR SELECT current_setting('the handler must not commit')`
+	allowCommit  = `CLOSE dedup_no_commit`
+)
+
+var (
+	errAborted = &stateError{"25P02", "a statement has failed, but the handler returned nil:" +
+		" return the errors of your statements, or use a savepoint"}
+	errEnded = errors.New("the handler has ended its transaction: remove Commit, Rollback and such statements")
+)
+
+// transaction is a transaction in which handlers run. The store's own statements in it go through await.
+type transaction struct {
+	pool *pool
+
+	// life is the context of tx. It does not end with the caller's, because database/sql would then roll back while the
+	// handler uses the connection through pgx.
+	life    context.Context
+	abandon context.CancelFunc
+	closed  sync.Once
+
+	mu           sync.Mutex // makes close wait for statements that have timed out
+	conn         *sql.Conn
+	tx           *sql.Tx
+	pgx          txconn.PGX
+	stopWatching func() bool
+	failure      error // of the store's last statement
+}
+
+// begin starts a transaction and calls setUp, which must evaluate markTransaction. It tries again on a stale
+// connection. After an error no transaction is open, and setUp may still be running.
+func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transaction, error) {
+	for try := 0; ; try++ {
+		x := &transaction{pool: p}
+		x.life, x.abandon = context.WithCancel(context.WithoutCancel(ctx))
+		var connected atomic.Bool
+		err := x.await(ctx, func() (err error) {
+			x.conn, err = p.db.Conn(ctx)
+			if err != nil {
+				return err
+			}
+			connected.Store(true)
+			x.stopWatching = closeIfStuck(x.life, x.conn)
+			_ = x.conn.Raw(func(c any) error { // If the connection is closed, BeginTx fails too.
+				x.pgx = txconn.Unwrap(c)
+				return nil
+			})
+			x.tx, err = x.conn.BeginTx(x.life, nil)
+			if err != nil {
+				return err
+			}
+			return setUp(x.tx)
+		})
+		if err == nil {
+			return x, nil
+		}
+		x.close()
+		if !connected.Load() {
+			return nil, p.noConnection(err)
+		}
+		if !isStale(err) || try == staleRetries {
+			return nil, err
+		}
+	}
+}
+
+// await calls f, and abandons the transaction if ctx ends first. As in [pool.once], a late success counts as an error.
+func (x *transaction) await(ctx context.Context, f func() error) error {
+	if err := ctx.Err(); err != nil {
+		return neterr.NotSent(err)
+	}
+	var err error
+	x.mu.Lock()
+	ended := x.pool.background.Await(ctx, func() {
+		defer x.mu.Unlock()
+		err = f()
+		x.failure = err
+	})
+	if ended == nil {
+		return err
+	}
+	x.abandon()
+	if x.pool.isSilent(ended) {
+		x.pool.background.Go(x.pool.closeIdle)
+	}
+	return ended
+}
+
+// run calls a handler. If ctx ends, it rolls back without waiting for the handler to return.
+func (x *transaction) run(ctx context.Context, handler func() error) error {
+	revoke := sync.OnceFunc(txconn.Grant(x.tx, x.pgx).Revoke)
+	defer revoke()
+	stop := context.AfterFunc(ctx, func() {
+		revoke()
+		x.close()
+	})
+	defer stop()
+	return handler()
+}
+
+// finish checks that a handler has left the transaction intact, and then calls next, unless that is nil.
+func (x *transaction) finish(ctx context.Context, next func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	return x.await(ctx, func() error {
+		if err := x.checkOpen(); err != nil || next == nil {
+			return err
+		}
+		return next()
+	})
+}
+
+// checkOpen returns errAborted or errEnded if the transaction cannot be committed. A COMMIT does not tell: it succeeds
+// after a handler's ROLLBACK.
+func (x *transaction) checkOpen() error {
+	var status byte
+	var value string
+	if c := x.pgx.PgConn; c != nil {
+		_ = x.conn.Raw(func(any) error { // Raw takes the connection's lock. If it fails, the query below fails too.
+			status = c.TxStatus()
+			value = c.ParameterStatus(marker)
+			return nil
+		})
+	}
+	if status == 'T' && value == "on" {
+		return nil
+	}
+	if status == 'E' {
+		return errAborted
+	}
+	err := x.tx.QueryRowContext(x.life, `SHOW `+marker).Scan(&value)
+	switch {
+	case err == nil && value == "on":
+		return nil
+	case err == nil && value == "off":
+		return errEnded
+	case errors.Is(err, sql.ErrTxDone):
+		return fmt.Errorf("%w: %w", errEnded, err)
+	case hasState(err, errAborted.state):
+		return errAborted
+	case isStale(err), sqlState(err) != "":
+		return err
+	}
+	x.abandon() // lib/pq has read the rest of the handler's result, so the connection must not be used again.
+	return errors.New("the connection is busy or closed: close all rows before the handler returns")
+}
+
+// commit calls prepare, unless that is nil, and commits. It closes the transaction in any case. If the COMMIT may have
+// happened despite an error, that error is an unknownOutcome.
+func (x *transaction) commit(ctx context.Context, prepare func() error) error {
+	defer x.close()
+	var sent atomic.Bool
+	err := x.finish(ctx, func() error {
+		if prepare != nil {
+			if err := prepare(); err != nil {
+				return err
+			}
+		}
+		sent.Store(true)
+		return x.tx.Commit() // It sends nothing if the transaction has been abandoned.
+	})
+	if err == nil {
+		x.pool.resets.Succeeded()
+		x.closed.Do(x.release)
+		return nil
+	}
+	return markUnknown(err, sent.Load() && classify(err) == store.MaybeApplied)
+}
+
+// allowCommit undoes forbidCommit.
+func (x *transaction) allowCommit() error {
+	_, err := x.tx.ExecContext(x.life, allowCommit)
+	return err
+}
+
+// close rolls back, unless the transaction has ended, and frees the connection.
+func (x *transaction) close() {
+	x.closed.Do(func() {
+		defer x.abandon()
+		ctx, cancel := context.WithTimeout(x.life, rollbackTimeout)
+		defer cancel()
+		_ = x.pool.background.Await(ctx, x.release) // After a timeout, abandon closes the connection.
+	})
+}
+
+func (x *transaction) release() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	defer x.abandon()
+	if x.conn == nil {
+		return
+	}
+	defer x.stopWatching()
+	defer x.conn.Close()
+	if x.tx != nil {
+		_ = x.tx.Rollback() // Both drivers give up a connection on which this fails.
+	}
+	if x.life.Err() == nil {
+		x.pool.failed(x.conn, x.failure)
+	}
+}
+
+// commitError returns the error for a failure after the handler, or nil for nil. It is never NotRetryable, because a
+// refused commit, such as one that violates a deferred constraint, concerns only its own message.
+func commitError(err error) error {
+	err = storeError(opTransact, err)
+	if e, ok := err.(*store.Error); ok && !neterr.As[unknownOutcome](e) {
+		e.Class = store.NotApplied
+	}
+	return err
+}
