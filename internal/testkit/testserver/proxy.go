@@ -67,7 +67,10 @@ func (p *Proxy) CutReplies(n int) { p.CutRepliesWith("", n) }
 
 // CutRepliesWith is like CutReplies, but applies only to replies that contain text.
 func (p *Proxy) CutRepliesWith(text string, n int) {
-	p.set(func(f *faults) { f.cutWith, f.cut = text, n })
+	p.set(func(f *faults) {
+		f.cutWith = text
+		f.cut = n
+	})
 }
 
 // CutsLeft returns how many replies the proxy has yet to cut.

@@ -4,9 +4,9 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
@@ -107,7 +107,7 @@ func TestManyInstancesCanMigrateAtOnce(t *testing.T) {
 		if !r.Pooled {
 			params = []string{"default_transaction_isolation=serializable"}
 		}
-		var instances sync.WaitGroup
+		var instances backport.WaitGroup
 		for i := range 6 {
 			db := r.Open(t, params...)
 			db.SetMaxOpenConns(1 + i%2)
