@@ -48,7 +48,7 @@ fetch() { if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else serv
 test_lowest_pgx() (
   export GOWORK=$PWD/$results/go.work
   sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
-  go_test -parallel 4 -run '^TestContract$/^pgx' ./store/pgstore/internal/e2e && go_test ./store/pgstore/pgxstore
+  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./store/pgstore/internal/e2e
 )
 
 # With GOWORK=off the root module has the versions of its own go.mod. The tests in scripts/install use them, too.
@@ -105,7 +105,7 @@ test_entry() (
   case $entry in
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
-    postgres-*) run_tests TestContract go_test -parallel 4 ./store/pgstore/{internal/e2e,pgxstore} ;;
+    postgres-*) run_tests TestContract go_test -parallel 4 ./store/pgstore/internal/e2e ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
