@@ -10,6 +10,7 @@ import (
 
 // Ent returns a driver for use inside the transaction of a message. Give it to your generated package:
 // ent.NewClient(ent.Driver(Ent(tx))). Do not call that client's BeginTx or Close, which need a pool and panic.
+// For PostgreSQL, write dialect.Postgres.
 func Ent(tx *sql.Tx) dialect.Driver {
 	return entDriver{entsql.NewDriver(dialect.MySQL, entsql.Conn{ExecQuerier: tx})}
 }

@@ -1,0 +1,165 @@
+package e2e
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore"
+)
+
+// statementCounter is a tracer of pgx.
+type statementCounter struct{ atomic.Int64 }
+
+func (*statementCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func (c *statementCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	c.Add(1)
+	return ctx
+}
+
+// inboxOnPool returns an inbox whose store uses a pgxpool.Pool of one connection.
+func inboxOnPool(t *testing.T, r Route, tracer pgx.QueryTracer) *inbox {
+	b := newInbox(t, r.Open(t))
+	cfg, err := pgxpool.ParseConfig(r.DSN(r.Addr(t), "pool_max_conns=1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.ConnConfig.Tracer = tracer
+	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	b.Store, err = pgxstore.New(pool, pgstore.Options{Table: b.schema + ".record"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestTheInboxAddsThreeStatementsWithPGX(t *testing.T) {
+	t.Parallel()
+	Each(t, []Route{PGX, PGXPooled}, func(t *testing.T, r Route) {
+		var count statementCounter
+		b := inboxOnPool(t, r, &count)
+		b.want(committed, "inbox", "one order", b.script("order!"))
+		if got := count.Load(); got != 4 {
+			t.Errorf("got %d statements, want 4", got)
+		}
+	})
+}
+
+func TestPGXWritesInTheHandlersTransaction(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	for _, b := range []*inbox{inboxOnPool(t, PGX, nil), inboxOnPool(t, PGXPooled, nil), newInbox(t, PGX.Open(t))} {
+		order := b.sql("order! RETURNING no")
+		insert := func(tx pgx.Tx) error { return tx.QueryRow(ctx, order).Scan(new(int)) }
+		for name, write := range map[string]func(pgx.Tx) error{
+			"query": func(tx pgx.Tx) error {
+				rows, _ := tx.Query(ctx, order)
+				return errorOf(pgx.CollectExactlyOneRow(rows, pgx.RowToStructByName[struct{ No int }]))
+			},
+			"batch": func(tx pgx.Tx) error {
+				results := tx.SendBatch(ctx, &pgx.Batch{QueuedQueries: []*pgx.QueuedQuery{{SQL: order}, {SQL: "SELECT"}, {SQL: "SELECT"}}})
+				return errors.Join(results.QueryRow().Scan(new(int)), errorOf(results.Exec()), errorOf(results.Query()), results.Close())
+			},
+			"copy": func(tx pgx.Tx) error {
+				return errorOf(tx.CopyFrom(ctx, pgx.Identifier{b.schema, "orders"}, []string{"no"}, pgx.CopyFromRows([][]any{{1}})))
+			},
+			"nested": func(tx pgx.Tx) error {
+				pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return errors.Join(insert(tx), errorOf(tx.Exec(ctx, "SELECT 1/0"))) })
+				return pgx.BeginFunc(ctx, tx, insert)
+			},
+			"tries to end": func(tx pgx.Tx) error {
+				for i, err := range []error{tx.Commit(ctx), tx.Rollback(ctx), errorOf(tx.Exec(ctx, "SELECT; Commit;")), errorOf(tx.Exec(ctx, "END"))} {
+					if err == nil {
+						t.Errorf("way %d to end the transaction was not refused", i)
+					}
+				}
+				return insert(tx)
+			},
+		} {
+			for _, kind := range txKinds {
+				for want, result := range map[string]error{committed: nil, failed: errNoStock} {
+					b.want(want, kind, name, func(_ context.Context, tx *sql.Tx) error {
+						if err := write(pgxstore.Tx(tx)); err != nil {
+							return err
+						}
+						return result
+					})
+				}
+			}
+		}
+		b.want(refused, "inbox", "write after ROLLBACK", func(_ context.Context, tx *sql.Tx) error {
+			pgxstore.Tx(tx).Exec(ctx, "ROLLBACK")
+			insert(pgxstore.Tx(tx))
+			return nil
+		})
+	}
+}
+
+func TestPGXIsClosedAfterTheHandler(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	b := inboxOnPool(t, PGX, nil)
+	order := b.sql("order!")
+	for _, kind := range txKinds {
+		var late func() []error
+		b.want(committed, kind, "keeps everything", func(_ context.Context, sqlTx *sql.Tx) error {
+			tx := pgxstore.Tx(sqlTx)
+			nested, err := tx.Begin(ctx)
+			rows, _ := tx.Query(ctx, order)
+			rows.Close()
+			results := tx.SendBatch(ctx, &pgx.Batch{})
+			late = func() []error {
+				return []error{
+					errorOf(tx.Exec(ctx, order)), errorOf(pgxstore.Tx(sqlTx).Exec(ctx, order)), tx.QueryRow(ctx, order).Scan(),
+					errorOf(nested.Exec(ctx, order)), nested.Rollback(ctx), errorOf(rows.Values()), results.QueryRow().Scan(),
+				}
+			}
+			return errors.Join(err, results.Close())
+		})
+		b.want(committed, kind, "next on the connection", func(ctx context.Context, tx *sql.Tx) error {
+			for i, err := range late() {
+				if !errors.Is(err, pgx.ErrTxClosed) {
+					t.Errorf("%s: late call %d: got %v, want ErrTxClosed", kind, i, err)
+				}
+			}
+			return b.script("order!")(ctx, tx)
+		})
+	}
+	b.want(refused, "inbox", "returns during a statement", func(_ context.Context, sqlTx *sql.Tx) error {
+		started := make(chan bool, 1)
+		endless := pgx.CopyFromFunc(func() ([]any, error) {
+			select {
+			case started <- true:
+			default:
+			}
+			return []any{nil}, nil
+		})
+		go pgxstore.Tx(sqlTx).CopyFrom(ctx, pgx.Identifier{b.schema, "orders"}, []string{"no"}, endless)
+		<-started
+		return nil
+	})
+}
+
+func TestPGXNamesTheRemedyForAnotherDriver(t *testing.T) {
+	t.Parallel()
+	err := newInbox(t, PQ.Open(t)).run(t.Context(), "inbox", newClaims(1)[0], func(ctx context.Context, tx *sql.Tx) error {
+		return errorOf(pgxstore.Tx(tx).Exec(ctx, "SELECT"))
+	})
+	if err == nil || !strings.Contains(err.Error(), "pgxstore.New") {
+		t.Errorf("got %v, want the remedy", err)
+	}
+}
