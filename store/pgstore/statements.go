@@ -207,6 +207,20 @@ func (t *table) save(ctx context.Context, q sqlrows.Querier, s *statement, rows 
 	})
 }
 
+// saveInTx is like save, but sets only the field written. For one row it asks for no result, which is faster.
+func (t *table) saveInTx(ctx context.Context, tx *sql.Tx, s *statement, rows []*row) error {
+	if len(rows) > 1 || s.searches {
+		return t.save(ctx, tx, s, rows)
+	}
+	result, err := tx.ExecContext(ctx, strings.TrimSuffix(s.one, returning), t.arguments(rows, s.arguments)...)
+	if err != nil {
+		return err
+	}
+	n, err := result.RowsAffected()
+	rows[0].written = n == 1
+	return err
+}
+
 // query runs a statement for the rows, if there are any. It scans each result into targets and calls visit.
 func (t *table) query(ctx context.Context, q sqlrows.Querier, s *statement, rows []*row,
 	targets []any, visit func()) error {

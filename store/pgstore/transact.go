@@ -104,7 +104,7 @@ func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
 			return err
 		}
 	}
-	err := s.table.save(ctx, tx, write, rows)
+	err := s.table.saveInTx(ctx, tx, write, rows)
 	if err == nil && !slices.ContainsFunc(rows, func(r *row) bool { return r.written }) {
 		return errConflict
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	basepool "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
@@ -65,6 +66,7 @@ type transaction struct {
 // begin starts a transaction and calls setUp, which must evaluate markTransaction. It tries again on a stale
 // connection. After an error no transaction is open, and setUp may still be running.
 func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transaction, error) {
+	basepool.Stack()
 	for try := 0; ; try++ {
 		x := &transaction{pool: p}
 		x.life, x.abandon = context.WithCancel(context.WithoutCancel(ctx))
@@ -106,11 +108,20 @@ func (x *transaction) await(ctx context.Context, f func() error) error {
 	}
 	var err error
 	x.mu.Lock()
-	ended := x.pool.background.Await(ctx, func() {
+	call := func() {
 		defer x.mu.Unlock()
 		err = f()
 		x.failure = err
-	})
+	}
+	var ended error
+	if txconn.IsPGX(x.pool.db.Driver()) { // pgx returns when its context ends, so it needs no goroutine.
+		stop := context.AfterFunc(ctx, x.abandon)
+		call()
+		stop()
+		ended = ctx.Err()
+	} else {
+		ended = x.pool.background.Await(ctx, call)
+	}
 	if ended == nil {
 		return err
 	}
@@ -135,34 +146,37 @@ func (x *transaction) run(ctx context.Context, handler func() error) error {
 
 // finish checks that a handler has left the transaction intact, and then calls next, unless that is nil.
 func (x *transaction) finish(ctx context.Context, next func() error) error {
+	open := ctx.Err() == nil && x.isSurelyOpen()
+	if open && next == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	return x.await(ctx, func() error {
-		if err := x.checkOpen(); err != nil || next == nil {
-			return err
+		if !open {
+			if err := x.checkOpen(); err != nil || next == nil {
+				return err
+			}
 		}
 		return next()
 	})
 }
 
-// checkOpen returns errAborted or errEnded if the transaction cannot be committed. A COMMIT does not tell: it succeeds
-// after a handler's ROLLBACK.
-func (x *transaction) checkOpen() error {
-	var status byte
-	var value string
+// isSurelyOpen reports whether pgx knows, without asking the server, that checkOpen would succeed.
+func (x *transaction) isSurelyOpen() (open bool) {
 	if c := x.pgx.PgConn; c != nil {
-		_ = x.conn.Raw(func(any) error { // Raw takes the connection's lock. If it fails, the query below fails too.
-			status = c.TxStatus()
-			value = c.ParameterStatus(marker)
+		_ = x.conn.Raw(func(any) error { // Raw takes the connection's lock. It fails if the connection is closed.
+			open = c.TxStatus() == 'T' && c.ParameterStatus(marker) == "on"
 			return nil
 		})
 	}
-	if status == 'T' && value == "on" {
-		return nil
-	}
-	if status == 'E' {
-		return errAborted
-	}
+	return open
+}
+
+// checkOpen returns errAborted or errEnded if the transaction cannot be committed. A COMMIT does not tell: it succeeds
+// after a handler's ROLLBACK.
+func (x *transaction) checkOpen() error {
+	var value string
 	err := x.tx.QueryRowContext(x.life, `SHOW `+marker).Scan(&value)
 	switch {
 	case err == nil && value == "on":
@@ -176,7 +190,7 @@ func (x *transaction) checkOpen() error {
 	case isStale(err), sqlState(err) != "":
 		return err
 	}
-	x.abandon() // lib/pq has read the rest of the handler's result, so the connection must not be used again.
+	x.abandon() // The driver may have read the rest of the handler's result, so the connection must not be used again.
 	return errors.New("the connection is busy or closed: close all rows before the handler returns")
 }
 

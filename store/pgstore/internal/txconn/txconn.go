@@ -26,13 +26,18 @@ type PGX struct {
 	PgConn PgConn
 }
 
+// IsPGX reports whether a driver, or a driver's connection, is that of pgx.
+func IsPGX(v any) bool {
+	t := reflect.TypeOf(v)
+	return t != nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == "github.com/jackc/pgx/v5/stdlib"
+}
+
 // Unwrap returns what is behind a driver's connection. It uses reflection, because this module must not import pgx.
 func Unwrap(driverConn any) PGX {
-	v := reflect.ValueOf(driverConn)
-	if v.Kind() != reflect.Pointer || v.Type().Elem().PkgPath() != "github.com/jackc/pgx/v5/stdlib" {
+	if !IsPGX(driverConn) {
 		return PGX{}
 	}
-	conn := v.MethodByName("Conn").Call(nil)[0]
+	conn := reflect.ValueOf(driverConn).MethodByName("Conn").Call(nil)[0]
 	pgConn, _ := conn.MethodByName("PgConn").Call(nil)[0].Interface().(PgConn)
 	return PGX{conn.Interface(), pgConn}
 }
