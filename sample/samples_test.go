@@ -22,6 +22,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -46,6 +47,7 @@ func TestEachSampleHandlesEveryOrderOnce(t *testing.T) {
 		{"kafka", (*fixture).kafka, (*fixture).loggedOrders, ""},
 		{"layered", (*fixture).rocketMQ, (*fixture).loggedOrders, ""},
 		{"mysqltx", (*fixture).rocketMQ, (*fixture).savedOrders, ""},
+		{"postgrestx", (*fixture).rocketMQ, (*fixture).savedOrders, ""},
 		{"reconcile", (*fixture).rocketMQ, (*fixture).savedOrders, ""},
 		{"outbox", (*fixture).rocketMQ, (*fixture).loggedOrders, "consumer"},
 	} {
@@ -103,7 +105,7 @@ func orderNumbers(prefix string) (numbers []string) {
 type fixture struct {
 	t         *testing.T
 	name, dir string
-	db        *sql.DB // nil unless the sample uses MySQL
+	db        *sql.DB // nil unless the sample uses a database
 	log       *os.File
 }
 
@@ -137,7 +139,7 @@ func (f *fixture) build(sample, topic string, changes ...string) (program string
 	f.check(err)
 	text := strings.NewReplacer(
 		`"orders"`, `"`+f.name+"-"+topic+`"`, `"shipments"`, `"`+f.name+`-shipments"`,
-		`"billing`, `"`+f.name+"-"+sample, ")/shop", ")/"+f.name,
+		`"billing`, `"`+f.name+"-"+sample, ")/shop", ")/"+f.name, "5432/shop?", "5432/dedup?search_path="+f.name+"&",
 	).Replace(string(source))
 	for change := range slices.Chunk(changes, 2) {
 		if !strings.Contains(text, change[0]) {
@@ -148,13 +150,17 @@ func (f *fixture) build(sample, topic string, changes ...string) (program string
 	for address, env := range map[string]string{
 		"127.0.0.1:9876": "DEDUP_TEST_NAMESRV", "127.0.0.1:9092": "DEDUP_TEST_KAFKA",
 		"127.0.0.1:6379": "DEDUP_TEST_REDIS", "127.0.0.1:3306": "DEDUP_TEST_MARIADB",
+		"127.0.0.1:5432": "DEDUP_TEST_POSTGRES",
 	} {
 		if strings.Contains(text, address) {
 			text = strings.ReplaceAll(text, address, testserver.Shared(f.t, env))
 		}
 	}
 	if strings.Contains(text, "@tcp(") {
-		f.createDatabase()
+		f.createSchema("mysql", "root@tcp("+testserver.Shared(f.t, "DEDUP_TEST_MARIADB")+")/", "")
+	}
+	if strings.Contains(text, "postgres://") {
+		f.createSchema("pgx", testserver.PostgresDSN(testserver.Shared(f.t, "DEDUP_TEST_POSTGRES")), " CASCADE")
 	}
 	program = filepath.Join(f.dir, sample)
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: program + ".go"}})
@@ -167,14 +173,15 @@ func (f *fixture) build(sample, topic string, changes ...string) (program string
 	return program
 }
 
-func (f *fixture) createDatabase() {
+// createSchema creates a schema, which on MySQL is a database, and drops it when the test ends.
+func (f *fixture) createSchema(driver, dsn, dropOption string) {
 	var err error
-	f.db, err = sql.Open("mysql", "root@tcp("+testserver.Shared(f.t, "DEDUP_TEST_MARIADB")+")/")
+	f.db, err = sql.Open(driver, dsn)
 	f.check(err)
-	_, err = f.db.Exec("CREATE DATABASE " + f.name)
+	_, err = f.db.Exec("CREATE SCHEMA " + f.name)
 	f.check(err)
 	f.t.Cleanup(func() {
-		_, err := f.db.Exec("DROP DATABASE " + f.name)
+		_, err := f.db.Exec("DROP SCHEMA " + f.name + dropOption)
 		f.check(err)
 		f.check(f.db.Close())
 	})

@@ -101,7 +101,7 @@ func TestEveryConsumerWaitsForADistantStore(t *testing.T) {
 	addresses := sharedStores(t)
 	for kind, flags := range map[string][]string{
 		inRedis: {"-contenders", "hand,intercepted", "-orderly", "-batch", "2"}, inMySQL: {"-contenders", "ours,shared-pool"},
-		inPostgres: {"-contenders", "hand,ours"},
+		inPostgres: {"-contenders", "hand,ours", "-tx"},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -166,12 +166,12 @@ func TestAFullTableLosesAsManyRecordsAsItGains(t *testing.T) {
 	}
 }
 
-func TestOnPostgreSQLTheCopiedRecordsAreSwept(t *testing.T) {
+func TestOnPostgreSQLTheCopiedRecordsAreSweptAndBothInboxesSkipDuplicates(t *testing.T) {
 	t.Parallel()
 	var out, log bytes.Buffer
 	code := run(t.Context(), []string{
 		"full", "-store", "postgres", "-postgres", testserver.Shared(t, "DEDUP_TEST_POSTGRES"), "-prefill", "2500",
-		"-time", "200ms", "-rate", "500", "-reps", "1", "-callbacks", "8", "-dup", "20",
+		"-time", "200ms", "-rate", "500", "-reps", "1", "-callbacks", "8", "-tx", "-dup", "20",
 	}, &out, &log)
 	full := tableRows(out.String(), "consumer")["ours-full"]
 	if code != 0 || number(full["bytes"]) < 100 || number(full["removed"]) < 1 || full["WAL"] == "–" {
