@@ -69,6 +69,14 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 		"sqlite": func(t *testing.T) string {
 			return "type: sqlite, sqlite: {file: '" + filepath.Join(t.TempDir(), "records.db") + "'}"
 		},
+		"postgres": func(t *testing.T) string {
+			section, _ := inPostgres(t)
+			return "type: postgres, " + section
+		},
+		"layered, on postgres": func(t *testing.T) string {
+			section, _ := inPostgres(t)
+			return "type: layered, layered: {index: postgres, filter: bloom, filter_keys: 100}, " + section + ", " + redis + "}"
+		},
 		"layered": func(t *testing.T) string { return layers(t) + ", " + redis + "}" },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,7 @@ var dimensions = map[string][]string{
 	"MaxAttempts": {"0", "2"},
 	"Verifier":    {"none", "not happened", "happened", "fails once"},
 	"store": {
-		"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "SQLite",
+		"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "PostgreSQL", "SQLite",
 		"layered", "layered, Bloom filter", "layered, bitmap", "layered, filter in Redis",
 	},
 	"message": {"new", "duplicate", "conflicting", "without key", "not JSON"},
@@ -104,7 +104,7 @@ func (c testCase) orderly() bool  { return c.is("listener", "orderly", "orderly 
 func (c testCase) rocketMQ() bool { return c.orderly() || c.is("listener", "concurrent") }
 func (c testCase) inTx() bool     { return c.is("handler", "transaction", "BatchTx") }
 func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
-func (c testCase) sql() bool      { return c.is("store", "MySQL", "SQLite") || c.layered() }
+func (c testCase) sql() bool      { return c.is("store", "MySQL", "PostgreSQL", "SQLite") || c.layered() }
 func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }
 
 // hasPrevious reports whether the subject follows another message in an ordered queue.

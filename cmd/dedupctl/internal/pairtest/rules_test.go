@@ -201,7 +201,7 @@ func (s *scenario) checkOthers(end ending) {
 func (s *scenario) checkEffects(end ending) {
 	got := s.count(stepCalls)
 	if s.sql() && s.is("handler", "transaction", "BatchTx", "StepTx") {
-		must(s.t, s.db.QueryRow("SELECT COUNT(*) FROM effects WHERE consumer_group = ?", s.group).Scan(&got))
+		must(s.t, s.db.QueryRow("SELECT COUNT(*) FROM effects WHERE consumer_group = '"+s.group+"'").Scan(&got))
 	}
 	if s.inTx() && s.count(commits) < got {
 		s.t.Error("AfterTx has not reported the commit")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -18,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -56,6 +58,15 @@ func openStores(t *testing.T) map[string]backend {
 	must(t, err)
 	must(t, table.Migrate(t.Context()))
 
+	postgresDB, err := sql.Open("pgx/v5", testserver.Postgres(t, "synchronous_commit=off").DSN())
+	must(t, err)
+	postgresDB.SetMaxOpenConns(32)
+	postgresDB.SetMaxIdleConns(32)
+	t.Cleanup(func() { must(t, postgresDB.Close()) })
+	postgres, err := pgstore.New(postgresDB, pgstore.Options{})
+	must(t, err)
+	must(t, postgres.Migrate(t.Context()))
+
 	path := filepath.Join(t.TempDir(), "records.db")
 	file, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{Synchronous: "NORMAL"})
 	must(t, err)
@@ -64,7 +75,7 @@ func openStores(t *testing.T) map[string]backend {
 	must(t, err)
 	t.Cleanup(func() { must(t, fileDB.Close()) })
 
-	for _, db := range []*sql.DB{db, fileDB} {
+	for _, db := range []*sql.DB{db, postgresDB, fileDB} {
 		_, err := db.Exec("CREATE TABLE effects (consumer_group VARCHAR(64))")
 		must(t, err)
 	}
@@ -83,6 +94,7 @@ func openStores(t *testing.T) map[string]backend {
 		"compact Redis":   {opened(redisstore.New(client, redisstore.Options{Prefix: "compact:", Compact: 100_000})), nil},
 		"Redis with Java": {opened(redisstore.NewJavaCompatible(client, redisstore.Options{})), nil},
 		"MySQL":           {table, db},
+		"PostgreSQL":      {postgres, postgresDB},
 		"SQLite":          {file, fileDB},
 		"layered":         {opened(layeredstore.New(table, cache, layeredstore.Options{})), db},
 
