@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	basepool "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -60,6 +61,7 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 	var connected atomic.Bool
 	var err error
 	ended := p.background.Await(ctx, func() {
+		basepool.Stack()
 		var conn *sql.Conn
 		conn, err = p.db.Conn(ctx)
 		if err != nil {

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	basepool "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
@@ -66,7 +65,6 @@ type transaction struct {
 // begin starts a transaction and calls setUp, which must evaluate markTransaction. It tries again on a stale
 // connection. After an error no transaction is open, and setUp may still be running.
 func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transaction, error) {
-	basepool.Stack()
 	for try := 0; ; try++ {
 		x := &transaction{pool: p}
 		x.life, x.abandon = context.WithCancel(context.WithoutCancel(ctx))
