@@ -41,7 +41,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
 [ "$*" != full ] || set -- mariadb mysql postgres steady-postgres redis redis8 valkey steady
-[ $# != 0 ] || set -- far-redis far-mariadb far-postgres inbox-postgres orderly latency cpu peak-redis peak-mariadb kafka
+[ $# != 0 ] ||
+  set -- far-redis far-mariadb far-postgres inbox-postgres orderly latency cpu peak-redis peak-mariadb kafka
 
 mysql='mysql-9.6' # an entry of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-3} percent=${DEDUP_BENCH_PERCENT:-100}
@@ -114,7 +115,8 @@ part_far-postgres() {
 part_inbox-postgres() {
   shared
   start PostgreSQL postgres
-  consume $tables "-store postgres -postgres $address -tx -messages 40000" '-distance 1ms' ''
+  consume $tables "-store postgres -postgres $address -tx -messages 40000" \
+    '-distance 1ms -work 5ms -messages 10000' '-distance 1ms' ''
 }
 
 part_peak-redis() {

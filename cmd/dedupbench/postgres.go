@@ -187,10 +187,21 @@ func (v servers) postgresCPU(ctx context.Context) (seconds float64) {
 	if server == "" {
 		return 0
 	}
+	// When a session ends, its time moves to the server's process. If that happens meanwhile, the sum is wrong.
+	for {
+		_, before := readProcess(server)
+		sessions := childrenCPU(server)
+		if _, after := readProcess(server); after == before || ctx.Err() != nil {
+			return before + sessions
+		}
+	}
+}
+
+// childrenCPU adds up the CPU time of the running children of a process.
+func childrenCPU(pid string) (seconds float64) {
 	folders, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, folder := range folders {
-		process := filepath.Base(folder)
-		if parent, cpu := readProcess(process); process == server || parent == server {
+		if parent, cpu := readProcess(filepath.Base(folder)); parent == pid {
 			seconds += cpu
 		}
 	}
