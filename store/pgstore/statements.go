@@ -160,21 +160,6 @@ func (t *table) awaitStandby(ctx context.Context, q sqlrows.Querier, rows []*row
 	return err
 }
 
-// insert saves the rows whose keys have no row and are not locked, and sets their field written.
-func (t *table) insert(ctx context.Context, q sqlrows.Querier, rows []*row) error {
-	return t.save(ctx, q, &t.statements.insert, rows)
-}
-
-// write saves the rows that are not locked and have not changed since they were read, and sets their field written.
-func (t *table) write(ctx context.Context, q sqlrows.Querier, rows []*row) error {
-	for _, s := range t.writeStatements() {
-		if err := t.save(ctx, q, s, batcher.Filter(rows, func(r *row) bool { return t.statementFor(r) == s })); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (t *table) writeStatements() []*statement {
 	return []*statement{&t.statements.update, &t.statements.remove, &t.statements.insert}
 }
