@@ -14,7 +14,8 @@ import (
 
 var _ store.Checker = (*Store)(nil)
 
-// oldestVersion is the first PostgreSQL that can read a range of pages, which Sweep relies on.
+// oldestVersion is the oldest supported major version. Sweep selects rows by their address on disk, and older servers
+// read the whole table for such a query.
 const oldestVersion = 14
 
 // Check tests the connection, the server, the tables and the account's rights, and writes and removes a test record. It
@@ -39,7 +40,8 @@ func (s *Store) Check(ctx context.Context) error {
 	return s.checkTestRecord(ctx)
 }
 
-// checkConnection returns a problem if the store cannot write through conn, whatever its tables are like.
+// checkConnection returns a problem if the server is too old or read-only, or if the driver is not set up for the
+// PgBouncer in front of it.
 func (s *Store) checkConnection(ctx context.Context, conn *sql.Conn) error {
 	if err := checkPgBouncer(ctx, s.pool.db, conn); err != nil {
 		return err
@@ -65,7 +67,8 @@ func (s *Store) checkConnection(ctx context.Context, conn *sql.Conn) error {
 	return nil
 }
 
-// checkTestRecord finds causes that the catalog does not show, such as a trigger that drops rows.
+// checkTestRecord claims, completes and removes a record. This finds problems that the catalog does not show, such as a
+// trigger that drops rows.
 func (s *Store) checkTestRecord(ctx context.Context) error {
 	one := single.Of(s)
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}

@@ -1,5 +1,5 @@
-// Package pgstore keeps deduplication records in a table of PostgreSQL. Use this when your service has its data there:
-// the record can then be committed in the same transaction as the handler's changes.
+// Package pgstore keeps deduplication records in a PostgreSQL table. Use this when your service has its data there: the
+// record can then be committed in the same transaction as the handler's changes.
 //
 //	records, err := pgstore.New(db, pgstore.Options{})
 //	if err != nil { … }
@@ -7,6 +7,8 @@
 //
 // Start with [New]. The package imports no driver, and works with pgx and lib/pq. For a pgxpool.Pool, use package
 // pgxstore. Run package sweep beside your consumers to remove expired records.
+//
+// The server must be PostgreSQL 14 or later. Compatible databases, such as CockroachDB, are untested.
 //
 // # The pool
 //
@@ -18,14 +20,18 @@
 // # Locks
 //
 // A transaction that writes a record holds an advisory lock on a 64-bit hash of the table's name and the key. A claim
-// for a locked key is Busy, and the other keys of its batch go on. If one of your own advisory locks has the same
-// number, it only delays that message.
+// for a locked key gets the answer Busy, while the other keys of its batch proceed. If one of your own advisory locks
+// happens to have the same number, that message is delayed until you release the lock.
 //
 // # Failover
 //
-// When a connection breaks, stays silent or leads to a standby, the store closes the pool's idle connections. Only a
-// synchronous standby is sure to have every record. PostgreSQL shows a commit before that standby has it if the wait
-// was cancelled, so the store waits for the standby before it answers that a key is done. With a synchronous standby, a
-// duplicate therefore costs a commit. Do not end such waits with pg_cancel_backend: the server then reports success.
-// Use pg_terminate_backend.
+// When a connection breaks, stops answering or leads to a standby, the store closes the pool's idle connections, so
+// that new ones can reach the new primary. Only a synchronous standby is sure to have every record after a failover.
+//
+// A commit normally becomes visible after the synchronous standby has confirmed it. If that wait is cancelled, it
+// becomes visible at once, although a failover could still lose it. The store therefore waits for the standby itself
+// before it answers that a key is done, which costs a commit for a duplicate.
+//
+// To end a session that waits for the standby, use pg_terminate_backend. After pg_cancel_backend the server reports
+// success, and the consumer acknowledges a message whose record the standby may lack.
 package pgstore

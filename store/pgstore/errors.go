@@ -24,7 +24,7 @@ type stateError struct{ state, text string }
 func (e *stateError) Error() string    { return e.text }
 func (e *stateError) SQLState() string { return e.state }
 
-// unknownOutcome marks the error of a call that may have written in an earlier try.
+// unknownOutcome marks the error of a call whose write may have been committed, for example by an earlier try.
 type unknownOutcome struct{ error }
 
 func (e unknownOutcome) Unwrap() error { return e.error }
@@ -36,7 +36,7 @@ func markUnknown(err error, maybeApplied bool) error {
 	return unknownOutcome{err}
 }
 
-// withEarlier adds the error of the previous try, if there was one, to that of an ended context.
+// withEarlier adds the previous try's error, if any, to err. A timeout alone would not tell why the call was retried.
 func withEarlier(err, earlier error) error {
 	if earlier == nil {
 		return err
@@ -70,17 +70,17 @@ func isStale(err error) bool {
 	if err == nil || neterr.IsNotSent(err) || neterr.IsContext(err) {
 		return false
 	}
-	// The states say that the session has ended, is read-only, or has lost its prepared statements.
+	// These SQLSTATEs mean that the session has ended, is read-only, or has lost its prepared statements.
 	return hasState(err, "08", "57P", "25006", "26000") || errors.Is(err, driver.ErrBadConn) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
 }
 
-// classify returns the class of an error of a statement that commits.
+// classify tells whether a failed write may have been committed, and whether a retry can help.
 func classify(err error) store.ErrorClass {
 	switch {
 	case neterr.As[unknownOutcome](err):
 		return store.MaybeApplied
-	// The states say that the statement, its data, the account, the table or a trigger is wrong.
+	// These SQLSTATEs mean that the statement, its data, the account, the table or a trigger is wrong.
 	case hasState(err, "0A", "21", "22", "23", "26", "28", "3D", "3F", "42", "44", "54", "P0"), neterr.IsTLS(err):
 		return store.NotRetryable
 	// The server has rolled back: it is read-only, met a conflict, lacks resources, or has cancelled the statement.
@@ -119,7 +119,7 @@ func storeError(op string, err error) error {
 	return &store.Error{Driver: "pgstore", Op: op, Class: classify(err), Err: err}
 }
 
-// readError is like storeError for a call that has committed nothing.
+// readError is like storeError for a call that cannot have committed anything. Its class is never MaybeApplied.
 func readError(op string, err error) error {
 	err = storeError(op, err)
 	if e, ok := err.(*store.Error); ok && e.Class == store.MaybeApplied {

@@ -10,7 +10,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// Plan returns the statements that Migrate would run, and none if the tables are up to date. It changes nothing.
+// Plan returns the statements that Migrate would run, and none if the tables are up to date. It changes nothing. The
+// statements have no final semicolon. If the schema or a table must be corrected by hand, the error is a
+// [*store.Problem].
 func (s *Store) Plan(ctx context.Context) ([]string, error) {
 	var statements []string
 	err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) (err error) {
@@ -23,9 +25,12 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 	return statements, nil
 }
 
-// Migrate creates the tables and the index that are missing. It creates no schema, and refuses a table that has other
-// columns. Any number of instances may call it at once: one works while the others wait, for as long as ctx allows. If
-// nothing is missing, it takes no locks and needs no right to create tables.
+// Migrate creates the tables and the index that are missing. Any number of instances may call it at once: one works
+// while the others wait, for as long as ctx allows. If nothing is missing, it takes no locks and needs no right to
+// create tables.
+//
+// It returns a [*store.Problem] with the remedy if you have to act: for example, if the schema does not exist, an
+// existing table lacks a column, or the account may not create tables.
 func (s *Store) Migrate(ctx context.Context) error {
 	return problemOrError("migrate", s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		if err := s.checkConnection(ctx, conn); err != nil {
@@ -52,7 +57,7 @@ func (t *table) create(ctx context.Context, conn *sql.Conn) error {
 		return err
 	}
 	defer tx.Rollback()
-	// The lock leaves out the schema, because another instance may find the same table through its search_path.
+	// The lock's number does not depend on the schema, because another instance may name the same table without one.
 	lock := hash(store.Key{Topic: "migrate", ID: t.name})
 	_, err = tx.ExecContext(ctx, fmt.Sprintf(
 		`SET LOCAL lock_timeout = 0; SET LOCAL statement_timeout = 0; SELECT pg_advisory_xact_lock(%d)`, lock))

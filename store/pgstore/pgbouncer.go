@@ -9,8 +9,10 @@ import (
 // secondConnectionWait limits the wait for a second connection, which a full pool might never provide.
 const secondConnectionWait = 2 * time.Second
 
-// survivesSwitch returns true if it was parsed in the transaction that runs it, or is a named prepared statement, which
-// PgBouncer can move between sessions from version 1.21. The literal 'now' gets its value when it is parsed.
+// survivesSwitch is a query that tells whether the driver's statements still work when PgBouncer switches server
+// sessions between transactions. They do in two cases. Either the driver parses and runs a statement in the same
+// transaction: then the literal 'now', which is evaluated during parsing, equals now(). Or it uses named prepared
+// statements, which PgBouncer 1.21 and later can prepare again in another session.
 const survivesSwitch = `SELECT $1::int IS NULL AND ('now'::timestamptz = now()
 	OR EXISTS (SELECT FROM pg_prepared_statements WHERE statement = current_query()))`
 
@@ -22,7 +24,8 @@ func checkPgBouncer(ctx context.Context, db *sql.DB, conn *sql.Conn) error {
 	if shared {
 		err = conn.QueryRowContext(ctx, survivesSwitch, nil).Scan(&safe)
 	}
-	// The states say that the session lacks the statement, has it already, or has one with other parameters.
+	// These SQLSTATEs mean that the session lacks the prepared statement, has it already, or has one with other
+	// parameters.
 	if !safe || hasState(err, "26000", "42P05") || (shared && hasState(err, "08P01")) {
 		return newProblem("PgBouncer", "connections share server sessions, which breaks the driver's prepared statements",
 			poolerRemedy)
@@ -30,7 +33,8 @@ func checkPgBouncer(ctx context.Context, db *sql.DB, conn *sql.Conn) error {
 	return err
 }
 
-// sharesSessions reports whether a connection changes its server process, or two connections have the same one.
+// sharesSessions detects a pooler in transaction mode. It reports whether one connection is served by different server
+// processes, or two connections by the same process.
 func sharesSessions(ctx context.Context, db *sql.DB, conn *sql.Conn) (bool, error) {
 	conns := []*sql.Conn{conn, conn}
 	if other := secondConnection(ctx, db); other != nil {

@@ -18,11 +18,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
 )
 
-// These are the numbers of retries.
+// These constants limit how often a call is retried.
 const (
 	staleRetries    = 3  // after a connection has broken
-	conflictRetries = 40 // after a conflict with another writer; they take about 1.3 s
-	claimRetries    = 6  // of a claim, which can answer Busy instead; they take about 50 ms
+	conflictRetries = 40 // after a conflict with another writer; about 1.3 s in total
+	claimRetries    = 6  // before a claim of a locked key answers Busy; about 50 ms in total
 )
 
 // pool runs statements on the user's connection pool, and closes the connections that a failure has made useless.
@@ -33,7 +33,7 @@ type pool struct {
 	limiter    batcher.TxLimiter
 }
 
-// admit waits until the pool has room for a handler's transaction. Call release after its end.
+// admit waits until the pool has room for a handler's transaction. Call release when the transaction has ended.
 func (p *pool) admit(ctx context.Context) (release func(), err error) {
 	release, err = p.limiter.Acquire(ctx, p.db, "SetMaxOpenConns, pool_max_conns or store.postgres.max_open")
 	return release, readError(opTransact, err)
@@ -51,9 +51,11 @@ func (p *pool) do(ctx context.Context, use func(context.Context, *sql.Conn) erro
 	}
 }
 
-// once calls use with a connection. It returns when ctx ends, which lib/pq does not on a silent network. After an error
-// use may therefore still be running. A success after the end of ctx counts as an error, because the driver may have
-// cancelled the commit's wait for a synchronous standby.
+// once calls use with a connection, without retries. It runs use in a goroutine and returns as soon as ctx ends,
+// because lib/pq blocks if the server stops answering. After an error, use may therefore still be running.
+//
+// A success after ctx has ended counts as an error. The driver may have cancelled the commit's wait for a synchronous
+// standby, and the server then reports success although the standby may lack the commit.
 func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) error) error {
 	if err := ctx.Err(); err != nil {
 		return neterr.NotSent(err)
@@ -93,7 +95,8 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 	return ended
 }
 
-// noConnection marks the failure to get a connection, and adds a remedy if all connections are in use.
+// noConnection wraps the error of getting a connection, to say that nothing was sent. It adds a remedy if all
+// connections are in use.
 func (p *pool) noConnection(err error) error {
 	if stats := p.db.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise SetMaxOpenConns,"+
@@ -149,9 +152,11 @@ func discard(conn *sql.Conn) {
 	})
 }
 
-// closeIfStuck closes a connection of lib/pq a second after ctx has ended, unless stop is called before. That driver
-// only asks the server to cancel, so a silent network would fill the pool with blocked connections. Its Close is safe
-// during a statement. No statement may be running on conn when closeIfStuck is called.
+// closeIfStuck closes a lib/pq connection one second after ctx has ended, unless stop is called first. It does nothing
+// for other drivers. When a context ends, lib/pq only asks the server to cancel the statement. If the server does not
+// answer, blocked connections would fill the pool.
+//
+// Call closeIfStuck before starting a statement on conn. lib/pq allows the later Close while the statement runs.
 func closeIfStuck(ctx context.Context, conn *sql.Conn) (stop func() bool) {
 	var closer io.Closer
 	_ = conn.Raw(func(c any) error { // Raw fails only if the connection is closed already.
@@ -177,12 +182,12 @@ func closeIfStuck(ctx context.Context, conn *sql.Conn) (stop func() bool) {
 	}
 }
 
-// shouldRetry reports whether to repeat a call that has failed with err after so many retries.
+// shouldRetry reports whether to repeat a call that has failed with err, given the number of retries so far.
 func shouldRetry(err error, retries int) bool {
 	return (isConflict(err) && retries < conflictRetries) || (isStale(err) && retries < staleRetries)
 }
 
-// backoff sleeps before every try but try 0. It returns false if ctx has ended.
+// backoff sleeps before a retry. Tries count from 0, and the first does not sleep. It returns false if ctx has ended.
 func backoff(ctx context.Context, try int) bool {
 	if try == 0 {
 		return ctx.Err() == nil

@@ -9,24 +9,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-// row is a record with its key. Before it has been read, it stands for an absent record at the time 0.
+// row is a record with its key. A row that has not been read yet looks like a missing record. Its field now is 0, so
+// any expiry computed from it is relative, and the statement that inserts it adds the server's time.
 type row struct {
-	key store.Key // bounded
+	key store.Key // the result of Key.Bounded
 	rule.Record
 
-	now          int64 // the server's time at the read
+	now          int64 // the server's time at the read, in milliseconds since 1970
 	version      int64 // xmin at the read, which every write changes; 0 if there was no row
 	needsStandby bool  // the record was done or dead at the read, and the server has a synchronous standby
 
-	written  bool // the last write has taken place
-	hasLease bool // the written row has been claimed at some time
+	written  bool // the last statement wrote this row instead of skipping it
+	hasLease bool // lease_ms was above 0 after that write, so the key has been claimed
 }
 
 // inputs lists the values of a row that statements can take as arguments.
 var inputs = slices.Concat(columns,
 	[]column{{"lifetime", "bigint"}, {"lock", "bigint"}, {"version", "bigint"}, {"n", "integer"}})
 
-// input returns one of the inputs for r, which has the index n among the rows of its statement.
+// input returns the value of the named input for r. The row has the index n among the rows of its statement.
 func (t *table) input(name string, r *row, n int) any {
 	switch name {
 	case "application":

@@ -14,22 +14,23 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
-// maxRows limits the rows of one statement. Each takes an advisory lock, and with default settings all sessions
-// together have room for about 8,000.
+// maxRows limits the rows of one statement. Each written row takes an advisory lock, and a server with default settings
+// has room for about 8,000 locks in total.
 const maxRows = 256
 
-// statement is SQL that takes its arguments as the rows of a relation i.
+// statement is SQL that works on one key or on many. It reads its arguments from a subquery named i, which has one row
+// for each key.
 type statement struct {
-	one, many string // the text for one row, and for an array in each argument
+	one, many string // the SQL for one key, and the SQL whose arguments are arrays
 	arguments []column
-	searches  bool // the planner chooses how the statement finds its rows
+	searches  bool // it finds rows with WHERE, so a bad plan could scan the whole table
 }
 
-// statements are all statements on records by key. Those that write skip the keys that another transaction has locked,
-// and return the keys that they have written.
+// statements holds the statements that read and write records by key. Those that write skip the keys that another
+// transaction has locked, and return the key and lease_ms of each row that they have written.
 type statements struct {
 	read     statement // returns a row for each key, with NULLs if it has no record
-	share    statement // locks one of the rows without getting in the way of updates, and returns it
+	share    statement // locks one of the rows FOR KEY SHARE, which allows updates; returns true if it did
 	insert   statement // writes the rows that do not exist
 	claim    statement // inserts first claims; only for use outside a transaction
 	complete statement // completes absent keys and the owners' claims; only for use outside a transaction
@@ -38,8 +39,9 @@ type statements struct {
 
 	insertDone statement // inserts the done records of first attempts, and evaluates markTransaction
 
-	// These change the owner's claim in a step's transaction, and wait for the lock. Without a row they insert one that
-	// has no lease, which must be rolled back. A search would make concurrent steps conflict under SERIALIZABLE.
+	// These three change the owner's claim inside a step's transaction. They wait for the key's lock instead of
+	// skipping the key. They are upserts, because UPDATE with WHERE would make concurrent steps conflict under
+	// SERIALIZABLE. If the record is missing, they insert a row without a lease, and the caller must roll back.
 	saveSteps statement
 	renewOwn  statement
 	lockOwn   statement
@@ -50,8 +52,8 @@ const (
 	tryLock   = `pg_try_advisory_xact_lock(i.lock)`
 	returning = ` RETURNING r.application, r.topic, r.tag, r.id, r.lease_ms`
 
-	// waitBriefly keeps a session that takes no advisory locks, such as an operator's, from blocking a whole batch. The
-	// setting ends with the transaction.
+	// waitBriefly is an always-true condition that limits lock waits to 100 ms until the transaction ends. Otherwise a
+	// session that locks a row without its advisory lock, such as an operator's, would block a whole batch.
 	waitBriefly = ` AND set_config('lock_timeout', '100', true) IS NOT NULL`
 )
 
@@ -61,7 +63,8 @@ func newStatements(records string) statements {
 		return `CASE WHEN ` + tryLock + ` THEN EXISTS (SELECT` + find +
 			` AND r.xmin::text::bigint = i.version FOR ` + lock + ` SKIP LOCKED) END`
 	}
-	// Every write but the DELETE is an INSERT, because ON CONFLICT uses the primary key whatever the statistics say.
+	// Updates are written as INSERT with ON CONFLICT, which always finds the row through the primary key. An UPDATE
+	// could scan the whole table if the planner's statistics are out of date.
 	upsert := func(values, condition, action string) statement {
 		return newStatement(`INSERT INTO ` + records + ` AS r (` + list(columns, "{name}", ", ") + `)
 			SELECT i.application, i.topic, i.tag, i.id, ` + values + ` FROM {input} WHERE ` + condition + `
@@ -102,7 +105,8 @@ func newStatements(records string) statements {
 	}
 }
 
-// newStatement replaces {input} in the text by the relation i, with those of the inputs that the text uses.
+// newStatement replaces {input} in the text by the subquery i. Each input that the text mentions as i.name becomes an
+// argument of the statement.
 func newStatement(text string) statement {
 	used := batcher.Filter(inputs, func(c column) bool { return strings.Contains(text, "i."+c.name) })
 	with := func(pattern string) string {
@@ -116,7 +120,8 @@ func newStatement(text string) statement {
 	}
 }
 
-// validClaim is the condition that sqlstore.Row accepts a claim. It is stricter about leases, which is harmless.
+// validClaim is true for a claim that sqlstore.Row would not call corrupt. Statements that write without reading first
+// need this check in SQL. Unlike sqlstore.Row, it also rejects a lease of about 25 days or more.
 var validClaim = `least(r.lease_ms, r.horizon_ms) > 0 AND least(r.attempts, r.runs, r.fence) >= 0
 	AND greatest(r.attempts, r.runs, r.lease_ms) < 2147483647
 	AND r.horizon_ms <= ` + strconv.FormatInt(store.MaxDuration.Milliseconds(), 10)
@@ -147,9 +152,11 @@ func (t *table) read(ctx context.Context, q sqlrows.Querier, rows []*row) error 
 	return err
 }
 
-// awaitStandby makes the commit of its statement wait until a synchronous standby has the done and dead records among
-// the rows that were read. They may be visible only because their writer has cancelled its own wait. Locking a row
-// writes to the log, which the standby receives in order.
+// awaitStandby waits until a synchronous standby has the rows whose needsStandby is set. A record can be visible before
+// the standby has it, if its writer cancelled the wait for the standby.
+//
+// The statement locks one of the rows. That writes to the write-ahead log, so its commit waits for the standby, which
+// then has all earlier commits too. Call it outside a transaction. It returns errConflict if no row could be locked.
 func (t *table) awaitStandby(ctx context.Context, q sqlrows.Querier, rows []*row) error {
 	rows = batcher.Filter(rows, func(r *row) bool { return r.needsStandby })
 	locked := len(rows) == 0
@@ -164,7 +171,7 @@ func (t *table) writeStatements() []*statement {
 	return []*statement{&t.statements.update, &t.statements.remove, &t.statements.insert}
 }
 
-// statementFor returns the one of writeStatements that saves the row. A zero record is deleted.
+// statementFor chooses the statement that saves r. A zero record is deleted.
 func (t *table) statementFor(r *row) *statement {
 	switch {
 	case r.Record == rule.Record{}:
@@ -218,7 +225,7 @@ func (t *table) query(ctx context.Context, q sqlrows.Querier, s *statement, rows
 	}
 	if s.searches {
 		// A prepared statement that was planned on a tiny table scans all rows until the next ANALYZE, however much the
-		// table grows. A new text gets a new plan.
+		// table grows. This SQL comment changes as the table grows, so the statement is prepared and planned again.
 		text += " /* size " + strconv.FormatInt(t.sizeClass.Load(), 10) + " */"
 	}
 	return sqlrows.ForEach(ctx, q, text, targets, visit, t.arguments(rows, s.arguments)...)

@@ -27,15 +27,21 @@ type stepTx struct {
 	renews bool // Renew was called while the record was locked
 }
 
-// leaveRenewalToStep reports whether a running step has locked the claim's record, and will renew it at its end.
+// leaveRenewalToStep reports whether a running step has locked the claim's record. If so, it asks that step to renew
+// the claim when it ends.
 func (s *Store) leaveRenewalToStep(id claimID) bool {
 	return s.lockedBySteps.CompareAndSwap(id, false, true) || s.lockedBySteps.CompareAndSwap(id, true, true)
 }
 
-// TransactStep calls do, saves the steps that it returns and commits. The server refuses a commit by do.
+// TransactStep calls do in a transaction, and commits do's changes together with the steps that it returns. If do
+// returns "", only its changes are committed. If do tries to commit, the server refuses and rolls back.
 //
-// Above READ COMMITTED, a transaction cannot write a record that was renewed after its start. There the step locks the
-// record instead, which keeps other consumers out, and renewals are written when the step ends.
+// An error of do is returned unchanged, and [store.ErrNotOwner] means that t has lost the claim. In both cases the
+// transaction is rolled back. See [store.StepTransactor] for the other errors.
+//
+// Under REPEATABLE READ and SERIALIZABLE, a transaction cannot write a record that was renewed after it began. At these
+// levels the step locks the record from the start, so no other consumer can take the key over. Renewals are then
+// postponed until the step ends.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
 	claim := store.Renewal{Key: k, Owner: t}
@@ -110,7 +116,8 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 	case errors.Is(err, errEnded) && !errors.Is(err, sql.ErrTxDone):
 		err = fmt.Errorf("%w: %w; its later statements were committed on their own", store.ErrInvalid, err)
 	case neterr.As[unknownOutcome](err) && steps != "":
-		// Another record proves nothing, because a new owner may have taken over after the commit.
+		// Finding our steps proves the commit. Finding anything else does not disprove it, because a new owner may have
+		// taken over since.
 		isOurs := func(found *row) bool { return found.Owner == s.owner && found.Steps == steps }
 		if committed, _ := s.store.readBack(ctx, s.key, isOurs); committed {
 			return nil
@@ -119,7 +126,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 	return commitError(err)
 }
 
-// save makes the transaction ready for its commit.
+// save writes a postponed renewal and the steps, and allows the commit.
 func (s *stepTx) save(x *transaction, steps store.Steps) error {
 	statements := &s.store.table.statements
 	if s.renews {

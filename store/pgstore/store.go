@@ -19,25 +19,35 @@ import (
 
 // Options are the settings of a [Store]. The zero value uses the defaults.
 type Options struct {
-	// Table is the table of the records, as "name" or "schema.name". Without a schema, the search_path applies. Both
-	// parts are case-sensitive, and consist of letters, digits, _ and -. The name has at most 52 characters. Default
-	// "dedup_record".
+	// Table names the table of the records, as "name" or "schema.name". Without a schema, the search_path applies. Both
+	// parts are case-sensitive, and consist of letters, digits, _ and -. The name has at most 52 characters. A second
+	// table, with the suffix _notes, holds heartbeats and metadata. Default "dedup_record".
 	Table string
 }
 
-// Store keeps the records in a table of PostgreSQL. It is safe for concurrent use, and needs no closing.
+// Store keeps the records in a PostgreSQL table. Create it with [New]. It is safe for concurrent use, and any number of
+// processes can share the table. It needs no closing, and never closes your pool. Leases and retentions are measured in
+// milliseconds by the server's clock.
+//
+// A failure of the database is a [*store.Error], which wraps the driver's error. Its class tells whether the call may
+// have changed a record. The error for an invalid argument wraps [store.ErrInvalid].
 type Store struct {
 	pool    *pool
 	table   *table
 	updater *updater
 	records sqlstore.Records
 
-	// lockedBySteps has the claimID of each running step that has locked its record, and whether a renewal is due.
+	// lockedBySteps has an entry for each running step that has locked its record. The key is a claimID, and the value
+	// is a bool that tells whether the step must renew the claim when it ends.
 	lockedBySteps sync.Map
 }
 
-// New returns a Store that uses db, which can be your service's own pool. New does no I/O and reports all mistakes at
-// once. Then call [Store.Migrate] to create the table, and [Store.Check] to test it and the server.
+// New returns a Store that uses db, which can be your service's own pool. It does no I/O, and fails only if db is nil
+// or the options are invalid. Then call [Store.Migrate] to create the tables, and [Store.Check] to test them and the
+// server.
+//
+// The handlers' transactions leave two connections free for other calls, such as renewals. If you limit the pool with
+// SetMaxOpenConns, allow two more connections than the number of transactions that should run at once.
 func New(db *sql.DB, o Options) (*Store, error) {
 	t, err := newTable(cmp.Or(o.Table, settings.Table))
 	if db == nil {
@@ -52,10 +62,12 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	return s, nil
 }
 
-// Schema returns the statements that create the tables and the index.
+// Schema returns an SQL script for your migration tool, which creates the two tables and the index unless they exist.
+// Each statement ends with a semicolon and a newline. Schema does no I/O.
 func (s *Store) Schema() string { return strings.Join(s.table.createStatements(), ";\n") + ";\n" }
 
-// Wait blocks until the statements of calls that have timed out have ended, or until ctx ends.
+// Wait blocks until the store's background work has finished, such as a statement that is still running after its call
+// has timed out. It returns an error only if ctx ends first. Call it at shutdown, before you close the pool.
 func (s *Store) Wait(ctx context.Context) error { return s.pool.background.Wait(ctx) }
 
 // lockedResult returns the answer to a claim whose key another transaction has locked. The remaining lease is a guess.
@@ -63,8 +75,9 @@ func lockedResult() store.ClaimResult {
 	return store.ClaimResult{State: store.Busy, LeaseLeft: 2 * time.Second}
 }
 
-// Claim asks for the right to run each key. New keys take one statement, which concurrent calls share, and duplicates
-// take a second one. The answer is Busy if another transaction has locked the key.
+// Claim asks for the right to run each key, and sets Result or Err in each element. New keys take one statement, which
+// concurrent calls share, and duplicates take a second one. If another transaction keeps the key locked, the answer is
+// Busy, with an estimated LeaseLeft of two seconds.
 func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	copies := slices.Clone(claims)
 	changes := make([]change, len(claims))
@@ -87,8 +100,9 @@ func (s *Store) Claim(ctx context.Context, claims []store.Claim) {
 	}
 }
 
-// Settle ends each claim. Completing one's own claims takes one statement, which concurrent calls share. For other
-// settlements the rows are read first.
+// Settle completes, releases or dead-letters each key, and sets Result and Err in each element. Completing a claim that
+// the caller still owns takes one statement, which concurrent calls share. For other settlements the rows are read
+// first. Releasing or dead-lettering a lost claim fails with [store.ErrNotOwner].
 func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	copies := slices.Clone(settlements)
 	changes := make([]change, len(settlements))
@@ -110,7 +124,8 @@ func (s *Store) Settle(ctx context.Context, settlements []store.Settlement) {
 	}
 }
 
-// Renew restarts the stored lease of each claim. It does not queue behind claims or settlements.
+// Renew restarts the stored lease of each claim, and sets Err in each element: [store.ErrNotOwner] means that the claim
+// is lost. Renewals do not queue behind claims or settlements.
 func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	answers := make([]error, len(renewals))
 	changes := make([]change, len(renewals))
@@ -129,8 +144,8 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-// update lets decide edit the record of k atomically, and returns its error. It may call decide several times, and
-// also after it has returned an error of its own.
+// update lets decide edit the record of k atomically, and returns decide's error. It calls decide again after a
+// conflict. If update times out, decide may still be called after update has returned.
 func (s *Store) update(ctx context.Context, op string, k store.Key, decide sqlstore.Decide) error {
 	var answer error
 	c := change{key: k.Bounded(), decide: func(r *rule.Record, now int64) (changed bool) {
@@ -159,7 +174,8 @@ func (s *Store) read(ctx context.Context, op string, bounded []store.Key) ([]sql
 	return found, nil
 }
 
-// readRows is like read, and fills in the rows. After an error they may still be in use.
+// readRows is like read, but fills in the given rows. Do not use them after an error, because a statement that has
+// timed out may still write to them.
 func (s *Store) readRows(ctx context.Context, rows []*row) error {
 	for part := range slices.Chunk(rows, maxRows) {
 		err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) error {

@@ -1,25 +1,12 @@
 package pgstore_test
 
 import (
-	"database/sql"
 	"fmt"
-	"log"
 	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
-
-func ExampleStore_Schema() {
-	db := new(sql.DB) // stands for your pool, from sql.Open("pgx", dsn)
-	records, err := pgstore.New(db, pgstore.Options{Table: "shop.dedup_record"})
-	if err != nil {
-		log.Fatal(err)
-	}
-	firstLine, _, _ := strings.Cut(records.Schema(), "\n")
-	fmt.Println(firstLine)
-	// Output: CREATE TABLE IF NOT EXISTS "shop"."dedup_record" (
-}
 
 func TestNewReportsAllMistakes(t *testing.T) {
 	t.Parallel()

@@ -72,8 +72,8 @@ func (t *table) createStatements() []string {
 	}
 }
 
-// lockID returns the number of a key's advisory lock. Writers try to take that lock, and so need not wait for each
-// other. The primary key and the row versions keep the records correct even without it.
+// lockID returns the number of a key's advisory lock. An INSERT has no SKIP LOCKED, so writers try this lock first and
+// skip the key if it is taken. Lost updates are prevented by the primary key and the row versions, not by this lock.
 func (t *table) lockID(bounded store.Key) int64 { return t.lockSeed ^ hash(bounded) }
 
 func hash(k store.Key) int64 {

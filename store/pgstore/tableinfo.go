@@ -33,14 +33,16 @@ type catalogEntry struct {
 
 	Exists, Ordinary, Unlogged, Indexed, RowSecurity bool
 
-	Columns map[string]string // their types
+	Columns map[string]string // the type of each column, by name
 	Keys    []string          // the columns of each unique index
 	Denied  string            // the rights that the account lacks
 }
 
 // catalogQuery takes the names of the schema, the table and the index, and returns a catalogEntry as JSON. It does not
-// use to_regclass, which fails without USAGE and can miss a table that was created during the transaction. The server
-// silently skips the schemas of the search_path that the account may not use, so the query looks for the table there.
+// use to_regclass, which fails without USAGE and can miss a table that was created during the transaction.
+//
+// The server silently skips a schema of the search_path if the account lacks USAGE on it. The query looks into such
+// schemas too, so that the user is told about the missing right instead of a missing table.
 const catalogQuery = `
 WITH schemas AS (
 	SELECT n.oid, nspname, c.oid AS relation,

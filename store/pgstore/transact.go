@@ -25,11 +25,19 @@ const (
 )
 
 var errCommitted = errors.New("pgstore: the key is done although the handler failed, because the handler had" +
-	" committed its transaction: remove that")
+	" committed its transaction: remove the commit from the handler")
 
-// Transact writes the done record, calls do and commits. With pgx, a new key takes three round trips besides those of
-// do. Other drivers need one more statement, which checks that do has not ended the transaction. The answer is Busy if
-// another transaction has locked the key.
+// Transact writes the done record of r.Key in a transaction, calls do and commits. The state Claimed with a nil error
+// means that the record and do's changes are committed. With any other state, do was not called. The state is Busy if
+// another transaction or claim has the key.
+//
+// The transaction has the session's default isolation level. do must not end it, or use tx after returning. The attempt
+// counts from 1. If do fails or ctx ends, the transaction is rolled back; an error of do is returned unchanged. If the
+// reply to COMMIT is lost, Transact spends up to five seconds, even after ctx has ended, on reading the record. The
+// error has the class [store.MaybeApplied] if the outcome is still unknown then.
+//
+// With pgx, a new key takes three round trips besides those of do. Other drivers need one more statement, which checks
+// that do has not ended the transaction.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := r.Validate(); err != nil {
@@ -58,7 +66,8 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 }
 
 // beginWithRecord returns a transaction that has written the done record, or nil if the claim is not granted. It first
-// assumes that the key is new. It reads outside the transaction, whose snapshot may be older than its lock.
+// assumes that the key is new. If the write is skipped, it rolls back, reads the record and decides again. A read
+// inside the transaction could miss a record that was committed after the transaction took its snapshot.
 func (s *Store) beginWithRecord(ctx context.Context, r store.TxRequest) (*transaction, store.ClaimResult, error) {
 	record := &row{key: r.Key.Bounded()}
 	for try := 0; ; try++ {
@@ -94,8 +103,8 @@ func claimAndComplete(record *row, r store.TxRequest) (store.ClaimResult, error)
 	return c.Result, c.Err
 }
 
-// writeDone writes done records and marks the transaction. Several rows must all be new. It returns errConflict if it
-// has written none.
+// writeDone writes done records and evaluates markTransaction. It takes either one existing row, or any number of new
+// rows. It returns errConflict if it has written none.
 func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
 	write := &s.table.statements.insertDone
 	if rows[0].version != 0 {
@@ -111,8 +120,8 @@ func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
 	return err
 }
 
-// confirm returns the error that the user gets for the result of a commit. If the outcome is unknown, the record of r
-// decides.
+// confirm turns the result of a commit into the error that the user gets. If the outcome is unknown, it reads the
+// record of r to find out whether the commit has happened.
 func (s *Store) confirm(ctx context.Context, r store.TxRequest, err error) error {
 	unknown, ok := backport.AsType[unknownOutcome](err)
 	if !ok {
@@ -153,8 +162,14 @@ func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) boo
 	return false, false
 }
 
-// TransactBatch is Transact for up to 64 keys. A locked key is Busy and does not delay the others. The server refuses a
-// commit by do, because that would also commit the records of the later keys.
+// TransactBatch is like [Store.Transact] for up to 64 keys in one transaction. It calls do with the index of each
+// request whose key has no record, one at a time and in order. An error applies to all keys.
+//
+// Without an error there is one result for each request: Claimed if it was committed, Done for a duplicate, and Busy if
+// the key is locked or has another record. A locked key does not delay the others. The result is zero if the request
+// was left out, because it repeats a key or exceeds the limit; pass it again.
+//
+// If do tries to commit, the server refuses and rolls back. Otherwise keys that have not run yet would become done.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
 	b := batchTx{store: s, requests: requests, results: make([]store.ClaimResult, len(requests))}
@@ -180,8 +195,8 @@ type batchTx struct {
 	requests []store.TxRequest
 	results  []store.ClaimResult
 
-	rows    []*row // of the requests that are not left out
-	indexes []int  // of each row's request
+	rows    []*row // one for each request that add has included
+	indexes []int  // rows[n] belongs to requests[indexes[n]]
 }
 
 // add includes a request, unless the batch is full or has its key already.
@@ -237,7 +252,8 @@ func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx
 	return s.confirm(ctx, b.requests[last], x.commit(ctx, x.allowCommit))
 }
 
-// findDone reads the keys that have not run. If that fails they stay Busy, because the others are committed already.
+// findDone reads the keys that were skipped, and changes the result from Busy to Done for the duplicates. It ignores a
+// failed read, because an error would also apply to the keys that are already committed.
 func (b *batchTx) findDone(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
 	defer cancel()

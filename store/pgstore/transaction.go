@@ -22,12 +22,14 @@ const (
 )
 
 const (
-	// marker is a setting that is on until our transaction ends, even if the handler then begins another one. It has no
-	// effect on a running transaction. The server reports its changes, so pgx knows it without a round trip.
+	// marker names the setting by which the store notices that a handler has ended its transaction. The store turns it
+	// on for that transaction only, so it is off after a COMMIT or ROLLBACK, even if the handler begins a new one. This
+	// setting was chosen because it does not affect a running transaction, and because the server reports its changes
+	// to the client, so pgx knows its value without a round trip.
 	marker = "default_transaction_read_only"
 
-	// markTransaction is a true condition. It sets the marker, and limits how long a frozen process keeps its locks,
-	// unless the user has set a limit.
+	// markTransaction is an always-true SQL condition that turns the marker on. Unless the user has set a limit for
+	// idle transactions, it also sets one of ten minutes, so that a frozen process cannot keep its locks forever.
 	markTransaction = `set_config('` + marker + `', 'on', true) = 'on' AND
 		(current_setting('idle_in_transaction_session_timeout') <> '0' OR
 		set_config('idle_in_transaction_session_timeout', '10min', true) <> '')`
@@ -48,8 +50,8 @@ var (
 type transaction struct {
 	pool *pool
 
-	// life is the context of tx. It does not end with the caller's, because database/sql would then roll back while the
-	// handler uses the connection through pgx.
+	// life is the context of tx, and abandon cancels it. It does not end with the caller's context, because
+	// database/sql would then roll back while the handler is still using the connection through pgx.
 	life    context.Context
 	abandon context.CancelFunc
 	closed  sync.Once
@@ -171,8 +173,8 @@ func (x *transaction) isSurelyOpen() (open bool) {
 	return open
 }
 
-// checkOpen returns errAborted or errEnded if the transaction cannot be committed. A COMMIT does not tell: it succeeds
-// after a handler's ROLLBACK.
+// checkOpen returns errAborted if a statement of the transaction has failed, and errEnded if the handler has ended the
+// transaction. The result of COMMIT cannot replace this check, because COMMIT succeeds after a handler's ROLLBACK.
 func (x *transaction) checkOpen() error {
 	var value string
 	err := x.tx.QueryRowContext(x.life, `SHOW `+marker).Scan(&value)

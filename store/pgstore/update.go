@@ -15,12 +15,12 @@ import (
 
 // change is one request about one record.
 type change struct {
-	key store.Key // bounded
+	key store.Key // the result of Key.Bounded
 
 	// decide edits the record and saves the answer. It may run several times, and after the caller has timed out.
 	decide    func(r *rule.Record, now int64) (changed bool)
 	claims    bool                  // the change is a claim
-	completes *store.CompleteResult // the answer, if the change is a complete
+	completes *store.CompleteResult // where the result goes if the change completes a key; otherwise nil
 
 	err          error // of the validation, or of the last try
 	maybeApplied bool  // a failed try may have written the record
@@ -31,8 +31,9 @@ type call struct{ changes []*change }
 
 type queue = batcher.Batcher[struct{}, *call]
 
-// updater changes records outside of transactions: it reads a row, decides in Go, and writes the row if nobody else
-// has. Concurrent calls share statements, because a commit takes about as long for many rows as for one.
+// updater changes records outside of transactions: it reads a row, decides in Go, and writes the row unless it has
+// changed since the read. Concurrent calls share statements, because a commit takes about as long for many rows as for
+// one.
 type updater struct {
 	pool  *pool
 	table *table
@@ -43,7 +44,7 @@ type updater struct {
 func newUpdater(p *pool, t *table) *updater {
 	u := &updater{pool: p, table: t}
 	newQueue := func() *queue {
-		// Only the queues of claims and settlements are busy all the time.
+		// The connections are divided between two batchers, because the third queue is idle most of the time.
 		probe := &batcher.SQLProbe{
 			DB: p.db, Statement: "SELECT 0", Batchers: func() int64 { return 2 }, Background: &p.background,
 		}
@@ -103,7 +104,7 @@ func submit(ctx context.Context, q *queue, c *call, try int) error {
 	return err
 }
 
-// edit is a row with all changes of a batch that concern it. A statement cannot write the same row twice.
+// edit collects all changes of a batch that have the same key, because a statement cannot write a row twice.
 type edit struct {
 	row
 	changes []*change
@@ -162,7 +163,7 @@ func (u *updater) writeUnread(ctx context.Context, edits []*edit) (rest []*edit)
 	rest = append(rest, u.save(ctx, &u.table.statements.claim, claims)...)
 	rest = append(rest, u.save(ctx, &u.table.statements.complete, completes)...)
 	for _, e := range completes {
-		if c := e.changes[0]; c.err == nil && e.hasLease { // The record was not absent, as decide has assumed.
+		if c := e.changes[0]; c.err == nil && e.hasLease { // decide assumed a missing record, but the claim was there.
 			*c.completes = store.Completed
 		}
 	}
@@ -187,10 +188,11 @@ func (u *updater) readAndWrite(ctx context.Context, edits []*edit) {
 	for _, s := range u.table.writeStatements() {
 		u.save(ctx, s, changed[s])
 	}
-	_ = u.execute(ctx, unconfirmed, u.table.awaitStandby, false) // The changes have the error.
+	_ = u.execute(ctx, unconfirmed, u.table.awaitStandby, false) // execute saves the error in each change.
 }
 
-// save runs a statement that writes, and returns the edits that have met a lock or another row than expected.
+// save runs a statement that writes. It returns the edits that were skipped because their row was locked or was not in
+// the expected state.
 func (u *updater) save(ctx context.Context, s *statement, edits []*edit) (conflicts []*edit) {
 	err := u.execute(ctx, edits, func(ctx context.Context, q sqlrows.Querier, rows []*row) error {
 		return u.table.save(ctx, q, s, rows)

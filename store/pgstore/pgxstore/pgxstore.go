@@ -20,8 +20,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
 )
 
-// New is [pgstore.New] for a pool of pgx. The store keeps no idle connections of its own. Its transactions leave two
-// connections of the pool free, so set pool_max_conns to at least two more than the handlers that run at once.
+// New is like [pgstore.New] for a pgxpool.Pool. It does no I/O, and fails only if pool is nil or the options are
+// invalid. The store is safe for concurrent use. It borrows connections as it needs them, and never closes the pool.
+//
+// The handlers' transactions leave two connections free for other calls. Set pool_max_conns to at least two more than
+// the number of handlers that should run at once.
 func New(pool *pgxpool.Pool, o pgstore.Options) (*pgstore.Store, error) {
 	if pool == nil {
 		return nil, errors.New("pgxstore: pool is nil")
@@ -38,11 +41,12 @@ func New(pool *pgxpool.Pool, o pgstore.Options) (*pgstore.Store, error) {
 // Tx returns the transaction of a running handler or step as a pgx.Tx. The store can come from [New], from a
 // configuration file, or from [pgstore.New] with pgx's own driver. With any other store, every statement fails.
 //
-// Commit and Rollback only return an error: the handler's result decides. Begin starts a nested transaction, which
-// you end as usual. After the handler has returned, the transaction and its rows, batches and nested transactions
-// return [pgx.ErrTxClosed]. Conn and LargeObjects panic, because their results would stay usable.
+// Commit and Rollback do nothing and return an error: the store commits if the handler returns nil, and rolls back
+// otherwise. Begin starts a nested transaction, which you end as usual. After the handler has returned, the transaction
+// and its rows, batches and nested transactions return [pgx.ErrTxClosed]. Conn and LargeObjects panic, because the
+// store could not stop their results from using the connection after the handler has returned.
 //
-// You can use both tx and the result, but not concurrently.
+// The result is never nil, and is not safe for concurrent use. A handler can use both tx and the result, one at a time.
 func Tx(tx *sql.Tx) pgx.Tx {
 	t := &transaction{access: txconn.Find(tx)}
 	if t.access != nil {

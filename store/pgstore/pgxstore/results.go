@@ -51,7 +51,7 @@ func (r *rows) Next() bool      { return read(&r.result, func() bool { return r.
 func (r *rows) Err() error      { return r.try(func() error { return r.Rows.Err() }) }
 
 func (r *rows) Close() {
-	_ = r.try(func() error { // Err reports a refusal.
+	_ = r.try(func() error { // The error is kept in r.err, and Err returns it.
 		r.Rows.Close()
 		return nil
 	})
@@ -86,7 +86,7 @@ type batchResults struct {
 	pgx.BatchResults
 }
 
-// Tx hides a method of later versions of pgx, whose result could commit.
+// Tx returns nil. It overrides a method that later versions of pgx have, through which a handler could commit.
 func (b *batchResults) Tx() pgx.Tx { return nil }
 
 func (b *batchResults) Close() error { return b.try(func() error { return b.BatchResults.Close() }) }

@@ -29,7 +29,7 @@ type transaction struct {
 	access *txconn.Access // nil outside a handler
 	conn   *pgx.Conn      // nil with another driver
 
-	savepoint string // only of a nested transaction
+	savepoint string // empty unless the transaction is nested
 	ended     atomic.Bool
 }
 
@@ -122,7 +122,7 @@ func (t *transaction) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResu
 }
 
 func (t *transaction) Conn() *pgx.Conn {
-	panic("pgxstore: a handler cannot have the connection: use the methods of the transaction")
+	panic("pgxstore: Conn is not supported: use the methods of the transaction")
 }
 
 func (t *transaction) LargeObjects() pgx.LargeObjects {

@@ -32,7 +32,8 @@ func IsPGX(v any) bool {
 	return t != nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == "github.com/jackc/pgx/v5/stdlib"
 }
 
-// Unwrap returns what is behind a driver's connection. It uses reflection, because this module must not import pgx.
+// Unwrap returns the pgx connection inside a database/sql driver's connection, or the zero PGX for another driver. It
+// uses reflection, because this module must not import pgx.
 func Unwrap(driverConn any) PGX {
 	if !IsPGX(driverConn) {
 		return PGX{}
