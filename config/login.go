@@ -1,6 +1,6 @@
 package config
 
-// login has the keys with which the sections mysql and postgres name a server and an account.
+// login holds the connection settings that the sections mysql and postgres have in common.
 type login struct {
 	dsn                         Secret
 	address, database, username string

@@ -18,8 +18,8 @@ type Postgres struct {
 	Username     string        `yaml:"username"`
 	Password     Secret        `yaml:"password"`
 	PasswordFile string        `yaml:"password_file"`
-	TLS          TLS           `yaml:"tls"`          // without ServerName
-	PgBouncer    bool          `yaml:"pgbouncer"`    // set the option that the driver needs in transaction mode
+	TLS          TLS           `yaml:"tls"`          // ServerName must be empty
+	PgBouncer    bool          `yaml:"pgbouncer"`    // true behind PgBouncer in transaction mode
 	MaxOpen      int           `yaml:"max_open"`     // connections
 	MaxLifetime  time.Duration `yaml:"max_lifetime"` // of a connection
 	DialTimeout  time.Duration `yaml:"dial_timeout"` // whole seconds; connect_timeout in the DSN overrides it
@@ -62,7 +62,7 @@ func (c Postgres) checkDSN(r *report) {
 		r.wrong(field, "", "it has default_query_exec_mode or binary_parameters, and store.postgres.pgbouncer is true; "+
 			"want one of the two")
 	case mode == "allow", mode == "prefer", mode == "require" && params["sslrootcert"] == "":
-		r.warn(field, "its sslmode=%s does not verify the server; better verify-full", mode)
+		r.warn(field, "its sslmode=%s does not verify the server; use sslmode=verify-full", mode)
 	case !slices.Contains([]string{"", "disable", "require", "verify-ca", "verify-full"}, mode):
 		r.wrong(field, "", "its sslmode is unknown; want disable, require, verify-ca or verify-full")
 	}

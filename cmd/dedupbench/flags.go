@@ -84,7 +84,7 @@ func parse(command string, args []string, log io.Writer) (settings, error) {
 	f.IntVar(&s.Callbacks, "callbacks", s.Callbacks, "`number` of callbacks that run at the same time")
 	f.IntVar(&s.DuplicatePercent, "dup", 0, "`percentage` of duplicates")
 	f.BoolVar(&s.Transact, "tx", false,
-		"the handler adds a row to a table; ours, and hand on postgres, do it in the transaction of the record")
+		"the handler adds a row to a table; ours commits it with the record, and on postgres so does hand")
 	f.IntVar(&s.Rate, "rate", 0, "`number` of messages per second at most; 0: as fast as possible")
 	f.StringVar(&own, "contenders", "",
 		"`names` of the consumers to run; the first is the baseline: plain, hand (needs a server), ours, or a "+

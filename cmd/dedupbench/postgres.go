@@ -140,8 +140,8 @@ func inserted(result sql.Result, err error) (bool, error) {
 	return rows == 1, err
 }
 
-// copyRecord prefills a table of PostgreSQL. The store writes the last record, and the server copies it for all other
-// keys, which is many times faster. The table is then vacuumed, as one of that age would be.
+// copyRecord prefills a PostgreSQL table. The store writes the last record, and the server copies it for all other
+// keys, which is many times faster. It then vacuums the table, as autovacuum would have done in production.
 func (f *fullStore) copyRecord(ctx context.Context, db *sql.DB, records int) error {
 	write, err := f.writer(ctx)
 	if err != nil {
@@ -187,7 +187,8 @@ func (v servers) postgresCPU(ctx context.Context) (seconds float64) {
 	if server == "" {
 		return 0
 	}
-	// When a session ends, its time moves to the server's process. If that happens meanwhile, the sum is wrong.
+	// When a session ends, its CPU time is added to that of the server's main process. If that happens while we read
+	// the processes, the sum is wrong.
 	for {
 		_, before := readProcess(server)
 		sessions := childrenCPU(server)

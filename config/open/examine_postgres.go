@@ -44,7 +44,8 @@ func checkCommits(ctx context.Context, db *sql.DB) []dedup.Finding {
 		diag.Found("persistence", "synchronous_commit is %s, and fsync is %s", commit, fsync).
 			If(commit == "off" || fsync == "off", diag.Warning,
 				"a crash loses the last commits, although their messages are acknowledged",
-				"turn both on; for this account only: ALTER ROLE CURRENT_USER SET synchronous_commit = on"),
+				"turn both on; to change only one account, log in with it and run: "+
+					"ALTER ROLE CURRENT_USER SET synchronous_commit = on"),
 		diag.Found("replicas", "synchronous_standby_names is %q, and synchronous_commit is %s", standbys, commit).
 			If(standbys == "" || commit == "off" || commit == "local", diag.Warning,
 				"a failover to a standby can lose records, and their keys run again",
@@ -52,15 +53,15 @@ func checkCommits(ctx context.Context, db *sql.DB) []dedup.Finding {
 	}
 }
 
-// A snapshot is reported as old from either of these ages. Only the age in transactions is known for replication
-// slots and for the sessions of other accounts.
+// A snapshot is reported as old when it reaches either of these ages. For replication slots and for the sessions of
+// other accounts, the server may show only the age in transactions.
 const (
 	oldSnapshotTransactions = 100_000
 	oldSnapshotTime         = 15 * time.Minute
 )
 
-// oldestSnapshot finds what holds back VACUUM in this database the most. It returns no row, or the holder, the
-// statement that ends it, and its age in transactions and in seconds (0 if unknown).
+// oldestSnapshot finds the oldest snapshot that keeps VACUUM from freeing rows in this database. It returns at most one
+// row: who holds the snapshot, a statement that releases it, and its age in transactions and in seconds (0 if unknown).
 const oldestSnapshot = `
 SELECT holder, remedy, transactions, coalesce(extract(epoch FROM now() - since), 0)::bigint FROM (
 	SELECT format('session %s', pid), format('SELECT pg_terminate_backend(%s)', pid),

@@ -52,7 +52,7 @@ func postgresStore(ctx context.Context, c config.Postgres) (store.Store, func() 
 	}, nil
 }
 
-// connectPostgres is newPostgres with a test of the connection.
+// connectPostgres calls newPostgres, and then tests the connection.
 func connectPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.Store, error) {
 	db, s, err := newPostgres(c)
 	if err != nil {

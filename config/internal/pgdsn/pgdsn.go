@@ -76,7 +76,7 @@ func parsePairs(dsn string) (map[string]string, error) {
 }
 
 // urlParts splits a URL into the text before the hosts, the hosts, and the rest. It does not match if the rest has an
-// @, because the hosts and the rest would then be parts of a password with an unescaped / or ?.
+// @. That happens if the password has an unescaped / or ?, and a part of the password would then be taken for a host.
 var urlParts = regexp.MustCompile(`^(\w+://(?:[^/?#]*@)?)([^/?#@]*)([/?][^#@]*)?$`)
 
 func parseURL(dsn string) (map[string]string, error) {

@@ -209,11 +209,12 @@ func postgresProgram(name string) string {
 	return filepath.Join(folder, name)
 }
 
-// nobody is the ID of the user that runs PostgreSQL in place of root, whom PostgreSQL refuses.
+// nobody is the ID of the user that runs PostgreSQL if the tests run as root, because PostgreSQL refuses to run as
+// root.
 const nobody = 65534
 
-// postgresCommand returns the command for a program that refuses to run as root. In place of root, the user nobody runs
-// it with root's access to files, because the folders of a test are private.
+// postgresCommand returns the command for a program that refuses to run as root. If the tests run as root, the program
+// runs as the user nobody. It keeps root's access to files, because the folders of a test are private.
 func postgresCommand(program string, args ...string) *exec.Cmd {
 	if os.Getuid() != 0 {
 		return exec.Command(postgresProgram(program), args...)

@@ -17,9 +17,9 @@ type TxLimiter struct {
 	slots chan struct{}
 }
 
-// Acquire waits until another transaction may begin, and returns the function to call after its end. The slot is also
-// released when ctx ends, because the connection is then freed even if the handler does not return. An error tells
-// the user to raise setting.
+// Acquire waits until another transaction may begin. Call release when the transaction has ended. The slot is also
+// released when ctx ends, because the connection is then freed even if the handler does not return. The argument
+// setting names the option for the pool's size, which the error tells the user to raise.
 func (l *TxLimiter) Acquire(ctx context.Context, db *sql.DB, setting string) (release func(), _ error) {
 	size := db.Stats().MaxOpenConnections
 	if size == 0 || ctx.Err() != nil { // With a context that has ended, no transaction begins.

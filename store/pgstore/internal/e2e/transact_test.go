@@ -35,7 +35,7 @@ func newInbox(t *testing.T, db *sql.DB) *inbox {
 	return b
 }
 
-// sql fills in the schema for @, and a statement that inserts order 1 for "order!".
+// sql replaces each @ with the test's schema, and each "order!" with a statement that inserts order 1.
 func (b *inbox) sql(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "order!", "INSERT INTO @.orders VALUES (1)"), "@", b.schema)
 }
@@ -120,7 +120,8 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 		db := r.Open(t)
 		db.SetMaxOpenConns(1)
 		b := newInbox(t, db)
-		// With pgx no statement comes before the commit, at which database/sql closes the rows.
+		// With pgx the open rows do no harm: the store sends nothing before the commit, and database/sql closes them
+		// then.
 		openRows := map[string]string{PGX.Driver: committed, PQ.Driver: refused}[r.Driver]
 		for script, want := range map[string][3]string{
 			"order!":                     {committed, committed, committed},
