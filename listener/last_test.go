@@ -163,7 +163,7 @@ func TestAnUnusableMessageDoesNotWait(t *testing.T) {
 	})
 }
 
-func TestADeadMessageIsDeadLetteredOnceItsSiblingsAreFinished(t *testing.T) {
+func TestADeadMessageLeavesItsBatchAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
 		r := newFixture(t, listener.Options{BatchSize: 8}).sendingTo(p)
@@ -175,11 +175,11 @@ func TestADeadMessageIsDeadLetteredOnceItsSiblingsAreFinished(t *testing.T) {
 				return err
 			})
 		}
-		want(t, mixed(errBoom), retry, 0, orders("1", "dead")...)
-		want(t, mixed(errBoom), retry, 3, orders("1", "dead")...)
-		if len(p.sent) != 0 {
-			t.Errorf("sent: got %d copies while a sibling brings the message back, want none", len(p.sent))
+		want(t, mixed(errBoom), success, 0, orders("1", "dead")...)
+		if len(p.sent) != 2 || p.sent[0].Topic != "%DLQ%billing" || p.sent[1].Topic != "%RETRY%billing" {
+			t.Errorf("sent: got %v, want the dead letter, and then the retry of its sibling", p.sent)
 		}
+		p.sent = nil
 		want(t, mixed(nil), success, 0, orders("1", "dead", "dead")...)
 		if len(p.sent) != 2 {
 			t.Errorf("sent: got %d copies of two dead messages, want 2", len(p.sent))

@@ -101,14 +101,31 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 	return it.Moved
 }
 
-// split sends each message that is not done to the retry topic or dead-letter queue, so the batch can be
-// acknowledged. It acts only if mustSplit says so, and returns the dead letters that it has sent.
+// split sends the unfinished messages of a batch back one by one, so that the batch can be acknowledged. It returns the
+// dead letters that it has sent.
+//
+// A message that has failed permanently always leaves its batch. Otherwise it could run again, because a failed
+// transaction may leave no record. The other messages follow only if mustSplit says so.
 func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) (dead []*item) {
-	if l.draining(items) || !l.mustSplit(items) {
+	if l.draining(items) {
 		return nil
 	}
+	isDead := func(it *item) bool { return it.Result.Dead() }
+	if len(items) > 1 {
+		dead = l.sendBack(ctx, items, isDead)
+	}
+	if l.mustSplit(items) {
+		dead = append(dead, l.sendBack(ctx, items, func(it *item) bool { return !isDead(it) })...)
+	}
+	return dead
+}
+
+// sendBack sends each unfinished message that matches to the retry topic or the dead-letter queue. It returns the dead
+// letters that it has sent.
+func (l *DedupConcurrentListener) sendBack(ctx context.Context, items []*item, matches func(*item) bool) []*item {
+	var dead []*item
 	for i, it := range items {
-		if it.Finished() {
+		if it.Finished() || !matches(it) {
 			continue
 		}
 		level := l.level(ctx, items[i:i+1], items[i:i+1])
@@ -120,14 +137,12 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) (dea
 	return dead
 }
 
-// mustSplit reports whether the client's retry of the whole batch would do harm: a message was republished and would be
-// doubled, a done message has no retries left and would become a dead letter, or all the other messages have failed
-// permanently. It is also true after [dedup.RetryAfter], because the client drops the delay level when its own request
-// for a retry fails.
+// mustSplit reports whether the client's retry of the whole batch would do harm: a message has been sent on and would
+// be doubled, or a done message has no retries left and would become a dead letter. It is also true after
+// [dedup.RetryAfter], because the client drops the delay level when its own request for a retry fails.
 func (l *DedupConcurrentListener) mustSplit(items []*item) bool {
-	alive := func(it *item) bool { return !it.Finished() && !it.Result.Dead() }
 	atRisk := func(it *item) bool { return it.Moved || (it.Finished() && l.isLast(it)) }
-	harmful := len(items) > 1 && (!slices.ContainsFunc(items, alive) || slices.ContainsFunc(items, atRisk))
+	harmful := len(items) > 1 && slices.ContainsFunc(items, atRisk)
 	delayed := slices.ContainsFunc(items, isDelayed) && !isDirect(items[0].Source)
 	return harmful || delayed
 }
