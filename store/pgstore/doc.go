@@ -19,7 +19,7 @@
 //
 // # Locks
 //
-// A transaction that writes a record holds an advisory lock on a 64-bit hash of the table's name and the key. A claim
+// A transaction that writes a record holds an advisory lock on a 64-bit hash of the table's OID and the key. A claim
 // for a locked key gets the answer Busy, while the other keys of its batch proceed. If one of your own advisory locks
 // happens to have the same number, that message is delayed until you release the lock.
 //

@@ -25,17 +25,30 @@ const (
 	claimRetries    = 6  // before a claim of a locked key answers Busy; about 50 ms in total
 )
 
+const poolSizeSetting = "SetMaxOpenConns, pool_max_conns or store.postgres.max_open"
+
 // pool runs statements on the user's connection pool, and closes the connections that a failure has made useless.
 type pool struct {
 	db         *sql.DB
 	resets     neterr.ResetLimiter
 	background batcher.Tasks
 	limiter    batcher.TxLimiter
+	closeIdle  func()
+}
+
+func newPool(db *sql.DB) *pool {
+	p := &pool{db: db}
+	p.closeIdle = p.closeIdleOfDB
+	found, _ := txconn.IdleClosers.Load(db)
+	if closeIdle, ok := found.(func()); ok {
+		p.closeIdle = closeIdle
+	}
+	return p
 }
 
 // admit waits until the pool has room for a handler's transaction. Call release when the transaction has ended.
 func (p *pool) admit(ctx context.Context) (release func(), err error) {
-	release, err = p.limiter.Acquire(ctx, p.db, "SetMaxOpenConns, pool_max_conns or store.postgres.max_open")
+	release, err = p.limiter.Acquire(ctx, p.db, poolSizeSetting)
 	return release, readError(opTransact, err)
 }
 
@@ -99,8 +112,8 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 // connections are in use.
 func (p *pool) noConnection(err error) error {
 	if stats := p.db.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
-		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise SetMaxOpenConns,"+
-			" and let handlers use only their transaction", err, stats.InUse)
+		err = fmt.Errorf("%w: all %d connections of the pool are in use: raise %s,"+
+			" and let handlers use only their transaction", err, stats.InUse, poolSizeSetting)
 	}
 	return neterr.NotSent(err)
 }
@@ -122,8 +135,8 @@ func (p *pool) isSilent(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) && p.resets.Allow(false)
 }
 
-// closeIdle closes the idle connections. It takes them concurrently, because pgx pings each before it hands it out.
-func (p *pool) closeIdle() {
+// closeIdleOfDB closes the idle connections. It takes them concurrently, because pgx pings each before it hands it out.
+func (p *pool) closeIdleOfDB() {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
 	var closing batcher.Tasks

@@ -28,7 +28,7 @@ var inputs = slices.Concat(columns,
 	[]column{{"lifetime", "bigint"}, {"lock", "bigint"}, {"version", "bigint"}, {"n", "integer"}})
 
 // input returns the value of the named input for r. The row has the index n among the rows of its statement.
-func (t *table) input(name string, r *row, n int) any {
+func (r *row) input(name string, n int) any {
 	switch name {
 	case "application":
 		return []byte(r.key.Application)
@@ -63,7 +63,7 @@ func (t *table) input(name string, r *row, n int) any {
 	case "lifetime":
 		return r.Expires - r.now
 	case "lock":
-		return t.lockID(r.key)
+		return hash(r.key)
 	case "version":
 		return r.version
 	}

@@ -49,7 +49,6 @@ type statements struct {
 
 const (
 	sameKey   = `(r.application, r.topic, r.tag, r.id) = (i.application, i.topic, i.tag, i.id)`
-	tryLock   = `pg_try_advisory_xact_lock(i.lock)`
 	returning = ` RETURNING r.application, r.topic, r.tag, r.id, r.lease_ms`
 
 	// waitBriefly is an always-true condition that limits lock waits to 100 ms until the transaction ends. Otherwise a
@@ -58,6 +57,8 @@ const (
 )
 
 func newStatements(records string) statements {
+	keyLock := lockID(records, `i.lock`)
+	tryLock := `pg_try_advisory_xact_lock(` + keyLock + `)`
 	find := ` FROM ` + records + ` r WHERE ` + sameKey
 	unchanged := func(lock string) string {
 		return `CASE WHEN ` + tryLock + ` THEN EXISTS (SELECT` + find +
@@ -72,7 +73,7 @@ func newStatements(records string) statements {
 	}
 	changeOwn := func(assignment, condition string) statement {
 		return upsert(`'', i.owner, 0, 0, 0, 0, 0, 0, `+nowMillis+`, 0, i.steps`,
-			`pg_advisory_xact_lock(i.lock) IS NOT NULL`,
+			`pg_advisory_xact_lock(`+keyLock+`) IS NOT NULL`,
 			`UPDATE SET `+assignment+` WHERE r.status = 'CONSUMING' AND r.owner = excluded.owner
 			AND r.expire_time > excluded.expire_time AND `+validClaim+condition)
 	}
@@ -204,7 +205,7 @@ func (t *table) saveInTx(ctx context.Context, tx *sql.Tx, s *statement, rows []*
 	if len(rows) > 1 || s.searches {
 		return t.save(ctx, tx, s, rows)
 	}
-	result, err := tx.ExecContext(ctx, strings.TrimSuffix(s.one, returning), t.arguments(rows, s.arguments)...)
+	result, err := tx.ExecContext(ctx, strings.TrimSuffix(s.one, returning), arguments(rows, s.arguments)...)
 	if err != nil {
 		return err
 	}
@@ -228,16 +229,16 @@ func (t *table) query(ctx context.Context, q sqlrows.Querier, s *statement, rows
 		// table grows. This SQL comment changes as the table grows, so the statement is prepared and planned again.
 		text += " /* size " + strconv.FormatInt(t.sizeClass.Load(), 10) + " */"
 	}
-	return sqlrows.ForEach(ctx, q, text, targets, visit, t.arguments(rows, s.arguments)...)
+	return sqlrows.ForEach(ctx, q, text, targets, visit, arguments(rows, s.arguments)...)
 }
 
 // arguments returns a value for each input, or an array if there are several rows.
-func (t *table) arguments(rows []*row, used []column) []any {
+func arguments(rows []*row, used []column) []any {
 	args := make([]any, len(used))
 	values := make([]any, len(rows))
 	for i, input := range used {
 		for n, r := range rows {
-			values[n] = t.input(input.name, r, n)
+			values[n] = r.input(input.name, n)
 		}
 		args[i] = values[0]
 		if len(rows) > 1 {

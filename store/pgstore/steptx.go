@@ -24,7 +24,7 @@ type stepTx struct {
 	claimID
 	store  *Store
 	locked bool // the transaction has locked the record from its start
-	renews bool // Renew was called while the record was locked
+	renews bool // Renew was called while the record was locked, and the renewal is not committed yet
 }
 
 // leaveRenewalToStep reports whether a running step has locked the claim's record. If so, it asks that step to renew
@@ -44,8 +44,7 @@ func (s *Store) leaveRenewalToStep(id claimID) bool {
 // postponed until the step ends.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
-	claim := store.Renewal{Key: k, Owner: t}
-	if err := claim.Validate(); err != nil {
+	if err := k.ValidateOwned(t); err != nil {
 		return readError(opTransact, err)
 	}
 	release, err := s.pool.admit(ctx)
@@ -58,13 +57,18 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	if err != nil {
 		return readError(opTransact, err)
 	}
-	err = step.run(ctx, x, do)
-	if err != nil && step.renews { // The transaction's own renewal is rolled back.
-		ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
+	defer step.renewAfterRollback(ctx)
+	return step.run(ctx, x, do)
+}
+
+// renewAfterRollback writes a postponed renewal that the transaction has not committed. It does so even if ctx has
+// ended, because Renew has reported success, and the handler may go on after its step.
+func (s *stepTx) renewAfterRollback(ctx context.Context) {
+	if s.renews {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
 		defer cancel()
-		s.Renew(ctx, []store.Renewal{claim})
+		s.store.Renew(ctx, []store.Renewal{{Key: s.key, Owner: s.owner}})
 	}
-	return err
 }
 
 func (s *stepTx) begin(ctx context.Context) (*transaction, error) {
@@ -111,8 +115,12 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 	}
 	err = x.commit(ctx, func() error { return s.save(x, steps) })
 	switch {
+	case err == nil:
+		s.renews = false
 	case errors.Is(err, store.ErrNotOwner):
 		return err
+	case hasState(err, "42P01", "42501"): // The table is not found, or may not be written.
+		err = fmt.Errorf("%w; a step that changes the role or the search_path must restore it", err)
 	case errors.Is(err, errEnded) && !errors.Is(err, sql.ErrTxDone):
 		err = fmt.Errorf("%w: %w; its later statements were committed on their own", store.ErrInvalid, err)
 	case neterr.As[unknownOutcome](err) && steps != "":

@@ -56,7 +56,7 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pgstore: %w", err)
 	}
-	p := &pool{db: db}
+	p := newPool(db)
 	s := &Store{pool: p, table: t, updater: newUpdater(p, t)}
 	s.records = sqlstore.Records{Driver: "pgstore", Read: s.read, Update: s.update}
 	return s, nil
@@ -130,9 +130,12 @@ func (s *Store) Renew(ctx context.Context, renewals []store.Renewal) {
 	answers := make([]error, len(renewals))
 	changes := make([]change, len(renewals))
 	for i, n := range renewals {
+		tries := 0
 		decide := func(r *rule.Record, now int64) (changed bool) {
 			changed, answers[i] = r.Renew(n.Owner, now)
-			return changed && !s.leaveRenewalToStep(claimID{n.Key, n.Owner})
+			tries++
+			// The first try always writes, because a running step loses its lock as soon as its transaction fails.
+			return changed && (tries == 1 || !s.leaveRenewalToStep(claimID{n.Key, n.Owner}))
 		}
 		changes[i] = change{key: n.Key.Bounded(), decide: decide, err: n.Validate()}
 	}

@@ -41,7 +41,6 @@ const noteKey = `board, name`
 type table struct {
 	schema, name   string // without quotes; schema may be empty
 	records, notes string // as SQL, with quotes and schema
-	lockSeed       int64
 	statements     statements
 	sizeClass      atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
 }
@@ -53,7 +52,6 @@ func newTable(name string) (*table, error) {
 	}
 	quoted := `"` + strings.Replace(name, ".", `"."`, 1)
 	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, notes: quoted + `_notes"`}
-	t.lockSeed = hash(store.Key{ID: name})
 	t.statements = newStatements(t.records)
 	return t, nil
 }
@@ -72,9 +70,14 @@ func (t *table) createStatements() []string {
 	}
 }
 
-// lockID returns the number of a key's advisory lock. An INSERT has no SKIP LOCKED, so writers try this lock first and
-// skip the key if it is taken. Lost updates are prevented by the primary key and the row versions, not by this lock.
-func (t *table) lockID(bounded store.Key) int64 { return t.lockSeed ^ hash(bounded) }
+// lockID returns SQL for the number of a key's advisory lock. It uses the table's OID, because a table can be named
+// with or without its schema, and tables in different schemas can have the same name.
+//
+// An INSERT has no SKIP LOCKED, so writers try this lock first and skip the key if it is taken. Lost updates are
+// prevented by the primary key and the row versions, not by this lock.
+func lockID(records, keyHash string) string {
+	return keyHash + ` # '` + records + `'::regclass::oid::bigint`
+}
 
 func hash(k store.Key) int64 {
 	sum := rule.Hash(k)

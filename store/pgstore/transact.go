@@ -145,8 +145,8 @@ func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) boo
 		found := &row{key: k.Bounded()}
 		var unlocked bool
 		err := s.pool.once(ctx, func(ctx context.Context, conn *sql.Conn) error {
-			lock := conn.QueryRowContext(ctx, `SELECT pg_try_advisory_xact_lock($1::bigint)`, s.table.lockID(found.key))
-			if err := lock.Scan(&unlocked); err != nil {
+			tryLock := `SELECT pg_try_advisory_xact_lock(` + lockID(s.table.records, `$1::bigint`) + `)`
+			if err := conn.QueryRowContext(ctx, tryLock, hash(found.key)).Scan(&unlocked); err != nil {
 				return err
 			}
 			if err := s.table.read(ctx, conn, []*row{found}); err != nil {

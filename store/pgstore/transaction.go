@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"sync"
@@ -38,12 +39,13 @@ const (
 	// cursor WITH HOLD, and this query fails.
 	forbidCommit = `DECLARE dedup_no_commit CURSOR WITH HOLD FOR SELECT current_setting('the handler must not commit')`
 	allowCommit  = `CLOSE dedup_no_commit`
+	isForbidden  = `SELECT EXISTS (SELECT FROM pg_cursors WHERE name = 'dedup_no_commit')`
 )
 
 var (
 	errAborted = &stateError{"25P02", "a statement has failed, but the handler returned nil:" +
 		" return the errors of your statements, or use a savepoint"}
-	errEnded = errors.New("the handler has ended its transaction: remove Commit, Rollback and such statements")
+	errEnded = errors.New("the handler has ended its transaction: remove Commit, Rollback, RESET ALL and the like")
 )
 
 // transaction is a transaction in which handlers run. The store's own statements in it go through await.
@@ -61,7 +63,7 @@ type transaction struct {
 	tx           *sql.Tx
 	pgx          txconn.PGX
 	stopWatching func() bool
-	failure      error // of the store's last statement
+	failure      error // why the transaction could not begin
 }
 
 // begin starts a transaction and calls setUp, which must evaluate markTransaction. It tries again on a stale
@@ -77,6 +79,7 @@ func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transacti
 				return err
 			}
 			connected.Store(true)
+			defer func() { x.failure = err }()
 			x.stopWatching = closeIfStuck(x.life, x.conn)
 			_ = x.conn.Raw(func(c any) error { // If the connection is closed, BeginTx fails too.
 				x.pgx = txconn.Unwrap(c)
@@ -111,7 +114,6 @@ func (x *transaction) await(ctx context.Context, f func() error) error {
 	call := func() {
 		defer x.mu.Unlock()
 		err = f()
-		x.failure = err
 	}
 	var ended error
 	if txconn.IsPGX(x.pool.db.Driver()) { // pgx returns when its context ends, so it needs no goroutine.
@@ -166,7 +168,7 @@ func (x *transaction) finish(ctx context.Context, next func() error) error {
 func (x *transaction) isSurelyOpen() (open bool) {
 	if c := x.pgx.PgConn; c != nil {
 		_ = x.conn.Raw(func(any) error { // Raw takes the connection's lock. It fails if the connection is closed.
-			open = c.TxStatus() == 'T' && c.ParameterStatus(marker) == "on"
+			open = !c.IsBusy() && c.TxStatus() == 'T' && c.ParameterStatus(marker) == "on"
 			return nil
 		})
 	}
@@ -182,16 +184,26 @@ func (x *transaction) checkOpen() error {
 	case err == nil && value == "on":
 		return nil
 	case err == nil && value == "off":
-		return errEnded
+		return x.checkCursor()
 	case errors.Is(err, sql.ErrTxDone):
 		return fmt.Errorf("%w: %w", errEnded, err)
 	case hasState(err, errAborted.state):
 		return errAborted
-	case isStale(err), sqlState(err) != "":
+	case sqlState(err) != "", isStale(err) && !errors.Is(err, driver.ErrBadConn): // pgx calls a busy connection bad.
 		return err
 	}
 	x.abandon() // The driver may have read the rest of the handler's result, so the connection must not be used again.
 	return errors.New("the connection is busy or closed: close all rows before the handler returns")
+}
+
+// checkCursor returns errEnded, unless the cursor of forbidCommit shows that RESET ALL has only turned the marker off.
+// The difference matters for a step, which does not run again after it has ended its transaction.
+func (x *transaction) checkCursor() error {
+	var open bool
+	if err := x.tx.QueryRowContext(x.life, isForbidden).Scan(&open); err != nil || !open {
+		return errEnded
+	}
+	return nil
 }
 
 // commit calls prepare, unless that is nil, and commits. It closes the transaction in any case. If the COMMIT may have
@@ -242,11 +254,25 @@ func (x *transaction) release() {
 	defer x.stopWatching()
 	defer x.conn.Close()
 	if x.tx != nil {
-		_ = x.tx.Rollback() // Both drivers give up a connection on which this fails.
+		x.rollback()
 	}
 	if x.life.Err() == nil {
 		x.pool.failed(x.conn, x.failure)
 	}
+}
+
+// rollback does nothing if the transaction has ended. It waits for a running statement, which pgx interrupts only when
+// that statement's own context ends. So rollback closes pgx's socket if it has to wait too long.
+func (x *transaction) rollback() {
+	if c := x.pgx.PgConn; c != nil {
+		stuck := time.AfterFunc(rollbackTimeout, func() { _ = c.Conn().Close() }) // The statement reports the failure.
+		defer func() {
+			if !stuck.Stop() {
+				discard(x.conn)
+			}
+		}()
+	}
+	_ = x.tx.Rollback() // Both drivers give up a connection on which this fails.
 }
 
 // commitError returns the error for a failure after the handler, or nil for nil. It is never NotRetryable, because a

@@ -9,8 +9,10 @@
 package pgxstore
 
 import (
+	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -22,6 +24,7 @@ import (
 
 // New is like [pgstore.New] for a pgxpool.Pool. It does no I/O, and fails only if pool is nil or the options are
 // invalid. The store is safe for concurrent use. It borrows connections as it needs them, and never closes the pool.
+// Make the store once: it keeps one idle goroutine until the process ends.
 //
 // The handlers' transactions leave two connections free for other calls. Set pool_max_conns to at least two more than
 // the number of handlers that should run at once.
@@ -31,11 +34,22 @@ func New(pool *pgxpool.Pool, o pgstore.Options) (*pgstore.Store, error) {
 	}
 	db := stdlib.OpenDBFromPool(pool)
 	db.SetMaxOpenConns(int(pool.Config().MaxConns))
+	txconn.IdleClosers.Store(db, func() { closeIdle(pool) })
+	defer txconn.IdleClosers.Delete(db)
 	s, err := pgstore.New(db, o)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return s, nil
+}
+
+func closeIdle(pool *pgxpool.Pool) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	for _, conn := range pool.AcquireAllIdle(ctx) {
+		_ = conn.Conn().Close(ctx) // It closes the socket in any case.
+		conn.Release()
+	}
 }
 
 // Tx returns the transaction of a running handler or step as a pgx.Tx. The store can come from [New], from a

@@ -7,10 +7,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore"
 )
@@ -161,5 +164,45 @@ func TestPGXNamesTheRemedyForAnotherDriver(t *testing.T) {
 	})
 	if err == nil || !strings.Contains(err.Error(), "pgxstore.New") {
 		t.Errorf("got %v, want the remedy", err)
+	}
+}
+
+func TestPGXNamesTheRemedyForOpenRows(t *testing.T) {
+	t.Parallel()
+	b := inboxOnPool(t, PGX, nil)
+	for _, kind := range txKinds {
+		err := b.run(t.Context(), kind, newClaims(1)[0], func(ctx context.Context, tx *sql.Tx) error {
+			pgxstore.Tx(tx).QueryRow(ctx, "SELECT")
+			return nil
+		})
+		if err == nil || !strings.Contains(err.Error(), "close all rows") {
+			t.Errorf("%s: got %v, want the remedy", kind, err)
+		}
+	}
+}
+
+func TestASilentNetworkEmptiesAPGXPool(t *testing.T) {
+	t.Parallel()
+	proxy := testserver.NewProxy(t, PGX.Addr(t))
+	pool, err := pgxpool.New(t.Context(), PGX.DSN(proxy.Addr(), "pool_max_conns=16"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pool.Close()
+	defer proxy.Refuse(true) // Otherwise Close waits for pgx's requests to cancel the statements.
+	db := stdlib.OpenDBFromPool(pool)
+	defer db.Close()
+	openIdle(t, db, 16)
+	s, err := pgxstore.New(pool, pgstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy.BlackHole(true)
+	for calls := 0; pool.Stat().IdleConns() > 0; calls++ {
+		if calls == 8 {
+			t.Fatalf("got %d idle connections after %d timeouts, want 0", pool.Stat().IdleConns(), calls)
+		}
+		s.Get(endsAfter(t, 50*time.Millisecond), newClaims(1)[0].Key)
+		s.Wait(endsAfter(t, time.Minute))
 	}
 }

@@ -120,17 +120,15 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 		db := r.Open(t)
 		db.SetMaxOpenConns(1)
 		b := newInbox(t, db)
-		// With pgx the open rows do no harm: the store sends nothing before the commit, and database/sql closes them
-		// then.
-		openRows := map[string]string{PGX.Driver: committed, PQ.Driver: refused}[r.Driver]
 		for script, want := range map[string][3]string{
 			"order!":                     {committed, committed, committed},
 			"order!, fail":               {failed, failed, failed},
 			"order!, SELECT 1/0":         {refused, refused, refused},
 			"order!, order!":             {refused, refused, refused}, // violates the deferred constraint
 			"order!, Rollback()":         {refused, refused, refused},
-			"order!, leave rows":         {openRows, refused, refused},
+			"order!, leave rows":         {refused, refused, refused},
 			"order!, ROLLBACK":           {refused, refused, invalid},
+			"order!, RESET ALL":          {refused, committed, committed},
 			"order!, Commit()":           {committed, refused, refused},
 			"order!, COMMIT":             {committed, refused, invalid},
 			"order!, Commit(), fail":     {warned, failed, failed},
@@ -311,4 +309,115 @@ func TestASmallPoolSurvivesNestedTransactionsAndASilentNetwork(t *testing.T) {
 		proxy.Heal()
 		b.want(committed, "inbox", "after a silent begin", b.script("order!"))
 	})
+}
+
+func TestTheLockOfAKeyBelongsToTheTableAndNotToItsName(t *testing.T) {
+	t.Parallel()
+	Each(t, Direct, func(t *testing.T, r Route) {
+		var inboxes [2]*inbox
+		for i := range inboxes {
+			inboxes[i] = newInbox(t, r.Open(t))
+			inboxes[i].Store = storeOnTable(t, r.Open(t, "search_path="+inboxes[i].schema), "record")
+		}
+		b := inboxes[0]
+		claims := newClaims(1)
+		err := b.run(t.Context(), "inbox", claims[0], func(context.Context, *sql.Tx) error {
+			sameTable := storeOnTable(t, b.admin, b.sql("@.record"))
+			for want, s := range map[store.State]*pgstore.Store{store.Busy: sameTable, store.Claimed: inboxes[1].Store} {
+				got := duplicatesOf(claims)
+				s.Claim(endsAfter(t, 20*time.Second), got)
+				if got[0].Result.State != want {
+					t.Errorf("got %v, %v, want %v", got[0].Result.State, got[0].Err, want)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAPostponedRenewalIsWrittenHoweverTheStepEnds(t *testing.T) {
+	t.Parallel()
+	b := newInbox(t, PGX.Open(t, "default_transaction_isolation=repeatable read"))
+	for _, end := range []string{"cancel", "panic", "failed statement"} {
+		t.Run(end, func(t *testing.T) {
+			claims := newClaims(1)
+			c := claims[0]
+			wantClaims(t, b.Store, claims, store.Claimed)
+			Exec(t, b.admin, b.sql("UPDATE @.record SET expire_time = expire_time - lease_ms"))
+			renewals := []store.Renewal{{Key: c.Key, Owner: c.Owner}}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			defer func() {
+				recover()
+				wantClaims(t, b.Store, duplicatesOf(claims), store.Busy)
+			}()
+			b.TransactStep(ctx, c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+				b.Renew(ctx, renewals)
+				switch end {
+				case "cancel":
+					cancel()
+				case "panic":
+					panic(errNoStock)
+				default: // The server frees the record at once, although the step goes on.
+					tx.ExecContext(ctx, "SELECT 1/0")
+					b.Renew(ctx, renewals)
+					wantClaims(t, b.Store, duplicatesOf(claims), store.Busy)
+				}
+				return "", errNoStock
+			})
+		})
+	}
+}
+
+func TestAStatementWithoutAContextEndsWithItsHandlersContext(t *testing.T) {
+	t.Parallel()
+	Each(t, Direct, func(t *testing.T, r Route) {
+		b := newInbox(t, r.Open(t))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b.run(ctx, "inbox", newClaims(1)[0], func(_ context.Context, tx *sql.Tx) error {
+			time.AfterFunc(50*time.Millisecond, cancel)
+			if _, err := tx.Exec("SELECT pg_sleep(20)"); err == nil {
+				t.Error("the statement was not interrupted")
+			}
+			return nil
+		})
+	})
+}
+
+func TestAHandlerThatBreaksItsConnectionLeavesTheOthersOpen(t *testing.T) {
+	t.Parallel()
+	Each(t, Direct, func(t *testing.T, r Route) {
+		db := r.Open(t)
+		b := newInbox(t, db)
+		openIdle(t, db, 6)
+		for _, kind := range txKinds {
+			b.run(t.Context(), kind, newClaims(1)[0], func(_ context.Context, tx *sql.Tx) error {
+				tx.ExecContext(endsAfter(t, 20*time.Millisecond), "SELECT pg_sleep(1)")
+				return nil
+			})
+		}
+		if got := db.Stats().OpenConnections; got < 3 {
+			t.Errorf("got %d open connections, want at least 3", got)
+		}
+	})
+}
+
+func TestAStepThatHidesTheTableIsToldTheRemedy(t *testing.T) {
+	t.Parallel()
+	b := newInbox(t, PGX.Open(t))
+	b.Store = storeOnTable(t, PGX.Open(t, "search_path="+b.schema), "record")
+	for change, undo := range map[string]string{"search_path = public": "search_path = @", "ROLE pg_monitor": "ROLE NONE"} {
+		script := "order!, SET LOCAL " + change
+		b.want(committed, "inbox", script, b.script(script))
+		b.want(committed, "batch", script, b.script(script))
+		b.want(committed, "step", script, b.script(script+", SET LOCAL "+undo))
+		err := b.run(t.Context(), "step", newClaims(1)[0], b.script(script))
+		if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "must restore") {
+			t.Errorf("%s: got %v, want not applied and the remedy", script, err)
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 // PgConn has the methods of pgx's *pgconn.PgConn that the store needs.
 type PgConn interface {
 	TxStatus() byte
+	IsBusy() bool
 	ParameterStatus(name string) string
 	Conn() net.Conn
 	Close(ctx context.Context) error
@@ -42,6 +43,10 @@ func Unwrap(driverConn any) PGX {
 	pgConn, _ := conn.MethodByName("PgConn").Call(nil)[0].Interface().(PgConn)
 	return PGX{conn.Interface(), pgConn}
 }
+
+// IdleClosers passes a function from pgxstore.New to pgstore.New. The key is an *sql.DB on top of a pgxpool.Pool, and
+// the value is a func() that closes the pool's idle connections, which database/sql cannot see.
+var IdleClosers sync.Map
 
 // Access is one handler's permission to use a connection.
 type Access struct {
