@@ -4,6 +4,8 @@ package main_test
 
 import (
 	"database/sql"
+	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -42,10 +44,32 @@ func openPostgres(t *testing.T, address string) *sql.DB {
 	return db
 }
 
+// stalledPooler returns an address that behaves like a PgBouncer whose database is down: it declines TLS, and never
+// finishes a login.
+func stalledPooler(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.WriteString(conn, "N") // An error only means that the client has left.
+			_, _ = io.Copy(io.Discard, conn)
+			conn.Close()
+		}
+	}()
+	return l.Addr().String()
+}
+
 func TestAnErrorOfPostgresNamesTheSettingAndNoPassword(t *testing.T) {
 	t.Parallel()
 	addresses := strings.NewReplacer("SERVER", testserver.Shared(t, "DEDUP_TEST_POSTGRES"),
-		"POOLER", testserver.Shared(t, "DEDUP_TEST_PGBOUNCER"))
+		"POOLER", testserver.Shared(t, "DEDUP_TEST_PGBOUNCER"), "STALLED", stalledPooler(t))
 	const account = "database: dedup, username: postgres, password: hunter2, "
 	for section, want := range map[string]string{
 		account + "address: '127.0.0.1:1'":                             "address: no server answers there",
@@ -57,6 +81,7 @@ func TestAnErrorOfPostgresNamesTheSettingAndNoPassword(t *testing.T) {
 		"address: 'SERVER', database: dedup, username: missing":        "username: the server does not admit",
 		"dsn: 'postgres://postgres:hunter2@SERVER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
 		"dsn: 'postgres://postgres:hunter2@POOLER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
+		"dsn: 'postgres://u:hunter2@STALLED?connect_timeout=1'":        "dsn: no server answers there",
 		`dsn: "port=x password='a\\' hunter2'"`:                        "dsn: the driver cannot read it",
 	} {
 		section = "{type: postgres, postgres: {" + addresses.Replace(section) + "}}"
@@ -75,7 +100,8 @@ func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 	at := func(address string) string {
 		return "type: postgres, postgres: {migrate: true, dsn: '" + testserver.PostgresDSN(address) + "'}"
 	}
-	server := testserver.Postgres(t, "fsync=on")
+	server := testserver.Postgres(t, "fsync=on", "max_standby_streaming_delay=-1",
+		"hot_standby_feedback=on", "wal_receiver_status_interval=1")
 	f, s := inUse(t, at(server.Addr()))
 	standby := server.SynchronousStandby()
 	fixture{file: f}.answers(t, "doctor", `ok +postgres`, `ok +clock`, `ok +persistence`, `ok +replicas`, `ok +vacuum`)
@@ -93,15 +119,37 @@ func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 
 	server.Exec("ALTER ROLE postgres SET synchronous_commit = off")
 	server.Exec("ALTER TABLE dedup_record SET UNLOGGED")
-	old, err := openPostgres(t, server.Addr()).BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var pid string
-	if err := old.QueryRow("SELECT pg_backend_pid()").Scan(&pid); err != nil {
-		t.Fatal(err)
-	}
+	old, pid := holdSnapshot(t, server.Addr())
+	server.Exec("SET synchronous_commit = remote_apply; CREATE TABLE later ()") // The standby's snapshot is younger.
+	holdSnapshot(t, standby.Addr())
 	server.Exec("DO $$ BEGIN FOR i IN 1..100000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$")
 	fixture{file: f}.answers(t, "doctor", `problem +postgres: .*unlogged`, "SET LOGGED", `warning +replicas`,
 		`warning +persistence: synchronous_commit is off`, `warning +vacuum: session `+pid)
+
+	if err := old.Rollback(); err != nil {
+		t.Fatal(err)
+	}
+	fixture{file: f}.answers(t, "doctor", `warning +vacuum: a standby`, "query on that standby")
+	standby.Exec("ALTER SYSTEM SET primary_slot_name = 'reports'")
+	server.Exec("SELECT pg_create_physical_replication_slot('reports', true)")
+	standby.Exec("SELECT pg_reload_conf()")
+	fixture{file: f}.answers(t, "doctor", `warning +vacuum: .*slot reports`, "query on that standby")
+
+	standby.Kill()
+	server.Exec("ALTER ROLE postgres RESET synchronous_commit")
+	fixture{file: f}.answers(t, "doctor", `problem +replicas: .*no synchronous standby is connected`,
+		`pg_drop_replication_slot\('reports'\)`)
+}
+
+// holdSnapshot begins a transaction that keeps its snapshot, and returns it with the process ID of its session.
+func holdSnapshot(t *testing.T, address string) (tx *sql.Tx, pid string) {
+	t.Helper()
+	tx, err := openPostgres(t, address).BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tx.QueryRow("SELECT pg_backend_pid()").Scan(&pid); err != nil {
+		t.Fatal(err)
+	}
+	return tx, pid
 }

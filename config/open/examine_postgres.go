@@ -1,6 +1,7 @@
 package open
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,17 +20,38 @@ func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 		return server.findings(err)
 	}
 	defer db.Close()
+	// These checks only read. They come first, because Check writes, and a blocked write uses up all the time.
+	clock := checkClock(server.name, func() (now time.Time, err error) {
+		err = db.QueryRowContext(ctx, "SELECT clock_timestamp()").Scan(&now)
+		return now, err
+	})
+	vacuum := checkSnapshots(ctx, db)
+	if lacksStandby(ctx, db) {
+		replicas := diag.Found("replicas", "commits wait, because no synchronous standby is connected").
+			If(true, diag.Problem, storeUnusable,
+				"start the standby; or clear synchronous_standby_names, and accept that a failover can lose records")
+		return []dedup.Finding{clock, replicas, vacuum}
+	}
+	commits := checkCommits(ctx, db)
+
 	err = s.Check(ctx)
 	all := server.findings(explained(err, postgresCauses(c)))
 	if sqlProblem("PgBouncer")(err) {
-		return all // The other queries would fail for the same reason.
+		return all // The other checks may have failed for the same reason.
 	}
-	all = append(all, checkClock(server.name, func() (now time.Time, err error) {
-		err = db.QueryRowContext(ctx, "SELECT clock_timestamp()").Scan(&now)
-		return now, err
-	}))
-	all = append(all, checkCommits(ctx, db)...)
-	return append(all, checkSnapshots(ctx, db))
+	all = append(all, clock)
+	all = append(all, commits...)
+	return append(all, vacuum)
+}
+
+// lacksStandby reports whether commits need a synchronous standby and none is connected. An account without
+// pg_read_all_stats cannot see which standbys are synchronous, so any standby counts then.
+func lacksStandby(ctx context.Context, db *sql.DB) bool {
+	var lacks bool
+	err := db.QueryRowContext(ctx, `SELECT NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') <> ''
+		AND current_setting('synchronous_commit') NOT IN ('off', 'local')
+		AND NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'async')`).Scan(&lacks)
+	return err == nil && lacks
 }
 
 // checkCommits reports whether a commit waits for the disk, and for a standby.
@@ -62,15 +84,18 @@ const (
 
 // oldestSnapshot finds the oldest snapshot that keeps VACUUM from freeing rows in this database. It returns at most one
 // row: who holds the snapshot, a statement that releases it, and its age in transactions and in seconds (0 if unknown).
+// The statement is empty for a connected standby, whose session has no database: only the standby can release it.
 const oldestSnapshot = `
 SELECT holder, remedy, transactions, coalesce(extract(epoch FROM now() - since), 0)::bigint FROM (
-	SELECT format('session %s', pid), format('SELECT pg_terminate_backend(%s)', pid),
+	SELECT format(CASE WHEN datname IS NULL THEN 'a standby (session %s)' ELSE 'session %s' END, pid),
+		CASE WHEN datname IS NULL THEN '' ELSE format('SELECT pg_terminate_backend(%s)', pid) END,
 		greatest(age(backend_xmin), age(backend_xid)), xact_start
 	FROM pg_stat_activity
 	WHERE (datname = current_database() OR datname IS NULL) AND pid <> pg_backend_pid()
 		AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
 	UNION ALL
-	SELECT format('replication slot %s', slot_name), format('SELECT pg_drop_replication_slot(%L)', slot_name),
+	SELECT format('replication slot %s', slot_name),
+		CASE WHEN active THEN '' ELSE format('SELECT pg_drop_replication_slot(%L)', slot_name) END,
 		age(xmin), NULL
 	FROM pg_replication_slots
 	UNION ALL
@@ -98,5 +123,5 @@ func checkSnapshots(ctx context.Context, db *sql.DB) dedup.Finding {
 	return diag.Found(check, "%s holds the oldest snapshot, which is %s old", holder, age).
 		If(transactions >= oldSnapshotTransactions || held >= oldSnapshotTime, diag.Warning,
 			"VACUUM cannot free the space of deleted records, so the table grows",
-			"let it finish, or if it is abandoned: "+remedy)
+			"let it finish, or if it is abandoned: "+cmp.Or(remedy, "end the oldest query on that standby"))
 }

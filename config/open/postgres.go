@@ -187,7 +187,8 @@ func postgresCauses(c config.Postgres) []cause {
 
 // refusesTLS matches a server without TLS, unless the driver then tried without it and failed for another reason.
 func refusesTLS(err error) bool {
-	return hasText("server refused TLS", "SSL is not enabled")(err) && !as[sqlStateError](err)
+	triedWithout := as[sqlStateError](err) || hasText("failed to receive message", "received unexpected message")(err)
+	return hasText("server refused TLS", "SSL is not enabled")(err) && !triedWithout
 }
 
 // sqlStateError is an error of a PostgreSQL server, from either driver.
