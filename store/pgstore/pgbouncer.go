@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"time"
 )
@@ -22,7 +23,8 @@ func checkPgBouncer(ctx context.Context, db *sql.DB, conn *sql.Conn) error {
 	safe := true
 	shared, err := sharesSessions(ctx, db, conn)
 	if shared {
-		err = conn.QueryRowContext(ctx, survivesSwitch, nil).Scan(&safe)
+		// The random comment keeps the query from finding a statement that another client has prepared.
+		err = conn.QueryRowContext(ctx, survivesSwitch+" -- "+rand.Text(), nil).Scan(&safe)
 	}
 	// These SQLSTATEs mean that the session lacks the prepared statement, has it already, or has one with other
 	// parameters.
