@@ -10,6 +10,7 @@ var (
 	ConsumerOptions = consumerOptions
 	ListenerOptions = listenerOptions
 	DriverOptions   = driverOptions
+	PingPostgres    = pingPostgres
 	PostgresDSN     = postgresDSN
 	StoreOptions    = storeOptions
 )

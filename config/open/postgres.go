@@ -60,7 +60,7 @@ func connectPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.
 	}
 	ctx, cancel := withStartTimeout(ctx)
 	defer cancel()
-	err = db.PingContext(ctx)
+	err = pingPostgres(ctx, db)
 	if err == nil {
 		return db, s, nil
 	}
@@ -69,6 +69,19 @@ func connectPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.
 		return nil, nil, errPostgresDSN
 	}
 	return nil, nil, explained(err, postgresCauses(c))
+}
+
+// pingPostgres returns as soon as ctx ends. lib/pq itself keeps waiting, for example if PgBouncer has accepted the
+// login but has no free server connection.
+func pingPostgres(ctx context.Context, db *sql.DB) error {
+	result := make(chan error, 1)
+	go func() { result <- db.PingContext(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 var errPostgresDSN = config.Problems{{Source: "config", Field: "store.postgres.dsn",
@@ -138,7 +151,7 @@ func setPgBouncerOption(params map[string]string, pgBouncer bool, driverName str
 		return
 	}
 	if pgBouncer || params["binary_parameters"] == "yes" {
-		params["default_query_exec_mode"] = cmp.Or(params["default_query_exec_mode"], "exec")
+		params["default_query_exec_mode"] = cmp.Or(params["default_query_exec_mode"], "cache_describe")
 	}
 	delete(params, "binary_parameters")
 }

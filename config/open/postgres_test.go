@@ -1,6 +1,10 @@
 package open_test
 
 import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -24,6 +28,30 @@ func TestAProgramWithoutADriverIsToldWhatToImport(t *testing.T) {
 	}
 }
 
+// stuckConnector ignores its caller's context, as lib/pq does when the server does not answer.
+type stuckConnector struct {
+	driver.Connector
+	block func()
+}
+
+func (c stuckConnector) Connect(context.Context) (driver.Conn, error) {
+	c.block()
+	return nil, errors.New("no answer")
+}
+
+func TestTheStartDoesNotWaitForADriverThatIgnoresItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	db := sql.OpenDB(stuckConnector{block: func() {
+		cancel()
+		<-t.Context().Done()
+	}})
+	defer db.Close()
+	if err := open.PingPostgres(ctx, db); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the context's error", err)
+	}
+}
+
 func TestEverySettingReachesThePostgresDriver(t *testing.T) {
 	for _, c := range []struct {
 		driver  string
@@ -36,8 +64,8 @@ func TestEverySettingReachesThePostgresDriver(t *testing.T) {
 			"connect_timeout=2 host=h sslcert=c sslkey=k sslmode=verify-full sslrootcert=a"},
 		{"pgx/v5", config.Postgres{DSN: "connect_timeout=9", TLS: config.TLS{Enabled: true, Insecure: true}},
 			"connect_timeout=9 sslmode=require"},
-		{"pgx/v5", config.Postgres{DSN: "host=h", PgBouncer: true}, "connect_timeout=2 default_query_exec_mode=exec host=h"},
-		{"pgx/v5", config.Postgres{DSN: "binary_parameters=yes"}, "connect_timeout=2 default_query_exec_mode=exec"},
+		{"pgx/v5", config.Postgres{DSN: "host=h", PgBouncer: true}, "connect_timeout=2 default_query_exec_mode=cache_describe host=h"},
+		{"pgx/v5", config.Postgres{DSN: "binary_parameters=yes"}, "connect_timeout=2 default_query_exec_mode=cache_describe"},
 		{"postgres", config.Postgres{DSN: "host=h", PgBouncer: true}, "binary_parameters=yes connect_timeout=2 host=h"},
 		{"postgres", config.Postgres{DSN: "binary_parameters=yes"}, "binary_parameters=yes connect_timeout=2"},
 	} {
