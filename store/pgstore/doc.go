@@ -13,9 +13,9 @@
 // # The pool
 //
 // The store changes no setting of a session, and works at every isolation level. Behind PgBouncer in transaction mode,
-// pgx needs default_query_exec_mode=exec and lib/pq needs binary_parameters=yes. With lib/pq, that parameter also saves
-// one round trip for each statement. Give lib/pq a connect_timeout, too: otherwise a server that accepts a connection
-// and never answers takes up a place in the pool.
+// pgx needs default_query_exec_mode=cache_describe and lib/pq needs binary_parameters=yes. With lib/pq, that parameter
+// also saves one round trip for each statement, but your own statements must then pass jsonb as a string. Give lib/pq a
+// connect_timeout, too: otherwise a server that accepts a connection and never answers takes up a place in the pool.
 //
 // # Locks
 //

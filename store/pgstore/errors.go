@@ -70,6 +70,9 @@ func isStale(err error) bool {
 	if err == nil || neterr.IsNotSent(err) || neterr.IsContext(err) {
 		return false
 	}
+	if strings.HasSuffix(err.Error(), "conn closed") { // pgx hides the network's error if a statement has no arguments.
+		return true
+	}
 	// These SQLSTATEs mean that the session has ended, is read-only, or has lost its prepared statements.
 	return hasState(err, "08", "57P", "25006", "26000") || errors.Is(err, driver.ErrBadConn) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
@@ -90,8 +93,8 @@ func classify(err error) store.ErrorClass {
 	return store.MaybeApplied
 }
 
-const poolerRemedy = "behind PgBouncer, add default_query_exec_mode=exec (pgx) or binary_parameters=yes (lib/pq)" +
-	" to the DSN"
+const poolerRemedy = "behind PgBouncer, add default_query_exec_mode=cache_describe (pgx)" +
+	" or binary_parameters=yes (lib/pq) to the DSN"
 
 // remedies tells users what to do, by SQLSTATE.
 var remedies = map[string]string{

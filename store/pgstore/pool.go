@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -78,7 +77,7 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 	ended := p.background.Await(ctx, func() {
 		basepool.Stack()
 		var conn *sql.Conn
-		conn, err = p.db.Conn(ctx)
+		conn, _, err = p.connection(ctx)
 		if err != nil {
 			err = p.noConnection(err)
 			return
@@ -106,6 +105,27 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 		return p.noConnection(ended)
 	}
 	return ended
+}
+
+// connection takes a connection from the pool. It closes those on which other code has left a transaction open, as
+// pgxpool does. The store's writes would otherwise not be committed, or would commit that code's changes.
+func (p *pool) connection(ctx context.Context) (*sql.Conn, txconn.PGX, error) {
+	for {
+		conn, err := p.db.Conn(ctx)
+		if err != nil {
+			return nil, txconn.PGX{}, err
+		}
+		var pgx txconn.PGX
+		var inTransaction bool
+		_ = conn.Raw(func(c any) error { // Raw fails only if the connection is closed already.
+			pgx, inTransaction = txconn.Inspect(c)
+			return nil
+		})
+		if !inTransaction {
+			return conn, pgx, nil
+		}
+		discard(conn)
+	}
 }
 
 // noConnection wraps the error of getting a connection, to say that nothing was sent. It adds a remedy if all
@@ -173,9 +193,7 @@ func discard(conn *sql.Conn) {
 func closeIfStuck(ctx context.Context, conn *sql.Conn) (stop func() bool) {
 	var closer io.Closer
 	_ = conn.Raw(func(c any) error { // Raw fails only if the connection is closed already.
-		if reflect.TypeOf(c).String() == "*pq.conn" {
-			closer, _ = c.(io.Closer)
-		}
+		closer = txconn.UnwrapPQ(c)
 		return nil
 	})
 	if closer == nil {

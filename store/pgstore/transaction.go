@@ -74,17 +74,13 @@ func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transacti
 		x.life, x.abandon = context.WithCancel(context.WithoutCancel(ctx))
 		var connected atomic.Bool
 		err := x.await(ctx, func() (err error) {
-			x.conn, err = p.db.Conn(ctx)
+			x.conn, x.pgx, err = p.connection(ctx)
 			if err != nil {
 				return err
 			}
 			connected.Store(true)
 			defer func() { x.failure = err }()
 			x.stopWatching = closeIfStuck(x.life, x.conn)
-			_ = x.conn.Raw(func(c any) error { // If the connection is closed, BeginTx fails too.
-				x.pgx = txconn.Unwrap(c)
-				return nil
-			})
 			x.tx, err = x.conn.BeginTx(x.life, nil)
 			if err != nil {
 				return err

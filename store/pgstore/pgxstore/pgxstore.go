@@ -53,7 +53,8 @@ func closeIdle(pool *pgxpool.Pool) {
 }
 
 // Tx returns the transaction of a running handler or step as a pgx.Tx. The store can come from [New], from a
-// configuration file, or from [pgstore.New] with pgx's own driver. With any other store, every statement fails.
+// configuration file, or from [pgstore.New] with pgx's own driver, which otelsql may wrap. With any other store, every
+// statement fails.
 //
 // Commit and Rollback do nothing and return an error: the store commits if the handler returns nil, and rolls back
 // otherwise. Begin starts a nested transaction, which you end as usual. After the handler has returned, the transaction

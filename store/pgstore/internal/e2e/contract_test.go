@@ -41,7 +41,7 @@ func TestContract(t *testing.T) {
 		run(PQ, isolation+"repeatable read")
 		return
 	}
-	run(PGXPooled, mode+"cache_describe")
+	run(PGXPooled, mode+"exec")
 	run(PGXPooled, mode+"simple_protocol")
 	for _, level := range []string{"read committed", "repeatable read", "serializable"} {
 		run(PQ, isolation+level)

@@ -36,7 +36,7 @@ func TestALostReplyIsRetried(t *testing.T) {
 
 func TestASilentNetworkKeepsNeitherCallsNorConnections(t *testing.T) {
 	t.Parallel()
-	Each(t, Direct, func(t *testing.T, r Route) {
+	Each(t, []Route{PGX, PQ, pqWrapped}, func(t *testing.T, r Route) {
 		proxy := testserver.NewProxy(t, r.Addr(t))
 		db := r.OpenAt(t, proxy.Addr(), "connect_timeout=10")
 		s := storeWithTable(t, db, Schema(t)+".record")

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -45,7 +46,7 @@ func Each(t *testing.T, routes []Route, test func(*testing.T, Route)) {
 }
 
 func (r Route) String() string {
-	return map[Route]string{PGX: "pgx", PQ: "pq", PGXPooled: "pgx-pgbouncer", PQPooled: "pq-pgbouncer"}[r]
+	return cmp.Or(map[Route]string{PQ: "pq", PGXPooled: "pgx-pgbouncer", PQPooled: "pq-pgbouncer"}[r], r.Driver)
 }
 
 // Addr returns the address of the shared PostgreSQL or PgBouncer.
@@ -59,7 +60,7 @@ func (r Route) Addr(t testing.TB) string {
 
 // DSN is [testserver.PostgresDSN], with the parameter that the driver needs behind PgBouncer.
 func (r Route) DSN(addr string, params ...string) string {
-	needed := map[Route][]string{PGXPooled: {"default_query_exec_mode=exec"}, PQPooled: {"binary_parameters=yes"}}
+	needed := map[Route][]string{PGXPooled: {"default_query_exec_mode=cache_describe"}, PQPooled: {"binary_parameters=yes"}}
 	return testserver.PostgresDSN(addr, append(needed[r], params...)...)
 }
 

@@ -64,7 +64,7 @@ func TestEveryModeOfTheDriversKeepsEveryByte(t *testing.T) {
 	for param, r := range map[string]Route{
 		"default_query_exec_mode=cache_statement": PGX,
 		"default_query_exec_mode=describe_exec":   PGX,
-		"default_query_exec_mode=cache_describe":  PGXPooled,
+		"default_query_exec_mode=exec":            PGXPooled,
 		"default_query_exec_mode=simple_protocol": PGXPooled,
 		"standard_conforming_strings=off":         PQ,
 		"bytea_output=escape":                     PQ,

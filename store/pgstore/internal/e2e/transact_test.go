@@ -167,9 +167,11 @@ func TestTheRecordDecidesAfterALostCommitReply(t *testing.T) {
 
 		// The connection breaks at the notice, while the server goes on committing.
 		Exec(t, b.admin, b.sql(`CREATE FUNCTION @.slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-			RAISE NOTICE 'committing'; PERFORM pg_sleep(0.2); RETURN NULL;
-			EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(0.2); RETURN NULL; END $$;
+			RAISE NOTICE 'committing'; PERFORM pg_sleep(0.2); RETURN NULL; END $$;
 			CREATE CONSTRAINT TRIGGER slow AFTER INSERT ON @.orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @.slow()`))
+		if r == PGX {
+			b.Store = storeOnTable(t, openWithoutCancel(t, r.DSN(proxy.Addr())), b.schema+".record")
+		}
 		proxy.CutRepliesWith("committing", 1)
 		b.want(committed, "inbox", "slow commit", b.script("order!"))
 	})

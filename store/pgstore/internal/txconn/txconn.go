@@ -5,7 +5,9 @@ package txconn
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
+	"io"
 	"net"
 	"reflect"
 	"sync"
@@ -21,7 +23,7 @@ type PgConn interface {
 	Close(ctx context.Context) error
 }
 
-// PGX is a connection of pgx. It is zero for other drivers, and for drivers that wrap pgx.
+// PGX is a connection of pgx. It is zero for other drivers.
 type PGX struct {
 	Conn   any // a *pgx.Conn
 	PgConn PgConn
@@ -36,6 +38,7 @@ func IsPGX(v any) bool {
 // Unwrap returns the pgx connection inside a database/sql driver's connection, or the zero PGX for another driver. It
 // uses reflection, because this module must not import pgx.
 func Unwrap(driverConn any) PGX {
+	driverConn = innermost(driverConn)
 	if !IsPGX(driverConn) {
 		return PGX{}
 	}
@@ -47,6 +50,38 @@ func Unwrap(driverConn any) PGX {
 // IdleClosers passes a function from pgxstore.New to pgstore.New. The key is an *sql.DB on top of a pgxpool.Pool, and
 // the value is a func() that closes the pool's idle connections, which database/sql cannot see.
 var IdleClosers sync.Map
+
+// UnwrapPQ returns the lib/pq connection inside a database/sql driver's connection, or nil for another driver.
+func UnwrapPQ(driverConn any) io.Closer {
+	conn, ok := innermost(driverConn).(io.Closer)
+	if !ok || reflect.TypeOf(conn).String() != "*pq.conn" {
+		return nil
+	}
+	return conn
+}
+
+// innermost removes the wrappers that offer their connection through a method Raw, as otelsql does.
+func innermost(driverConn any) any {
+	if wrapper, ok := driverConn.(interface{ Raw() driver.Conn }); ok {
+		return innermost(wrapper.Raw())
+	}
+	return driverConn
+}
+
+// Inspect is like [Unwrap], but also reports whether the connection has an open or failed transaction. It does no I/O,
+// and reports false for an unknown driver.
+func Inspect(driverConn any) (pgx PGX, inTransaction bool) {
+	pgx = Unwrap(driverConn)
+	var status uint64
+	if pgx.PgConn != nil {
+		status = uint64(pgx.PgConn.TxStatus())
+	} else if conn := UnwrapPQ(driverConn); conn != nil {
+		if field := reflect.ValueOf(conn).Elem().FieldByName("txnStatus"); field.CanUint() { // lib/pq has no getter.
+			status = field.Uint()
+		}
+	}
+	return pgx, status == 'T' || status == 'E'
+}
 
 // Access is one handler's permission to use a connection.
 type Access struct {
