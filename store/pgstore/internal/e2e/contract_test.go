@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"regexp"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -13,6 +14,10 @@ import (
 )
 
 var everySetting = flag.Bool("every-setting", false, "run the contract with every isolation level in every mode of the drivers")
+
+// needsOwnTable matches the cases that expect a batch with duplicates to commit. Under SERIALIZABLE, the server may
+// refuse that commit if another case updates a record on the same page.
+var needsOwnTable = regexp.MustCompile(`serializable.*(batches_with_common_keys|batch_runs_only_the_new_keys)`)
 
 func TestContract(t *testing.T) {
 	t.Parallel()
@@ -31,7 +36,13 @@ func TestContract(t *testing.T) {
 				hole.BlackHole(true)
 				return storeOnTable(t, r.OpenAt(t, hole.Addr()), table)
 			}
-			storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks})
+			storeFor := func(t testing.TB) store.Store {
+				if needsOwnTable.MatchString(t.Name()) {
+					return storeWithTable(t, db, Schema(t)+".record")
+				}
+				return s
+			}
+			storetest.Run(t, storetest.Harness{New: storeFor, Hooks: hooks})
 		})
 	}
 	run(PGXPooled)
