@@ -164,6 +164,8 @@ func TestTheRecordDecidesAfterALostCommitReply(t *testing.T) {
 		}
 		proxy.CutRepliesWith("23505\x00", 1)
 		b.want(refused, "inbox", "lost refusal", b.script("order!, order!"))
+		proxy.CutRepliesWith("23505\x00", 1)
+		b.want("outcome unknown, 0 orders, 0 records", "step", "lost refusal", b.script("order!, order!"))
 
 		// The connection breaks at the notice, while the server goes on committing.
 		Exec(t, b.admin, b.sql(`CREATE FUNCTION @.slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -421,5 +423,22 @@ func TestAStepThatHidesTheTableIsToldTheRemedy(t *testing.T) {
 		if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "must restore") {
 			t.Errorf("%s: got %v, want not applied and the remedy", script, err)
 		}
+	}
+}
+
+func TestOnlyItsOwnRecordLetsATransactionSucceed(t *testing.T) {
+	t.Parallel()
+	b := newInbox(t, PGX.Open(t))
+	claims := newClaims(1)
+	err := b.run(t.Context(), "inbox", claims[0], func(ctx context.Context, tx *sql.Tx) error {
+		tx.Rollback()
+		return b.run(ctx, "inbox", duplicatesOf(claims)[0], b.script("SELECT"))
+	})
+	if err == nil {
+		t.Error("another owner's record was taken for the commit")
+	}
+	err = b.run(t.Context(), "step", newClaims(1)[0], b.script("order!, DELETE FROM @.record"))
+	if !errors.Is(err, store.ErrNotOwner) {
+		t.Errorf("a step without a record: got %v, want ErrNotOwner", err)
 	}
 }
