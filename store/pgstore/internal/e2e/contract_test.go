@@ -2,10 +2,13 @@ package e2e
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"flag"
 	"fmt"
-	"regexp"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -14,10 +17,6 @@ import (
 )
 
 var everySetting = flag.Bool("every-setting", false, "run the contract with every isolation level in every mode of the drivers")
-
-// needsOwnTable matches the cases that expect a batch with duplicates to commit. Under SERIALIZABLE, the server may
-// refuse that commit if another case updates a record on the same page.
-var needsOwnTable = regexp.MustCompile(`serializable.*(batches_with_common_keys|batch_runs_only_the_new_keys)`)
 
 func TestContract(t *testing.T) {
 	t.Parallel()
@@ -30,17 +29,27 @@ func TestContract(t *testing.T) {
 			db.SetMaxOpenConns(32)
 			table := Schema(t) + ".record"
 			s := storeWithTable(t, db, table)
-			hooks := contractHooks(PGX.Open(t), table)
+			var tables sync.Map
+			tables.Store(s, table)
+			hooks := contractHooks(PGX.Open(t), func(s store.Store) string {
+				name, _ := tables.Load(s)
+				return name.(string)
+			})
 			hooks.Silent = func(t testing.TB) store.Store {
 				hole := testserver.NewProxy(t, "127.0.0.1:1")
 				hole.BlackHole(true)
 				return storeOnTable(t, r.OpenAt(t, hole.Addr()), table)
 			}
 			storeFor := func(t testing.TB) store.Store {
-				if needsOwnTable.MatchString(t.Name()) {
-					return storeWithTable(t, db, Schema(t)+".record")
+				if !slices.Contains(params, isolation+"serializable") {
+					return s
 				}
-				return s
+				// At this level, the server may refuse a commit because another case has used the same page.
+				name := table + strings.ToLower(rand.Text())
+				own := storeWithTable(t, db, name)
+				tables.Store(own, name)
+				t.Cleanup(func() { Exec(t, db, "DROP TABLE "+name+", "+name+"_notes") })
+				return own
 			}
 			storetest.Run(t, storetest.Harness{New: storeFor, Hooks: hooks})
 		})
@@ -64,18 +73,18 @@ func TestContract(t *testing.T) {
 }
 
 // contractHooks change and read the table without the store.
-func contractHooks(db *sql.DB, table string) storetest.Hooks {
+func contractHooks(db *sql.DB, tableOf func(store.Store) string) storetest.Hooks {
 	set := func(assignment string) func(context.Context, store.Store, store.Key) error {
-		return func(ctx context.Context, _ store.Store, k store.Key) error {
-			_, err := db.ExecContext(ctx, "UPDATE "+table+" SET "+assignment+whereKey(k))
+		return func(ctx context.Context, s store.Store, k store.Key) error {
+			_, err := db.ExecContext(ctx, "UPDATE "+tableOf(s)+" SET "+assignment+whereKey(k))
 			return err
 		}
 	}
 	return storetest.Hooks{
 		Corrupt: set("status = '?'"),
 		Persist: set("expire_time = 9223372036854775807"),
-		HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (has bool, err error) {
-			err = db.QueryRowContext(ctx, "SELECT count(*) = 1 FROM "+table+whereKey(k)+" AND expire_time < 1e13").Scan(&has)
+		HasExpiry: func(ctx context.Context, s store.Store, k store.Key) (has bool, err error) {
+			err = db.QueryRowContext(ctx, "SELECT count(*) = 1 FROM "+tableOf(s)+whereKey(k)+" AND expire_time < 1e13").Scan(&has)
 			return has, err
 		},
 	}
