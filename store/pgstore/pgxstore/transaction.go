@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
@@ -55,18 +54,6 @@ func get[T any](t *transaction, f func() (T, error), queries ...string) (result 
 		return err
 	}, queries...)
 	return result, err
-}
-
-// commits recognizes the usual ways to write a commit. The store notices the others after the handler has returned.
-func commits(query string) bool {
-	forms := []string{"commit", "commit work", "commit transaction", "commit and chain", "end transaction"}
-	for statement := range strings.SplitSeq(query, ";") {
-		statement = strings.TrimSpace(statement)
-		if slices.ContainsFunc(forms, func(form string) bool { return strings.EqualFold(statement, form) }) {
-			return true
-		}
-	}
-	return strings.EqualFold(strings.Trim(query, "; \t\n"), "end") // After a semicolon, END may belong to a DO block.
 }
 
 func (t *transaction) Begin(ctx context.Context) (pgx.Tx, error) {

@@ -112,6 +112,35 @@ func TestPGXWritesInTheHandlersTransaction(t *testing.T) {
 	}
 }
 
+// The server decides which of the queries commit.
+func TestPGXRefusesExactlyTheQueriesThatCommit(t *testing.T) {
+	t.Parallel()
+	b := inboxOnPool(t, PGX, nil)
+	plain, err := pgx.Connect(t.Context(), PGX.DSN(PGX.Addr(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer plain.Close(t.Context())
+	for _, query := range []string{
+		"", ";commit", "-- name: Save :exec\nCOMMIT\n", "COMMIT  WORK AND NO CHAIN", "SELECT 1;\tend work;",
+		"/* a /* b */ c */COMMIT--", "SELECT /* /* */ ; commit */ 1", "SELECT 1 -- ; commit",
+		"SELECT 'a; commit; b'", `SELECT 1 AS ";end;"`, `SELECT '\'; END`, `SELECT E'\'; END'`, `SELECT e'''\''; END`,
+		"DO $$ BEGIN NULL; END $$", "SELECT $a$ $$; commit; $a$", "SELECT $é$'$é$; END", "SELECT 1 AS a$$; END",
+		"SELECT CASE WHEN true THEN 1 END; SELECT 1 AS commit",
+	} {
+		if _, err := plain.Exec(t.Context(), "BEGIN;"+query); err != nil {
+			t.Fatalf("%q: %v", query, err)
+		}
+		commits := plain.PgConn().TxStatus() == 'I'
+		b.want(committed, "inbox", query, func(ctx context.Context, tx *sql.Tx) error {
+			if _, err := pgxstore.Tx(tx).Exec(ctx, query); (err != nil) != commits {
+				t.Errorf("%q: got %v, want a refusal: %v", query, err, commits)
+			}
+			return b.script("order!")(ctx, tx)
+		})
+	}
+}
+
 func TestPGXIsClosedAfterTheHandler(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
