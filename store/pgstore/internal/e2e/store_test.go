@@ -245,6 +245,19 @@ func BenchmarkClaimAndComplete(b *testing.B) {
 	}
 }
 
+func BenchmarkTransact(b *testing.B) {
+	s := storeWithTable(b, PGX.Open(b), Schema(b)+".record")
+	b.ReportAllocs()
+	for b.Loop() {
+		c := newClaims(1)[0]
+		r := store.TxRequest{Key: c.Key, Owner: c.Owner, Retention: time.Hour}
+		got, err := s.Transact(b.Context(), r, func(context.Context, *sql.Tx, int) error { return nil })
+		if err != nil || got.State != store.Claimed {
+			b.Fatalf("got %v, %v, want a granted claim", got.State, err)
+		}
+	}
+}
+
 // storeOnTable returns a store without creating its table.
 func storeOnTable(t testing.TB, db *sql.DB, table string) *pgstore.Store {
 	t.Helper()
