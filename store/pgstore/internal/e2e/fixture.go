@@ -60,7 +60,10 @@ func (r Route) Addr(t testing.TB) string {
 
 // DSN is [testserver.PostgresDSN], with the parameter that the driver needs behind PgBouncer.
 func (r Route) DSN(addr string, params ...string) string {
-	needed := map[Route][]string{PGXPooled: {"default_query_exec_mode=cache_describe"}, PQPooled: {"binary_parameters=yes"}}
+	needed := map[Route][]string{
+		PGXPooled: {"default_query_exec_mode=cache_describe"},
+		PQPooled:  {"binary_parameters=yes"},
+	}
 	return testserver.PostgresDSN(addr, append(needed[r], params...)...)
 }
 
