@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -118,3 +119,8 @@ func (o Options) WithRetries(n int) Options {
 
 // ScopeOf returns the value of the column scope for a key.
 func ScopeOf(k store.Key) string { return scopeOf(k) }
+
+// ExecPrepared executes a prepared statement in the way that the store does.
+func ExecPrepared(ctx context.Context, stmt *sql.Stmt) (sql.Result, error) {
+	return sender{stmt: stmt}.exec(ctx)
+}

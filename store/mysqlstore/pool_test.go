@@ -261,6 +261,39 @@ func TestAResultThatCannotBeReadIsNotTakenForAMissingRow(t *testing.T) {
 	}
 }
 
+func TestAResultDoesNotWaitForTheNextUserOfItsConnection(t *testing.T) {
+	t.Parallel()
+	db := poolOver(t, &fakeServer{t: t})
+	db.SetMaxOpenConns(1)
+	stmt, err := db.PrepareContext(t.Context(), "DO 0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stmt.Close()
+	result, err := mysqlstore.ExecPrepared(t.Context(), stmt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := db.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	err = conn.Raw(func(any) error { // Raw locks the connection, as a running statement does.
+		read := make(chan error, 1)
+		go func() { read <- errorOf(result.RowsAffected()) }()
+		select {
+		case err := <-read:
+			return err
+		case <-time.After(ample):
+			return errors.New("RowsAffected waits for the connection")
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
 	t.Parallel()
 	replies := script{sqlInsert: {errTooLong, errTooLong, errReadOnly, 1}}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -90,9 +91,27 @@ type sender struct {
 
 func (r sender) exec(ctx context.Context) (sql.Result, error) {
 	if r.stmt != nil {
-		return r.stmt.ExecContext(ctx, r.args...)
+		return withoutConnLock(r.stmt.ExecContext(ctx, r.args...))
 	}
 	return r.conn.ExecContext(ctx, r.text)
+}
+
+// withoutConnLock returns a copy of a result that can be read without waiting. The methods of the original lock its
+// connection, which is back in the pool, so they can wait without a deadline for another caller's statement. The MySQL
+// driver's results do not use the connection. Reflection is needed because database/sql cannot run a pool's prepared
+// statement on a borrowed connection outside a transaction. A result of an unknown form stays unchanged.
+func withoutConnLock(result sql.Result, err error) (sql.Result, error) {
+	original := reflect.ValueOf(result)
+	if original.Kind() != reflect.Struct {
+		return result, err
+	}
+	copied := reflect.New(original.Type()).Elem()
+	copied.Set(original)
+	if lock := copied.FieldByName("Locker"); lock.CanSet() && lock.Type() == reflect.TypeFor[sync.Locker]() {
+		lock.Set(reflect.ValueOf(new(sync.Mutex)))
+	}
+	result, _ = copied.Interface().(sql.Result)
+	return result, err
 }
 
 func (r sender) query(ctx context.Context) (*sql.Rows, error) {
