@@ -25,7 +25,7 @@ func freePort(t testing.TB) int {
 			held.Close()
 			continue
 		}
-		l.Close()
+		closeListener(l)
 		t.Cleanup(func() { held.Close() })
 		return port
 	}

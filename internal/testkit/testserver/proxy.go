@@ -112,7 +112,7 @@ func (p *Proxy) Refuse(on bool) {
 	p.mu.Lock()
 	open := p.listen != nil
 	if on && open {
-		p.listen.Close() // This ends the accept loop.
+		closeListener(p.listen) // This ends the accept loop.
 		p.listen = nil
 	}
 	p.mu.Unlock()
