@@ -135,10 +135,19 @@ func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 	standby.Exec("SELECT pg_reload_conf()")
 	fixture{file: f}.answers(t, "doctor", `warning +vacuum: .*slot reports`, "query on that standby")
 
-	standby.Kill()
 	server.Exec("ALTER ROLE postgres RESET synchronous_commit")
-	fixture{file: f}.answers(t, "doctor", `problem +replicas: .*no synchronous standby is connected`,
-		`pg_drop_replication_slot\('reports'\)`)
+	for _, c := range []struct{ names, want string }{
+		{"ANY 2 (*)", `problem +replicas: .*1 of 2`},
+		{"first 3(*)", `problem +replicas: .*1 of 3`},
+		{"4 (*)", `problem +replicas: .*1 of 4`},
+		{"5, *", `ok +replicas`}, // Here the number is the name of a standby.
+	} {
+		server.SetSynchronousStandbys(c.names)
+		fixture{file: f}.answers(t, "doctor", c.want)
+	}
+
+	standby.Kill()
+	fixture{file: f}.answers(t, "doctor", `problem +replicas: .*0 of 1`, `pg_drop_replication_slot\('reports'\)`)
 }
 
 // holdSnapshot begins a transaction that keeps its snapshot, and returns it with the process ID of its session.

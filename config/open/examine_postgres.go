@@ -26,10 +26,11 @@ func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 		return now, err
 	})
 	vacuum := checkSnapshots(ctx, db)
-	if lacksStandby(ctx, db) {
-		replicas := diag.Found("replicas", "commits wait, because no synchronous standby is connected").
+	if connected, needed, err := countStandbys(ctx, db); err == nil && connected < needed {
+		replicas := diag.Found("replicas", "commits wait, because %d of %d synchronous standbys are connected",
+			connected, needed).
 			If(true, diag.Problem, storeUnusable,
-				"start the standby; or clear synchronous_standby_names, and accept that a failover can lose records")
+				"start the standbys; or clear synchronous_standby_names, and accept that a failover can lose records")
 		return []dedup.Finding{clock, replicas, vacuum}
 	}
 	commits := checkCommits(ctx, db)
@@ -44,14 +45,16 @@ func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 	return append(all, vacuum)
 }
 
-// lacksStandby reports whether commits need a synchronous standby and none is connected. An account without
-// pg_read_all_stats cannot see which standbys are synchronous, so any standby counts then.
-func lacksStandby(ctx context.Context, db *sql.DB) bool {
-	var lacks bool
-	err := db.QueryRowContext(ctx, `SELECT NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') <> ''
-		AND current_setting('synchronous_commit') NOT IN ('off', 'local')
-		AND NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'async')`).Scan(&lacks)
-	return err == nil && lacks
+// countStandbys returns how many synchronous standbys are connected, and how many must confirm a commit. That is one,
+// unless the setting has a number before its list, as in "ANY 2 (a, b, c)". An account without pg_read_all_stats cannot
+// see which standbys are synchronous, so any standby counts then.
+func countStandbys(ctx context.Context, db *sql.DB) (connected, needed int, err error) {
+	err = db.QueryRowContext(ctx, `SELECT
+		(SELECT count(*) FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'async'),
+		CASE WHEN pg_is_in_recovery() OR standbys = '' OR current_setting('synchronous_commit') IN ('off', 'local') THEN 0
+			ELSE coalesce(substring(standbys FROM '^[[:alpha:][:space:]]*([0-9]+)[[:space:]]*[(]')::int, 1) END
+		FROM current_setting('synchronous_standby_names') standbys`).Scan(&connected, &needed)
+	return connected, needed, err
 }
 
 // checkCommits reports whether a commit waits for the disk, and for a standby.

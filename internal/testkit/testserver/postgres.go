@@ -102,11 +102,17 @@ func (s *PostgresServer) Standby() *PostgresServer {
 func (s *PostgresServer) SynchronousStandby() *PostgresServer {
 	s.t.Helper()
 	standby := s.Standby()
-	s.Exec("ALTER SYSTEM SET synchronous_standby_names = '*'")
-	s.Exec("SELECT pg_reload_conf()")
-	s.Exec("CHECKPOINT") // The setting applies only after the checkpointer has read it.
+	s.SetSynchronousStandbys("*")
 	s.wantLog("is now a synchronous standby")
 	return standby
+}
+
+// SetSynchronousStandbys changes the setting synchronous_standby_names.
+func (s *PostgresServer) SetSynchronousStandbys(names string) {
+	s.t.Helper()
+	s.Exec("ALTER SYSTEM SET synchronous_standby_names = '" + names + "'")
+	s.Exec("SELECT pg_reload_conf()")
+	s.Exec("CHECKPOINT") // The setting applies only after the checkpointer has read it.
 }
 
 // Promote turns a standby into a primary, and returns when it accepts writes.
