@@ -2,6 +2,7 @@ package pgxstore
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -19,24 +20,42 @@ var token = regexp.MustCompile(`(?s)^(?:` + strings.Join([]string{
 	`.`,
 }, "|") + `)`)
 
-// commits reports whether one of the statements in query begins with COMMIT or with its synonym END.
-func commits(query string) bool {
-	// The rest of the last statement does not matter, so most queries are read only up to their first word.
-	query = strings.TrimRight(query, "; \t\r\n")
-	lastSemicolon := strings.LastIndexByte(query, ';')
-	atStart := true
-	for i := 0; i < len(query) && (atStart || i <= lastSemicolon); {
-		t := firstToken(query[i:])
-		i += len(t)
-		if strings.TrimSpace(t) == "" || strings.HasPrefix(t, "--") || strings.HasPrefix(t, "/*") {
-			continue
+// commits reports whether queries that are sent together could commit something. They do if a statement begins with
+// COMMIT or with its synonym END. They also do if a statement follows a rollback, because the server then commits that
+// statement on its own.
+func commits(queries []string) bool {
+	rolledBack := false
+	for _, query := range queries {
+		// The rest of the last statement seldom matters, so most queries are read only up to their first word.
+		query = strings.TrimRight(query, "; \t\r\n")
+		lastSemicolon := strings.LastIndexByte(query, ';')
+		atStart := true
+		for i := 0; i < len(query) && (atStart || rolledBack || i <= lastSemicolon); {
+			t := firstToken(query[i:])
+			i += len(t)
+			switch {
+			case isSpaceOrComment(t):
+			case t == ";":
+				atStart = true
+			case atStart && (rolledBack || isKeyword(t, "commit", "end")):
+				return true
+			case atStart:
+				rolledBack = isKeyword(t, "rollback", "abort")
+				atStart = false
+			case isKeyword(t, "to"): // ROLLBACK TO SAVEPOINT keeps the transaction open.
+				rolledBack = false
+			}
 		}
-		if atStart && (strings.EqualFold(t, "commit") || strings.EqualFold(t, "end")) {
-			return true
-		}
-		atStart = t == ";"
 	}
 	return false
+}
+
+func isSpaceOrComment(t string) bool {
+	return strings.TrimSpace(t) == "" || strings.HasPrefix(t, "--") || strings.HasPrefix(t, "/*")
+}
+
+func isKeyword(t string, keywords ...string) bool {
+	return slices.ContainsFunc(keywords, func(keyword string) bool { return strings.EqualFold(t, keyword) })
 }
 
 // firstToken returns the word, comment, quoted text, space or other character with which text begins.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -32,7 +31,7 @@ type transaction struct {
 	ended     atomic.Bool
 }
 
-// use calls f if the handler may still use the connection, and if none of the queries is a commit.
+// use calls f if the handler may still use the connection, and if the queries would commit nothing.
 func (t *transaction) use(f func() error, queries ...string) error {
 	switch {
 	case t.access == nil:
@@ -41,7 +40,7 @@ func (t *transaction) use(f func() error, queries ...string) error {
 		return errDriver
 	case t.ended.Load():
 		return pgx.ErrTxClosed
-	case slices.ContainsFunc(queries, commits):
+	case commits(queries):
 		return errEnd
 	}
 	return t.access.Use(pgx.ErrTxClosed, f)

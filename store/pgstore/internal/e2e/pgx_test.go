@@ -112,6 +112,38 @@ func TestPGXWritesInTheHandlersTransaction(t *testing.T) {
 	}
 }
 
+// The server would commit such a write on its own, without the record.
+func TestPGXRefusesAWriteThatIsSentWithARollback(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	b := inboxOnPool(t, PGX, nil)
+	order := b.sql("order!")
+	for name, send := range map[string]func(tx pgx.Tx, first string) error{
+		"query": func(tx pgx.Tx, first string) error { return errorOf(tx.Exec(ctx, first+"\n;"+order)) },
+		"batch": func(tx pgx.Tx, first string) error {
+			return tx.SendBatch(ctx, &pgx.Batch{QueuedQueries: []*pgx.QueuedQuery{{SQL: first}, {SQL: order}}}).Close()
+		},
+	} {
+		for first, want := range map[string]string{
+			"ROLLBACK": failed, "abort work": failed, "ROLLBACK -- to a": failed,
+			"ROLLBACK TO a": committed, "rollback work /**/ to savepoint a": committed,
+		} {
+			for _, kind := range txKinds {
+				b.want(want, kind, name+" with "+first, func(_ context.Context, sqlTx *sql.Tx) error {
+					tx := pgxstore.Tx(sqlTx)
+					if _, err := tx.Exec(ctx, "SAVEPOINT a"); err != nil {
+						return err
+					}
+					if send(tx, first) != nil {
+						return errNoStock
+					}
+					return nil
+				})
+			}
+		}
+	}
+}
+
 // The server decides which of the queries commit.
 func TestPGXRefusesExactlyTheQueriesThatCommit(t *testing.T) {
 	t.Parallel()
