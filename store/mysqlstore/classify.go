@@ -200,6 +200,12 @@ func errorNumber(err error) uint16 {
 func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
 func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
 
+// isMultiRowRefusal reports whether the server has refused a statement that would work for a single row. That happens
+// if its index hint is out of date, and to sql/swap.sql and sql/sweep.sql with sql_safe_updates.
+func isMultiRowRefusal(err error) bool {
+	return errorNumber(err) == erNoIndex || errorNumber(err) == erSafeUpdates
+}
+
 // mayRollBack reports whether the error may have rolled back the transaction or a part of it. Later statements
 // would then be committed without the earlier ones.
 func mayRollBack(err error) bool {

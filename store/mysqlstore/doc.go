@@ -46,7 +46,8 @@
 //
 // If somebody turns autocommit off for the whole server while consumers run,
 // statements fail instead of being lost. The Store then corrects autocommit
-// and completion_type on that connection, and repeats the statement. ProxySQL
+// and completion_type on that connection, and repeats the statement. Calls that
+// handle no message, such as Sweep and Forget, return the error instead. ProxySQL
 // keeps one connection for each client that reads such variables.
 //
 // # Batching

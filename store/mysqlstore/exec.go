@@ -49,8 +49,7 @@ type execFunc func(ctx context.Context, calls []*call) (pending []*call, err err
 // statement; each of the others has its result or its error.
 //
 // If a single row may have failed a statement, its calls are retried in halves, or one by one after a lock wait
-// timeout, so that the other calls succeed. They also go one by one if the server refuses the statement because of
-// sql_safe_updates, which allows sql/swap.sql only for one row, or because its index hint is out of date.
+// timeout, so that the other calls succeed. They also go one by one if the server refuses a statement for several rows.
 func execChunks(ctx context.Context, calls []*call, size int, exec execFunc) (pending []*call) {
 	for chunk := range slices.Chunk(calls, size) {
 		left, err := exec(ctx, chunk)
@@ -60,7 +59,7 @@ func execChunks(ctx context.Context, calls []*call, size int, exec execFunc) (pe
 			pending = append(pending, left...)
 		case len(chunk) == 1:
 			chunk[0].setError(err)
-		case (isLockTimeout(err) || errorNumber(err) == erSafeUpdates || errorNumber(err) == erNoIndex) && ctx.Err() == nil:
+		case (isLockTimeout(err) || isMultiRowRefusal(err)) && ctx.Err() == nil:
 			pending = append(pending, execChunks(ctx, chunk, 1, exec)...)
 		case isRowError(err) && ctx.Err() == nil:
 			pending = append(pending, execChunks(ctx, chunk, (len(chunk)+1)/2, exec)...)

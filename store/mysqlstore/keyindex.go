@@ -48,7 +48,7 @@ func (k *keyIndex) observe(result sql.Result, err error) (sql.Result, error) {
 	return result, nil
 }
 
-// statementsFor returns the statements that update the rows of the calls.
+// statementsFor returns the statements that update or delete the rows of the calls.
 func (t *table) statementsFor(calls []*call) *statements {
 	if h := t.key.hinted.Load(); h != nil && len(calls) > 1 {
 		return &h.statements

@@ -205,6 +205,58 @@ func TestAnOpenTransactionDoesNotBlockNeighbouringKeysOfAnAlteredTable(t *testin
 	})
 }
 
+// The servers prefer to scan a table if a statement names many of its rows. A sweep would then lock live rows too, and
+// wait for transactions or deadlock with them.
+func TestASweepOfMostRowsDoesNotWaitForAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		for name, c := range map[string]struct {
+			open   func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error)
+			change string
+		}{
+			"ours":               {mysqlstore.New, addIndexes},
+			"ours with a row ID": {mysqlstore.New, addSurrogate},
+			"Java":               {mysqlstore.NewJavaCompatible, addIndexes},
+			"Java with a row ID": {mysqlstore.NewJavaCompatible, addRowID},
+		} {
+			t.Run(name, func(t *testing.T) {
+				db := pool(t, address, "")
+				for _, params := range []string{"", "sql_safe_updates=1"} {
+					s, err := c.open(pool(t, address, params), mysqlstore.Options{Table: table(t, db)})
+					if err != nil || s.Migrate(within(t, ample)) != nil {
+						t.Fatal("no table", err)
+					}
+					executes(t, db, "ALTER TABLE %s %s", s.Table(), c.change)
+					for _, expired := range []int{1, 2, 20, 600} {
+						sweepBesideATransaction(t, db, s, expired)
+					}
+				}
+			})
+		}
+	})
+}
+
+// sweepBesideATransaction writes expired rows, and wants a sweep to remove them while a transaction holds another key.
+func sweepBesideATransaction(t *testing.T, db *sql.DB, s *mysqlstore.Store, expired int) {
+	t.Helper()
+	completeAll(t, s, requests(newKeys(expired)), time.Hour)
+	executes(t, db, "UPDATE %s SET expire_time = 1 WHERE tag = 'paid'", s.Table())
+	executes(t, db, "ANALYZE TABLE %s", s.Table())
+	open := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+	open.Key.ID = "!" + open.Key.ID // It sorts before the expired keys, so every scan meets it.
+	var swept store.SweepResult
+	_, err := s.Transact(within(t, ample), open, func(ctx context.Context, _ *sql.Tx, _ int) (err error) {
+		swept, err = s.Sweep(ctx, "", 1000)
+		return err
+	})
+	if err != nil || swept.Removed != expired {
+		t.Fatalf("got %v and %d rows swept, want %d", err, swept.Removed, expired)
+	}
+	if err := s.Forget(within(t, ample), open.Key); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func isMariaDB(t *testing.T, db *sql.DB) bool {
 	return number(t, db, "SELECT LOCATE('MariaDB', VERSION())") > 0
 }

@@ -111,7 +111,7 @@ func compactSQL(source string) string {
 	return strings.Join(lines, " ")
 }
 
-// statements returns the statements for a table. Those that update rows get the index hint, which may be empty.
+// statements returns the statements for a table. Those that change several rows get the index hint, which may be empty.
 func (l *layout) statements(table, hint string) statements {
 	return statements{
 		insert:         l.render("insert", table, "{rows}"),
@@ -124,7 +124,7 @@ func (l *layout) statements(table, hint string) statements {
 		scan:           l.render("scan", table, "{steps}", "{where}"),
 		forget:         l.render("forget", table, "{keys}"),
 		findExpired:    l.render("find_expired", table, "{useKey}", "{range}", "{limit}"),
-		sweep:          l.render("sweep", table, "{keys}", "{limit}"),
+		sweep:          l.render("sweep", table+" t"+hint, "{keys}"),
 		heartbeat:      l.render("heartbeat", table, "{key}"),
 		putMetadata:    l.render("put_metadata", table, "{rows}"),
 		getMetadata:    l.render("get_metadata", table, "{groups}"),

@@ -73,8 +73,9 @@ func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
 			t.Errorf("check with the rights that the documentation asks for: %v", err)
 		}
 		sendHeartbeat(t, minimal, store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1})
-		if _, err := minimal.Sweep(within(t, ample), "", 10); err != nil {
-			t.Errorf("sweep with the rights that the documentation asks for: %v", err)
+		executes(t, root, "UPDATE %s SET expire_time = 1 WHERE tag = 'paid'", owner.Table())
+		if swept, err := minimal.Sweep(within(t, ample), "", 100); err != nil || swept.Removed < len(held) {
+			t.Errorf("sweep with the rights that the documentation asks for: got %+v, %v, want %d rows", swept, err, len(held))
 		}
 		if err := minimal.Migrate(within(t, ample)); err != nil {
 			t.Errorf("migrate of a table that is as it should be, without rights for it: %v", err)

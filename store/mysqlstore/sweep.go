@@ -29,21 +29,36 @@ func (s *sweeper) sweep(ctx context.Context, after []string, limit int) (result 
 	if err != nil {
 		return result, err
 	}
-	fragments := s.table.statements.sweep
-	for keys := range slices.Chunk(expired, maxDeleteRows) {
-		q := newStatement(fragments[0])
-		s.table.addKeys(q, keys)
-		q.add(fragments[1] + strconv.Itoa(len(keys)))
-		deleted, err := s.pool.exec(ctx, q)
-		if isLockTimeout(err) {
-			break
-		}
-		if err != nil {
-			return result, err
-		}
-		result.Removed += int(deleted)
+	result.Removed, err = s.remove(ctx, expired, maxDeleteRows)
+	if isLockTimeout(err) {
+		return result, nil
 	}
-	return result, nil
+	return result, err
+}
+
+// remove deletes the rows that are still expired, with up to size of them in each statement. It stops at the first
+// error, and returns how many rows it has deleted until then.
+func (s *sweeper) remove(ctx context.Context, expired []*call, size int) (removed int, _ error) {
+	for keys := range slices.Chunk(expired, size) {
+		deleted, err := s.removeTogether(ctx, keys)
+		if len(keys) > 1 && isMultiRowRefusal(err) {
+			deleted, err = s.remove(ctx, keys, 1)
+		}
+		removed += deleted
+		if err != nil {
+			return removed, err
+		}
+	}
+	return removed, nil
+}
+
+func (s *sweeper) removeTogether(ctx context.Context, keys []*call) (removed int, _ error) {
+	fragments := s.table.statementsFor(keys).sweep
+	q := newStatement(fragments[0])
+	s.table.addKeys(q, keys)
+	q.add(fragments[1])
+	deleted, err := s.pool.exec(ctx, q)
+	return int(deleted), err
 }
 
 // findExpired examines up to limit rows after a key, and returns the keys of the expired ones in their order.

@@ -1,7 +1,8 @@
 -- Deletes the given rows if they are still expired. It names whole keys, so that it locks only these rows, in key
--- order as all other statements do. A range would also lock live rows and the gaps where new keys go. The limit is the
--- number of keys; without it the servers scan, and so lock, all of a small table.
+-- order as all other statements do. A range would also lock live rows and the gaps where new keys go. It uses the
+-- multiple-table syntax, because only that takes an index hint. Without the hint the servers may scan, and so lock, all
+-- of a small table.
 -- IF() stops the optimizer from using an index on status or expire_time, where it would lock a range of rows.
 --
 -- Result: the number of deleted rows.
-DELETE FROM {table} WHERE ({keys}) AND IF({absent}, 1, 0) ORDER BY {keyColumns} LIMIT {limit}
+DELETE t FROM {table} WHERE ({keys}) AND IF({absent}, 1, 0)
