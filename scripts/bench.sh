@@ -47,7 +47,6 @@ write=''
 mysql='mysql-9.6' # an entry of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-3} percent=${DEDUP_BENCH_PERCENT:-100}
 tables=docs/benchmark-tables.md
-lead_pages=(docs/{benchmarks,comparison}{,.zh}.md)
 
 cpu=$(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)
 machine="$(date -u +%F), $cpu, $(nproc) cores, $(go env GOVERSION)"
@@ -142,7 +141,21 @@ part_kafka() {
     printf '| load | by hand, messages/s | this library | × by hand |\n|---|--:|--:|--:|\n'
     grep '^|' "$work/kafka"
     echo
-  } | servers=${servers%,*} publish kafka-distance "${lead_pages[@]}"
+  } >"$work/rows"
+  servers=${servers%,*}
+  publish kafka-distance docs/{benchmarks,comparison}.md <"$work/rows"
+  kafka_in_chinese <"$work/rows" | publish kafka-distance docs/{benchmarks,comparison}.zh.md >/dev/null
+}
+
+# kafka_in_chinese translates the labels of the table on standard input.
+kafka_in_chinese() {
+  sed -E '
+    s/^\| load .*/| 负载 | 手写，条\/秒 | 本库 | 相对手写 |/
+    s/Kafka listener, /Kafka 监听器，/
+    s/Sarama recipe, /Sarama 接入示例，/
+    s/ workers, handlers of ([0-9]+) to / 个 worker，处理耗时 \1 到 /
+    s/ partitions in order, (.*) handler/ 个分区顺序消费，处理耗时 \1/
+    s/the same with a local Redis/同上，但 Redis 在本机/'
 }
 
 part_filters() {
