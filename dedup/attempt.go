@@ -157,6 +157,11 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	if err != nil {
 		in.ErrorKind = errorKind(err, shared)
 	}
+	// The lease is not renewed from here on, so goroutines that the handler has left behind must stop. A transaction has
+	// no lease, and its AfterTx functions may still use the context.
+	if r.tx == nil {
+		r.ctx.cancel(nil)
+	}
 	in.ErrorKind = r.stepsReturned(in.ErrorKind, err == nil)
 	r.runTime += in.Now - r.started
 	r.action, _ = r.step(in)

@@ -520,6 +520,37 @@ func TestACountIsGivenBackWhenAnotherConsumerHasFinished(t *testing.T) {
 	})
 }
 
+// The lease is not renewed while a failure is counted, so goroutines that the handler has left behind must stop before.
+func TestTheContextOfAFailedHandlerEndsBeforeItsRunIsCounted(t *testing.T) {
+	for _, way := range []string{"one by one", "each of a batch", "together"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScripted()
+			ds := limited(1, 3)
+			var handlerCtx context.Context
+			handler := func(ctx context.Context) error {
+				handlerCtx = ctx
+				return errBoom
+			}
+			var whenCounted error
+			s.on("claim", ds[0].Key.OfMessage(0), func(context.Context) error {
+				whenCounted = handlerCtx.Err()
+				return nil
+			})
+			switch way {
+			case "one by one":
+				s.guard.Deliver(t.Context(), ds[0], handler)
+			case "each of a batch":
+				deliverEach(t.Context(), s.guard, ds, 1, func(ctx context.Context, _ int) error { return handler(ctx) })
+			case "together":
+				deliverTogether(t.Context(), s.guard, ds, func(ctx context.Context, _ []int) error { return handler(ctx) })
+			}
+			if whenCounted != context.Canceled {
+				t.Errorf("%s: got %v, want %v", way, whenCounted, context.Canceled)
+			}
+		})
+	}
+}
+
 func TestASilentCounterIsAskedAgainAndAddsNoRunTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScripted()

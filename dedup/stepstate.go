@@ -326,11 +326,9 @@ func (s *stepState) fail(err error) error {
 }
 
 // stepsReturned is called when the handler has returned with an error of the given kind. It returns the kind that the
-// state machine should get, and warns of unused saved steps if the run has succeeded or has run new steps.
+// state machine should get, and warns of unused saved steps if the run has succeeded or has run new steps. The caller
+// cancels the run's context first, so that no goroutine of the handler starts a step afterwards.
 func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.ErrorKind {
-	if kind == protocol.NotStarted {
-		r.ctx.cancel(nil) // a goroutine of the handler must not start a step after the check below
-	}
 	r.mu.Lock()
 	s := r.steps
 	r.mu.Unlock()

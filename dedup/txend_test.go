@@ -41,8 +41,14 @@ func TestAHandlerLearnsHowItsTransactionEnded(t *testing.T) {
 				l.db.commit = func() error { return c.commit }
 				var ends []dedup.TxEnd
 				l.deliver(t, short(), func(ctx context.Context) error {
+					hook := func(e dedup.TxEnd) {
+						ends = append(ends, e)
+						if err := ctx.Err(); err != nil {
+							t.Errorf("the handler's context: got %v, want it still usable", err)
+						}
+					}
 					for range 2 {
-						if _, err := dedup.AfterTx(ctx, func(e dedup.TxEnd) { ends = append(ends, e) }); err != nil {
+						if _, err := dedup.AfterTx(ctx, hook); err != nil {
 							t.Error(err)
 						}
 					}
