@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -52,6 +53,15 @@ func TestOrdersFromKafkaRunOnce(t *testing.T) {
 	}
 	defer dead.Close()
 	eventually(t, "the bad one is dead", func() bool { return dead.PollFetches(t.Context()).NumRecords() > 0 })
+	// A duplicate runs no command, so only the offsets show that it has been consumed.
+	eventually(t, "all 16 records are committed", func() bool {
+		offsets, err := kadm.NewClient(dead).FetchOffsets(t.Context(), "billing")
+		var committed int64
+		for _, partition := range offsets["orders"] {
+			committed += max(partition.At, 0)
+		}
+		return err == nil && committed == 16
+	})
 	c.signal(t, syscall.SIGTERM)
 	c.exits(t, 0)
 	if got := s.read("got"); strings.Count(got, "\n") != 10 || !strings.Contains(got, `orders A-3 {"order":{"no":"A-3"}}`) {
