@@ -22,12 +22,21 @@ type process struct {
 	number   int // from 1
 	consumer *Consumer
 
+	// claimLock is a channel, because waiting for a mutex would stop the clock in tests with synctest.
+	claimLock chan struct{}
+
 	dead   bool          // guarded by run.mu
 	claims []store.Claim // granted claims that may still be held; guarded by run.mu
 }
 
 func newProcess(r *Run, number int) *process {
-	return &process{run: r, number: number, consumer: &Consumer{shared: &r.log}}
+	return &process{run: r, number: number, consumer: &Consumer{shared: &r.log}, claimLock: make(chan struct{}, 1)}
+}
+
+// lockClaims waits for the claim that the process is making, and holds back its other claims until unlock is called.
+func (p *process) lockClaims() (unlock func()) {
+	p.claimLock <- struct{}{}
+	return func() { <-p.claimLock }
 }
 
 func (p *process) crashed() bool {

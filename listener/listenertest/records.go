@@ -1,6 +1,7 @@
 package listenertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -37,6 +38,8 @@ func (s faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 
 // claim passes claims to the store. If one is granted, a fault may be injected afterwards.
 func (s faultyStore) claim(ctx context.Context, claims []store.Claim) error {
+	unlock := s.process.lockClaims()
+	defer unlock()
 	if s.process.crashed() {
 		return errDown
 	}
@@ -57,20 +60,24 @@ func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement)
 }
 
 // settle passes on the store call that ends claims. If it marks a key as done, a fault may be injected around it.
+// Each such key is a fault point of its own, because timing decides how many keys of a batch share a call.
 func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement) error {
 	if s.process.crashed() {
 		return errDown
 	}
-	if !slices.ContainsFunc(settlements, func(one store.Settlement) bool { return one.End == store.Complete }) {
-		s.Store.Settle(ctx, settlements)
-		return nil
-	}
-	fault, err := s.injectBefore(ctx, faultPoint{step: complete})
-	if fault == Refused {
-		s.process.run.unrecorded = true
-	}
-	if err != nil {
-		return err
+	var fault Fault
+	for _, one := range settlements {
+		if one.End != store.Complete {
+			continue
+		}
+		due, err := s.injectBefore(ctx, faultPoint{step: complete})
+		if due == Refused {
+			s.process.run.unrecorded = true
+		}
+		if err != nil {
+			return err
+		}
+		fault = cmp.Or(fault, due)
 	}
 	s.Store.Settle(ctx, settlements)
 	return s.injectAfter(ctx, complete, fault)
@@ -129,15 +136,20 @@ func (s faultyStore) injectAfter(ctx context.Context, op string, fault Fault) er
 	return nil
 }
 
-// rememberGranted saves the granted claims so that they can be expired later, and reports whether there were any.
-func (s faultyStore) rememberGranted(claims []store.Claim) (granted bool) {
+// rememberGranted saves the granted claims so that they can be expired later, and reports whether one of them starts
+// a new attempt. The orderly listener claims a key twice for one attempt if the previous message is recorded slowly.
+// That second claim must not be a fault point, because a faster run would not reach it.
+func (s faultyStore) rememberGranted(claims []store.Claim) (newAttempt bool) {
 	s.process.run.mu.Lock()
 	defer s.process.run.mu.Unlock()
 	for _, c := range claims {
 		if c.Err == nil && c.Result.State == store.Claimed {
+			repeated := slices.ContainsFunc(s.process.claims, func(earlier store.Claim) bool {
+				return earlier.Key == c.Key && earlier.Result.Attempt == c.Result.Attempt
+			})
+			newAttempt = newAttempt || !repeated
 			s.process.claims = append(s.process.claims, c)
-			granted = true
 		}
 	}
-	return granted
+	return newAttempt
 }

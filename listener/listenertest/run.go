@@ -162,10 +162,12 @@ func (r *Run) Effect(ctx context.Context, name string, do func() error) error {
 }
 
 // takeOver simulates a lost lease: a second process finishes the messages of a delivery that is still running in the
-// first.
+// first. The first can claim nothing meanwhile, or its claim of the next message in a queue would block the second.
 func (r *Run) takeOver(ctx context.Context, t *delivery, cancelled bool) {
 	t.addStep("lease lost")
 	mine := r.process
+	unlock := mine.lockClaims()
+	defer unlock()
 	r.restart()
 	r.finish(slices.Clone(t.msgs))
 	r.process = mine
