@@ -57,6 +57,10 @@ start_pgbouncer() {
   echo '"postgres" ""' >"$data/pgbouncer/users.txt"
   {
     cat "$conf/pgbouncer.conf"
+    # The tests expect pgx's default mode to fail. From version 1.24 on, PgBouncer supports it unless told otherwise.
+    if dpkg --compare-versions "$("$pgbouncer" --version | sed -n '1s/.* //p')" ge 1.24; then
+      echo 'max_prepared_statements = 0'
+    fi
     printf '%s\n' "listen_port = $pgbouncer_port" '[databases]' "* = host=127.0.0.1 port=$postgres_port"
   } >"$data/pgbouncer/pgbouncer.ini"
   launch pgbouncer "${not_as_root[@]}" "$pgbouncer" pgbouncer.ini
