@@ -11,11 +11,14 @@ import (
 )
 
 // Plan returns the statements that Migrate would run, and none if the tables are up to date. It changes nothing. The
-// statements have no final semicolon. If the schema or a table must be corrected by hand, the error is a
+// statements have no final semicolon. If the DSN, the schema or a table must be corrected by hand, the error is a
 // [*store.Problem].
 func (s *Store) Plan(ctx context.Context) ([]string, error) {
 	var statements []string
 	err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) (err error) {
+		if err := checkPgBouncer(ctx, s.pool.db, conn); err != nil {
+			return err
+		}
 		statements, err = s.table.plan(ctx, conn)
 		return err
 	})

@@ -4,35 +4,66 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
 // secondConnectionWait limits the wait for a second connection, which a full pool might never provide.
 const secondConnectionWait = 2 * time.Second
 
-// survivesSwitch is a query that tells whether the driver's statements still work when PgBouncer switches server
-// sessions between transactions. They do in two cases. Either the driver parses and runs a statement in the same
-// transaction: then the literal 'now', which is evaluated during parsing, equals now(). Or it uses named prepared
-// statements, which PgBouncer 1.21 and later can prepare again in another session.
-const survivesSwitch = `SELECT $1::int IS NULL AND ('now'::timestamptz = now()
-	OR EXISTS (SELECT FROM pg_prepared_statements WHERE statement = current_query()))`
+// probeRounds is how often the probes for PgBouncer are repeated. Other clients can make a single round miss a problem,
+// about once in a hundred times. They cannot make it report a problem that does not exist.
+const probeRounds = 5
+
+// probeArguments is a number of arguments that other statements are unlikely to have. A driver that is not set up for
+// PgBouncer may bind the probe's arguments to another client's statement, and the server must then refuse to run it.
+const probeArguments = 97
 
 // checkPgBouncer returns a problem if the driver could prepare a statement in one server session and run it in another.
-// With pgx that fails at once. With lib/pq it works until there is load, and then runs other clients' statements.
+// That may work until there is load. Then pgx fails, and lib/pq runs other clients' statements.
 func checkPgBouncer(ctx context.Context, db *sql.DB, conn *sql.Conn) error {
-	safe := true
+	var unsafe bool
 	shared, err := sharesSessions(ctx, db, conn)
 	if shared {
-		// The random comment keeps the query from finding a statement that another client has prepared.
-		err = conn.QueryRowContext(ctx, survivesSwitch+" -- "+rand.Text(), nil).Scan(&safe)
+		unsafe, err = dependsOnSession(ctx, conn)
 	}
 	// These SQLSTATEs mean that the session lacks the prepared statement, has it already, or has one with other
 	// parameters.
-	if !safe || hasState(err, "26000", "42P05") || (shared && hasState(err, "08P01")) {
+	if unsafe || hasState(err, "26000", "42P05") || (shared && hasState(err, "08P01")) {
 		return newProblem("PgBouncer", "connections share server sessions, which breaks the driver's prepared statements",
 			poolerRemedy)
 	}
 	return err
+}
+
+// dependsOnSession reports whether the driver's statements break when PgBouncer switches server sessions between
+// transactions. They are safe in two cases:
+//
+//   - The driver parses and runs a statement in the same transaction. Then the literal 'now', which is evaluated during
+//     parsing, equals now(). It also does if concurrent DDL makes the server parse again, so one round is no proof.
+//   - PgBouncer keeps track of named statements, as version 1.21 and later can. It then replaces the name that pgx has
+//     chosen, which begins with "stmtcache".
+func dependsOnSession(ctx context.Context, conn *sql.Conn) (bool, error) {
+	placeholders := make([]string, probeArguments)
+	for i := range placeholders {
+		placeholders[i] = "$" + strconv.Itoa(i+1)
+	}
+	query := `SELECT coalesce(` + strings.Join(placeholders, ", ") + `, 'now'::timestamptz = now())
+		OR EXISTS (SELECT FROM pg_prepared_statements WHERE statement = current_query() AND name !~ '^stmtcache')`
+	nulls := make([]any, probeArguments)
+	for range probeRounds {
+		var safe bool
+		// The random comment keeps the query from finding a statement that another client has prepared.
+		if err := conn.QueryRowContext(ctx, query+" -- "+rand.Text(), nulls...).Scan(&safe); err != nil {
+			return false, err
+		}
+		if !safe {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // sharesSessions detects a pooler in transaction mode. It reports whether one connection is served by different server
@@ -43,6 +74,7 @@ func sharesSessions(ctx context.Context, db *sql.DB, conn *sql.Conn) (bool, erro
 		defer other.Close()
 		conns = append(conns, other, other, conn, other)
 	}
+	conns = slices.Repeat(conns, probeRounds)
 	pids := make([]int, len(conns))
 	for i, c := range conns {
 		if err := c.QueryRowContext(ctx, `SELECT pg_backend_pid()`).Scan(&pids[i]); err != nil {

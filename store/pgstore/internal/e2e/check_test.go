@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"strings"
@@ -136,5 +137,46 @@ func TestAConnectionThatCannotWorkIsRefused(t *testing.T) {
 			wantProblem(t, s.Migrate(t.Context()), want)
 			wantProblem(t, s.Check(t.Context()), want)
 		}
+	})
+}
+
+// Which session a statement gets depends on PgBouncer's other clients, and the result of Check must not.
+func TestAMissingParameterForPgBouncerIsFoundEveryTime(t *testing.T) {
+	t.Parallel()
+	Each(t, Direct, func(t *testing.T, r Route) {
+		// PgBouncer has a pool for each user. This one has a single session until the other clients start.
+		name := Schema(t)
+		admin := PGX.Open(t)
+		Exec(t, admin, "CREATE USER "+name+" SUPERUSER; CREATE TABLE "+name+".orders (id int NOT NULL)")
+		t.Cleanup(func() {
+			Exec(t, admin, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", name)
+			Exec(t, admin, "DROP USER "+name)
+		})
+		wantReady(t, unmigrated(t, admin, name+".inbox"))
+		s := unmigrated(t, r.OpenAt(t, PGXPooled.Addr(t), "user="+name), name+".inbox")
+		wantRefusals := func() {
+			for range 100 {
+				wantProblem(t, s.Check(t.Context()), "connections share server sessions")
+				wantProblem(t, errorOf(s.Plan(t.Context())), "connections share server sessions")
+			}
+		}
+		wantRefusals()
+
+		others := PQPooled.Open(t, "user="+name)
+		ctx, stop := context.WithCancel(t.Context())
+		var clients backport.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		for range 2 {
+			clients.Go(func() {
+				for ctx.Err() == nil {
+					if _, err := others.ExecContext(t.Context(), "INSERT INTO "+name+".orders VALUES ($1)", 1); err != nil {
+						t.Error(err)
+						return
+					}
+				}
+			})
+		}
+		wantRefusals()
 	})
 }
