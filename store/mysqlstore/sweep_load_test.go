@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -43,14 +44,59 @@ func risingKeys(from, to, step int) (keys []store.Key) {
 	return keys
 }
 
+// sweepWithLoop runs a loop with default options until ctx ends.
+func sweepWithLoop(ctx context.Context, t *testing.T, s store.Sweeper) {
+	loop, err := sweep.New(s, sweep.Options{})
+	if err == nil {
+		err = loop.Run(ctx)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// sweepWithoutPauses makes one pass after another until ctx ends. Like the loop, it repeats a batch that has failed.
+func sweepWithoutPauses(ctx context.Context, t *testing.T, s store.Sweeper) {
+	for after := ""; ctx.Err() == nil; {
+		r, err := s.Sweep(t.Context(), after, settings.SweepBatch)
+		if err != nil {
+			t.Log(err)
+			continue
+		}
+		after = r.Next
+	}
+}
+
+func TestTheLoopRemovesExpiredRows(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := pool(t, address, "")
+		s := migrated(t, db, mysqlstore.Options{})
+		completeAll(t, s, requests(risingKeys(0, 1200, 1)), time.Hour)
+		executes(t, db, "UPDATE %s SET expire_time = 1 WHERE tag = 'paid'", s.Table())
+		ctx, stop := context.WithTimeout(t.Context(), ample)
+		var loop sync.WaitGroup
+		defer loop.Wait()
+		defer stop()
+		loop.Go(func() { sweepWithLoop(ctx, t, s) })
+		for number(t, db, "SELECT COUNT(*) FROM %s WHERE tag = 'paid'", s.Table()) > 0 {
+			if ctx.Err() != nil {
+				t.Fatal("expired rows are left")
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	})
+}
+
 // TestTheSweeperKeepsUpWithWritersAtFullRate writes for three retentions. DEDUP_TEST_RETENTION, such as 1m, sets the
-// retention and leaves all options of the sweeper at their defaults.
+// retention and lets the loop choose the pace. The short form tests only the store's statements, because the loop takes
+// minutes to speed up again if the writers stall for a whole pass. Package sweep tests that with a simulated clock.
 func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 	retention := 2 * time.Second
-	options := sweep.Options{Every: 300 * time.Millisecond}
+	runSweeper := sweepWithoutPauses
 	if d, err := time.ParseDuration(os.Getenv("DEDUP_TEST_RETENTION")); err == nil {
 		retention = d
-		options = sweep.Options{}
+		runSweeper = sweepWithLoop
 	}
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
 	s := migrated(t, db, mysqlstore.Options{})
@@ -58,11 +104,7 @@ func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer stop()
-	loop, err := sweep.New(s, options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all.Go(func() { _ = loop.Run(ctx) }) // It fails only if it is running already.
+	all.Go(func() { runSweeper(ctx, t, s) })
 	var written atomic.Int64
 	for range 8 {
 		all.Go(func() {
@@ -80,7 +122,7 @@ func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 		var rows, expired int64
 		err := db.QueryRow("SELECT COUNT(*), SUM(expire_time < UNIX_TIMESTAMP(NOW(3)) * 1000) FROM "+s.Table()).Scan(&rows, &expired)
 		took := time.Since(began).Round(time.Second / 10)
-		t.Logf("%v: %d written, %d rows, %d of them expired; %+v", took, written.Load(), rows, expired, loop.Stats())
+		t.Logf("%v: %d written, %d rows, %d of them expired", took, written.Load(), rows, expired)
 		if err != nil || took > 3*retention+ample {
 			t.Fatalf("got %v, want less than a quarter of the rows expired", err)
 		}

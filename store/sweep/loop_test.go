@@ -133,6 +133,26 @@ func TestAQuietNightDoesNotSlowDownTheMorning(t *testing.T) {
 	}
 }
 
+// A pass in which nothing is added or removed makes the loop plan for a quiet table.
+func TestTheLoopCatchesUpAfterTheWritersHaveStalled(t *testing.T) {
+	for _, random := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const (
+				rate      = 15_000
+				stallFrom = 25 * time.Second
+				stallTo   = 50 * time.Second
+			)
+			b := newTable(t, 0, time.Minute, random)
+			b.written = func(since time.Duration) float64 {
+				return rate * (min(since, stallFrom) + max(0, since-stallTo)).Seconds()
+			}
+			l, _ := start(t, b, sweep.Options{})
+			time.Sleep(settings.SweepLagAlarm)
+			wantKeptUp(t, b, rate, func(d time.Duration) *sweep.Loop { time.Sleep(d); return l })
+		})
+	}
+}
+
 func TestManyProcessesThatRestartSweepLikeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTable(t, 5000, time.Hour, false)
