@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 const (
@@ -31,6 +33,7 @@ type RedisCluster struct {
 // A node that restarts takes two seconds before it works again.
 func Cluster(t testing.TB, masters, replicas int, args ...string) *RedisCluster {
 	t.Helper()
+	skipIfDisabled(t, tier.Full)
 	nodes := startAll(t, func() []*Server { return newClusterNodes(t, masters, replicas, args) })
 	for _, s := range nodes[masters:] {
 		s.wantLog(syncedLog)

@@ -10,6 +10,7 @@
 // web page. Everything listens on the loopback address
 // only and ends with the test. If the server's program is not installed, or
 // DEDUP_TEST_SERVERS is "none", the test is skipped, or fails with DEDUP_TEST_STRICT=1.
+// Under go test -short only [Redis] starts a server, and only if DEDUP_TEST_REDIS is set.
 //
 // It cannot simulate a power cut: a killed server keeps what it has already handed to
 // the operating system.

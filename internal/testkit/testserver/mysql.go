@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // IsMySQL reports whether the SQL server under test is MySQL, which is the case if DEDUP_TEST_MYSQL has its address.
@@ -41,7 +43,7 @@ func SQL(t testing.TB, args ...string) *SQLServer {
 	if !IsMySQL() {
 		return MariaDB(t, args...)
 	}
-	skipIfDisabled(t)
+	skipIfDisabled(t, tier.Full)
 	home := os.Getenv("DEDUP_TEST_MYSQL_HOME")
 	if home == "" {
 		noServer(t, "set DEDUP_TEST_MYSQL_HOME to the folder of MySQL, or run scripts/matrix.sh, which fetches it")

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // process is a running server process together with the output that it has written so far.
@@ -44,9 +46,9 @@ func (p *process) read(out io.Reader) {
 	}
 }
 
-// await waits until the server has logged text. It reports false if the server exits first or 30 seconds pass.
+// await waits until the server has logged text. It reports false if the server exits first or wait.Limit passes.
 func (p *process) await(text string) bool {
-	limit := time.After(30 * time.Second)
+	limit := time.After(wait.Limit)
 	for ended := p.ended; ; {
 		p.mu.Lock()
 		logged := strings.Contains(p.log.String(), text)

@@ -4,10 +4,14 @@ import (
 	"bufio"
 	"io"
 	"net"
+	"os"
 	"os/exec"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 const readyLog = "Ready to accept connections"
@@ -18,9 +22,14 @@ const readyLog = "Ready to accept connections"
 // "--tls-cert-file" among them the port speaks TLS only.
 //
 // Without redis-server in PATH it skips the test and says so; with
-// DEDUP_TEST_STRICT=1 it fails it instead.
+// DEDUP_TEST_STRICT=1 it fails it instead. Under go test -short it also skips the test unless DEDUP_TEST_REDIS is set.
 func Redis(t testing.TB, args ...string) *Server {
 	t.Helper()
+	lowest := tier.Full
+	if os.Getenv("DEDUP_TEST_REDIS") != "" {
+		lowest = tier.Quick
+	}
+	skipIfDisabled(t, lowest)
 	base := append(baseOptions(t.TempDir()), args...)
 	return startAll(t, func() []*Server { return []*Server{newRedis(t, freePort(t), readyLog, base)} })[0]
 }
@@ -29,7 +38,7 @@ func Redis(t testing.TB, args ...string) *Server {
 // argument must be its configuration file.
 func newRedis(t testing.TB, port int, readyLog string, args []string) *Server {
 	t.Helper()
-	program := findProgram(t, "redis-server", "redis-server")
+	program := lookPath(t, "redis-server", "redis-server")
 	return &Server{t: t, port: port, readyLog: readyLog, command: func(port string) *exec.Cmd {
 		listen := []string{"--port", port}
 		if slices.Contains(args, "--tls-cert-file") {
@@ -47,13 +56,13 @@ func baseOptions(dir string) []string {
 // configure sends one inline command, and fails the test unless the server answers OK.
 func (s *Server) configure(command string) {
 	s.t.Helper()
-	conn, err := net.DialTimeout("tcp", s.Addr(), 10*time.Second)
+	conn, err := net.DialTimeout("tcp", s.Addr(), wait.Limit)
 	if err != nil {
 		s.t.Errorf("testserver: %s: %v", command, err)
 		return
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(10 * time.Second)) // On a broken connection the read below fails, too.
+	_ = conn.SetDeadline(time.Now().Add(wait.Limit)) // On a broken connection the read below fails, too.
 	_, _ = io.WriteString(conn, command+"\r\n")
 	if answer, err := bufio.NewReader(conn).ReadString('\n'); answer != "+OK\r\n" {
 		s.t.Errorf("testserver: %s: %q, %v", command, answer, err)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // MasterName is what the sentinels of a [SentinelSet] call its master.
@@ -23,6 +25,7 @@ type SentinelSet struct {
 // healthy master can be silent for seconds. args are options of the sentinels.
 func Sentinel(t testing.TB, args ...string) *SentinelSet {
 	t.Helper()
+	skipIfDisabled(t, tier.Full)
 	all := startAll(t, func() []*Server { return newSentinelServers(t, args) })
 	set := &SentinelSet{Master: all[0], Replica: all[1], Sentinels: all[2:]}
 	set.Replica.wantLog(syncedLog)

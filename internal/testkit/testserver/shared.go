@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // KafkaParallel is the value of the flag test.parallel for packages whose tests mostly wait for the shared Kafka.
@@ -18,7 +20,7 @@ func Shared(t testing.TB, env string) string {
 	t.Helper()
 	address := os.Getenv(env)
 	if address == "" {
-		noServer(t, "set "+env+" to host:port, or run scripts/test.sh, which starts the servers")
+		noServer(t, "set "+env+" to host:port, or run scripts/test.sh full, which starts the servers")
 	}
 	return address
 }
@@ -27,24 +29,30 @@ func Shared(t testing.TB, env string) string {
 // It also looks in /usr/sbin, which is often not in PATH.
 func findProgram(t testing.TB, name, pkg string) string {
 	t.Helper()
-	skipIfDisabled(t)
+	skipIfDisabled(t, tier.Full)
+	return lookPath(t, name, pkg)
+}
+
+// lookPath is findProgram for a caller that has checked the tier.
+func lookPath(t testing.TB, name, pkg string) string {
+	t.Helper()
 	for _, file := range []string{name, "/usr/sbin/" + name} {
 		if path, err := exec.LookPath(file); err == nil {
 			return path
 		}
 	}
-	noServer(t, name+" is not in PATH; install the package "+pkg+" or run scripts/test.sh")
+	noServer(t, name+" is not in PATH; install the package "+pkg+" or run scripts/test.sh full")
 	return ""
 }
 
-// skipIfDisabled skips the test under go test -short or DEDUP_TEST_SERVERS=none.
-func skipIfDisabled(t testing.TB) {
+// skipIfDisabled skips the test in the tiers below lowest, and under DEDUP_TEST_SERVERS=none.
+func skipIfDisabled(t testing.TB, lowest tier.Tier) {
 	t.Helper()
 	if os.Getenv("DEDUP_TEST_SERVERS") == "none" {
-		noServer(t, "DEDUP_TEST_SERVERS is none; unset it or run scripts/test.sh")
+		noServer(t, "DEDUP_TEST_SERVERS is none; unset it")
 	}
-	if testing.Short() {
-		t.Skip("SKIPPED, NO SERVER: go test -short starts no servers")
+	if tier.Current() < lowest {
+		t.Skipf("SKIPPED, NO SERVER: go test -short does not start this server; run scripts/test.sh %v", lowest)
 	}
 }
 
