@@ -10,8 +10,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -62,7 +62,7 @@ func BenchmarkBatchOf32(b *testing.B) {
 }
 
 func TestABatchAllocatesAFewTimesForEachMessage(t *testing.T) {
-	if pushtest.RaceDetector {
+	if tier.Race {
 		t.Skip("the race detector allocates by itself")
 	}
 	cb := benchListener(t)
@@ -82,7 +82,7 @@ func TestABatchAllocatesAFewTimesForEachMessage(t *testing.T) {
 }
 
 func TestASingleMessageAllocatesAFewTimes(t *testing.T) {
-	if pushtest.RaceDetector {
+	if tier.Race {
 		t.Skip("the race detector allocates by itself")
 	}
 	const (

@@ -19,6 +19,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -40,7 +42,7 @@ func onBothListeners(t *testing.T, name string, test func(*clientFixture)) {
 	for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
 		t.Run(name+"/"+kind, func(t *testing.T) {
 			t.Parallel()
-			skipIfShort(t)
+			tier.Require(t, tier.Full)
 			skipRacyClient(t, "Shutdown")
 			f := &clientFixture{T: t, broker: rmqtest.Start(t, rmqtest.Options{Queues: 1}), topic: "orders"}
 			records, err := memstore.New(memstore.Options{})
@@ -69,7 +71,7 @@ func (f *clientFixture) must(err error) {
 
 func (f *clientFixture) awaitLog(text string) {
 	f.Helper()
-	eventually(f, "the log says "+text, func() bool {
+	wait.Until(f, "the log says "+text, func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return strings.Contains(f.log.String(), text)
@@ -78,7 +80,7 @@ func (f *clientFixture) awaitLog(text string) {
 
 func (f *clientFixture) awaitDeadLetter() *primitive.MessageExt {
 	f.Helper()
-	eventually(f, "a dead letter", func() bool { return len(f.broker.DLQ("billing")) > 0 })
+	wait.Until(f, "a dead letter", func() bool { return len(f.broker.DLQ("billing")) > 0 })
 	return f.broker.DLQ("billing")[0]
 }
 
@@ -116,7 +118,7 @@ func (f *clientFixture) awaitSuccess(failures int64, more ...consumer.Option) {
 		}
 		return nil
 	}, more...)
-	eventually(f, "the order succeeds", func() bool { return runs.Load() > failures })
+	wait.Until(f, "the order succeeds", func() bool { return runs.Load() > failures })
 }
 
 func TestAnInterceptorLosesNoMessage(t *testing.T) {
@@ -205,7 +207,7 @@ func TestRetriesAndDeadLettersOfOtherTopics(t *testing.T) {
 			ran.Store(m)
 			return nil
 		})
-		eventually(f, "the order runs", func() bool { return ran.Load() != nil })
+		wait.Until(f, "the order runs", func() bool { return ran.Load() != nil })
 		if got := ran.Load().ReconsumeTimes; got != 0 {
 			f.Errorf("the order has used %d retries, want 0", got)
 		}
@@ -227,7 +229,7 @@ func TestRetriesAndDeadLettersOfOtherTopics(t *testing.T) {
 			done <- run.Key.Tag
 			return nil
 		})
-		eventually(f, "both succeed", func() bool { return len(done) == 2 })
+		wait.Until(f, "both succeed", func() bool { return len(done) == 2 })
 		if got := []string{<-done, <-done}; !slices.Contains(got, "orders") || !slices.Contains(got, "refunds") {
 			f.Errorf("got retries with the tags %q in their keys, want the original topics", got)
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -85,7 +87,7 @@ func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 
 func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	for name, ownStart := range map[string]bool{"Run": false, "the consumer's own Start": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -112,7 +114,7 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 					started <- l.Run(context.Background(), c)
 				}
 			}()
-			eventually(t, "the duplicate is skipped", func() bool { return l.Stats().Duplicates == 1 })
+			wait.Until(t, "the duplicate is skipped", func() bool { return l.Stats().Duplicates == 1 })
 			if err := errors.Join(l.Shutdown(t.Context(), c), <-started); err != nil {
 				t.Error(err)
 			}
@@ -122,7 +124,7 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 
 func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	skipRacyClient(t, "Shutdown")
 	broker := rmqtest.Start(t)
 	group := store.NewOwner().String()

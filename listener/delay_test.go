@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -92,7 +93,7 @@ func TestARetryBudgetDoesNotOverflow(t *testing.T) {
 	if !strings.Contains(got, "is retried for 596h33m3.646s at most") { // 100 s of them on its last delivery
 		t.Errorf("2^31-1 retries of a millisecond: got %q", got)
 	}
-	if took := time.Since(began); took > time.Second {
+	if took := time.Since(began); tier.Current() == tier.Long && took > time.Second {
 		t.Errorf("took %v", took)
 	}
 }

@@ -27,8 +27,6 @@ var (
 	consume         = pushtest.Consume
 	want            = pushtest.Want
 	succeed         = pushtest.Succeed
-	eventually      = pushtest.Eventually
-	skipIfShort     = pushtest.SkipIfShort
 	skipRacyClient  = pushtest.SkipRacyClient
 	wantError       = pushtest.WantError
 	newPushConsumer = pushtest.NewPushConsumer

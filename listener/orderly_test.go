@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -515,7 +516,7 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 	}
 	select {
 	case <-last:
-	case <-time.After(time.Minute):
+	case <-time.After(wait.Limit):
 	}
 	if err := l.Shutdown(t.Context(), c); err != nil {
 		t.Error(err)
@@ -589,7 +590,7 @@ func (q *orderedQueue) consumeWithClient(l listener.Listener, ids string, cb lis
 			q.Fatal(err)
 		}
 	}
-	ctx, stop := context.WithTimeout(q.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(q.Context(), wait.Limit)
 	defer stop()
 	c := newPushConsumer(q.T, l.ConsumerOptions([]string{b.NameServer()}, consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
 	err := c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

@@ -1,15 +1,13 @@
 package brokertest
 
 import (
-	"cmp"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -17,10 +15,9 @@ func auditScenarios() []scenario {
 	return []scenario{{name: "an audit finds exactly what an offset reset has skipped", short: true, run: auditAfterReset}}
 }
 
-// auditAfterReset skips a thousandth of the messages, and at least 5. DEDUP_TEST_AUDIT sets the number of messages.
+// auditAfterReset skips a thousandth of the messages, and at least 5.
 func auditAfterReset(f *Fixture) {
-	total, err := strconv.Atoi(cmp.Or(os.Getenv("DEDUP_TEST_AUDIT"), "50"))
-	f.Must(err)
+	total := tier.Pick(50, 50, 100_000)
 	f.Create(Orders, 1)
 	c := f.Consume()
 	before := len(f.SendOrders("before", total/2))

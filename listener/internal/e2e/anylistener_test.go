@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -13,6 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -25,7 +26,7 @@ func runAnyListener(t *testing.T, loop func(context.Context, *anylistener.Listen
 	l, err := anylistener.New("billing", records, anylistener.Options{
 		Key:     key.Keys(),
 		Retries: []time.Duration{0},
-		Guard:   dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Guard:   longTimeouts(),
 		DeadLetter: func(context.Context, anylistener.Message, error) error {
 			deadLetters++
 			return nil
@@ -84,6 +85,7 @@ func TestADeadLetterOfATransactionDoesNotRunAgain(t *testing.T) {
 func TestAnOperatorMovesTheMessageOfATransaction(t *testing.T) {
 	t.Parallel()
 	t.Run("it hangs in MariaDB with two connections", func(t *testing.T) {
+		tier.Require(t, tier.Full)
 		t.Parallel()
 		s, records := openShop(t)
 		s.db.SetMaxOpenConns(2)
@@ -113,7 +115,7 @@ func moveTransaction(t *testing.T, s *shop, records store.Store, block func(cont
 		_, err := tx.ExecContext(ctx, "INSERT INTO "+s.orders+" VALUES ('A')")
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Limit)
 	defer cancel()
 	var status admin.Status
 	err = l.Run(ctx, func(ctx context.Context) (err error) {
@@ -126,7 +128,7 @@ func moveTransaction(t *testing.T, s *shop, records store.Store, block func(cont
 		}()
 		for sleep.For(ctx, 100*time.Millisecond) {
 			if b, _ := a.Blocked(ctx, "", 0); len(b.Queues) > 0 {
-				status, err = a.Unblock(ctx, admin.Change{Who: "me", Reason: "it blocks", Wait: time.Minute}, b.Queues[0])
+				status, err = a.Unblock(ctx, admin.Change{Who: "me", Reason: "it blocks", Wait: wait.Limit}, b.Queues[0])
 				break
 			}
 		}

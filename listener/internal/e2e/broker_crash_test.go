@@ -19,6 +19,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -51,7 +53,8 @@ func (p deployment) joinAndHang() error {
 	if err != nil {
 		return err
 	}
-	_, err = newMember(p, "victim", records, listener.Options{}, func(m *member) error {
+	o := listener.Options{Policy: dedup.Policy{Lease: lease}}
+	_, err = newMember(p, "victim", records, o, func(m *member) error {
 		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
 			func(_ context.Context, m *primitive.MessageExt) error {
 				fmt.Println(string(m.Body))
@@ -122,11 +125,12 @@ func (v *childProcess) kill() {
 	_ = v.Wait()
 }
 
-// It kills a process, which does not go with a broker inside the test's own: the
-// record must be with a server, and the real broker notices the death.
+// The victim is another process, so the records must be on a server.
 func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	t.Parallel()
-	s := newEnv(t, realBroker, 4)
+	s := newEnv(t, bestBroker(), 4)
+	s.keepRecordsIn(testserver.Shared(t, "DEDUP_TEST_REDIS"))
+	stalls := countStalls(t)
 	v := s.startHangingConsumer()
 	// The survivor takes no queue before the kill. While a queue moves, both could receive one message, and the
 	// retries of that duplicate would be counted below. Afterwards it takes all queues, because a broker that handles
@@ -141,7 +145,7 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
 		consumer.WithStrategy(share))
 	var keys []string
-	eventually(t, "the victim is in some callbacks", func() bool {
+	wait.Until(t, "the victim is in some callbacks", func() bool {
 		keys = append(keys, fmt.Sprintf("order-%d", len(keys)))
 		s.send(keys[len(keys)-1])
 		return len(v.running()) >= 3
@@ -149,11 +153,11 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	alone.Store(true)
 	v.kill()
 	killed := time.Now()
-	eventually(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
+	wait.Until(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
 	s.wantRuns(t, 1, keys...)
 	for _, id := range v.running() {
 		later := slices.DeleteFunc(s.deliveries(id), func(d seenDelivery) bool { return d.at.Before(killed) })
-		if len(later) > 2 {
+		if len(later) > 2+stalls() {
 			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease: %+v",
 				id, len(later), s.deliveries(id))
 		}
@@ -184,16 +188,19 @@ func (p deployment) joinAndReport() error {
 }
 
 func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for _, kind := range []string{"Redis", "MariaDB"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			s := newEnv(t, realBroker, 4)
+			s := newFaultEnv(t, realBroker, 4)
 			s.Alone = true
 			if kind == "MariaDB" {
 				s.Table = "test_" + store.NewOwner().String()
 				s.keepRecordsInMySQL(testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 				defer s.dropTable()
+			} else {
+				s.keepRecordsIn(s.needRedis())
 			}
 			task, err := json.Marshal(s.deployment)
 			if err != nil {

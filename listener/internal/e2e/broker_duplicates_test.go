@@ -11,6 +11,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/javatest"
 )
@@ -24,7 +26,7 @@ func ids(name string, n int) (all []string) {
 }
 
 func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on brokerKind) {
+	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 4)
 		s.join(listener.Options{}, succeed)
 		s.join(listener.Options{}, succeed)
@@ -32,7 +34,7 @@ func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
 		for range 3 {
 			s.send(keys...)
 		}
-		eventually(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) >= 60 })
+		wait.Until(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) >= 60 })
 		s.wantRuns(t, 1, keys...)
 		if ran := s.count(outcome(dedup.Ran)); ran != 20 {
 			t.Errorf("events: got %d messages that ran, want 20", ran)
@@ -41,7 +43,7 @@ func TestBrokerAKeySentAgainRunsOnce(t *testing.T) {
 }
 
 func TestBrokerAnInFlightDuplicateWaitsInTheRetryTopicAndIsSkipped(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		done := make(chan struct{})
@@ -55,11 +57,11 @@ func TestBrokerAnInFlightDuplicateWaitsInTheRetryTopicAndIsSkipped(t *testing.T)
 				}
 			})
 		s.send("order")
-		eventually(t, "the first copy runs", func() bool { return s.runs("order") == 1 })
+		wait.Until(t, "the first copy runs", func() bool { return s.runs("order") == 1 })
 		s.send("order")
-		eventually(t, "the second copy is deferred", func() bool { return s.count(because(dedup.ErrBusy)) == 1 })
+		wait.Until(t, "the second copy is deferred", func() bool { return s.count(because(dedup.ErrBusy)) == 1 })
 		close(done)
-		eventually(t, "the second copy is skipped", func() bool { return s.count(outcome(dedup.Skipped)) == 1 })
+		wait.Until(t, "the second copy is skipped", func() bool { return s.count(outcome(dedup.Skipped)) == 1 })
 
 		s.wantRuns(t, 1, "order")
 		seen := s.deliveries("order")
@@ -83,11 +85,11 @@ func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testi
 		s.createGroup(audit)
 		s.join(listener.Options{}, succeed)
 		s.send("order")
-		eventually(t, "it is done", func() bool { return s.count(outcome(dedup.Ran)) == 1 })
+		wait.Until(t, "it is done", func() bool { return s.count(outcome(dedup.Ran)) == 1 })
 		s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, succeed) },
 			consumer.WithGroupName(audit))
 		refused := func(e dedup.Event) bool { return e.Redelivered && errors.Is(e.Err, listener.ErrGroup) }
-		eventually(t, "it is sent back", func() bool { return s.count(refused) > 0 })
+		wait.Until(t, "it is sent back", func() bool { return s.count(refused) > 0 })
 		s.wantRuns(t, 1, "order")
 	})
 }
@@ -103,7 +105,7 @@ func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
 					s.send("order-7", "order-7")
 				}
 				for _, s := range []*testEnv{a, b} {
-					eventually(t, "both copies are acknowledged", func() bool { return s.count(acknowledged) >= 2 })
+					wait.Until(t, "both copies are acknowledged", func() bool { return s.count(acknowledged) >= 2 })
 					s.wantRuns(t, 1, "order-7")
 				}
 			})
@@ -124,7 +126,7 @@ func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
 		refused := func(e dedup.Event) bool {
 			return errors.Is(e.Err, listener.ErrGroup) && strings.Contains(e.Err.Error(), `Options.Namespace`)
 		}
-		eventually(t, "it is sent back", func() bool { return s.count(refused) > 0 })
+		wait.Until(t, "it is sent back", func() bool { return s.count(refused) > 0 })
 		if runs := s.runs("order"); runs > 0 {
 			t.Errorf("it ran %d times", runs)
 		}
@@ -156,19 +158,20 @@ func TestBrokerSiblingsWithOneUniqKeyAllRun(t *testing.T) {
 			batch = append(batch, m)
 		}
 		s.deliver(batch...)
-		eventually(t, "all run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
+		wait.Until(t, "all run", func() bool { return s.count(outcome(dedup.Ran)) >= len(keys) })
 		s.wantRuns(t, 2, keys...) // the first failed
 	})
 }
 
 func TestBrokerEqualMessagesOfAJavaBatchAllRun(t *testing.T) {
+	tier.Require(t, tier.Full)
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		if output, err := javatest.Command(t, s.NameServer, s.Topic, s.Group, "5", "tick").Output(); err != nil {
 			t.Fatalf("%v\n%s", err, output)
 		}
 		s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(3))
-		eventually(t, "all are acknowledged", func() bool { return s.count(acknowledged) >= 5 })
+		wait.Until(t, "all are acknowledged", func() bool { return s.count(acknowledged) >= 5 })
 		if runs := s.runs("tick"); runs != 3+5 {
 			t.Errorf("got %d runs, %d failed and %d skipped; want 8, 3 and 0",
 				runs, s.count(outcome(dedup.Failed)), s.count(outcome(dedup.Skipped)))
@@ -192,7 +195,7 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRefused(t *testing.T) {
 			s.deliver(batch...)
 			s.rmq.RefuseSendBack(-1)
 			s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(5))
-			eventually(t, "all are acknowledged", func() bool { return s.count(acknowledged) >= 5 })
+			wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) >= 5 })
 			if runs := s.runs("tick"); runs != 10 {
 				t.Errorf("got %d runs of 5 messages after 5 failures, want 10", runs)
 			}
@@ -228,7 +231,7 @@ func TestBrokerABatchWithoutUniqKeyIsRecognisedOnRetries(t *testing.T) {
 				}
 				return nil
 			})
-		eventually(t, "all are done", func() bool { return s.count(outcome(dedup.Ran)) == 4 })
+		wait.Until(t, "all are done", func() bool { return s.count(outcome(dedup.Ran)) == 4 })
 		s.wantRuns(t, 1, keys[0], keys[1], keys[3])
 		s.wantRuns(t, 3, keys[2])
 		if attempts := s.count(func(e dedup.Event) bool { return e.Attempt == 3 }); attempts != 1 {

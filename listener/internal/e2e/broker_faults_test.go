@@ -11,6 +11,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -54,7 +56,7 @@ var brokerFaults = []struct {
 }
 
 func TestBrokerFaultsUnderLoadLoseNothingAndRunNothingTwice(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for _, fault := range brokerFaults {
 		t.Run(fault.name, func(t *testing.T) {
@@ -67,7 +69,7 @@ func TestBrokerFaultsUnderLoadLoseNothingAndRunNothingTwice(t *testing.T) {
 			s.work(a, b)
 			fault.strike(s, s.instance(a.name))
 			f.more(200)
-			eventually(t, "the fault has left a trace", func() bool { return fault.trace(s) > 0 })
+			wait.Until(t, "the fault has left a trace", func() bool { return fault.trace(s) > 0 })
 			keys := f.stop()
 			s.catchUp(keys, 4)
 			s.wantRuns(t, 1, slices.DeleteFunc(slices.Clone(keys), tenth)...)
@@ -127,7 +129,7 @@ func (s *testEnv) takenOver() (n int) {
 }
 
 func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		failure error
@@ -144,14 +146,14 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 				runs.Add(1)
 				return c.failure
 			})
-			eventually(t, "the queue is blocked", func() bool {
+			wait.Until(t, "the queue is blocked", func() bool {
 				return slices.ContainsFunc(m.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 })
 			})
 			if got := runs.Load(); got != 1 {
 				t.Errorf("got %d runs while the broker refused, want 1", got)
 			}
 			s.rmq.ClearFaults()
-			eventually(t, "it is a dead letter", func() bool { return s.dead() == 1 })
+			wait.Until(t, "it is a dead letter", func() bool { return s.dead() == 1 })
 			if got := runs.Load(); got != c.runs {
 				t.Errorf("got %d runs, want %d", got, c.runs)
 			}

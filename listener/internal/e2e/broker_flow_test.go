@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // flow sends one new key after another while the test goes on.
@@ -52,7 +54,7 @@ func (f *flow) sent() int {
 func (f *flow) more(n int) {
 	f.scene.t.Helper()
 	n += f.sent()
-	eventually(f.scene.t, "messages flow", func() bool { return f.sent() >= n })
+	wait.Until(f.scene.t, "messages flow", func() bool { return f.sent() >= n })
 }
 
 // stop ends the flow and returns all its keys.
@@ -67,7 +69,7 @@ func (s *testEnv) work(members ...*member) {
 	s.t.Helper()
 	for _, m := range members {
 		before, _ := s.runsOf(m)
-		eventually(s.t, m.name+" works", func() bool {
+		wait.Until(s.t, m.name+" works", func() bool {
 			now, _ := s.runsOf(m)
 			return now >= before+20
 		})
@@ -87,7 +89,7 @@ func (s *testEnv) catchUp(keys []string, queues int) {
 
 func (s *testEnv) allRun(keys []string) {
 	s.t.Helper()
-	eventually(s.t, "no key is left", func() bool {
+	wait.Until(s.t, "no key is left", func() bool {
 		lost, _ := s.tally(keys)
 		return lost == 0
 	})

@@ -10,13 +10,14 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 // This is what replaces broadcasting. The instances share one store, and each fails once at another key.
 func TestBrokerEachInstanceWithItsOwnGroupRunsEveryKeyOnce(t *testing.T) {
-	if pushtest.RaceDetector {
+	if tier.Race {
 		t.Skip("under the race detector a member's client is never shut down, so it would keep its queues")
 	}
 	onBrokers(t, func(t *testing.T, on brokerKind) {
@@ -49,7 +50,7 @@ func TestBrokerEachInstanceWithItsOwnGroupRunsEveryKeyOnce(t *testing.T) {
 		}
 		// Counting messages, not deliveries, allows for those that come again after the restart.
 		await := func(keys, resent int) {
-			eventually(t, "each group has run the keys and skipped the resent messages", func() bool {
+			wait.Until(t, "each group has run the keys and skipped the resent messages", func() bool {
 				skipped := map[string]bool{}
 				for _, e := range s.find(outcome(dedup.Skipped)) {
 					skipped[e.Key.String()] = true

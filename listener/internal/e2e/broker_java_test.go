@@ -16,6 +16,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -25,6 +27,7 @@ const namespace = "NS1"
 // A consumer with a namespace meets the records of the Java original, which
 // leaves the namespace out, and has the original's default key.
 func TestBrokerRecordsAreSharedWithTheJavaOriginal(t *testing.T) {
+	tier.Require(t, tier.Full)
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		s.createTopic(namespace+"%"+s.Topic, 1)
@@ -65,10 +68,10 @@ func TestBrokerRecordsAreSharedWithTheJavaOriginal(t *testing.T) {
 		}
 		send(order(s.Topic, "A1001"))
 		sent := send(primitive.NewMessage(s.Topic, []byte("no key")))
-		eventually(t, "both are done", func() bool { return s.count(acknowledged) >= 2 })
+		wait.Until(t, "both are done", func() bool { return s.count(acknowledged) >= 2 })
 		set(name("A2000"), "CONSUMING", "PX", s.scaled(6*time.Second).Milliseconds()) // and then the original crashes
 		send(order(s.Topic, "A2000"))
-		eventually(t, "the third is done", func() bool { return s.count(acknowledged) >= 3 })
+		wait.Until(t, "the third is done", func() bool { return s.count(acknowledged) >= 3 })
 		s.wantRuns(t, 1, "A2000")
 		if busy := s.count(because(dedup.ErrBusy)); busy == 0 {
 			t.Error("what the original had claimed was not deferred")

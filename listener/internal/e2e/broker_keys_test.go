@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -28,8 +29,8 @@ func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
 		}
 		s.join(listener.Options{Key: own, MaxReconsumeTimes: 1}, succeed)
 		s.send("error", "panic", "no key", "never")
-		eventually(t, "three are done", func() bool { return s.count(acknowledged) >= 3 })
-		eventually(t, "the fourth is a dead letter", func() bool { return s.dead() > 0 })
+		wait.Until(t, "three are done", func() bool { return s.count(acknowledged) >= 3 })
+		wait.Until(t, "the fourth is a dead letter", func() bool { return s.dead() > 0 })
 		s.wantRuns(t, 1, "error", "panic", "no key")
 		if runs := s.runs("never"); runs > 0 {
 			t.Errorf("a message without a usable key ran %d times", runs)
@@ -61,8 +62,8 @@ func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
 		}
 		s.join(listener.Options{}, succeed)
 		s.send("foreign", "corrupt", "sound")
-		eventually(t, "the damage is met twice", func() bool { return s.count(because(dedup.ErrCorrupt)) >= 4 })
-		eventually(t, "the sound one is done", func() bool { return s.count(acknowledged) > 0 }) // pulled after the others
+		wait.Until(t, "the damage is met twice", func() bool { return s.count(because(dedup.ErrCorrupt)) >= 4 })
+		wait.Until(t, "the sound one is done", func() bool { return s.count(acknowledged) > 0 }) // pulled after the others
 		s.wantRuns(t, 1, "sound")
 		if ran := s.count(outcome(dedup.Ran)); ran != 1 {
 			t.Errorf("got %d messages that ran, want the sound one alone", ran)
@@ -72,7 +73,7 @@ func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
 				t.Errorf("%s was not there any more", command[1])
 			}
 		}
-		eventually(t, "the fixed ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
+		wait.Until(t, "the fixed ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
 		s.wantRuns(t, 1, "foreign", "corrupt", "sound")
 	})
 }

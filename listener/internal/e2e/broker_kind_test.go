@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -19,42 +20,36 @@ const (
 	inProcess  brokerKind = "rmqtest" // always there, with delay levels of milliseconds
 )
 
-// full selects the long form of the tests: both brokers, whole matrices and more orders.
-var full = os.Getenv("DEDUP_TEST_FULL") == "1"
-
-// sized returns usual, or long if DEDUP_TEST_FULL is 1.
-func sized(usual, long int) int {
-	if full {
-		return long
-	}
-	return usual
+// hasServer reports whether the variable names a server, or must do so.
+func hasServer(variable string) bool {
+	return os.Getenv(variable) != "" || os.Getenv("DEDUP_TEST_STRICT") == "1"
 }
 
-func skipUnlessFull(t *testing.T, why string) {
-	t.Helper()
-	if !full {
-		t.Skipf("SKIPPED: %s; set DEDUP_TEST_FULL=1 to run it", why)
+// bestBroker returns the real broker if there is one, and otherwise rmqtest.
+func bestBroker() brokerKind {
+	if hasServer("DEDUP_TEST_NAMESRV") {
+		return realBroker
 	}
+	return inProcess
 }
 
-// onBrokers runs a test on the real broker if there is one, and otherwise on rmqtest.
+// onBestBroker runs a test of the library's main job. Only these tests use the real broker in the quick tier.
+func onBestBroker(t *testing.T, test func(*testing.T, brokerKind)) { runOn(t, bestBroker(), test) }
+
+// onBrokers is like onBestBroker, but uses rmqtest in the quick tier.
 func onBrokers(t *testing.T, test func(*testing.T, brokerKind)) {
-	if os.Getenv("DEDUP_TEST_NAMESRV") == "" && os.Getenv("DEDUP_TEST_STRICT") != "1" {
-		runOn(t, inProcess, test)
-		return
-	}
-	runOn(t, realBroker, test)
+	runOn(t, tier.Pick(inProcess, bestBroker(), bestBroker()), test)
 }
 
 // onRmqtest runs a test on rmqtest. That is enough where the test relies only on broker behaviour that rmqtest's
 // contract tests or the suite in internal/testkit/brokertest check on real brokers.
 func onRmqtest(t *testing.T, test func(*testing.T, brokerKind)) { runOn(t, inProcess, test) }
 
-// runOn runs a test on its usual broker, or on both if DEDUP_TEST_FULL is 1.
+// runOn runs a test on its usual broker, or on both in the long tier.
 func runOn(t *testing.T, usual brokerKind, test func(*testing.T, brokerKind)) {
 	t.Parallel()
 	for _, on := range []brokerKind{realBroker, inProcess} {
-		if on == usual || full {
+		if on == usual || tier.Current() == tier.Long {
 			t.Run(string(on), func(t *testing.T) {
 				t.Parallel()
 				test(t, on)
@@ -80,19 +75,21 @@ func (on brokerKind) longLease() time.Duration {
 	return 5 * time.Second
 }
 
-// findServers finds the servers of the environment's stage. In process the records are in
-// memory.
+// findServers finds the broker and the store. With rmqtest or without a Redis, the records are in memory.
 func (s *testEnv) findServers() {
 	s.t.Helper()
 	if s.brokerKind == realBroker {
 		s.NameServer = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV")
 		s.Levels = pushtest.BrokerLevels()
+	} else {
+		s.rmq = rmqtest.Start(s.t)
+		s.NameServer = s.rmq.NameServer()
+		s.Levels = s.rmq.DelayLevels()
+	}
+	if s.brokerKind == realBroker && hasServer("DEDUP_TEST_REDIS") {
 		s.keepRecordsIn(testserver.Shared(s.t, "DEDUP_TEST_REDIS"))
 		return
 	}
-	s.rmq = rmqtest.Start(s.t)
-	s.NameServer = s.rmq.NameServer()
-	s.Levels = s.rmq.DelayLevels()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		s.t.Fatal(err)
@@ -100,11 +97,11 @@ func (s *testEnv) findServers() {
 	s.records = records
 }
 
-// needRedis returns the address of the Redis with the environment's records, a private
-// one in process.
+// needRedis returns the address of the Redis with the environment's records. If they are in memory, it starts
+// a private Redis.
 func (s *testEnv) needRedis() string {
 	s.t.Helper()
-	if s.brokerKind == inProcess {
+	if s.Redis == "" {
 		s.Redis = testserver.Redis(s.t).Addr()
 	}
 	return s.Redis

@@ -7,22 +7,28 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // Messages come in all the time while the store is away for several times as long
-// as one of them may be held. It is not parallel: it measures time, at the pace of
+// as one of them may be held. No other test runs beside it: it measures time, at the pace of
 // the real broker.
 func TestALongOutageLosesNothingAndCostsFewRetries(t *testing.T) {
-	d := soakTime(t, "DEDUP_TEST_OUTAGE")
+	tier.Require(t, tier.Full)
+	d := soakTime(20*time.Second, 5*time.Minute)
 	for kind := range breakables {
-		t.Run(kind, func(t *testing.T) { surviveOutage(t, d, kind) })
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			surviveOutage(t, d, kind)
+		})
 	}
 }
 
 // surviveOutage is an outage of d of a store of one of breakables.
 func surviveOutage(t *testing.T, d time.Duration, kind string) {
-	s := newEnv(t, realBroker, 4)
+	s := newFaultEnv(t, realBroker, 4)
 	server := breakables[kind].start(t)
 	breakables[kind].keep(s, server.Addr())
 	o := listener.Options{
@@ -36,14 +42,14 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 
 	server.Kill()
 	down := time.Now()
-	eventually(t, "messages are held", func() bool { return min(a.held(), b.held(), leaver.held()) > 0 })
+	wait.Until(t, "messages are held", func() bool { return min(a.held(), b.held(), leaver.held()) > 0 })
 	time.Sleep(d/2 - time.Since(down))                      // what is tested is an outage of that length
 	drained := s.drainsIn(leaver, min(5*time.Second, d/10)) // less than what is held has still to wait
 	time.Sleep(d - time.Since(down))
 	held := s.inside(leaver.name)
 	server.Restart()
 	back := time.Now()
-	eventually(t, "all that were held have their outcome", func() bool { return s.settled(held) })
+	wait.Until(t, "all that were held have their outcome", func() bool { return s.settled(held) })
 	resume := time.Since(back)
 
 	f.more(100)

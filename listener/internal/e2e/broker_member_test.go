@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,13 +15,14 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// lease is that of all members that do not ask for another: a crash blocks a
-// key for a short time, and a busy machine renews early enough.
+// lease is for tests in which a lease must expire, such as those that kill a consumer.
 const lease = 3 * time.Second
 
 // member is one push consumer of a group and its listener.
@@ -39,8 +41,11 @@ func newMember(
 	if o.Key == nil {
 		o.Key = key.Keys()
 	}
-	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
 	o.DelayLevels = p.Levels
+	if p.LongTimeouts {
+		o = withLongTimeouts(o)
+	}
+	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
 	o.Namespace = p.Namespace
 	o.NoWatch = true
 	o.NoSweep = true
@@ -86,6 +91,20 @@ func newMember(
 	}
 }
 
+// withLongTimeouts fills in the timeouts and the lease that a test has not chosen.
+func withLongTimeouts(o listener.Options) listener.Options {
+	o.Guard.ClaimTimeout = cmp.Or(o.Guard.ClaimTimeout, wait.Limit)
+	if o.Policy.Lease == 0 {
+		o.Policy.Lease = 90 * time.Second // It must be less than the default LastWait.
+		// The takeover of an expired claim can wait for two call timeouts, so this one is well below wait.Limit.
+		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, 20*time.Second)
+		// A busy duplicate asks for a delay that outlasts the lease. Without the long levels, it returns in seconds.
+		last := slices.IndexFunc(o.DelayLevels, func(d time.Duration) bool { return d > lease })
+		o.DelayLevels = o.DelayLevels[:last+1]
+	}
+	return o
+}
+
 // allQueues is the rebalance strategy of a member that has no other beside it.
 func allQueues(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
 	return all
@@ -128,7 +147,7 @@ func (s *testEnv) leave(m *member) {
 	if m.left {
 		return
 	}
-	if err := m.drain(30 * time.Second); err != nil {
+	if err := m.drain(wait.Limit); err != nil {
 		s.t.Errorf("%s leaves: %v", m.name, err)
 	}
 }
@@ -139,7 +158,7 @@ func (m *member) drain(limit time.Duration) error {
 	m.left = true
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	if pushtest.RaceDetector {
+	if tier.Race {
 		return m.Shutdown(ctx, pushtest.StopFunc(func() {})) // what the client leaves behind only fails to connect
 	}
 	return m.Shutdown(ctx, m.client)

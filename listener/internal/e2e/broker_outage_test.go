@@ -13,6 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -43,15 +45,16 @@ var outages = map[string]func(*testEnv) (lose, mend func()){
 }
 
 func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
+	tier.Require(t, tier.Full)
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		for name, outage := range outages {
 			for _, policy := range []dedup.StoreDownAction{dedup.WaitForStore, dedup.RetryLater, dedup.RunUnprotected} {
-				if !full && name != "killed" && policy != dedup.WaitForStore {
+				if tier.Current() < tier.Long && name != "killed" && policy != dedup.WaitForStore {
 					continue // every outage runs with the default action, and every action with one outage
 				}
 				t.Run(name+", "+policy.String(), func(t *testing.T) {
 					t.Parallel()
-					s := newEnv(t, on, 4)
+					s := newFaultEnv(t, on, 4)
 					lose, mend := outage(s)
 					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
 					o.Guard.ClaimTimeout = s.scaled(settings.ClaimTimeout)
@@ -61,7 +64,7 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					f.more(50)
 					lose()
 					time.Sleep(s.scaled(5 * time.Second)) // what is tested is an outage of that length
-					eventually(t, "the outage is noticed", func() bool {
+					wait.Until(t, "the outage is noticed", func() bool {
 						unprotected, deferred, _ := s.outage()
 						return map[dedup.StoreDownAction]int{
 							dedup.WaitForStore: a.held() + b.held(), dedup.RetryLater: deferred, dedup.RunUnprotected: unprotected,
@@ -78,7 +81,7 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					}
 					before := s.count(acknowledged)
 					s.send(keys...)
-					eventually(t, "copies are acknowledged", func() bool {
+					wait.Until(t, "copies are acknowledged", func() bool {
 						return s.count(acknowledged) >= before+len(keys)
 					})
 					// On a busy machine the store may be too slow for a claim: that is an outage, too.
@@ -122,8 +125,9 @@ func (s *testEnv) wantOutage(policy dedup.StoreDownAction) {
 
 // Claims and completes are applied and their replies lost, at random.
 func TestBrokerLostRepliesOfTheStoreCostNoRun(t *testing.T) {
+	tier.Require(t, tier.Full)
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
-		s := newEnv(t, on, 4)
+		s := newFaultEnv(t, on, 4)
 		proxy := testserver.NewProxy(t, s.needRedis())
 		s.keepRecordsIn(proxy.Addr())
 		var o listener.Options
@@ -140,10 +144,10 @@ func TestBrokerLostRepliesOfTheStoreCostNoRun(t *testing.T) {
 		f := s.startFlow("order", 5*time.Millisecond)
 		f.more(300)
 		keys := f.stop()
-		eventually(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) == len(keys) })
+		wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) == len(keys) })
 		proxy.Heal()
 		s.send(keys...)
-		eventually(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) >= 2*len(keys) })
+		wait.Until(t, "every copy is acknowledged", func() bool { return s.count(acknowledged) >= 2*len(keys) })
 		s.wantRuns(t, 1, keys...)
 		if busy := s.count(because(dedup.ErrBusy)); busy > 0 {
 			t.Errorf("%d messages met a claim of their own as if it were another's", busy)

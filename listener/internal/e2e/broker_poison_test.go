@@ -13,6 +13,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -50,8 +52,11 @@ func (p deployment) joinAndDie() error {
 // A message that kills its process takes the claims of its batch with it. Its
 // neighbours are innocent, however often that happens.
 func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
-	s := newEnv(t, realBroker, 1)
+	s := newFaultEnv(t, realBroker, 1)
+	s.Alone = true
+	s.keepRecordsIn(s.needRedis())
 	neighbours := []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"}
 	s.sendTogether(slices.Insert(slices.Clone(neighbours), 4, "poison")...)
 	task, err := json.Marshal(s.deployment)
@@ -75,7 +80,7 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	}
 	for !parked() {
 		v := s.startProcess(poisonedConsumerEnv + "=" + string(task))
-		eventually(t, "the consumer dies, or the poison is dead", func() bool {
+		wait.Until(t, "the consumer dies, or the poison is dead", func() bool {
 			select {
 			case <-v.ended:
 				return true
@@ -92,9 +97,8 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	if poison() < poisonAttempts {
 		t.Errorf("the poison was dead after %d runs, want %d", poison(), poisonAttempts)
 	}
-	s.Alone = true
 	s.join(listener.Options{}, succeed) // for what was left when the last one was killed
-	eventually(t, "every neighbour has run", func() bool {
+	wait.Until(t, "every neighbour has run", func() bool {
 		return !slices.ContainsFunc(neighbours, func(id string) bool { return !slices.Contains(ran, id) && s.runs(id) == 0 })
 	})
 }

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	skipRacyClient(t, "Shutdown")
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 4)
@@ -46,9 +47,8 @@ func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
 // One consumer joins, and one is stopped in the middle of its callbacks, whose
 // results the client drops.
 func TestBrokerARebalanceUnderLoadLosesNothingAndRunsNothingTwice(t *testing.T) {
-	skipIfShort(t)
 	skipRacyClient(t, "Shutdown")
-	onBrokers(t, func(t *testing.T, on brokerKind) {
+	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 6)
 		a := s.join(listener.Options{}, taking(50*time.Millisecond))
 		b := s.join(listener.Options{}, taking(50*time.Millisecond))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"testing"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
@@ -36,11 +35,12 @@ func (p deployment) openRecords() (store.Store, error) {
 // openRedis returns a store and its client, which leaves all repeats to the
 // engine.
 func (p deployment) openRedis() (*redisstore.Store, *redis.Client, error) {
+	minLease := p.timeout(lease)
 	client := redis.NewClient(&redis.Options{
 		Addr: p.Redis, ContextTimeoutEnabled: true, MaxRetries: -1,
-		ReadTimeout: 900 * time.Millisecond, DialTimeout: time.Second,
+		ReadTimeout: minLease * 3 / 10, DialTimeout: minLease / 3,
 	})
-	records, err := redisstore.New(client, redisstore.Options{Prefix: p.Prefix, MinLease: lease, Compact: p.Compact})
+	records, err := redisstore.New(client, redisstore.Options{Prefix: p.Prefix, MinLease: minLease, Compact: p.Compact})
 	return records, client, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -19,7 +20,7 @@ import (
 // again, as a new message, as one with all that the old one had, or with the
 // button of a dashboard.
 func TestBrokerADeadMessageThatIsSentAgainRuns(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on brokerKind) {
+	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		var mended atomic.Bool
 		var dead atomic.Pointer[primitive.MessageExt]
@@ -43,12 +44,14 @@ func TestBrokerADeadMessageThatIsSentAgainRuns(t *testing.T) {
 				continue // it has no such command
 			}
 			mended.Store(false)
-			s.send(fmt.Sprintf("order-%d", n))
-			eventually(t, "it is a dead letter", func() bool { return s.dead() == n+1 })
+			before := s.dead()
+			id := fmt.Sprintf("order-%d", n)
+			s.send(id)
+			wait.Until(t, "it is a dead letter", func() bool { return s.runs(id) > 0 && s.dead() > before })
 			ran := s.count(outcome(dedup.Ran))
 			mended.Store(true)
 			resend()
-			eventually(t, "it runs when it is sent again", func() bool { return s.count(outcome(dedup.Ran)) > ran })
+			wait.Until(t, "it runs when it is sent again", func() bool { return s.count(outcome(dedup.Ran)) > ran })
 		}
 	})
 }

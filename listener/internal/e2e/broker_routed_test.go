@@ -10,6 +10,7 @@ import (
 
 	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -31,7 +32,7 @@ func (x countedIndex) Claim(ctx context.Context, claims []store.Claim) {
 // The producer sends each order to one queue, so the consumer that has run it gets its
 // duplicates, and answers them from its own memory.
 func TestBrokerRoutedDuplicatesAreAnsweredFromMemory(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	skipRacyClient(t, "Shutdown")
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 6)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"flag"
 	"log/slog"
 	"os"
 	"regexp"
@@ -16,6 +17,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -51,8 +54,9 @@ func TestMain(m *testing.M) {
 	if task := os.Getenv(chaosWorkerEnv); task != "" {
 		runChaosWorker(task)
 	}
+	flag.Parse()
 	parallel := 8
-	if os.Getenv("DEDUP_TEST_NAMESRV") != "" {
+	if bestBroker() == realBroker && tier.Current() > tier.Quick {
 		parallel = 4 // With more tests at once, the real broker is too slow.
 	}
 	pushtest.Main(m, parallel)
@@ -74,6 +78,7 @@ type deployment struct {
 	ClientConsumer    bool            // members use the client's own consumer, not that of their listener
 	OwnStart          bool            // members call the consumer's Start instead of Run, which needs the store
 	Alone             bool            // members take all queues, because a broker may still list one that was killed
+	LongTimeouts      bool            // leases and timeouts outlast the stalls of a slow machine
 }
 
 // named is the name under which the broker knows a topic or group.
@@ -82,6 +87,14 @@ func (p deployment) named(resource string) string {
 		return resource
 	}
 	return p.Namespace + "%" + resource
+}
+
+// timeout returns short, unless the deployment has long timeouts.
+func (p deployment) timeout(short time.Duration) time.Duration {
+	if p.LongTimeouts {
+		return wait.Limit
+	}
+	return short
 }
 
 // testEnv is a topic and a consumer group of one test, and the recorder of what the
@@ -104,9 +117,18 @@ func newEnv(t *testing.T, on brokerKind, queues int) *testEnv {
 	return newEnvIn(t, on, "", queues)
 }
 
+// newFaultEnv is newEnv for a test that kills consumers or breaks the store, and so needs leases and timeouts to
+// expire. Short timeouts apply to the stores that are opened from now on.
+func newFaultEnv(t *testing.T, on brokerKind, queues int) *testEnv {
+	t.Helper()
+	s := newEnv(t, on, queues)
+	s.LongTimeouts = false
+	return s
+}
+
 func newEnvIn(t *testing.T, on brokerKind, namespace string, queues int) *testEnv {
 	t.Helper()
-	s := &testEnv{t: t, brokerKind: on, deployment: deployment{Namespace: namespace}}
+	s := &testEnv{t: t, brokerKind: on, deployment: deployment{Namespace: namespace, LongTimeouts: true}}
 	name := "listener-test-" + store.NewOwner().String()[:12]
 	s.Topic = name
 	s.Group = name
@@ -154,7 +176,7 @@ func (s *testEnv) retry(what string, do func() error) {
 			s.t.Log(err)
 		}
 	}()
-	eventually(s.t, what, func() bool { err = do(); return err == nil })
+	wait.Until(s.t, what, func() bool { err = do(); return err == nil })
 }
 
 func (s *testEnv) createTopic(topic string, queues int) {
@@ -191,7 +213,7 @@ func (s *testEnv) tell(addr string, code int, fields map[string]string) {
 
 // sendTimeout is longer than a busy broker needs: a message that is sent again
 // meanwhile is a copy that a test does not know of.
-const sendTimeout = 30 * time.Second
+const sendTimeout = wait.Limit
 
 // startProducer has what is sent from now on sent again when the broker has not
 // answered in time.

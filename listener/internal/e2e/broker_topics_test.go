@@ -9,13 +9,14 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // The retry topic of a group mixes its topics, and the client gives such a
 // batch to the callback of its first message. They fail until there was one.
 func TestBrokerTwoTopicsOfAGroupReachTheirOwnHandlers(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on brokerKind) {
+	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		refunds := s.Topic + "-refunds"
 		s.createTopic(refunds, 1)
@@ -45,7 +46,7 @@ func TestBrokerTwoTopicsOfAGroupReachTheirOwnHandlers(t *testing.T) {
 			}
 			return nil
 		})
-		eventually(t, "all are done", func() bool { return s.count(outcome(dedup.Ran)) == 2*n })
+		wait.Until(t, "all are done", func() bool { return s.count(outcome(dedup.Ran)) == 2*n })
 		for i := range n {
 			for _, topic := range []string{s.Topic, refunds} {
 				body := fmt.Sprintf("%s order-%d", topic, i)

@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // chainsPerSecond is less than elsewhere: each is two transactions and a message
@@ -22,8 +23,9 @@ const chainsPerSecond = 60
 // sender has died. What it gives up asking about is rescued, by this process. No table
 // has an index that would keep a second row out.
 func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
-	d := soakTime(t, "DEDUP_TEST_CHAOS_CHAIN")
-	s := newEnv(t, realBroker, chaosQueues)
+	tier.Require(t, tier.Long)
+	d := soakTime(shortChaos, 10*time.Minute)
+	s := newFaultEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, "MySQL")
 	s.Transact = true
 	s.Next = s.Topic + "-next"

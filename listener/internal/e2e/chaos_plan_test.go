@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // chaosAction is one thing that chaos does, and undoes after a while.
@@ -130,7 +132,7 @@ func TestAChaosPlanDependsOnItsSeedAndHasEveryAction(t *testing.T) {
 
 func TestNoPlanHangsAServerThatIsDead(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(sized(200, 1000)) {
+	for seed := range uint64(tier.Pick(20, 200, 1000)) {
 		var back time.Duration
 		for _, deed := range newPlan(seed, 10*time.Minute) {
 			switch {

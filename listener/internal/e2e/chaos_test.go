@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
@@ -21,34 +20,26 @@ const (
 	fleetSize   = 5
 )
 
-// soakTime is how long a test goes on that only runs when the environment
-// variable env says so.
-func soakTime(t *testing.T, env string) time.Duration {
-	t.Helper()
-	text := os.Getenv(env)
-	if text == "" {
-		t.Skipf("SKIPPED: set %s to the time that this test may take, such as 2m; scripts/test.sh does", env)
+// shortChaos is just long enough for every action: a run of less than 40 seconds never restarts the store.
+const shortChaos = 45 * time.Second
+
+// soakTime returns how long a test goes on. Runs on MySQL are always short, because scripts/matrix.sh repeats them
+// for each version.
+func soakTime(short, long time.Duration) time.Duration {
+	if testserver.IsMySQL() {
+		return short
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 10*time.Second {
-		t.Fatalf("%s is %q, want a time of 10s or more", env, text)
-	}
-	return d
+	return tier.Pick(short, short, long)
 }
 
 // chaosSeed says what chaos does and when. What the machine makes of it differs
 // all the same.
 func chaosSeed(t *testing.T) uint64 {
 	t.Helper()
-	text := os.Getenv("DEDUP_TEST_CHAOS_SEED")
-	if text == "" {
-		return rand.Uint64()
+	if seed, ok := tier.Seed(t); ok {
+		return seed
 	}
-	seed, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatalf("DEDUP_TEST_CHAOS_SEED is %q, want a number that an earlier run has printed", text)
-	}
-	return seed
+	return rand.Uint64()
 }
 
 // chaos is a fleet, its store, and the way between them.
@@ -66,21 +57,24 @@ type chaos struct {
 // takes the whole machine. Its consumers are processes that it kills, which goes with
 // the real broker only.
 func TestChaosLosesNoKeyAndGrantsNoneAfterItsRecord(t *testing.T) {
-	surviveChaos(t, soakTime(t, "DEDUP_TEST_CHAOS"), "Redis", 0)
+	tier.Require(t, tier.Full)
+	surviveChaos(t, soakTime(shortChaos, 10*time.Minute), "Redis", 0)
 }
 
 // A done key has a full record for its first 30 seconds, so only a longer run depends on the digests.
 func TestChaosOverCompactRecordsLosesNoKeyAndGrantsNoneAfterItsRecord(t *testing.T) {
-	surviveChaos(t, soakTime(t, "DEDUP_TEST_CHAOS_COMPACT"), "Redis", 1_000_000)
+	tier.Require(t, tier.Long)
+	surviveChaos(t, time.Minute, "Redis", 1_000_000)
 }
 
 func TestChaosOverMySQLLosesNoKeyAndGrantsNoneAfterItsRecord(t *testing.T) {
-	surviveChaos(t, soakTime(t, "DEDUP_TEST_CHAOS_MYSQL"), "MySQL", 0)
+	tier.Require(t, tier.Long)
+	surviveChaos(t, soakTime(shortChaos, 10*time.Minute), "MySQL", 0)
 }
 
 // surviveChaos runs chaos for d over one of the stores in breakables. compact is redisstore.Options.Compact.
 func surviveChaos(t *testing.T, d time.Duration, kind string, compact int) {
-	s := newEnv(t, realBroker, chaosQueues)
+	s := newFaultEnv(t, realBroker, chaosQueues)
 	s.Compact = compact
 	c := newChaos(s, kind)
 	seed := c.run(s, d, perSecond)
@@ -114,7 +108,7 @@ func newChaos(s *testEnv, kind string) *chaos {
 func (c *chaos) run(s *testEnv, d time.Duration, perSecond int) (seed uint64) {
 	s.t.Helper()
 	seed = chaosSeed(s.t)
-	s.t.Logf("seed %d; repeat with DEDUP_TEST_CHAOS_SEED", seed)
+	s.t.Logf("seed %d; repeat with DEDUP_TEST_SEED", seed)
 	c.fleet = newFleet(s.t, s.deployment, fleetSize)
 	tr := s.startTraffic(c.diary, seed, perSecond*11/10)
 	began := time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -36,16 +37,18 @@ func (s *chaosWorker) book(ctx context.Context, tx *sql.Tx, m *primitive.Message
 // many, and at once: what counts is what is in the database in the end, and none of
 // its tables has an index that would keep a second booking out.
 func TestTransactionsUnderChaosAreExact(t *testing.T) {
-	d := soakTime(t, "DEDUP_TEST_CHAOS_TX")
+	tier.Require(t, tier.Full)
 	t.Run("MySQL", func(t *testing.T) {
-		skipUnlessFull(t, "the chaos test of txmsg also runs transactions on MySQL alone")
-		transactUnderChaos(t, d, false)
+		tier.Require(t, tier.Long)
+		transactUnderChaos(t, soakTime(shortChaos, 2*time.Minute), false)
 	})
-	t.Run("Redis in front of MySQL", func(t *testing.T) { transactUnderChaos(t, d, true) })
+	t.Run("Redis in front of MySQL", func(t *testing.T) {
+		transactUnderChaos(t, soakTime(shortChaos, 20*time.Minute), true)
+	})
 }
 
 func transactUnderChaos(t *testing.T, d time.Duration, layered bool) {
-	s := newEnv(t, realBroker, chaosQueues)
+	s := newFaultEnv(t, realBroker, chaosQueues)
 	c := newChaos(s, "MySQL")
 	s.Transact = true
 	if layered {

@@ -2,11 +2,16 @@ package e2e
 
 import (
 	"log/slog"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -20,8 +25,6 @@ var (
 	consume        = pushtest.Consume
 	want           = pushtest.Want
 	succeed        = pushtest.Succeed
-	eventually     = pushtest.Eventually
-	skipIfShort    = pushtest.SkipIfShort
 	skipRacyClient = pushtest.SkipRacyClient
 )
 
@@ -48,4 +51,37 @@ func newFixture(t *testing.T, s store.Store, o listener.Options) *fixture {
 		t.Fatal(err)
 	}
 	return f
+}
+
+// longTimeouts returns the options of a guard without a log, whose store calls outlast the stalls of a slow machine.
+func longTimeouts() dedup.Options {
+	return dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}
+}
+
+// countStalls returns a function that tells how often this process has stood still for over a second from now on.
+// Such a stall can end a short lease. It can also duplicate a message, because the client publishes a copy if its
+// request for a retry or a dead letter exceeds a fixed timeout.
+func countStalls(t *testing.T) func() int {
+	var mu sync.Mutex // guards last and stalls
+	last := time.Now()
+	stalls := 0
+	count := func() int {
+		mu.Lock()
+		defer mu.Unlock()
+		now := time.Now()
+		if now.Sub(last) > time.Second {
+			stalls++
+		}
+		last = now
+		return stalls
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for sleep.For(t.Context(), 20*time.Millisecond) {
+			count()
+		}
+	}()
+	t.Cleanup(func() { <-done })
+	return count
 }

@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
 // A real broker that handles a heartbeat after the connection has closed keeps the consumer for two minutes.
 func TestShutdownWaitsForTheAnswerToAHeartbeat(t *testing.T) {
-	if pushtest.RaceDetector {
+	if tier.Race {
 		t.Skip("the client's Shutdown races with its own rebalance")
 	}
 	t.Parallel()

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"database/sql"
-	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -45,7 +44,7 @@ func deploy(t *testing.T, s store.Store, words string) func() string {
 		topic.Policy.Retention, _ = time.ParseDuration(word) // 0 for other words
 	}
 	l := sure(listener.NewDedupConcurrentListener("billing", s, listener.Options{
-		Topics: []key.Topic{topic}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Topics: []key.Topic{topic}, Guard: longTimeouts(),
 	}))
 	return func() (got string) {
 		m := delivered("orders", "17", 0)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // What a row lock and an optimistic lock do not do.
@@ -32,6 +33,7 @@ func (m *orderDB) ok(err error) {
 }
 
 func TestADuplicateWaitsForARowLockAndIsRefusedThen(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
@@ -63,6 +65,7 @@ func (m *orderDB) missing(tx *sql.Tx, no string) {
 }
 
 func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
@@ -83,6 +86,7 @@ func TestALockOnARowThatIsNotThereLetsTwoInsertsThrough(t *testing.T) {
 }
 
 func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "REPEATABLE-READ")
@@ -109,6 +113,7 @@ func TestALockOnARowThatIsNotThereDeadlocksWithOtherOrders(t *testing.T) {
 }
 
 func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
@@ -135,6 +140,7 @@ func TestAWriterThatTakesNoLockBooksASecondTime(t *testing.T) {
 
 // No state says which message has been added already.
 func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
@@ -176,6 +182,7 @@ func TestLocksDoNotRememberWhatWasAdded(t *testing.T) {
 }
 
 func TestAStateThatComesBackLetsALateDuplicateThrough(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {
@@ -202,6 +209,7 @@ func TestAStateThatComesBackLetsALateDuplicateThrough(t *testing.T) {
 }
 
 func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
@@ -226,6 +234,7 @@ func TestAnOptimisticLockRefusesWhoeverCommitsSecond(t *testing.T) {
 }
 
 func TestAConditionDoesNotTellADoneOrderFromAMissingOne(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -33,10 +34,11 @@ func failsLate(effect delivery) delivery {
 }
 
 func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
-		all := numbers(sized(20, 50))
+		all := numbers(tier.Pick(20, 20, 50))
 		m.expect(all...)
 		m.copies(m.besideThe(failsLate(m.byHand(m.book))), all, 4)
 		m.wantBooked(len(all), 2)
@@ -44,10 +46,11 @@ func TestBesideTheEffectARunThatFailsLateHappensAgain(t *testing.T) {
 }
 
 func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
-		all := numbers(sized(20, 50))
+		all := numbers(tier.Pick(20, 20, 50))
 		m.expect(all...)
 		callee := m.byHand(func(ctx context.Context, tx *sql.Tx, key string) error {
 			fresh, err := affected(tx.ExecContext(ctx, "INSERT IGNORE INTO "+m.entries+" VALUES (?)", key))
@@ -62,6 +65,7 @@ func TestACalleeThatKnowsTheKeyMakesTheSecondRunHarmless(t *testing.T) {
 }
 
 func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -28,6 +29,7 @@ func openShards(t *testing.T) (even, odd *orderDB, records *mysqlstore.Sharded) 
 }
 
 func TestShardsBookEachOrderOnceInItsDatabase(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	even, odd, records := openShards(t)
 	all := numbers(200)
@@ -44,6 +46,7 @@ func TestShardsBookEachOrderOnceInItsDatabase(t *testing.T) {
 }
 
 func TestWhatIsWrittenToAnotherShardIsNotRolledBack(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	even, odd, records := openShards(t)
 	even.expect("0")

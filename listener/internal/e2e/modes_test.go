@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -167,6 +168,7 @@ func affected(r sql.Result, err error) (int64, error) {
 }
 
 func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, mode := range map[string]func(*orderDB) delivery{
@@ -180,7 +182,7 @@ func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				m := openOrderDB(t, address, "")
-				all := numbers(sized(50, 200))
+				all := numbers(tier.Pick(50, 50, 200))
 				m.expect(all...)
 				m.copies(mode(m), all, 8)
 				m.wantBooked(len(all), 1)
@@ -191,10 +193,11 @@ func TestEveryModeBooksEachOrderOnceWhateverDuplicatesCome(t *testing.T) {
 
 // Without it nobody would know that the test above delivers copies at all.
 func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
-		all := numbers(sized(50, 200))
+		all := numbers(tier.Pick(50, 50, 200))
 		m.expect(all...)
 		m.copies(m.byHand(m.book), all, 8)
 		m.wantBooked(len(all), 8)
@@ -202,6 +205,7 @@ func TestWithoutAModeEveryDuplicateIsBooked(t *testing.T) {
 }
 
 func TestOneLocalTransactionIsExactUnderEveryIsolationLevel(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {

@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // What a record in the business transaction does not do, and how handlers are
 // written best.
 
 func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
@@ -32,6 +34,7 @@ func TestInItsTransactionARunThatFailsLateIsTakenBack(t *testing.T) {
 }
 
 func TestACallFromATransactionHappensAgainWhenItIsRolledBack(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
@@ -54,6 +57,7 @@ func TestACallFromATransactionHappensAgainWhenItIsRolledBack(t *testing.T) {
 
 // The server takes back the statement that waited too long, and nothing else.
 func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		t.Run("over a Connector", func(t *testing.T) {
@@ -104,6 +108,7 @@ func (m *orderDB) meetLock(ignore bool, want error) {
 // Different orders are different keys: their common rows are locked by the
 // database alone. Under REPEATABLE READ late versions of MariaDB notice.
 func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "READ-COMMITTED")
@@ -141,6 +146,7 @@ func TestARecordDoesNotKeepDifferentOrdersFromReadingBeforeTheyWrite(t *testing.
 }
 
 func TestADuplicateThatWaitsHoldsAConnection(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		m := openOrderDB(t, address, "")
@@ -169,6 +175,7 @@ func TestADuplicateThatWaitsHoldsAConnection(t *testing.T) {
 }
 
 func TestARowThatManyShareHoldsThemUpUnlessItIsWrittenLast(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -24,7 +25,7 @@ func TestBrokerShadowModeRunsEverythingAndCountsTheDuplicates(t *testing.T) {
 			MissingKey: key.MissingDeadLetter,
 			Policy:     dedup.Policy{Mode: dedup.Shadow},
 		}, func(context.Context, *primitive.MessageExt) error { return nil })
-		eventually(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= 6 })
+		wait.Until(t, "every message has run", func() bool { return s.count(outcome(dedup.Ran)) >= 6 })
 		for body, want := range map[string]int{"a": 2, "b": 2, "c": 1, "no key": 1} {
 			if got := s.runs(body); got != want {
 				t.Errorf("%s: got %d runs, want %d", body, got, want)

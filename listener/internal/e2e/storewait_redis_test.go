@@ -17,6 +17,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -37,6 +39,7 @@ func onRedis(t *testing.T, server *testserver.Server, o listener.Options) *fixtu
 // They are not deferred, which they were after the hold limit. How soon they resume
 // is tested where time does not depend on the machine.
 func TestRedisWaitingMessagesResumeWhenTheServerIsBack(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, ways := range map[string]struct{ lose, find func(*testserver.Server) }{
 		"killed": {(*testserver.Server).Kill, (*testserver.Server).Restart},
@@ -55,7 +58,7 @@ func TestRedisWaitingMessagesResumeWhenTheServerIsBack(t *testing.T) {
 			for i := range n {
 				answered.Go(func() { want(t, cb, success, 0, orders(strconv.Itoa(i))...) })
 			}
-			eventually(t, "all are held", func() bool { return r.Stats().WaitingForStore == n })
+			wait.Until(t, "all are held", func() bool { return r.Stats().WaitingForStore == n })
 			ways.find(server)
 			found := time.Now()
 			answered.Wait()
@@ -73,6 +76,7 @@ func TestRedisWaitingMessagesResumeWhenTheServerIsBack(t *testing.T) {
 }
 
 func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	server := testserver.Redis(t)
 	r := onRedis(t, server, listener.Options{})
@@ -88,7 +92,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	<-started
 	server.Pause()
 	answered.Go(func() { consume(t, cb, orders("held")...) })
-	eventually(t, "one is held", func() bool { return r.Stats().WaitingForStore == 1 })
+	wait.Until(t, "one is held", func() bool { return r.Stats().WaitingForStore == 1 })
 	began := time.Now()
 	const limit = 3 * time.Second
 	err := pushtest.ShutdownAfter(r, limit, pushtest.StopFunc(func() { close(finish) }))
@@ -100,6 +104,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 }
 
 func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	server := testserver.Redis(t, "--appendonly", "yes", "--appendfsync", "always")
 	r := onRedis(t, server, listener.Options{BatchSize: 8, Policy: dedup.Policy{StoreWait: time.Second}})
@@ -114,7 +119,7 @@ func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
 		t.Errorf("write-back queue: got %d, want 2", got)
 	}
 	server.Restart()
-	eventually(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })
+	wait.Until(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })
 	if err := pushtest.ShutdownAfter(r, time.Minute, pushtest.StopFunc(func() {})); err != nil {
 		t.Errorf("shutdown: got %v, want nothing left", err)
 	}

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -15,19 +14,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var outageCount = flag.Int("outages", 0, "how many outages of each store last longer than the default lease")
-
 // The short form has two outages and a short lease. Its long call timeout gives a slow machine a long grace period.
 func TestAfterAnOutageOfARealStoreNoFinishedKeyRunsAgain(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	n := 2
 	lease := 6 * time.Second
 	callTimeout := 4 * time.Second
-	if *outageCount > 0 {
-		n = *outageCount
+	if tier.Current() == tier.Long {
+		n = 20
 		lease = settings.Lease
 		callTimeout = 0
 	}

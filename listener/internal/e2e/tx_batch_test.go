@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"flag"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -25,17 +24,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
-
-var batchKills = flag.Int("batch-kills", 10, "how many consumers TestBatchTransactionsSurviveKills kills; the long form has 200")
 
 const batchConsumerEnv = "DEDUP_TEST_BATCH_CONSUMER"
 
 // The test is the broker, so that it decides which batches overlap. Half of each batch goes to both consumers at the
 // same time, in different orders. The other half goes to only one, so that a lost order stays lost.
 func TestBatchTransactionsSurviveKills(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	s, _ := openShop(t)
 	task, err := json.Marshal(deployment{MySQL: testserver.Shared(t, "DEDUP_TEST_MARIADB"), Table: strings.TrimSuffix(s.orders, "_o")})
@@ -46,8 +45,9 @@ func TestBatchTransactionsSurviveKills(t *testing.T) {
 	b := &batchConsumer{task: string(task)}
 	defer a.kill()
 	defer b.kill()
+	kills := tier.Pick(10, 10, 200)
 	orders := 0
-	for round := 0; (round < 10 || a.kills+b.kills < *batchKills) && !t.Failed(); round++ {
+	for round := 0; (round < 10 || a.kills+b.kills < kills) && !t.Failed(); round++ {
 		var both sync.WaitGroup
 		for i, c := range []*batchConsumer{a, b} {
 			var batch orderBatch

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -16,6 +17,7 @@ import (
 // While a fleet changes over to transactions, some of its members claim and some
 // transact. A member that claims and dies leaves no more than its claim.
 func TestAClaimOfAMemberThatDiedIsWaitedForByTransactions(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	s, records := openShop(t)
 	l, err := listener.NewDedupConcurrentListener("shop", records,

@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -129,7 +130,7 @@ func TestAnOrderIsBookedOnceWhateverFailsInItsTransaction(t *testing.T) {
 	t.Parallel()
 	s, records := openShop(t)
 	l, err := listener.NewDedupConcurrentListener("shop", records,
-		listener.Options{Key: key.Keys(), Guard: noLog})
+		listener.Options{Key: key.Keys(), Guard: longTimeouts()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,19 +180,19 @@ func TestAnOrderIsBookedOnceWhateverFailsInItsTransaction(t *testing.T) {
 
 // deliverUntilDone plays a broker that delivers again what is not acknowledged.
 func deliverUntilDone(t *testing.T, cb listener.Callback, m *primitive.MessageExt) {
-	for until := time.Now().Add(time.Minute); time.Now().Before(until); {
+	for until := time.Now().Add(wait.Limit); time.Now().Before(until); {
 		if result, err := cb(t.Context(), m); err == nil && result == consumer.ConsumeSuccess {
 			return
 		}
 	}
-	t.Errorf("%s is not acknowledged after a minute", m.MsgId)
+	t.Errorf("%s is not acknowledged after %v", m.MsgId, wait.Limit)
 }
 
 func TestABatchRunsInTransactionsOfItsOwn(t *testing.T) {
 	t.Parallel()
 	s, records := openShop(t)
 	l, err := listener.NewDedupConcurrentListener("shop", records,
-		listener.Options{Key: key.Keys(), BatchSize: 8, Guard: noLog})
+		listener.Options{Key: key.Keys(), BatchSize: 8, Guard: longTimeouts()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +227,7 @@ func TestTxWithoutTransactionsAcknowledgesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("shop", records,
-		listener.Options{Key: key.Keys(), Guard: noLog})
+		listener.Options{Key: key.Keys(), Guard: longTimeouts()})
 	if err != nil {
 		t.Fatal(err)
 	}

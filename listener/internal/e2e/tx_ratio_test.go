@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -17,7 +18,7 @@ import (
 // The floor is for machines on which everything else is busy, too. Both sides take
 // turns, so that a busy moment hits them alike.
 func TestARecordInItsTransactionTakesLittleOfTheThroughput(t *testing.T) {
-	skipUnlessFull(t, "it measures throughput and needs the whole machine")
+	tier.Require(t, tier.Long)
 	s, records := openShop(t)
 	l, err := listener.NewDedupConcurrentListener("shop", records,
 		listener.Options{Key: key.Keys(), Guard: noLog})

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -35,7 +34,7 @@ func onSQLite(t *testing.T) (*fixture, *sql.DB) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { records.Close() })
-	return newFixture(t, records, listener.Options{}), db
+	return newFixture(t, records, listener.Options{Guard: longTimeouts()}), db
 }
 
 func TestAnOrderIsSavedExactlyIfItsRecordIs(t *testing.T) {
@@ -82,8 +81,7 @@ func TestAStepTxWritesOneRowAtEveryPoint(t *testing.T) {
 			})
 		}
 		r.Start(func(c *listenertest.Consumer, records store.Store) error {
-			quiet := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
-			l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Guard: quiet})
+			l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Guard: longTimeouts()})
 			if err != nil {
 				return err
 			}

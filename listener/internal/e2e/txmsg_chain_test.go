@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -14,8 +15,9 @@ import (
 	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -59,12 +61,12 @@ func newChain(t *testing.T, on brokerKind) *chain {
 // openFileShop is a shop without a server.
 func openFileShop(t *testing.T) (*shop, *sqlitestore.Store) {
 	t.Helper()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db")+"?_pragma=busy_timeout(5000)")
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db")+"?_pragma=busy_timeout(120000)")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // the file goes, too
-	records, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{})
+	records, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{BusyTimeout: wait.Limit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +110,7 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 		if err != nil {
 			return err
 		}
-		if !pushtest.RaceDetector { // its Shutdown races with its own answer to a broker that asks
+		if !tier.Race { // its Shutdown races with its own answer to a broker that asks
 			c.t.Cleanup(func() { _ = p.Shutdown() }) // all is sent
 		}
 		return m.SubscribeTx(m.client, c.Topic, consumer.MessageSelector{}, out.Wrap(p, h))
@@ -166,7 +168,7 @@ func (p deployment) newOut(l primitive.TransactionListener, name string) (rocket
 	return rocketmq.NewTransactionProducer(l,
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
 		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(p.instance(name+"-out")),
-		clientproducer.WithRetry(1),
+		clientproducer.WithRetry(1), clientproducer.WithSendMsgTimeout(p.timeout(3*time.Second)),
 	)
 }
 
@@ -207,7 +209,7 @@ func (c *chain) transactions(id string) []string {
 // once, brought by one transaction.
 func (c *chain) shipped(ids ...string) {
 	c.t.Helper()
-	eventually(c.t, "all is shipped", func() bool {
+	wait.Until(c.t, "all is shipped", func() bool {
 		return c.number("SELECT COUNT(DISTINCT id) FROM "+c.orders+" WHERE id LIKE 'ship %'") == len(ids)
 	})
 	for _, id := range ids {

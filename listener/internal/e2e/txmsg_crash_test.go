@@ -12,6 +12,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -104,6 +106,7 @@ const (
 // A process that dies in its step leaves a half message. The broker asks another
 // one, which finds out what became of it.
 func TestTxMsgIsPublishedOnceIfItsProcessDies(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for point, want := range map[string]state{
 		beforeCommit: primitive.RollbackMessageState,
@@ -115,14 +118,14 @@ func TestTxMsgIsPublishedOnceIfItsProcessDies(t *testing.T) {
 			c.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 			v := c.startStep(point)
 			c.send("A-1")
-			eventually(t, "the process is there", func() bool { return len(v.running()) > 0 })
+			wait.Until(t, "the process is there", func() bool { return len(v.running()) > 0 })
 			half := v.running()[0]
 			v.kill()
 			c.Alone = true
 			c.ships()
 			c.books(c.book, false)
 			c.shipped("A-1")
-			eventually(t, "the broker has learned the end", func() bool { return c.answered(half, want) })
+			wait.Until(t, "the broker has learned the end", func() bool { return c.answered(half, want) })
 			if by := c.transactions("A-1"); len(by) != 1 || (by[0] == half) != (point == afterCommit) {
 				t.Errorf("shipped by the transactions %v, that of the dead process is %s", by, half)
 			}

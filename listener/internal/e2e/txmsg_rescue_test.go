@@ -13,8 +13,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
@@ -24,6 +25,7 @@ import (
 // Nobody tells the broker how the transaction ended, until it asks no more. Then it
 // does not take what is published at first, so that the message comes again.
 func TestTxMsgThatTheBrokerHasGivenUpIsRescued(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	c := newChain(t, realBroker)
 	c.deaf = true
@@ -73,7 +75,7 @@ func (s *testEnv) awaitGivenUpTopic() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	eventually(s.t, "the broker gives up a half message", exists)
+	wait.Until(s.t, "the broker gives up a half message", exists)
 	_ = p.Shutdown() // It always returns nil.
 }
 
@@ -127,7 +129,7 @@ func (p deployment) joinRescue(
 		err = c.Start()
 	}
 	return func(ctx context.Context) error {
-		if pushtest.RaceDetector { // its Shutdown races with its own rebalance
+		if tier.Race { // its Shutdown races with its own rebalance
 			return nil
 		}
 		return l.Shutdown(ctx, c)

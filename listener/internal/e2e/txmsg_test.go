@@ -12,13 +12,18 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestTxMsgPublishesExactlyWhatWasCommitted(t *testing.T) {
-	onBrokers(t, func(t *testing.T, on brokerKind) {
+	usual := inProcess
+	if hasServer("DEDUP_TEST_MARIADB") {
+		usual = bestBroker()
+	}
+	runOn(t, usual, func(t *testing.T, on brokerKind) {
 		c := newChain(t, on)
 		c.ships()
 		var runs atomic.Int32
@@ -39,7 +44,7 @@ func TestTxMsgPublishesExactlyWhatWasCommitted(t *testing.T) {
 		c.send(all...)
 		c.send(all...)
 		c.shipped(all...)
-		eventually(t, "all copies are skipped", func() bool { return c.count(finished) == 2*len(all) })
+		wait.Until(t, "all copies are skipped", func() bool { return c.count(finished) >= 2*len(all) })
 		if got := c.stored(); got != len(all) {
 			t.Errorf("got %d halves, want %d: neither copies nor failures send any", got, len(all))
 		}
@@ -59,7 +64,7 @@ func TestTxMsgHandlerMayReturnSeveralMessagesOrNone(t *testing.T) {
 			return []*primitive.Message{same, order(c.next, "2"), same}, err
 		}, false)
 		c.send("none", "several")
-		eventually(t, "both are booked and shipped", func() bool {
+		wait.Until(t, "both are booked and shipped", func() bool {
 			return c.rows("book none") == 1 && c.rows("book several") == 1 &&
 				c.rows("ship 1") == 1 && c.rows("ship 2") == 1 && len(c.transactions("1")) == 2
 		})
@@ -86,6 +91,7 @@ func TestTxMsgLostOutcomeIsRecoveredByACheckBack(t *testing.T) {
 }
 
 func TestTxMsgIsPublishedOnceAfterAFailedOrUnknownCommit(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		class  store.ErrorClass
 		after  bool // the commit has happened
@@ -188,7 +194,7 @@ func TestTxMsgIsNotCommittedBeforeTheBrokerHasTheMessage(t *testing.T) {
 		return c.book(ctx, tx, m)
 	}, false)
 	c.send("A-1")
-	eventually(t, "the step has run again", func() bool { return runs.Load() > 2 })
+	wait.Until(t, "the step has run again", func() bool { return runs.Load() > 2 })
 	if got := c.rows("book A-1"); got != 0 || c.stored() != 0 {
 		t.Errorf("got %d bookings and %d halves, want none", got, c.stored())
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -119,12 +120,12 @@ func TestARestartOfADatabaseThatKeepsAllIsNoLossAndAFailoverThatDoesNotIsOne(t *
 	p.move(old)
 	must(t, records.Migrate(t.Context()))
 	l, heartbeats := watchedIn(t, records)
-	eventually(t, "heartbeats", func() bool { return heartbeats() >= 2 })
+	wait.Until(t, "heartbeats", func() bool { return heartbeats() >= 2 })
 
 	old.Kill()
 	old.Restart()
 	before := heartbeats()
-	eventually(t, "heartbeats after the restart", func() bool { return heartbeats() >= before+2 })
+	wait.Until(t, "heartbeats after the restart", func() bool { return heartbeats() >= before+2 })
 	select {
 	case loss := <-l.losses:
 		t.Errorf("after a restart: got %v, want no loss", loss)

@@ -16,6 +16,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -81,7 +83,7 @@ func (l *lossObserver) awaitHeartbeats(t *testing.T, n int64) {
 		}
 		return names.Err()
 	}
-	eventually(t, "heartbeats", func() bool {
+	wait.Until(t, "heartbeats", func() bool {
 		if cluster, ok := l.client.(*redis.ClusterClient); ok {
 			must(t, cluster.ForEachMaster(t.Context(), look))
 		} else {
@@ -156,13 +158,14 @@ func (l *lossObserver) promoted(t *testing.T, replica *testserver.Server) moment
 	t.Helper()
 	client := redisAt(replica.Addr())
 	defer client.Close()
-	eventually(t, "promotion", func() bool {
+	wait.Until(t, "promotion", func() bool {
 		return strings.Contains(client.Info(t.Context(), "replication").Val(), "role:master")
 	})
 	return l.now()
 }
 
 func TestAFailoverIsFlagged(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, lagging := range map[string]bool{"to a replica that had everything": false, "to a replica that lagged": true} {
 		t.Run(name, func(t *testing.T) {
@@ -187,6 +190,7 @@ func TestAFailoverIsFlagged(t *testing.T) {
 }
 
 func TestAFailoverInAClusterIsFlagged(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	c := testserver.Cluster(t, 3, 1)
 	l := watchedOver(t, redisCluster(c))
@@ -203,6 +207,7 @@ func TestAFailoverInAClusterIsFlagged(t *testing.T) {
 }
 
 func TestARestartIsFlaggedForWhatItLost(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		args []string
@@ -224,6 +229,7 @@ func TestARestartIsFlaggedForWhatItLost(t *testing.T) {
 }
 
 func TestAFlushIsFlagged(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	l := watchedOver(t, redisAt(testserver.Redis(t).Addr()))
 	began := l.now()
@@ -234,6 +240,7 @@ func TestAFlushIsFlagged(t *testing.T) {
 }
 
 func TestAnEvictionIsFlagged(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	l := watchedOver(t, redisAt(testserver.Redis(t, "--maxmemory-policy", "volatile-ttl").Addr()))
 	must(t, l.client.Set(t.Context(), "dedup:{first to go}", strings.Repeat("x", 1<<20), time.Minute).Err())
@@ -245,6 +252,7 @@ func TestAnEvictionIsFlagged(t *testing.T) {
 }
 
 func TestSlotsThatMoveAreNoLoss(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	c := testserver.Cluster(t, 2, 0)
 	l := watchedOver(t, redisCluster(c))

@@ -4,18 +4,18 @@ package killtest
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,18 +43,13 @@ type Case struct {
 	Ordered      bool                // the messages of a partition run one after another
 }
 
-const (
-	backlog     = 200             // how many messages have not run yet when a consumer starts
-	waitTimeout = 2 * time.Minute // how long a consumer may take to acknowledge one more message
-)
+// backlog is how many messages have not run yet when a consumer starts.
+const backlog = 200
 
-// Run kills as many consumers as DEDUP_TEST_KILLS says, and has one more finish the rest. Only one lives at a
+// Run kills 3 consumers, or 50 in the long tier, and has one more finish the rest. Only one lives at a
 // time, so that no other can write a missing record before the check.
 func Run(t *testing.T, c Case) {
-	want, err := strconv.Atoi(cmp.Or(os.Getenv("DEDUP_TEST_KILLS"), "3"))
-	if err != nil || want < 1 {
-		t.Fatalf("DEDUP_TEST_KILLS is %q, want a number above 0", os.Getenv("DEDUP_TEST_KILLS"))
-	}
+	want := tier.Pick(3, 3, 50)
 	h := history{Case: c, t: t, ran: map[string]bool{}, acknowledged: map[string]bool{}, newest: map[int]int64{}}
 	sent := 0
 	kills := 0
@@ -104,7 +99,7 @@ func (h *history) consume(goal int) (interrupted bool) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	kill := time.AfterFunc(waitTimeout, func() { _ = process.Process.Kill() })
+	kill := time.AfterFunc(wait.Limit, func() { _ = process.Process.Kill() })
 	defer kill.Stop()
 	var fresh []string
 	running := map[string]bool{}
@@ -130,7 +125,7 @@ func (h *history) consume(goal int) (interrupted bool) {
 		h.acknowledged[id] = true
 		fresh = append(fresh, id)
 		if len(h.acknowledged) < goal {
-			kill.Reset(waitTimeout)
+			kill.Reset(wait.Limit)
 		} else if len(h.acknowledged) == goal {
 			kill.Reset(rand.N(5 * time.Millisecond))
 		}
@@ -151,7 +146,7 @@ func (h *history) consume(goal int) (interrupted bool) {
 // record reads the record of a key. It retries after errors, because the store's short timeouts can expire on a busy
 // machine.
 func (h *history) record(id string) (store.Record, error) {
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(100 * time.Millisecond) {
 		r, err := h.Records.Get(h.t.Context(), store.Key{Application: h.Group, Topic: h.Topic, ID: id})
 		if err == nil || errors.Is(err, store.ErrNoRecord) || time.Now().After(end) {
 			return r, err

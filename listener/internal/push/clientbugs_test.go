@@ -16,6 +16,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -41,6 +43,7 @@ func TestClientNamesItselfByItsProcessID(t *testing.T) {
 	f.must(c.Subscribe("orders", consumer.MessageSelector{}, succeed))
 	f.must(c.Start())
 	defer f.stop(c.(plainConsumer))
+	f.awaitMember("billing", "@", true)
 	if got := f.members("billing"); !strings.Contains(got, fmt.Sprintf(`@%d"`, os.Getpid())) {
 		t.Errorf("got the members %s, want one that is named by the process ID alone", got)
 	}
@@ -107,7 +110,7 @@ func TestClientSkipsMessagesIfAFilterHookFails(t *testing.T) {
 		return nil, pushtest.ErrBoom
 	}
 	f.start(succeed, consumer.WithFilterMessageHook([]hooks.FilterMessageHook{failOnce}))
-	pushtest.Eventually(t, "the hook has failed", failed.Load)
+	wait.Until(t, "the hook has failed", failed.Load)
 	f.send("b", 0)
 	f.wantCalls("b")
 }
@@ -120,7 +123,7 @@ func TestClientFailsABatchThatBeginsWithAnUnknownTopic(t *testing.T) {
 		f.must(f.broker.Produce(m.Topic, m))
 	}
 	f.start(succeed, noRetries, consumer.WithConsumeMessageBatchMaxSize(2))
-	pushtest.Eventually(t, "both have ended", func() bool { return len(f.broker.DLQ("billing"))+len(f.calls) == 2 })
+	wait.Until(t, "both have ended", func() bool { return len(f.broker.DLQ("billing"))+len(f.calls) >= 2 })
 	f.wantNoCall()
 }
 
@@ -157,7 +160,7 @@ func TestClientDropsTheLevelOfARefusedRetry(t *testing.T) {
 }
 
 func TestClientRunsARefusedRetryAgain(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a")
 	f.broker.RefuseSendBack(-1)
 	f.broker.RefuseReplies(rmqtest.SendMessage, -1, remoting.NoPermission)
@@ -166,31 +169,31 @@ func TestClientRunsARefusedRetryAgain(t *testing.T) {
 }
 
 func TestClientSkipsRetryLaterIfOrderly(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a", "b")
 	f.start(retryLater, orderly)
 	f.wantCalls("a", "b")
 }
 
 func TestClientSkipsASuspendedMessageWithoutAutoCommit(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a", "b")
 	f.start(suspend, orderly, consumer.WithAutoCommit(false))
 	f.wantCalls("a", "b")
 }
 
 func TestClientDeadLettersASuspendedMessage(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a")
 	c := f.newConsumer(orderly, noRetries)
 	f.must(c.Subscribe("orders", consumer.MessageSelector{}, suspend))
 	f.must(c.Start())
 	defer f.stop(c)
-	pushtest.Eventually(t, "a dead letter", func() bool { return len(f.broker.DLQ("billing")) > 0 })
+	wait.Until(t, "a dead letter", func() bool { return len(f.broker.DLQ("billing")) > 0 })
 }
 
 func TestClientIgnoresItsSuspendTime(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a")
 	var calls atomic.Int64
 	c := f.newConsumer(orderly, consumer.WithSuspendCurrentQueueTimeMillis(5*time.Second))
@@ -206,7 +209,7 @@ func TestClientIgnoresItsSuspendTime(t *testing.T) {
 }
 
 func TestClientIgnoresTheLimiterIfOrderly(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a")
 	f.start(succeed, orderly, consumer.WithLimiter(func(string) { f.calls <- "the limiter" }))
 	f.wantCalls("a")
@@ -225,7 +228,7 @@ func TestClientSkipsTheMessagesOfANewQueue(t *testing.T) {
 	f.broker.RefuseReplies(remoting.QueryOffset, -1, remoting.OffsetNotFound)
 	added.Store(true)
 	c.Rebalance()
-	pushtest.Eventually(t, "the new queue is consumed", func() bool {
+	wait.Until(t, "the new queue is consumed", func() bool {
 		f.send("later", 1)
 		return len(f.calls) > 0
 	})
@@ -254,12 +257,12 @@ func TestClientDoesNotLookUpAMissingRoute(t *testing.T) {
 }
 
 func TestClientMovesAnOffsetOutOfRange(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t, "a")
 	f.commit(100)
 	c := f.start(succeed)
-	pushtest.Eventually(t, "the queue is dropped", func() bool { return push.HasDroppedQueue(c) })
-	pushtest.Eventually(t, "the offset is behind the message", func() bool { return f.offset() == 1 })
+	wait.Until(t, "the queue is dropped", func() bool { return push.HasDroppedQueue(c) })
+	wait.Until(t, "the offset is behind the message", func() bool { return f.offset() == 1 })
 	f.wantNoCall()
 }
 
@@ -281,7 +284,7 @@ func TestClientPanicsInShutdownBeforeStart(t *testing.T) {
 
 func TestClientDoesNotWaitForCallbacksInShutdown(t *testing.T) {
 	f := newFixture(t, "a")
-	running, cancel := context.WithTimeout(t.Context(), time.Minute)
+	running, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	c := f.start(func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		<-running.Done()
@@ -313,7 +316,7 @@ func TestClientClosesTheChannelOfARunningPull(t *testing.T) {
 }
 
 func TestClientDoesNotWaitForAHeartbeatInShutdown(t *testing.T) {
-	pushtest.SkipIfShort(t)
+	tier.Require(t, tier.Full)
 	f := newFixture(t)
 	for range 3 { // On a busy machine, the heartbeat may time out first.
 		f.broker.ClearFaults()
@@ -327,7 +330,7 @@ func TestClientDoesNotWaitForAHeartbeatInShutdown(t *testing.T) {
 			mu.Unlock()
 			return false
 		}
-		pushtest.Eventually(t, "a heartbeat is sent", unanswered)
+		wait.Until(t, "a heartbeat is sent", unanswered)
 		f.stop(c)
 		if unanswered() {
 			return
@@ -350,6 +353,8 @@ func TestClientStaysInItsGroupAfterShutdown(t *testing.T) {
 	f := newFixture(t)
 	instance := store.NewOwner().String()
 	f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
-	f.stop(f.start(succeed, consumer.WithInstance(instance)))
+	c := f.start(succeed, consumer.WithInstance(instance))
+	f.awaitMember("billing", instance, true)
+	f.stop(c)
 	f.wantMember("billing", instance, true)
 }

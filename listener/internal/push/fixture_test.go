@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -127,7 +128,7 @@ func returning(result consumer.ConsumeResult, err error) push.Callback {
 func (f *fixture) wantCalls(keys ...string) {
 	f.Helper()
 	for _, want := range keys {
-		pushtest.Eventually(f, "a call with "+want, func() bool { return len(f.calls) > 0 })
+		wait.Until(f, "a call with "+want, func() bool { return len(f.calls) > 0 })
 		if got := <-f.calls; got != want {
 			f.Fatalf("got a call with %s, want one with %s", got, want)
 		}
@@ -154,7 +155,7 @@ func (f *fixture) wantAcknowledged(c plainConsumer) {
 // awaitOffset makes c commit until the broker has this offset for the first queue.
 func (f *fixture) awaitOffset(c plainConsumer, want int) {
 	f.Helper()
-	pushtest.Eventually(f, fmt.Sprint("the offset is ", want), func() bool {
+	wait.Until(f, fmt.Sprint("the offset is ", want), func() bool {
 		f.must(c.PersistConsumerOffset())
 		return f.offset() == int64(want)
 	})
@@ -180,8 +181,17 @@ func (f *fixture) commit(offset int64) {
 // members returns the broker's list of the client IDs in a group.
 func (f *fixture) members(group string) string {
 	fields := map[string]string{"consumerGroup": group}
-	body, _ := remoting.Caller{}.Call(f.Context(), f.broker.NameServer(), remoting.ConsumerIDs, fields) // An empty group is an error.
+	caller := remoting.Caller{Timeout: wait.Limit}
+	body, _ := caller.Call(f.Context(), f.broker.NameServer(), remoting.ConsumerIDs, fields) // An empty group is an error.
 	return string(body)
+}
+
+// awaitMember waits until a consumer has joined or left a group. The client waits only three seconds for the broker.
+func (f *fixture) awaitMember(group, instance string, want bool) {
+	f.Helper()
+	wait.Until(f, fmt.Sprintf("membership of %s is %v", group, want), func() bool {
+		return strings.Contains(f.members(group), instance) == want
+	})
 }
 
 func (f *fixture) wantMember(group, instance string, want bool) {

@@ -15,8 +15,10 @@ func TestAHeartbeatDuringAShutdownDoesNotJoinTheGroupAgain(t *testing.T) {
 	f := newFixture(t)
 	instance := store.NewOwner().String()
 	c := f.start(succeed, consumer.WithInstance(instance))
+	f.awaitMember("billing", instance, true)
 	push.EndHeartbeats(c)
 	f.must(push.LeaveGroup(c))
+	f.awaitMember("billing", instance, false)
 	push.SendHeartbeat(c)
 	f.wantMember("billing", instance, false)
 }
@@ -46,12 +48,14 @@ func TestShutdownSparesOtherConsumersOfTheSameInstance(t *testing.T) {
 	instance := store.NewOwner().String()
 	f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
 	first := f.start(succeed, consumer.WithInstance(instance))
+	f.awaitMember("shipping", instance, true)
+	f.awaitMember("billing", instance, true)
 	f.must(push.Shutdown(first))
-	f.wantMember("billing", instance, false)
+	f.awaitMember("billing", instance, false)
 	f.wantMember("shipping", instance, true)
 
 	successor := f.start(succeed, consumer.WithInstance(instance))
 	f.must(push.Shutdown(first))
 	push.SendHeartbeat(successor)
-	f.wantMember("billing", instance, true)
+	f.awaitMember("billing", instance, true)
 }

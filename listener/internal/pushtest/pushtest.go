@@ -15,6 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -69,30 +70,11 @@ func BrokerLevels() (all []time.Duration) {
 	return all
 }
 
-// Eventually waits until a condition holds, and fails the test after 90 seconds.
-func Eventually(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	const limit = 90 * time.Second
-	for began := time.Now(); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > limit {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-	}
-}
-
-// SkipIfShort skips a test that takes several seconds if -short is set.
-func SkipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("SKIPPED: it takes several seconds; run it without -short")
-	}
-}
-
 // SkipRacyClient skips, under the race detector, a test in which the client
 // races with itself.
 func SkipRacyClient(t *testing.T, where string) {
 	t.Helper()
-	if RaceDetector {
+	if tier.Race {
 		t.Skip("the client races with itself in ", where)
 	}
 }

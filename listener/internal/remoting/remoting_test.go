@@ -13,6 +13,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
@@ -152,7 +153,7 @@ func TestCallReturnsTheBodyOfItsOwnAnswer(t *testing.T) {
 		&remoting.Command{Code: 0, Opaque: 2, Flag: 1, Body: []byte("not")}, // an answer to somebody else
 		&remoting.Command{Code: 0, Opaque: 1, Flag: 1, Body: []byte("mine")},
 	)
-	body, err := remoting.Caller{}.Call(t.Context(), addr, 105, map[string]string{"topic": "t"})
+	body, err := remoting.Caller{Timeout: wait.Limit}.Call(t.Context(), addr, 105, map[string]string{"topic": "t"})
 	if err != nil || string(body) != "mine" {
 		t.Errorf("got %q, %v, want mine", body, err)
 	}
@@ -164,7 +165,7 @@ func TestCallReturnsTheBodyOfItsOwnAnswer(t *testing.T) {
 func TestCallReportsTheCodeOfTheAnswer(t *testing.T) {
 	t.Parallel()
 	addr, _ := serve(t, &remoting.Command{Code: 16, Opaque: 1, Flag: 1, Remark: "no permission\n\tat Broker.java"})
-	_, err := remoting.Caller{}.Call(t.Context(), addr, 17, nil)
+	_, err := remoting.Caller{Timeout: wait.Limit}.Call(t.Context(), addr, 17, nil)
 	var code *remoting.CodeError
 	if !errors.As(err, &code) || code.Code != 16 || code.Remark != "no permission" {
 		t.Errorf("got %v, want code 16 with the first line", err)
@@ -175,6 +176,7 @@ func TestCallSignsWithCredentials(t *testing.T) {
 	t.Parallel()
 	addr, requests := serve(t, &remoting.Command{Opaque: 1, Flag: 1})
 	caller := remoting.Caller{Credentials: primitive.Credentials{AccessKey: "ak", SecretKey: "sk", SecurityToken: "st"}}
+	caller.Timeout = wait.Limit
 	fields := map[string]string{"topic": "t", "Zone": "z"}
 	if _, err := caller.Call(t.Context(), addr, 17, fields); err != nil {
 		t.Fatal(err)
@@ -211,7 +213,7 @@ func TestAPoolReusesItsConnectionAndReplacesABrokenOne(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	caller := remoting.Caller{Pool: new(remoting.Pool)}
+	caller := remoting.Caller{Pool: new(remoting.Pool), Timeout: wait.Limit}
 	got := ""
 	defer caller.Pool.Close()
 	for range 3 {
@@ -232,16 +234,16 @@ func TestCallEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-requests; cancel() }()
 	start := time.Now()
-	_, err := remoting.Caller{}.Call(ctx, addr, 105, nil)
-	if !errors.Is(err, context.Canceled) || time.Since(start) > 2*time.Second {
-		t.Errorf("got %v after %v, want canceled at once", err, time.Since(start))
+	_, err := remoting.Caller{Timeout: wait.Limit}.Call(ctx, addr, 105, nil)
+	if !errors.Is(err, context.Canceled) || time.Since(start) >= wait.Limit {
+		t.Errorf("got %v after %v, want canceled before the timeout", err, time.Since(start))
 	}
 }
 
 func TestCallTellsAnUnreachableServer(t *testing.T) {
 	t.Parallel()
 	const addr = "127.0.0.1:1" // no port of an outgoing connection, which could be to itself
-	_, err := remoting.Caller{}.Call(t.Context(), addr, 105, nil)
+	_, err := remoting.Caller{Timeout: wait.Limit}.Call(t.Context(), addr, 105, nil)
 	if err == nil || !strings.Contains(err.Error(), addr) {
 		t.Errorf("got %v, want an error naming %s", err, addr)
 	}

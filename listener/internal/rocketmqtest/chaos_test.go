@@ -23,12 +23,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
-
-// longEnv is the environment variable that selects the long forms of the tests of order.
-const longEnv = "DEDUP_TEST_ORDER"
 
 const (
 	chaosQueues  = 8
@@ -43,14 +41,13 @@ type disturbance struct {
 
 // chaosPlan is one form of TestOrderSurvivesChaos. Consumer a runs from the start.
 type chaosPlan struct {
-	on           []deployment
 	keys         int // how many business keys are sent; a fifth of all messages are duplicates on top of that
 	lease, work  time.Duration
 	disturbances []disturbance
 }
 
 var shortChaos = chaosPlan{
-	on: []deployment{v5, v4}, keys: 800, lease: 6 * time.Second, work: 100 * time.Millisecond,
+	keys: 800, lease: 6 * time.Second, work: 100 * time.Millisecond,
 	disturbances: []disturbance{
 		{"outage", func(f *fleet) { f.outage(20*time.Second, func() {}) }},
 		{"kill and restart", func(f *fleet) { f.kill("a"); f.join("a") }},
@@ -60,7 +57,7 @@ var shortChaos = chaosPlan{
 }
 
 var longChaos = chaosPlan{
-	on: []deployment{v5, v4, proxy}, keys: 10_000, work: 60 * time.Millisecond,
+	keys: 10_000, work: 60 * time.Millisecond,
 	disturbances: []disturbance{
 		{"join", func(f *fleet) { f.join("b") }},
 		{"outage", func(f *fleet) { f.outage(45*time.Second, func() {}) }},
@@ -82,13 +79,10 @@ var longChaos = chaosPlan{
 // TestOrderSurvivesChaos runs ordered consumers as processes, and judges them by what their handlers print.
 func TestOrderSurvivesChaos(t *testing.T) {
 	t.Parallel()
-	plan := shortChaos
-	if os.Getenv(longEnv) != "" {
-		plan = longChaos
-	}
+	plan := tier.Pick(shortChaos, shortChaos, longChaos)
 	on := underTest()
-	if !slices.Contains(plan.on, on) {
-		t.Skipf("SKIPPED: only the long form runs here; set %s=1", longEnv)
+	if on == proxy {
+		tier.Require(t, tier.Long)
 	}
 	t.Run(on.name, func(t *testing.T) {
 		t.Parallel()

@@ -11,7 +11,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -29,14 +28,13 @@ import (
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-var everywhere = flag.Bool("everywhere", false, "run the whole suite on 4.9, through the proxy and with orderly consumers, too")
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
@@ -79,15 +77,17 @@ func underTest() deployment {
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	on := underTest()
+	// Only the long tier runs the whole suite on 4.9, through the proxy and with orderly consumers.
+	short := tier.Current() < tier.Long
 	t.Run(on.name, func(t *testing.T) {
 		t.Parallel()
 		brokertest.Run(t, brokertest.Broker{
 			New:   func(t *testing.T, trims bool) brokertest.Driver { return newDriver(t, on, trims) },
-			Short: on != v5 && !*everywhere, Shrinks: true, MaxBody: 4 << 20,
+			Short: on != v5 && short, Shrinks: true, MaxBody: 4 << 20,
 			MaxHeaders: 32767 - 130, // the producer and the broker add the rest
 		})
 	})
-	if on == proxy && !*everywhere {
+	if on == proxy && short {
 		return
 	}
 	t.Run(on.name+" orderly", func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestScenarios(t *testing.T) {
 				d.orderly = true
 				return d
 			},
-			Ordered: true, Short: !*everywhere, Shrinks: true, MaxBody: 4 << 20, MaxHeaders: 32767 - 130,
+			Ordered: true, Short: short, Shrinks: true, MaxBody: 4 << 20, MaxHeaders: 32767 - 130,
 		})
 	})
 }

@@ -5,7 +5,6 @@ package rocketmqtest
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,13 +16,14 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // TestWhatUsersReportOfOrderedConsumers has the cases in which the client alone loses, blocks or reorders messages.
 func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 	t.Parallel()
-	long := os.Getenv(longEnv) != ""
+	long := tier.Current() == tier.Long
 	on := underTest()
 	for _, s := range []struct {
 		name string
