@@ -6,12 +6,14 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -30,7 +32,7 @@ func newShop(t *testing.T) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
-	s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{})
+	s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{BusyTimeout: wait.Limit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,4 +172,48 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 	b.sold(k, 0)
 	b.answers(k, store.Claimed)
 	b.sold(k, 1)
+}
+
+// The context ends when a handler outlasts its lease. The store can write nothing after that.
+func TestAHandlerThatCommitsAlsoCommitsItsRecord(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		then func(cancel func()) error
+		want string // from Transact
+	}{
+		"and succeeds":             {func(func()) error { return nil }, "<nil>"},
+		"and outlasts its context": {func(cancel func()) error { cancel(); return nil }, "<nil>"},
+		"and fails":                {func(func()) error { return errors.New("no stock") }, "the key is done"},
+	} {
+		for _, batch := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, batch %t", name, batch), func(t *testing.T) {
+				b := newShop(t)
+				r := store.TxRequest{Key: request("1").Key, Owner: store.NewOwner(), Retention: time.Hour}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				handler := func(ctx context.Context, tx *sql.Tx, _ int) error {
+					if _, err := tx.ExecContext(ctx, `INSERT INTO sale VALUES ('1'); COMMIT`); err != nil {
+						t.Error(err)
+					}
+					return c.then(cancel)
+				}
+				var err error
+				want := c.want
+				if batch {
+					want = store.MaybeApplied.String()
+					_, err = b.s.TransactBatch(ctx, []store.TxRequest{r}, handler)
+				} else {
+					_, err = b.s.Transact(ctx, r, handler)
+				}
+				if !strings.Contains(fmt.Sprint(err), want) {
+					t.Errorf("got %v, want %s", err, want)
+				}
+				if _, err := b.s.Transact(t.Context(), r, b.sell(r.Key)); err != nil {
+					t.Error(err)
+				}
+				b.sold(r.Key, 1)
+				b.answers(r.Key, store.Done)
+			})
+		}
+	}
 }
