@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -23,7 +24,7 @@ func benchGuard(b testing.TB) *dedup.Guard {
 }
 
 func TestADuplicateOfADoneKeyAllocatesNothing(t *testing.T) {
-	if raceDetector {
+	if tier.Race {
 		t.Skip("the race detector allocates by itself")
 	}
 	g := benchGuard(t)

@@ -9,10 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -44,20 +43,15 @@ const (
 	simStorm = time.Minute // how long there are faults
 )
 
-// stepSeeds returns the first seed and the number of seeds. These runs are slower than those of the state machine's
-// simulation, so there is one for every 200 of DEDUP_TEST_SEEDS, and at least 100. DEDUP_TEST_SEED selects one.
+// stepSeeds returns the first seed and the number of seeds. DEDUP_TEST_SEED selects a single one.
 func stepSeeds(t *testing.T) (first, count uint64) {
-	number := func(name, fallback string) uint64 {
-		n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), fallback), 10, 64)
-		if err != nil {
-			t.Fatalf("%s is %q, want a number", name, os.Getenv(name))
-		}
-		return n
+	if seed, ok := tier.Seed(t); ok {
+		return seed, 1
 	}
-	if os.Getenv("DEDUP_TEST_SEED") != "" {
-		return number("DEDUP_TEST_SEED", ""), 1
+	if tier.Race {
+		return 0, 100
 	}
-	return 0, max(number("DEDUP_TEST_SEEDS", "0")/200, 100)
+	return 0, tier.Pick[uint64](100, 250, 5000)
 }
 
 func TestRandomSchedulesOfSteps(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -125,9 +126,9 @@ func (c *crowd) consume(seed uint64, ds []dedup.Delivery) {
 }
 
 func TestRandomDeliveries(t *testing.T) {
-	seeds := uint64(20)
-	if testing.Short() || raceDetector { // scripts/test.sh also runs this package without the race detector.
-		seeds = 3
+	seeds := tier.Pick[uint64](1, 9, 60)
+	if tier.Race { // scripts/test.sh also runs this package without the race detector.
+		seeds = tier.Pick[uint64](1, 1, 3)
 	}
 	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {

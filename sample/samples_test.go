@@ -26,6 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -33,9 +34,7 @@ import (
 
 // Each sample gets every order twice, is restarted, and gets the same orders a third time before some new ones.
 func TestEachSampleHandlesEveryOrderOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and runs every sample")
-	}
+	tier.Require(t, tier.Full)
 	listener.LogTo(slog.New(slog.DiscardHandler))
 	for _, c := range []struct {
 		sample  string

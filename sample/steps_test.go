@@ -22,6 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -57,20 +58,15 @@ var stepsChanges = []string{
 	func main() {`,
 }
 
-// The sample is killed as often as DEDUP_TEST_KILLS says. Its calls are counted here, from its log.
+// The sample is killed at random moments. Its calls are counted here, from its log.
 func TestStepsSurviveKills(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and runs a sample")
-	}
-	kills, err := strconv.Atoi(cmp.Or(os.Getenv("DEDUP_TEST_KILLS"), "3"))
-	if err != nil || kills < 1 {
-		t.Fatalf("DEDUP_TEST_KILLS is %q, want a number above 0", os.Getenv("DEDUP_TEST_KILLS"))
-	}
+	tier.Require(t, tier.Full)
+	kills := tier.Pick(3, 3, 200)
 	listener.LogTo(slog.New(slog.DiscardHandler))
 	runs := map[string]*killRun{
 		"MySQL": {}, "Redis": {redis: true}, "MySQL without steps": {noSteps: true},
 	}
-	if kills > 3 {
+	if tier.Current() == tier.Long {
 		runs["Redis without steps"] = &killRun{redis: true, noSteps: true}
 	}
 	var all sync.WaitGroup // the runs mostly wait, and t.Parallel would start only one for each processor

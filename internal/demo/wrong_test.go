@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -47,9 +48,7 @@ func (boastful) Claim(_ context.Context, claims []store.Claim) {
 }
 
 func TestAWrongStoreIsFoundOut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs the whole demo")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
@@ -78,9 +77,7 @@ func TestAWrongStoreIsFoundOut(t *testing.T) {
 }
 
 func TestARunEndsWithItsContext(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs the whole demo")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {

@@ -15,9 +15,8 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
-
-var seeds = flag.Int("seeds", 1, "how often TestEverySeed runs the quickstart; also give -parallel 8")
 
 // binary is the program under test. It is built without the race detector: the
 // client's Shutdown races with its own rebalance.
@@ -60,7 +59,7 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 
 func TestEverySeed(t *testing.T) {
 	t.Parallel()
-	reports := make([]demo.Report, *seeds)
+	reports := make([]demo.Report, tier.Pick(1, 1, 40))
 	t.Run("runs", func(t *testing.T) {
 		for i := range reports {
 			t.Run(fmt.Sprint(i+1), func(t *testing.T) {

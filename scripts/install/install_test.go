@@ -15,14 +15,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 const root = "github.com/rocketmq-dedup/rocketmq-dedup-go"
 
 func TestEveryModuleInstallsFromAProxy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles every module")
-	}
+	tier.Require(t, tier.Full)
 	version := releaseVersion(t)
 	proxy := t.TempDir()
 	bin := t.TempDir()

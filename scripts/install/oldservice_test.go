@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // oldModule is the go.mod of a service with the lowest versions that docs/getting-started.md names.
@@ -43,9 +44,7 @@ func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {
 		orders      = 50
 		interrupted = "7"
 	)
-	if testing.Short() {
-		t.Skip("compiles the library with the lowest versions")
-	}
+	tier.Require(t, tier.Full)
 	args := []string{
 		"-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"), "-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"),
 		"-name", "oldservice-" + rand.Text(), "-orders", strconv.Itoa(orders),

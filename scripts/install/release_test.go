@@ -9,11 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // TestReleaseTagsAllModulesOrNone runs scripts/release.sh on a copy of our go.mod files, with a bare repository as
 // its origin. Each step begins where the one before has ended.
 func TestReleaseTagsAllModulesOrNone(t *testing.T) {
+	tier.Require(t, tier.Full) // It needs git.
 	t.Parallel()
 	dir := t.TempDir()
 	files := []string{"go.work", "sample/recipes/go.mod", "scripts/release.sh"}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // The model of a record's protocol is in record.pml. Spin makes a C program of
@@ -154,15 +156,13 @@ func readSearch(t *testing.T, output string) checked {
 // findSpin skips the test loudly without spin.
 func findSpin(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("the model takes too long for -short")
+	tier.Require(t, tier.Full)
+	spin, err := exec.LookPath("spin")
+	if err != nil && os.Getenv("DEDUP_TEST_STRICT") == "1" {
+		t.Fatalf("NO SPIN and DEDUP_TEST_STRICT=1: %v", err)
 	}
-	spin := os.Getenv("DEDUP_TEST_SPIN")
-	if spin == "" && os.Getenv("DEDUP_TEST_STRICT") == "1" {
-		t.Fatal("NO SPIN: DEDUP_TEST_SPIN is not set and DEDUP_TEST_STRICT=1; apt-get install spin, then scripts/test.sh")
-	}
-	if spin == "" {
-		t.Skip("SKIPPED, NO SPIN: apt-get install spin and set DEDUP_TEST_SPIN=spin, or run scripts/test.sh")
+	if err != nil {
+		t.Skip("SKIPPED, NO SPIN: install the package spin, or run scripts/test.sh full")
 	}
 	return spin
 }

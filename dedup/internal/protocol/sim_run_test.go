@@ -4,39 +4,23 @@ package protocol
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-)
 
-// simSeeds is how many seeds TestRandomSchedules runs: those of DEDUP_TEST_SEEDS,
-// else 2,000, or 100 with -short.
-func simSeeds(t *testing.T) uint64 {
-	text := os.Getenv("DEDUP_TEST_SEEDS")
-	if text == "" && testing.Short() {
-		return 100
-	}
-	text = cmp.Or(text, "2000")
-	seeds, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || seeds == 0 {
-		t.Fatalf("DEDUP_TEST_SEEDS is %q, want a number of seeds", text)
-	}
-	return seeds
-}
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+)
 
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
-	seeds := simSeeds(t)
+	seeds := tier.Pick[uint64](100, 5000, 1_000_000)
 	tally, broken := simulate(seeds, simBug{})
 	t.Logf("figure: %d seeds in %.1f s: %v", seeds, time.Since(began).Seconds(), tally)
 	if broken != nil {
@@ -118,11 +102,7 @@ func tail(log []byte, lines int) string {
 
 func TestASeedReplaysExactly(t *testing.T) {
 	t.Parallel()
-	if text := os.Getenv("DEDUP_TEST_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("DEDUP_TEST_SEED is %q, want a seed", text)
-		}
+	if seed, ok := tier.Seed(t); ok {
 		t.Logf("seed %d:\n%s", seed, replay(seed, simBug{}))
 	}
 	for seed := range uint64(100) {

@@ -24,6 +24,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -37,13 +38,7 @@ const day = 24 * time.Hour
 const tolerance = 0.15
 
 // records is the least number of records that a store is filled with.
-// Set DEDUP_TEST_SIZING_RECORDS to calibrate with more.
-func records() int {
-	if n, err := strconv.Atoi(os.Getenv("DEDUP_TEST_SIZING_RECORDS")); err == nil {
-		return n
-	}
-	return 750
-}
+func records() int { return tier.Pick(750, 750, 7500) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
