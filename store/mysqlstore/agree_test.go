@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -25,7 +26,7 @@ import (
 func TestStatementsDecideAsTheRulesInGoDo(t *testing.T) {
 	t.Parallel()
 	const steps = 40
-	sequences := rounds(10, 20)
+	sequences := tier.Pick(5, 10, 20)
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})

@@ -132,7 +132,7 @@ func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sq
 			return x.abortBatch(ctx, x.pool.transactFailed(withoutKeys(err, c), store.NotApplied))
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
 	return x.commit(ctx)
 }
@@ -142,7 +142,7 @@ func (x *batchTransaction) beforeHandler(ctx context.Context, c *call) error {
 		x.tx.BeginSharedHandler()
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
 	q := newStatement("UPDATE " + x.table.quotedName() + " SET expire_time = " + now + " + retention_ms WHERE ")
 	x.table.addOwned(q, c)
@@ -162,7 +162,7 @@ func (x *batchTransaction) afterHandler(ctx context.Context) error {
 	if !x.tx.MaybeRolledBack() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
 	if !x.expired {
 		return x.checkOpen(ctx)
@@ -184,7 +184,7 @@ func (x *batchTransaction) abortBatch(ctx context.Context, failure error) error 
 	if !x.expired {
 		return failure
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
 	defer cancel()
 	committed, err := x.committed(ctx, "")
 	if committed {

@@ -180,3 +180,29 @@ func TestABatchLeavesOutTheKeysOfOtherShards(t *testing.T) {
 		answers(t, s, keys[2], store.Done)
 	})
 }
+
+// The context ends when a handler outlasts its lease.
+func TestAHandlerThatCommitsItsBatchAndOutlastsItsContextSellsOnce(t *testing.T) {
+	onConnectors(t, func(t *testing.T, address string, tell bool) {
+		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		keys := newKeys(2)
+		ctx, cancel := context.WithCancel(within(t, ample))
+		defer cancel()
+		_, err := b.s.TransactBatch(ctx, txRequests(keys), func(ctx context.Context, tx *sql.Tx, i int) error {
+			defer cancel()
+			err := b.sell(keys[i])(ctx, tx, 1)
+			_, _ = tx.ExecContext(ctx, "COMMIT") // A Connector refuses it.
+			return err
+		})
+		if err == nil {
+			t.Error("got no error")
+		}
+		for _, k := range keys {
+			b.awaitEnd(k)
+			if _, err := b.transact(k, b.sell(k)); err != nil {
+				t.Error(err)
+			}
+			b.sold(k, 1)
+		}
+	})
+}

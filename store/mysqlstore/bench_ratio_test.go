@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -113,6 +114,7 @@ func BenchmarkAgainstTheOriginal(b *testing.B) {
 // The floors are for machines on which everything else is busy, too.
 // The benchmark above measures.
 func TestTheStoreIsNotSlowerThanTheOriginalsStatements(t *testing.T) {
+	tier.Require(t, tier.Long)
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")
 	s := migrated(t, db, mysqlstore.Options{})
 	for _, c := range comparisons(t, s, newJavaStatements(t, db)) {

@@ -44,17 +44,16 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 	var all sync.WaitGroup
 	for i := range callers {
 		all.Go(func() {
-			err := briefly(t, patience, func(ctx context.Context) (err error) {
-				switch i % 3 {
-				case 0:
-					_, err = single.Of(s).Claim(ctx, request(newKey(), store.NewOwner()))
-				case 1:
-					_, err = single.Of(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
-				default:
-					err = claimMany(ctx, s, requests(newKeys(3)))[2].Err
-				}
-				return err
-			})
+			ctx := within(t, patience)
+			var err error
+			switch i % 3 {
+			case 0:
+				_, err = single.Of(s).Claim(ctx, request(newKey(), store.NewOwner()))
+			case 1:
+				_, err = single.Of(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
+			default:
+				err = claimMany(ctx, s, requests(newKeys(3)))[2].Err
+			}
 			if err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 				t.Errorf("a call to a frozen server: got %v, want not applied or unknown", err)
 			}

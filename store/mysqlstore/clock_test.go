@@ -37,6 +37,7 @@ func newStoppedClock(t *testing.T, address string, open constructor) stoppedCloc
 		t.Fatal(err)
 	}
 	wantFailure(t, s.Migrate(within(t, ample)), failure{})
+	s.SetTimeouts(ample, ample)
 	c := stoppedClock{t, db, s, s.SharesWithJava()}
 	c.set(0)
 	return c

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -84,7 +85,7 @@ func TestOfConcurrentClaimsByBothExactlyOneIsGranted(t *testing.T) {
 				p, _, s := shared(t, address, skew)
 				o := newOriginal(p.open(t, "interpolateParams=true"))
 				total := granted{}
-				for i := range 20 {
+				for i := range tier.Pick(3, 20, 20) {
 					k := goldenKey("", what+strconv.Itoa(i))
 					prepare(t, o, s, k)
 					var g granted
@@ -150,6 +151,7 @@ func (l *ledger) spoil(id string) {
 // Nodes of the original and of ours get copies of one set of messages, fail some
 // and succeed with the rest.
 func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		p, _, s := shared(t, address, 0)

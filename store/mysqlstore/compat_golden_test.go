@@ -55,7 +55,7 @@ const goldenHead = "6F726465722D636F6E73756D6572|546F7069634F72646572|"
 func inDialects(t *testing.T, skew time.Duration, test func(*testing.T, original, *mysqlstore.Store)) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		for _, dialect := range dialects {
+		for _, dialect := range dialects() {
 			t.Run(dialect, func(t *testing.T) {
 				t.Parallel()
 				p, _, s := shared(t, address, skew)
@@ -109,7 +109,7 @@ func wantOnly(t testing.TB, o original, parts, status string, d time.Duration) {
 	if len(rows) != 1 || rows[0].parts != parts || rows[0].status != status {
 		t.Fatalf("got %v, want one row %s, %s", rows, parts, status)
 	}
-	if left := time.Duration(rows[0].expires-now) * time.Millisecond; left > d+time.Millisecond || left < d-10*time.Second {
+	if left := time.Duration(rows[0].expires-now) * time.Millisecond; left > d+time.Millisecond || left < d-o.maxAge() {
 		t.Fatalf("%s expires in %v, want %v", parts, left, d)
 	}
 }
@@ -150,7 +150,7 @@ func TestAnEmojiIsTheSameKeyForBoth(t *testing.T) {
 
 // G8, G9, G11 and G12, met from either side.
 func TestEachSideTakesTheOthersRowForWhatItIs(t *testing.T) {
-	const skew = 5 * time.Second
+	const skew = 5 * time.Minute
 	inDialects(t, skew, func(t *testing.T, o original, s *mysqlstore.Store) {
 		for _, c := range meetings {
 			t.Run(c.what, func(t *testing.T) {
@@ -175,19 +175,19 @@ var meetings = []struct {
 	{"G9 our claim", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
 		m.o.wantMeets(t, m.k, sendsBack)
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute+m.skew)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
 		if err := single.Of(m.s).Renew(within(t, ample), m.k, m.a); err != nil {
 			t.Error(err)
 		}
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute+m.skew)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
 		claims(t, m.s, request(m.k, m.a), 1)
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute+m.skew)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
 	}},
 	{"G8 our completion", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
 		completes(t, m.s, m.k, m.a, time.Hour, store.Completed)
 		m.o.wantMeets(t, m.k, skips)
-		wantRow(t, m.o.db, m.k, "CONSUMED", time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMED", time.Hour)
 	}},
 	{"our parking", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
@@ -195,7 +195,7 @@ var meetings = []struct {
 			t.Fatal(err)
 		}
 		m.o.wantMeets(t, m.k, sendsBack)
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Hour)
 		answers(t, m.s, m.k, store.DeadLettered)
 	}},
 	{"our release", func(t *testing.T, m meeting) {
@@ -216,10 +216,10 @@ var meetings = []struct {
 	{"G9 the original's claim", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
 		v := answers(t, m.s, m.k, store.Busy)
-		if most := time.Minute + m.skew; v.LeaseLeft > most || v.LeaseLeft < most-10*time.Second || v.ExpiryRestored {
+		if most := time.Minute + m.skew; v.LeaseLeft > most || v.LeaseLeft < most-m.o.maxAge() || v.ExpiryRestored {
 			t.Errorf("got %+v, want busy for %v", v, most)
 		}
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute)
 	}},
 	{"the original's claim that has expired", func(t *testing.T, m meeting) {
 		m.o.expire = -time.Second
@@ -231,7 +231,7 @@ var meetings = []struct {
 		m.o.expire = -m.skew - time.Millisecond
 		m.o.wantMeets(t, m.k, runs)
 		claims(t, m.s, request(m.k, m.a), 1)
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute+m.skew)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
 	}},
 	{"G8 the original's completion", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
@@ -240,9 +240,9 @@ var meetings = []struct {
 			t.Errorf("got %+v, want nothing to have been given an expiry", v)
 		}
 		completes(t, m.s, m.k, m.a, time.Hour, store.CompletedByOther)
-		wantRow(t, m.o.db, m.k, "CONSUMED", 24*time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMED", 24*time.Hour)
 		completes(t, m.s, m.k, m.a, 48*time.Hour, store.CompletedByOther)
-		wantRow(t, m.o.db, m.k, "CONSUMED", 48*time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMED", 48*time.Hour)
 	}},
 	{"the original's failure", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
@@ -252,7 +252,7 @@ var meetings = []struct {
 	{"our completion while the original runs", func(t *testing.T, m meeting) {
 		m.o.wantMeets(t, m.k, runs)
 		completes(t, m.s, m.k, m.a, time.Hour, store.Late)
-		wantRow(t, m.o.db, m.k, "CONSUMED", time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMED", time.Hour)
 		m.o.wantMeets(t, m.k, skips)
 	}},
 	{"steps of an owner while the original runs", func(t *testing.T, m meeting) {
@@ -260,14 +260,14 @@ var meetings = []struct {
 		m.o.mustFail(t, m.k)
 		m.o.wantMeets(t, m.k, runs)
 		wantNotOwner(t, m)
-		wantRow(t, m.o.db, m.k, "CONSUMING", time.Minute)
+		wantRow(t, m.o, m.k, "CONSUMING", time.Minute)
 	}},
 	{"steps of an owner after the original's completion", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
 		m.o.mustSucceed(t, m.k)
 		wantNotOwner(t, m)
 		completes(t, m.s, m.k, m.a, time.Hour, store.Completed)
-		wantRow(t, m.o.db, m.k, "CONSUMED", 24*time.Hour)
+		wantRow(t, m.o, m.k, "CONSUMED", 24*time.Hour)
 	}},
 	{"G11 a foreign status", func(t *testing.T, m meeting) {
 		for _, status := range []string{"GARBAGE", "", "consumed", "Consuming", "CONSUMED ", "DEAD", "RELEASED"} {

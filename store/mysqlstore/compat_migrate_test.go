@@ -21,7 +21,7 @@ import (
 func TestTheOriginalsTableIsUpgradedInPlace(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		for _, dialect := range dialects {
+		for _, dialect := range dialects() {
 			t.Run(dialect, func(t *testing.T) {
 				t.Parallel()
 				p := newPlace(t, address)
@@ -102,6 +102,15 @@ func migrateAtOnce(t *testing.T, s *mysqlstore.Store) {
 	all.Wait()
 }
 
+// tableWithOwnKey is the variant that differs most from our table.
+const tableWithOwnKey = "CREATE TABLE t_rocketmq_dedup (id bigint(20) unsigned NOT NULL AUTO_INCREMENT, " +
+	"create_time datetime NOT NULL DEFAULT CURRENT_TIMESTAMP, " +
+	"update_time datetime NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, " +
+	"application_name varchar(32) NOT NULL, topic varchar(64) NOT NULL, tag varchar(64) NOT NULL, " +
+	"msg_uniq_key varchar(255) NOT NULL, status varchar(16) NOT NULL, expire_time bigint(20) NOT NULL, " +
+	"PRIMARY KEY (id), UNIQUE KEY uk_uniq_key (application_name, topic, tag, msg_uniq_key), " +
+	"KEY idx_expire_time (expire_time)) ENGINE=InnoDB DEFAULT CHARSET=utf8"
+
 // variants are tables that others have made of the original's.
 var variants = []struct {
 	what, table string
@@ -118,13 +127,7 @@ var variants = []struct {
 		"ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 ROW_FORMAT=DYNAMIC", false},
 	{"a key by hash", strings.NewReplacer("utf8", "utf8mb4", " ROW_FORMAT=COMPACT", "", " USING BTREE", "").
 		Replace(originalTable), true},
-	{"an own primary key and times", "CREATE TABLE t_rocketmq_dedup (id bigint(20) unsigned NOT NULL AUTO_INCREMENT, " +
-		"create_time datetime NOT NULL DEFAULT CURRENT_TIMESTAMP, " +
-		"update_time datetime NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, " +
-		"application_name varchar(32) NOT NULL, topic varchar(64) NOT NULL, tag varchar(64) NOT NULL, " +
-		"msg_uniq_key varchar(255) NOT NULL, status varchar(16) NOT NULL, expire_time bigint(20) NOT NULL, " +
-		"PRIMARY KEY (id), UNIQUE KEY uk_uniq_key (application_name, topic, tag, msg_uniq_key), " +
-		"KEY idx_expire_time (expire_time)) ENGINE=InnoDB DEFAULT CHARSET=utf8", false},
+	{"an own primary key and times", tableWithOwnKey, false},
 	{"gbk", strings.Replace(originalTable, "CHARSET=utf8", "CHARSET=gbk", 1), false},
 	{"latin1", strings.Replace(originalTable, "CHARSET=utf8", "CHARSET=latin1", 1), false},
 	{"the key as the primary key", strings.Replace(originalTable, "UNIQUE KEY `uniq_key`", "PRIMARY KEY", 1), false},
@@ -160,14 +163,22 @@ func TestVariantsOfTheOriginalsTableAreUpgraded(t *testing.T) {
 				o.wantMeets(t, running, sendsBack)
 				answers(t, s, done, store.Done)
 				answers(t, s, running, store.Busy)
-				if v.what != "an own primary key and times" {
-					return // The suite takes long, so it runs only on the table that differs most from ours.
-				}
-				h := hooks(db, s)
-				h.Persist = nil // as in TestContractBesideTheOriginal
-				storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
 			})
 		}
+	})
+}
+
+func TestContractOnAnUpgradedVariant(t *testing.T) {
+	extraContract(t)
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		db := newPlace(t, address).open(t, "")
+		must(t, db, tableWithOwnKey)
+		s := openCompat(t, db, 100*time.Millisecond)
+		migrateAtOnce(t, s)
+		h := hooks(db, s)
+		h.Persist = nil // as in TestContractBesideTheOriginal
+		storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
 	})
 }
 

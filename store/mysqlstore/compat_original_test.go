@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -28,9 +29,12 @@ const originalTable = "CREATE TABLE `t_rocketmq_dedup` (" +
 
 // dialects are how the original's driver may send its statements: their text
 // with the values in it, or prepared.
-var dialects = []string{
-	"charset=utf8&interpolateParams=true", "charset=utf8mb4&interpolateParams=true",
-	"charset=utf8", "charset=utf8mb4",
+func dialects() []string {
+	all := []string{
+		"charset=utf8&interpolateParams=true", "charset=utf8mb4&interpolateParams=true",
+		"charset=utf8", "charset=utf8mb4",
+	}
+	return tier.Pick(all[:1], all, all)
 }
 
 // place is a database of a test of its own: the name of the original's table is
@@ -78,6 +82,7 @@ func openCompat(t testing.TB, db *sql.DB, skew time.Duration) *mysqlstore.Store 
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.SetTimeouts(ample, ample)
 	return s
 }
 
@@ -94,9 +99,15 @@ type original struct {
 	expire    time.Duration // of its claims
 	retention time.Duration // of done
 	ahead     time.Duration // of its clock before the server's
+	began     time.Time     // before the test wrote any row
 }
 
-func newOriginal(db *sql.DB) original { return original{db, time.Minute, 24 * time.Hour, 0} }
+func newOriginal(db *sql.DB) original {
+	return original{db: db, expire: time.Minute, retention: 24 * time.Hour, began: time.Now()}
+}
+
+// maxAge is an upper bound for the age of the test's rows. It allows a second for the server's clock.
+func (o original) maxAge() time.Duration { return time.Since(o.began) + time.Second }
 
 // now is what the original takes for the time.
 func (o original) now() int64 { return time.Now().Add(o.ahead).UnixMilli() }
@@ -227,17 +238,17 @@ func hexKey(k store.Key) string {
 
 // wantRow wants the row of k to have that status, "" for none, and to expire
 // just below d from now.
-func wantRow(t testing.TB, db *sql.DB, k store.Key, status string, d time.Duration) {
+func wantRow(t testing.TB, o original, k store.Key, status string, d time.Duration) {
 	t.Helper()
 	now := time.Now().UnixMilli()
 	got := theirs{}
-	for _, r := range dump(t, db) {
+	for _, r := range dump(t, o.db) {
 		if r.parts == hexKey(k) {
 			got = r
 		}
 	}
 	left := time.Duration(got.expires-now) * time.Millisecond
-	if got.status != status || (status != "" && (left > d+time.Millisecond || left < d-10*time.Second)) {
+	if got.status != status || (status != "" && (left > d+time.Millisecond || left < d-o.maxAge())) {
 		t.Errorf("row of %q: got %q for %v, want %q for %v", k.ID, got.status, left, status, d)
 	}
 }

@@ -195,6 +195,7 @@ func TestACommitThatIsNotAnsweredMayBeApplied(t *testing.T) {
 		})))
 		k := newKey()
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
+		b.s.SetTimeouts(ample, 200*time.Millisecond)
 		_, err := b.s.Transact(ctx, r, b.sell(k))
 		fails(t, "transact", err, store.MaybeApplied)
 		if n := b.through.Stats().InUse; n != 0 {

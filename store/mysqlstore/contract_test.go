@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -22,6 +23,9 @@ func TestContract(t *testing.T) {
 			"interpolateParams=true&parseTime=true&loc=Asia%2FShanghai&time_zone=%27%2B08%3A00%27&columnsWithAlias=true&multiStatements=true&charset=latin1&sql_mode=%27ANSI%2CNO_BACKSLASH_ESCAPES%27",
 		} {
 			t.Run("with the options "+params, func(t *testing.T) {
+				if i != 1 {
+					extraContract(t)
+				}
 				t.Parallel()
 				connector := connectorTo(t, address, params)
 				if i > 0 {
@@ -46,6 +50,7 @@ func TestContract(t *testing.T) {
 }
 
 func TestContractBesideTheOriginal(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -56,10 +61,26 @@ func TestContractBesideTheOriginal(t *testing.T) {
 		if err := s.Migrate(within(t, ample)); err != nil {
 			t.Fatal(err)
 		}
+		s.SetTimeouts(ample, ample)
 		h := hooks(db, s)
 		h.Persist = nil // a row cannot lose an expiry, and the original's may be anything
 		storetest.Run(t, storetest.Harness{NoFingerprints: true, New: func(testing.TB) store.Store { return s }, MaxPart: 765, Hooks: h})
 	})
+}
+
+// extraContract marks a further configuration of the contract, which needs the full tier and no race detector.
+func extraContract(t *testing.T) {
+	t.Helper()
+	tier.Require(t, tier.Full)
+	skipUnderRace(t)
+}
+
+// skipUnderRace leaves a test whose name begins with TestContract to the run without the race detector.
+func skipUnderRace(t *testing.T) {
+	t.Helper()
+	if tier.Race {
+		t.Skip("SKIPPED: runs without the race detector")
+	}
 }
 
 // hooks reach behind a store.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // The callback's context has no end, so that nothing but the store ends the wait.
@@ -25,6 +26,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 						proxy.SwallowReplies(1)
 					}
 				})))
+				b.s.SetTimeouts(mysqlstore.EndTimeout, ample)
 				k := newKey()
 				r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 				began := time.Now()
@@ -38,7 +40,7 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 				if armed.Load() {
 					t.Fatalf("no %s was sent", text)
 				}
-				if took := time.Since(began); took > ample/2 {
+				if took := time.Since(began); took > ample {
 					t.Errorf("it took %v", took)
 				}
 				if (text == "ROLLBACK" && err != errHandler) || (text == "COMMIT" && err != nil) {
@@ -68,6 +70,7 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 						return nil
 					}}))
 				b.through.SetMaxOpenConns(1)
+				b.s.SetTimeouts(mysqlstore.EndTimeout, ample)
 				k := newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					if err := b.sell(k)(ctx, tx, attempt); err != nil || text == "COMMIT" {

@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -123,4 +124,13 @@ func ScopeOf(k store.Key) string { return scopeOf(k) }
 // ExecPrepared executes a prepared statement in the way that the store does.
 func ExecPrepared(ctx context.Context, stmt *sql.Stmt) (sql.Result, error) {
 	return sender{stmt: stmt}.exec(ctx)
+}
+
+// EndTimeout is the usual limit for a commit or rollback.
+const EndTimeout = endTimeout
+
+// SetTimeouts sets the limits for a commit or rollback, and for the check after a lost commit reply.
+func (s *Store) SetTimeouts(end, readBack time.Duration) {
+	s.pool.endTimeout = end
+	s.pool.readBackTimeout = readBack
 }

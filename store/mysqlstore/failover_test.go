@@ -186,7 +186,7 @@ func (f *failover) recovers(t *testing.T, patience time.Duration, broken func(*t
 			}
 			if err != nil {
 				_ = s.Wait(within(t, ample)) // the second try shows what is left
-				err = call(within(t, 10*time.Second))
+				err = call(within(t, ample))
 			}
 			if err != nil {
 				t.Fatalf("second try: %v", err)

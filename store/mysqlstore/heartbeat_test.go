@@ -111,7 +111,8 @@ func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {
 func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
+		var deadline lateDeadline
+		db := poolOver(t, deadline.connector(t, address))
 		s := migrated(t, db, mysqlstore.Options{})
 		connected(t, db, 2)
 		lock, err := db.Conn(within(t, ample))
@@ -123,10 +124,7 @@ func TestAHeartbeatKeepsItsDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
-		err = briefly(t, lockWait/8, func(ctx context.Context) error {
-			_, err := s.Heartbeat(ctx, p)
-			return err
-		})
+		_, err = s.Heartbeat(deadline.after(t, p.Application, 0), p)
 		if !errors.Is(err, context.DeadlineExceeded) { // The class depends on which statement the deadline interrupts.
 			t.Errorf("got %v, want the end of the deadline", err)
 		}

@@ -1,10 +1,15 @@
 package mysqlstore_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"encoding/hex"
 	"fmt"
+	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -128,16 +133,54 @@ func number(t testing.TB, db *sql.DB, format string, args ...any) (n int64) {
 	return n
 }
 
-// briefly calls with a deadline, and wants the call to return soon after it.
-func briefly(t testing.TB, d time.Duration, call func(ctx context.Context) error) error {
-	t.Helper()
-	const late = 2 * time.Second // for a busy machine
-	began := time.Now()
-	err := call(within(t, d))
-	if took := time.Since(began); took > d+late {
-		t.Fatalf("a call with %v to go returned after %v: %v", d, took, err)
+// lateDeadline ends a context only after a statement has been sent. An ordinary deadline can pass before that on a
+// slow machine, and the call then fails in another way.
+type lateDeadline struct{ sent atomic.Pointer[func([]byte)] }
+
+// connector returns the connector whose statements d watches.
+func (d *lateDeadline) connector(t testing.TB, address string) driver.Connector {
+	return wrappedNetwork(t, address, func(conn net.Conn) net.Conn { return lateDeadlineConn{conn, d} })
+}
+
+// after returns a context that expires with the given delay after a statement about a key's ID or tag has been sent.
+func (d *lateDeadline) after(t testing.TB, part string, delay time.Duration) context.Context {
+	ctx, expire := context.WithCancel(within(t, ample))
+	t.Cleanup(expire)
+	sent := func(statement []byte) {
+		if bytes.Contains(statement, hex.AppendEncode(nil, []byte(part))) {
+			time.AfterFunc(delay, expire)
+		}
 	}
-	return err
+	d.sent.Store(&sent)
+	return expiringContext{context.Background(), ctx}
+}
+
+type lateDeadlineConn struct {
+	net.Conn
+	deadline *lateDeadline
+}
+
+func (c lateDeadlineConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if sent := c.deadline.sent.Load(); sent != nil {
+		(*sent)(b)
+	}
+	return n, err
+}
+
+// expiringContext reports the end of another context as an exceeded deadline.
+type expiringContext struct {
+	context.Context
+	other context.Context
+}
+
+func (c expiringContext) Done() <-chan struct{} { return c.other.Done() }
+
+func (c expiringContext) Err() error {
+	if c.other.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
 }
 
 func renewals(all []store.Claim) (held []store.Renewal) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -38,6 +39,7 @@ func altered(t testing.TB, db *sql.DB, change string) *mysqlstore.Store {
 }
 
 func TestContractWithASurrogatePrimaryKey(t *testing.T) {
+	extraContract(t)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -136,7 +138,7 @@ func TestNoStatementScansATableThatIsAlteredWhileInUse(t *testing.T) {
 					t.Fatal("no table", err)
 				}
 				completeAll(t, s, requests(newKeys(rows)), time.Hour)
-				for _, change := range c.changes {
+				for _, change := range tier.Pick(c.changes[:2], c.changes, c.changes) {
 					executes(t, db, "ALTER TABLE %s %s", s.Table(), change)
 					for _, when := range []string{"at once", "after Check"} {
 						executes(t, db, "UPDATE %s SET expire_time = 1 WHERE tag = 'paid' ORDER BY %s LIMIT 5",
@@ -187,6 +189,7 @@ func TestEachKeyIsSoldOnceWhileThePrimaryKeyIsReplaced(t *testing.T) {
 }
 
 func TestAnOpenTransactionDoesNotBlockNeighbouringKeysOfAnAlteredTable(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, change := range []string{addIndexes, addSurrogate, addSurrogate + ", " + addIndexes} {
@@ -227,7 +230,8 @@ func TestASweepOfMostRowsDoesNotWaitForAnOpenTransaction(t *testing.T) {
 						t.Fatal("no table", err)
 					}
 					executes(t, db, "ALTER TABLE %s %s", s.Table(), c.change)
-					for _, expired := range []int{1, 2, 20, 600} {
+					counts := []int{1, 20, 2, 600}
+					for _, expired := range tier.Pick(counts[:2], counts, counts) {
 						sweepBesideATransaction(t, db, s, expired)
 					}
 				}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -39,11 +40,12 @@ func (p *ownerTracker) give(k store.Key) {
 }
 
 func TestCallersAndASweepNeitherDeadlockNorShareAKey(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for _, isolation := range isolations {
 			for name, hot := range map[string]int{"hot keys": 12, "disjoint keys": 0} {
-				if !full && hot == 0 && isolation == "READ-COMMITTED" {
+				if tier.Current() < tier.Long && hot == 0 && isolation == "READ-COMMITTED" {
 					continue // Disjoint keys conflict through gap locks, which REPEATABLE READ takes more of.
 				}
 				t.Run(name+" "+isolation, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -35,10 +36,6 @@ func locked(t *testing.T, db *sql.DB, s *mysqlstore.Store, k store.Key) (unlock 
 	}
 	return func() { _ = tx.Rollback() } // it has changed nothing
 }
-
-// lockWait is how long the server waits for a row that is locked. It looks once
-// a second, so that it may be up to two.
-const lockWait = 2 * time.Second
 
 // countingLockTimeouts returns a connector with short lock timeouts, and a counter of the statements that reach them.
 func countingLockTimeouts(t *testing.T, address string) (driver.Connector, *atomic.Int64) {
@@ -198,8 +195,9 @@ func overtaken(t *testing.T, s *mysqlstore.Store, k store.Key) {
 func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
-		s := migrated(t, db, mysqlstore.Options{}.WithRetries(1)) // Each try waits for the lock timeout.
+		var deadline lateDeadline
+		db := poolOver(t, deadline.connector(t, address))
+		s := migrated(t, db, mysqlstore.Options{}.WithRetries(tier.Pick(-1, 1, 1))) // Each try waits for the lock timeout.
 		k := newKey()
 		token := store.NewOwner()
 		claims(t, s, request(k, token), 1)
@@ -220,10 +218,8 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		if settled[1].Err != nil || settled[1].Result != store.Completed {
 			t.Errorf("complete beside it: got %v, %v, want completed", settled[1].Result, settled[1].Err)
 		}
-		fails(t, "complete with little time", briefly(t, lockWait/8, func(ctx context.Context) error {
-			_, err := single.Of(s).Complete(ctx, k, token, time.Hour)
-			return err
-		}), store.MaybeApplied)
+		_, err = single.Of(s).Complete(deadline.after(t, k.ID, 0), k, token, time.Hour)
+		fails(t, "complete with little time", err, store.MaybeApplied)
 		unlock()
 		completes(t, s, k, token, time.Hour, store.Completed)
 
@@ -243,13 +239,15 @@ func TestAnExpiryThatIsLaterBecauseOfAWaitIsNotTakenForLost(t *testing.T) {
 		db := pool(t, address, "")
 		s := migrated(t, db, mysqlstore.Options{})
 		for late, lost := range map[time.Duration]bool{5 * time.Second: false, 2 * time.Hour: true} {
+			began := time.Now()
 			running := newKey()
 			done := newKey()
 			claims(t, s, request(running, store.NewOwner()), 1)
 			completes(t, s, done, store.NewOwner(), time.Hour, store.Recreated)
 			executes(t, db, "UPDATE %s SET expire_time = expire_time + %d", s.Table(), late.Milliseconds())
 			v := answers(t, s, running, store.Busy)
-			if v.ExpiryRestored != lost || (!lost && v.LeaseLeft < time.Minute) {
+			least := time.Minute + min(0, late-time.Since(began)-time.Millisecond)
+			if v.ExpiryRestored != lost || (!lost && v.LeaseLeft < least) {
 				t.Errorf("%v too late: got %+v, want rearmed %v", late, v, lost)
 			}
 			if v := answers(t, s, done, store.Done); v.ExpiryRestored != lost {

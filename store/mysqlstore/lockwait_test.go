@@ -19,6 +19,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -185,7 +186,7 @@ func TestTheServiceNeverGetsAConnectionThatTheStoreHasKept(t *testing.T) {
 	db := pool(t, testserver.SharedSQL(t), longWaits)
 	s := migrated(t, db, mysqlstore.Options{})
 	db.SetMaxOpenConns(6)
-	together(4, 200, func() {
+	together(4, tier.Pick(40, 200, 200), func() {
 		if err := errors.Join(claimAndComplete(s, newKey()), operations(t.Context(), s, store.Claim{})["get metadata"]()); err != nil {
 			t.Error(err)
 		}

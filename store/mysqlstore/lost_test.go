@@ -1,7 +1,6 @@
 package mysqlstore_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -12,10 +11,10 @@ import (
 )
 
 // lossy is a store whose server is behind a proxy. Its pool has a connection.
-func lossy(t *testing.T, address string, retries int) (*mysqlstore.Store, *testserver.Proxy) {
+func lossy(t *testing.T, address string) (*mysqlstore.Store, *testserver.Proxy) {
 	proxy := testserver.NewProxy(t, address)
 	db := pool(t, proxy.Addr(), "")
-	s := migrated(t, db, mysqlstore.Options{}.WithRetries(retries))
+	s := migrated(t, db, mysqlstore.Options{})
 	knows(t, s)
 	return s, proxy
 }
@@ -34,7 +33,7 @@ func knows(t *testing.T, s *mysqlstore.Store) {
 func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		s, proxy := lossy(t, address, 0)
+		s, proxy := lossy(t, address)
 		k := newKey()
 		token := store.NewOwner()
 		knows(t, s)
@@ -80,7 +79,7 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		s, proxy := lossy(t, address, 0)
+		s, proxy := lossy(t, address)
 		all := requests(newKeys(20))
 		knows(t, s)
 		proxy.CutReplies(1)
@@ -124,7 +123,6 @@ func settlements(all []store.Claim) (settled []store.Settlement) {
 
 func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 	t.Parallel()
-	const patience = time.Second
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		for name, lose := range map[string]func(*testserver.Proxy){
 			"reply swallowed":  func(p *testserver.Proxy) { p.SwallowReplies(1) },
@@ -133,33 +131,34 @@ func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				s, proxy := lossy(t, address, -1)
+				patience := ample
+				if name == "reply swallowed" {
+					patience = 200 * time.Millisecond
+				}
+				var deadline lateDeadline
+				proxy := testserver.NewProxy(t, address)
+				s := migrated(t, poolOver(t, deadline.connector(t, proxy.Addr())), mysqlstore.Options{}.WithRetries(-1))
 				k := newKey()
 				token := store.NewOwner()
 				knows(t, s)
 				lose(proxy)
-				fails(t, "claim", briefly(t, patience, func(ctx context.Context) error {
-					_, err := single.Of(s).Claim(ctx, request(k, token))
-					return err
-				}), store.MaybeApplied)
+				_, err := single.Of(s).Claim(deadline.after(t, k.ID, patience), request(k, token))
+				fails(t, "claim", err, store.MaybeApplied)
 				proxy.Heal()
 				claims(t, s, request(k, token), 1)
 
 				knows(t, s)
 				lose(proxy)
-				fails(t, "complete", briefly(t, patience, func(ctx context.Context) error {
-					_, err := single.Of(s).Complete(ctx, k, token, time.Hour)
-					return err
-				}), store.MaybeApplied)
+				_, err = single.Of(s).Complete(deadline.after(t, k.ID, patience), k, token, time.Hour)
+				fails(t, "complete", err, store.MaybeApplied)
 				proxy.Heal()
 				completes(t, s, k, token, time.Hour, store.Completed)
 
 				all := requests(newKeys(5))
 				knows(t, s)
 				lose(proxy)
-				fails(t, "batch", briefly(t, patience, func(ctx context.Context) error {
-					return claimMany(ctx, s, all)[4].Err
-				}), store.MaybeApplied)
+				s.Claim(deadline.after(t, all[4].Key.ID, patience), all)
+				fails(t, "batch", all[4].Err, store.MaybeApplied)
 				proxy.Heal()
 				claimsAll(t, s, all)
 			})

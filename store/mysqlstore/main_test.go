@@ -4,30 +4,19 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // ample is time enough for anything that does not hang.
-const ample = time.Minute
-
-// full turns on the long forms of the tests: every combination of server and option, and more rounds.
-var full = os.Getenv("DEDUP_TEST_FULL") == "1"
-
-// rounds returns usual, or long if DEDUP_TEST_FULL is 1.
-func rounds(usual, long int) int {
-	if full {
-		return long
-	}
-	return usual
-}
+const ample = wait.Limit
 
 // longWaits are the DSN parameters of a service's own pool. No test lasts as long as they allow.
 const longWaits = "innodb_lock_wait_timeout=5000&lock_wait_timeout=6000"
@@ -114,6 +103,7 @@ func migrated(t testing.TB, db *sql.DB, o mysqlstore.Options) *mysqlstore.Store 
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.SetTimeouts(ample, ample)
 	if err := s.Migrate(within(t, ample)); err != nil {
 		t.Fatal(err)
 	}

@@ -86,23 +86,23 @@ func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T
 
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		var deadline lateDeadline
+		b := newShop(t, address, withConnector(tell, deadline.connector(t, address)))
 		k := newKey()
 		b.through.SetMaxOpenConns(4)
-		shortly := func(k store.Key) error { // more briefly than the server waits for a row
-			return briefly(t, 600*time.Millisecond, func(ctx context.Context) error {
-				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
-				return err
-			})
+		const brief = 200 * time.Millisecond
+		sell := func(ctx context.Context, k store.Key) error {
+			_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
+			return err
 		}
 		b.answersTx(newKey(), store.Claimed) // which prepares
 		connected(t, b.through, 2)
 		_, err := b.transact(k, func(ctx context.Context, _ *sql.Tx, _ int) error {
-			wantErrorText(t, shortly(k), "another transaction may have locked the record")
+			wantErrorText(t, sell(deadline.after(t, k.ID, 0), k), "another transaction may have locked the record")
 			_, err := b.transact(newKey(), func(context.Context, *sql.Tx, int) error {
-				wantErrorText(t, shortly(newKey()), "transactions hold 2 of the pool's 4 connections")
+				wantErrorText(t, sell(within(t, brief), newKey()), "transactions hold 2 of the pool's 4 connections")
 				b.through.SetMaxOpenConns(2)
-				wantErrorText(t, shortly(newKey()), "all 2 connections of the pool are in use: raise SetMaxOpenConns")
+				wantErrorText(t, sell(within(t, brief), newKey()), "all 2 connections of the pool are in use: raise SetMaxOpenConns")
 				return nil
 			})
 			return err

@@ -32,6 +32,8 @@ type pool struct {
 	kept           keptConns
 	shards         atomic.Int64 // how many shards use db; 0 if the Store is not a shard
 
+	endTimeout, readBackTimeout time.Duration // the constants of these names; only tests change them
+
 	background batcher.Tasks
 }
 

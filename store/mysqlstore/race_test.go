@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -51,7 +52,7 @@ func TestOfManyClaimsOnAnExpiredRowExactlyOneWins(t *testing.T) {
 				t.Run(name+" "+isolation, func(t *testing.T) {
 					t.Parallel()
 					stores, db := storesOnOneTable(t, address, isolation, 4, open)
-					keys := newKeys(rounds(60, 300))
+					keys := newKeys(tier.Pick(10, 60, 300))
 					claimsAll(t, stores[0], requests(keys))
 					executes(t, db, "UPDATE %s SET expire_time = IF(LEFT(%s, 1) < 'A', 1, expire_time - 100000)",
 						stores[0].Table(), "HEX(owner)")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -66,6 +67,9 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 		for extra, statement := range extras {
 			for _, params := range []string{"clientFoundRows=false", "clientFoundRows=true"} {
 				t.Run(extra+", "+params, func(t *testing.T) {
+					if extra != "nothing" {
+						tier.Require(t, tier.Full)
+					}
 					db := pool(t, address, params)
 					name := table(t, db)
 					log := table(t, db)

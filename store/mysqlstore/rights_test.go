@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -51,6 +52,7 @@ func over(t testing.TB, db *sql.DB, table string) *mysqlstore.Store {
 }
 
 func TestAUserWithoutRightsGetsAClearError(t *testing.T) {
+	tier.Require(t, tier.Full) // It creates accounts on the server.
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		root := pool(t, address, "")

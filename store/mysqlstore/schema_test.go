@@ -263,6 +263,9 @@ func TestATableMayHaveANameInUpperCase(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
+		if number(t, db, "SELECT @@lower_case_table_names") != 0 {
+			t.Skip("SKIPPED: this server ignores the case of table names, as is usual on macOS")
+		}
 		lower := table(t, db)
 		var stores []*mysqlstore.Store
 		for _, name := range []string{lower, strings.ToUpper(lower)} {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -39,17 +41,22 @@ func twoServers(t testing.TB) []string {
 	return []string{testserver.Shared(t, "DEDUP_TEST_MARIADB"), testserver.SQL(t).Addr()}
 }
 
-// onBoth is a store with one shard on each of two servers.
+// onBoth is a store with two shards. They are on two servers in the long tier, and on one otherwise.
 func onBoth(t testing.TB, pick func(store.Key) int) (*mysqlstore.Sharded, []*mysqlstore.Store) {
 	t.Helper()
 	var shards []*mysqlstore.Store
-	for _, address := range twoServers(t) {
+	addresses := []string{testserver.SharedSQL(t), testserver.SharedSQL(t)}
+	if tier.Current() == tier.Long {
+		addresses = twoServers(t)
+	}
+	for _, address := range addresses {
 		shards = append(shards, migrated(t, pool(t, address, ""), mysqlstore.Options{}))
 	}
 	return newSharded(t, pick, shards...), shards
 }
 
 func TestContractOverShards(t *testing.T) {
+	extraContract(t)
 	t.Parallel()
 	var shards []*mysqlstore.Store
 	var reach []storetest.Hooks
@@ -250,9 +257,19 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 
 		here := store.Key{Application: "app", Topic: "t", ID: "0"}
 		there := store.Key{Application: "app", Topic: "t", ID: "1"}
-		ctx := within(t, 3*time.Second)
+		ctx := within(t, ample)
 		a := store.NewOwner()
-		answers := claimMany(ctx, s, []store.Claim{request(there, a), request(here, a), request(there, a)})
+		claimed := make(chan []store.Claim, 1)
+		go func() {
+			claimed <- claimMany(ctx, s, []store.Claim{request(there, a), request(here, a), request(there, a)})
+		}()
+		wait.Until(t, "the shard that is up has its claim", func() bool {
+			_, err := up.Get(ctx, here)
+			return err == nil
+		})
+		completes(t, s, here, a, time.Millisecond, store.Completed)
+		proxy.Refuse(true) // This ends the wait for the other shard.
+		answers := <-claimed
 		if answers[1].Err != nil || answers[1].Result.State != store.Claimed {
 			t.Errorf("the key of the shard that is up: got %+v", answers[1])
 		}
@@ -262,8 +279,7 @@ func TestAShardThatIsDownHoldsUpItsOwnKeysOnly(t *testing.T) {
 				t.Errorf("the key of the shard that is down: got %+v", answers[i])
 			}
 		}
-		completes(t, s, here, a, time.Millisecond, store.Completed)
-		proxy.Refuse(true) // answers at once, so that deadlines can be ample
+		time.Sleep(2 * time.Millisecond) // The done record expires.
 		n, err := s.Sweep(within(t, ample), "", 10)
 		wantMentions(t, err, "sweep", "shard 1")
 		if n.Removed != 1 || n.Next == "" {

@@ -26,7 +26,7 @@ func (b *shop) deliver(k store.Key, handler func(context.Context) error) error {
 	if err != nil {
 		return err
 	}
-	_, err = g.Do(within(b.t, ample), k, dedup.Policy{Lease: 5 * time.Minute}, handler)
+	_, err = g.Do(within(b.t, ample), k, dedup.Policy{Lease: 5 * ample}, handler)
 	return err
 }
 
@@ -371,9 +371,9 @@ func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
-		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample, ClaimTimeout: ample})
 		for _, failure := range []error{errors.New("no stock"), nil, nil} {
-			_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {
+			_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow, Lease: 5 * ample}, func(ctx context.Context) error {
 				_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
 					return 1, errors.Join(b.sell(k)(ctx, tx, 0), failure)
 				})

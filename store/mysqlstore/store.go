@@ -79,7 +79,12 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
 	t := newTable(o.Table, f)
-	p := &pool{db: db, tableLockProbe: "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE"}
+	p := &pool{
+		db:              db,
+		tableLockProbe:  "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE",
+		endTimeout:      endTimeout,
+		readBackTimeout: readBackTimeout,
+	}
 	p.observe = t.key.observe
 	reader := &rowReader{pool: p, table: t}
 	steps := &stepStore{pool: p, table: t}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
@@ -88,14 +88,15 @@ func TestTheLoopRemovesExpiredRows(t *testing.T) {
 	})
 }
 
-// TestTheSweeperKeepsUpWithWritersAtFullRate writes for three retentions. DEDUP_TEST_RETENTION, such as 1m, sets the
-// retention and lets the loop choose the pace. The short form tests only the store's statements, because the loop takes
+// TestTheSweeperKeepsUpWithWritersAtFullRate writes for three retentions. The long tier has a retention of a
+// minute and lets the loop choose the pace. The full tier tests only the store's statements, because the loop takes
 // minutes to speed up again if the writers stall for a whole pass. Package sweep tests that with a simulated clock.
 func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
+	tier.Require(t, tier.Full)
 	retention := 2 * time.Second
 	runSweeper := sweepWithoutPauses
-	if d, err := time.ParseDuration(os.Getenv("DEDUP_TEST_RETENTION")); err == nil {
-		retention = d
+	if tier.Current() == tier.Long {
+		retention = time.Minute
 		runSweeper = sweepWithLoop
 	}
 	db := pool(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")

@@ -60,7 +60,7 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
 		return v, tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
 	}
-	ending, cancel := context.WithTimeout(ctx, endTimeout)
+	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
 	defer cancel()
 	if err := x.checkOpen(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // commit handles ErrTxDone.
 		x.rollback(ctx)
@@ -166,7 +166,7 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
 		return tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
 	}
-	ending, cancel := context.WithTimeout(ctx, endTimeout)
+	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
 	defer cancel()
 	err = tr.saveSteps(ending, x)
 	if err == nil {

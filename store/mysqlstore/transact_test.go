@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -52,7 +53,7 @@ func onConnectors(t *testing.T, test func(t *testing.T, address string, tell boo
 // onConnectorsOfOneServer is onConnectors for tests that wait for a timeout in the client, which is the
 // same for every server.
 func onConnectorsOfOneServer(t *testing.T, test func(t *testing.T, address string, tell bool)) {
-	if full {
+	if tier.Current() == tier.Long {
 		onConnectors(t, test)
 		return
 	}
@@ -142,6 +143,7 @@ func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 	onConnectors(t, func(t *testing.T, address string, tell bool) {
 		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+		began := time.Now()
 		held := newKey()
 		lapsed := newKey()
 		parked := newKey()
@@ -155,7 +157,8 @@ func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		executes(t, b.db, "UPDATE %s SET expire_time = expire_time - 100000 WHERE %s", b.s.Table(), b.s.Where(lapsed))
-		if v := b.answersTx(held, store.Busy); v.LeaseLeft < 30*time.Second || v.LeaseLeft > time.Minute {
+		v := b.answersTx(held, store.Busy)
+		if v.LeaseLeft < time.Minute-time.Since(began)-time.Second || v.LeaseLeft > time.Minute {
 			t.Errorf("got %v left, want about a minute", v.LeaseLeft)
 		}
 		b.answersTx(parked, store.DeadLettered)

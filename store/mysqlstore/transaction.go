@@ -36,7 +36,7 @@ var errCommitted = errors.New("mysqlstore: the key is done although the handler 
 // handler had already committed the transaction itself, which marked the key as done.
 func (x *transaction) abort(ctx context.Context, failure error) error {
 	x.rollback(ctx)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
 	defer cancel()
 	if isReadOnly(failure) {
 		x.pool.closeIdleConns(failure)
@@ -143,7 +143,7 @@ func (x *transaction) commit(ctx context.Context) error {
 		return x.pool.transactFailed(err, store.MaybeApplied)
 	}
 	x.pool.closeIdleConns(err)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.readBackTimeout)
 	defer cancel()
 	for try := 0; ; try++ {
 		mine, errRead := x.committed(ctx, " LOCK IN SHARE MODE")
@@ -164,7 +164,7 @@ func (x *transaction) commit(ctx context.Context) error {
 
 // rollback rolls back with a timeout of its own, because ctx may have ended.
 func (x *transaction) rollback(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
 	defer cancel()
 	x.tx.Rollback(ctx)
 }

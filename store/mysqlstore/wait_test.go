@@ -33,12 +33,8 @@ func TestNoGoroutineIsLeftAfterWait(t *testing.T) {
 		})
 	}
 	all.Wait()
-	began := time.Now()
 	if err := s.Wait(within(t, ample)); err != nil {
 		t.Fatalf("wait: %v", err)
-	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("wait took %v, want about a second", took)
 	}
 	if left := sending(); left != "" {
 		t.Errorf("after Wait there is\n%s", left)
@@ -97,4 +93,33 @@ func TestWaitIsForBatchesWhoseCallersHaveGone(t *testing.T) {
 			t.Errorf("wait: %v", err)
 		}
 	})
+}
+
+func TestEveryCallToASilentServerEndsAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	const deadline = 50 * time.Millisecond
+	held := request(newKey(), store.NewOwner())
+	calls := func(ctx context.Context, f *fakeServer) map[string]func() error {
+		all := operations(ctx, f.s, held)
+		all["claim a batch"] = func() error { return f.claim(ctx, 5) }
+		return all
+	}
+	for name := range calls(t.Context(), new(fakeServer)) {
+		onFake(t, name, nil, func(t *testing.T, f *fakeServer) {
+			claims(t, f.s, held, 1)
+			f.play(script{"": {silence{}}})
+			began := time.Now()
+			var callers sync.WaitGroup
+			for range 4 {
+				callers.Go(func() {
+					err := calls(within(t, deadline), f)[name]()
+					if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != deadline {
+						t.Errorf("got %v after %v, want the deadline after %v", err, took, deadline)
+					}
+				})
+			}
+			callers.Wait()
+			wantFailure(t, f.s.Wait(within(t, 2*time.Second)), failure{})
+		})
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -77,9 +78,7 @@ func TestALargeStoreIsScannedAFifthOfTheTime(t *testing.T) {
 }
 
 func TestUnknownKeysAreAskedAboutOncePerOverdue(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		s := memory(t)
 		w := newWorld()

@@ -23,7 +23,7 @@ func request(id string) store.Claim {
 	return store.Claim{
 		Key:              store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: id},
 		Owner:            store.NewOwner(),
-		Lease:            30 * time.Second,
+		Lease:            time.Hour,
 		AttemptRetention: 3 * time.Hour,
 	}
 }

@@ -1,6 +1,7 @@
 package sqlitestore_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,17 +11,16 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestContract(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	const table = "records" // the other tests use the default name and Synchronous
 	path := filepath.Join(t.TempDir(), "dedup.db")
@@ -64,7 +64,7 @@ func keyIs(k store.Key) string {
 // silent is a store on a file that another connection has locked.
 func silent(t testing.TB) store.Store {
 	path := filepath.Join(t.TempDir(), "silent.db")
-	s := open(t, path, sqlitestore.Options{BusyTimeout: time.Minute})
+	s := open(t, path, sqlitestore.Options{})
 	lock(t, path)
 	return s
 }
@@ -91,6 +91,7 @@ func lock(t testing.TB, path string) (unlock func()) {
 
 func open(t testing.TB, path string, o sqlitestore.Options) *sqlitestore.Store {
 	t.Helper()
+	o.BusyTimeout = cmp.Or(o.BusyTimeout, wait.Limit)
 	s, err := sqlitestore.Open(t.Context(), path, o)
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +108,7 @@ func open(t testing.TB, path string, o sqlitestore.Options) *sqlitestore.Store {
 // connection.
 func connect(t testing.TB, path string, pragmas ...string) *sql.DB {
 	t.Helper()
-	q := url.Values{"_pragma": append([]string{"busy_timeout(20000)"}, pragmas...)}
+	q := url.Values{"_pragma": append([]string{fmt.Sprintf("busy_timeout(%d)", wait.Limit.Milliseconds())}, pragmas...)}
 	db, err := sql.Open("sqlite", "file://"+path+"?"+q.Encode())
 	if err != nil {
 		t.Fatal(err)

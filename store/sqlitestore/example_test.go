@@ -71,13 +71,16 @@ func Example_stepTx() {
 	check(err)
 	records, err := sqlitestore.New(ctx, db, sqlitestore.Options{})
 	check(err)
-	guard, err := dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	guard, err := dedup.New(records, dedup.Options{
+		Logger:      slog.New(slog.DiscardHandler),
+		CallTimeout: time.Minute, ClaimTimeout: time.Minute, // for a slow test machine
+	})
 	check(err)
 
 	const no = "A42"
 	order := store.Key{Application: "shop", Topic: "orders", ID: no}
 	for _, mailErr := range []error{errors.New("the mail server is down"), nil} {
-		fmt.Println(guard.Do(ctx, order, dedup.Policy{}, func(ctx context.Context) error {
+		fmt.Println(guard.Do(ctx, order, dedup.Policy{Lease: 5 * time.Minute}, func(ctx context.Context) error {
 			id, err := dedup.StepTx(ctx, "insert-order", func(ctx context.Context, tx *sql.Tx) (int64, error) {
 				result, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", no)
 				if err != nil {

@@ -11,14 +11,13 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{})
@@ -53,9 +52,7 @@ func TestSweepRemovesExpiredRowsOfAnyStatusInBoundedSteps(t *testing.T) {
 }
 
 func TestAScanReturnsEachRecordOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	s := open(t, filepath.Join(t.TempDir(), "dedup.db"), sqlitestore.Options{})
 	want := map[store.Status][]string{}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -73,7 +73,7 @@ func TestManyStoresOpenANewFileAtOnce(t *testing.T) {
 	for range 16 {
 		all.Go(func() {
 			<-start
-			s, err := sqlitestore.Open(context.Background(), path, sqlitestore.Options{BusyTimeout: time.Minute})
+			s, err := sqlitestore.Open(context.Background(), path, sqlitestore.Options{BusyTimeout: wait.Limit})
 			if err != nil {
 				t.Error(err)
 				return

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -84,9 +85,7 @@ func completeForEver(s *sqlitestore.Store) error {
 }
 
 func TestWhatAKilledProcessHasCompletedIsDone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for _, enough := range []int{1, 50, 500} {
 		path := filepath.Join(t.TempDir(), "dedup.db")
@@ -137,9 +136,7 @@ func raceOnce(s *sqlitestore.Store) error {
 }
 
 func TestOfManyProcessesOneIsGrantedEachKey(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	type process struct {

@@ -16,6 +16,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -23,7 +24,7 @@ import (
 func TestACallCancelledWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{BusyTimeout: time.Minute})
+	s := open(t, path, sqlitestore.Options{})
 	unlock := lock(t, path)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
@@ -87,7 +88,7 @@ func TestACallCancelledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{BusyTimeout: time.Minute})
+	s := open(t, path, sqlitestore.Options{})
 	execute(t, connect(t, path), `CREATE TRIGGER bad BEFORE INSERT ON dedup_record WHEN NEW.tag = CAST('bad' AS BLOB) BEGIN
 		SELECT RAISE(ABORT, 'none of those');
 	END`)
@@ -122,7 +123,7 @@ func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 func TestCloseWaitsForTheCallsBefore(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{BusyTimeout: time.Minute})
+	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{BusyTimeout: wait.Limit})
 	if err != nil {
 		t.Fatal(err)
 	}

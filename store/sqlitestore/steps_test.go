@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,6 +44,17 @@ func (b *shop) hasSteps(c store.Claim, want store.Steps) {
 	if got, err := b.s.LoadSteps(b.t.Context(), c.Key, c.Owner); got != want || err != nil {
 		b.t.Errorf("got steps %q, %v, want %q", got, err, want)
 	}
+}
+
+// guard returns a guard whose calls to the store do not time out on a slow machine.
+func (b *shop) guard() *dedup.Guard {
+	b.t.Helper()
+	o := dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}
+	g, err := dedup.New(b.s, o)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return g
 }
 
 func goOn(*sql.Tx) error { return nil }
@@ -176,10 +188,7 @@ func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)
 	k := request("1").Key
-	g, err := dedup.New(b.s, dedup.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	g := b.guard()
 	run := func(lease time.Duration, then func(context.Context)) (dedup.Outcome, error) {
 		return g.Do(t.Context(), k, dedup.Policy{Lease: lease}, func(ctx context.Context) error {
 			_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
@@ -193,7 +202,7 @@ func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 		t.Errorf("got %v, %v, want an error", got, err)
 	}
 	b.sold(k, 0)
-	if got, err := run(time.Minute, func(context.Context) {}); got != dedup.Ran || err != nil {
+	if got, err := run(5*wait.Limit, func(context.Context) {}); got != dedup.Ran || err != nil {
 		t.Errorf("the next run: got %v, %v, want it to run", got, err)
 	}
 	b.sold(k, 1)
@@ -203,9 +212,9 @@ func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)
 	k := store.Key{Application: "shop", Topic: "orders", ID: "1"}
-	g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	g := b.guard()
 	for _, failure := range []error{errors.New("no stock"), nil, nil} {
-		_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow}, func(ctx context.Context) error {
+		_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow, Lease: 5 * wait.Limit}, func(ctx context.Context) error {
 			_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
 				return 1, errors.Join(b.sell(k)(ctx, tx, 0), failure)
 			})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
@@ -43,6 +44,7 @@ func wantReady(t *testing.T, s *pgstore.Store) {
 
 // The account has no DDL rights. If a remedy has statements, the store must start after they have been run.
 func TestAWrongTableIsRefusedWithARemedyThatWorks(t *testing.T) {
+	tier.Require(t, tier.Full) // It creates accounts on the server.
 	t.Parallel()
 	Each(t, Direct, func(t *testing.T, r Route) {
 		name := Schema(t)
@@ -101,6 +103,7 @@ func TestTheSearchPathFindsTheTable(t *testing.T) {
 }
 
 func TestManyInstancesCanMigrateAtOnce(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, Routes, func(t *testing.T, r Route) {
 		schema := Schema(t)
@@ -142,6 +145,7 @@ func TestAConnectionThatCannotWorkIsRefused(t *testing.T) {
 
 // Which session a statement gets depends on PgBouncer's other clients, and the result of Check must not.
 func TestAMissingParameterForPgBouncerIsFoundEveryTime(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, Direct, func(t *testing.T, r Route) {
 		// PgBouncer has a pool for each user. This one has a single session until the other clients start.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,11 +11,10 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
-
-var everySetting = flag.Bool("every-setting", false, "run the contract with every isolation level in every mode of the drivers")
 
 func TestContract(t *testing.T) {
 	t.Parallel()
@@ -54,10 +52,17 @@ func TestContract(t *testing.T) {
 			storetest.Run(t, storetest.Harness{New: storeFor, Hooks: hooks})
 		})
 	}
-	run(PGXPooled)
+	if tier.Current() == tier.Quick {
+		run(PGX)
+		return
+	}
 	run(PQPooled)
-	if !*everySetting {
-		run(PGX, isolation+"serializable")
+	if tier.Race { // The other settings run without the race detector.
+		return
+	}
+	run(PGXPooled)
+	run(PGX, isolation+"serializable")
+	if tier.Current() == tier.Full {
 		run(PQ, isolation+"repeatable read")
 		return
 	}

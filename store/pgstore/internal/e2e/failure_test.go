@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -35,6 +37,7 @@ func TestALostReplyIsRetried(t *testing.T) {
 }
 
 func TestASilentNetworkKeepsNeitherCallsNorConnections(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, []Route{PGX, PQ, pqWrapped}, func(t *testing.T, r Route) {
 		proxy := testserver.NewProxy(t, r.Addr(t))
@@ -48,7 +51,7 @@ func TestASilentNetworkKeepsNeitherCallsNorConnections(t *testing.T) {
 			if !errors.Is(claims[0].Err, context.DeadlineExceeded) || calls == 8 {
 				t.Fatalf("call %d: got %v and %+v, want a timeout that closes the idle connections", calls, claims[0].Err, db.Stats())
 			}
-			if err := s.Wait(endsAfter(t, time.Minute)); err != nil {
+			if err := s.Wait(endsAfter(t, wait.Limit)); err != nil {
 				t.Fatalf("a statement is still blocked: %v", err)
 			}
 		}

@@ -9,12 +9,13 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
-	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver "pgx"
 	_ "github.com/lib/pq"              // registers the driver "postgres"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // Route is a way to connect to PostgreSQL.
@@ -53,6 +54,7 @@ func (r Route) String() string {
 func (r Route) Addr(t testing.TB) string {
 	t.Helper()
 	if r.Pooled {
+		tier.Require(t, tier.Full)
 		return testserver.Shared(t, "DEDUP_TEST_PGBOUNCER")
 	}
 	return testserver.Shared(t, "DEDUP_TEST_POSTGRES")
@@ -98,7 +100,7 @@ func Schema(t testing.TB) string {
 // Exec runs a statement, and fails the test if that does not work. It also works in a cleanup function.
 func Exec(t testing.TB, db *sql.DB, query string, args ...any) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	if _, err := db.ExecContext(ctx, query, args...); err != nil {
 		t.Fatalf("%s: %v", query, err)
@@ -108,7 +110,7 @@ func Exec(t testing.TB, db *sql.DB, query string, args ...any) {
 // Value returns the result of a query for one value, and fails the test if there is none.
 func Value[T any](t testing.TB, db *sql.DB, query string, args ...any) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	var value T
 	if err := db.QueryRowContext(ctx, query, args...).Scan(&value); err != nil {

@@ -8,12 +8,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
@@ -30,6 +31,7 @@ type keyFilter interface {
 
 // Orders 1 to 50 are done before the filter starts, so it must learn them from the table.
 func TestEachOrderRunsOnceBehindLayers(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	client := redis.NewClient(redisstore.ClientOptions(testserver.Redis(t).Addr()))
 	t.Cleanup(func() { client.Close() })
@@ -57,7 +59,7 @@ func TestEachOrderRunsOnceBehindLayers(t *testing.T) {
 				if kind == "redis" { // It counts its keys only after a minute.
 					ready = "filter_bytes"
 				}
-				await(t, "a filled filter", func() bool {
+				wait.Until(t, "a filled filter", func() bool {
 					return slices.ContainsFunc(f.Gauges(), func(g store.Gauge) bool { return g.Name == ready && g.Value > 40 })
 				})
 				if !f.Seen(numberedOrder(1)) {
@@ -87,7 +89,7 @@ func TestEachOrderRunsOnceBehindLayers(t *testing.T) {
 func (o *orderTable) deliverThrice(s store.Store, count int) string {
 	runs := o.name + "_runs"
 	Exec(o.t, o.db, "CREATE TABLE "+runs+" (n int)")
-	ctx := endsAfter(o.t, time.Minute)
+	ctx := endsAfter(o.t, wait.Limit)
 	var consumers sync.WaitGroup
 	for range 3 {
 		guard, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})

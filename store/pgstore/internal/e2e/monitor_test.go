@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -36,7 +37,7 @@ func TestAFailoverToAStandbyThatIsBehindIsReportedAsALoss(t *testing.T) {
 		runService(t, func(ctx context.Context) error { return guard.Watch(ctx, r.String()) })
 		guards = append(guards, guard)
 	}
-	await(t, "three heartbeats of each guard", func() bool {
+	wait.Until(t, "three heartbeats of each guard", func() bool {
 		return o.count("_notes WHERE board = sha256('') AND text NOT IN ('1', '2')") >= len(guards)
 	})
 	for _, guard := range guards {
@@ -46,7 +47,7 @@ func TestAFailoverToAStandbyThatIsBehindIsReportedAsALoss(t *testing.T) {
 	primary.Kill()
 	for _, guard := range guards {
 		var loss dedup.Loss
-		await(t, "a loss", func() bool { return errors.As(guard.Healthy(), &loss) })
+		wait.Until(t, "a loss", func() bool { return errors.As(guard.Healthy(), &loss) })
 		if !loss.Certain() || !loss.Replaced || loss.Server != standby.Addr() {
 			t.Errorf("got %#v, want missing heartbeats on the new server %s", loss, standby.Addr())
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore"
 )
@@ -65,7 +67,11 @@ func TestTheInboxAddsThreeStatementsWithPGX(t *testing.T) {
 func TestPGXWritesInTheHandlersTransaction(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	for _, b := range []*inbox{inboxOnPool(t, PGX, nil), inboxOnPool(t, PGXPooled, nil), newInbox(t, PGX.Open(t))} {
+	inboxes := []*inbox{inboxOnPool(t, PGX, nil), newInbox(t, PGX.Open(t))}
+	if tier.Current() > tier.Quick {
+		inboxes = append(inboxes, inboxOnPool(t, PGXPooled, nil))
+	}
+	for _, b := range inboxes {
 		order := b.sql("order! RETURNING no")
 		insert := func(tx pgx.Tx) error { return tx.QueryRow(ctx, order).Scan(new(int)) }
 		for name, write := range map[string]func(pgx.Tx) error{
@@ -264,6 +270,6 @@ func TestASilentNetworkEmptiesAPGXPool(t *testing.T) {
 			t.Fatalf("got %d idle connections after %d timeouts, want 0", pool.Stat().IdleConns(), calls)
 		}
 		s.Get(endsAfter(t, 50*time.Millisecond), newClaims(1)[0].Key)
-		s.Wait(endsAfter(t, time.Minute))
+		s.Wait(endsAfter(t, wait.Limit))
 	}
 }

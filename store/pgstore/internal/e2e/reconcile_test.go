@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
 
 func TestTheReconcilerResolvesAbandonedClaims(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, []Route{PGX, PQPooled}, func(t *testing.T, r Route) {
 		o := newOrderTable(t, r.Open(t), Schema(t))
@@ -57,14 +59,5 @@ func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, happened func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !happened(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("gave up waiting for %s", what)
-		}
 	}
 }

@@ -13,11 +13,14 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
 
 func TestRacingBatchesGetEachKeyOnce(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for _, level := range []string{"read committed", "repeatable read", "serializable"} {
 		t.Run(level, func(t *testing.T) {
@@ -100,6 +103,7 @@ func TestDuplicatesNeitherWriteNorLockRows(t *testing.T) {
 }
 
 func TestAnOperatorsOpenTransactionBlocksOnlyItsKey(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, Direct, func(t *testing.T, r Route) {
 		db := r.Open(t, "lock_timeout=1h")
@@ -117,9 +121,9 @@ func TestAnOperatorsOpenTransactionBlocksOnlyItsKey(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		s.Claim(endsAfter(t, time.Minute), claims)
+		s.Claim(endsAfter(t, wait.Limit), claims)
 		completes := completesOf(claims)
-		s.Settle(endsAfter(t, time.Minute), completes)
+		s.Settle(endsAfter(t, wait.Limit), completes)
 		if claims[0].Result.State != store.Busy || store.ErrorClassOf(completes[0].Err) != store.NotApplied {
 			t.Errorf("the locked key: got %+v and %v, want busy and not applied", claims[0], completes[0].Err)
 		}
@@ -219,7 +223,7 @@ func TestErrorsHaveAClassAndARemedyButNoKey(t *testing.T) {
 			claims[0].Key.ID = "secret"
 			ctx := t.Context()
 			if c.db == full {
-				ctx = endsAfter(t, time.Second)
+				ctx = endsWhileWaiting(t, full)
 			}
 			storeOnTable(t, c.db, c.table).Claim(ctx, claims)
 			err := claims[0].Err
@@ -281,6 +285,18 @@ func endsAfter(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
+// endsWhileWaiting returns a context that ends as soon as a call waits for a connection of db.
+func endsWhileWaiting(t testing.TB, db *sql.DB) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil && db.Stats().WaitCount == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	return ctx
+}
+
 func newClaims(n int) []store.Claim {
 	claims := make([]store.Claim, n)
 	for i := range claims {
@@ -309,7 +325,7 @@ func completesOf(claims []store.Claim) []store.Settlement {
 
 func wantClaims(t testing.TB, s *pgstore.Store, claims []store.Claim, want store.State) {
 	t.Helper()
-	s.Claim(endsAfter(t, time.Minute), claims)
+	s.Claim(endsAfter(t, wait.Limit), claims)
 	for _, c := range claims {
 		if c.Err != nil || c.Result.State != want {
 			t.Fatalf("claim: got %v, %v, want %v", c.Result.State, c.Err, want)
@@ -320,7 +336,7 @@ func wantClaims(t testing.TB, s *pgstore.Store, claims []store.Claim, want store
 func wantCompletes(t testing.TB, s *pgstore.Store, claims []store.Claim, want store.CompleteResult) {
 	t.Helper()
 	completes := completesOf(claims)
-	s.Settle(endsAfter(t, time.Minute), completes)
+	s.Settle(endsAfter(t, wait.Limit), completes)
 	for _, c := range completes {
 		if c.Err != nil || c.Result != want {
 			t.Fatalf("complete: got %v, %v, want %v", c.Result, c.Err, want)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
@@ -45,7 +47,7 @@ func (o *orderTable) count(suffix string) int {
 // pass sweeps from the start to the end, and returns the sums.
 func (o *orderTable) pass(limit int) (sum store.SweepResult) {
 	o.t.Helper()
-	ctx := endsAfter(o.t, time.Minute)
+	ctx := endsAfter(o.t, wait.Limit)
 	for {
 		r, err := o.Sweep(ctx, sum.Next, limit)
 		if err != nil || r.Examined > limit || r.Removed > r.Examined {
@@ -59,6 +61,7 @@ func (o *orderTable) pass(limit int) (sum store.SweepResult) {
 }
 
 func TestAPassRemovesExactlyTheExpiredRowsWithAnyLimit(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	Each(t, Routes, func(t *testing.T, r Route) {
 		o := newOrderTable(t, r.Open(t), Schema(t))
@@ -101,7 +104,7 @@ func TestTheSweeperRemovesRecordsAndMetadata(t *testing.T) {
 	loop, err := sweep.New(o, sweep.Options{})
 	must(t, err)
 	runService(t, loop.Run)
-	await(t, "a pass", func() bool { return loop.Stats().Passes > 0 })
+	wait.Until(t, "a pass", func() bool { return loop.Stats().Passes > 0 })
 	if records, entries := o.count(""), o.count("_notes WHERE text = 'test'"); records != 2000 || entries != 1 {
 		t.Errorf("got %d records and %d entries, want 2000 and 1", records, entries)
 	}
@@ -109,6 +112,7 @@ func TestTheSweeperRemovesRecordsAndMetadata(t *testing.T) {
 
 // The statements are prepared and the table is analyzed while it is tiny, which favours plans that read all of it.
 func TestScansAndSweepsReadFewPagesOfATableThatHasGrown(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	o := newOrderTable(t, PGX.Open(t), Schema(t))
 	o.db.SetMaxOpenConns(1)

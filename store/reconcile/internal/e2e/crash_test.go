@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -138,11 +139,8 @@ func TestAReconcilerThatDiesAnywhereLeavesNothingThatTheNextDoesNotEnd(t *testin
 
 // Verifiers that take longer than a lease, and consumers that take over meanwhile.
 func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
 	t.Parallel()
-	for seed := range uint64(100) {
+	for seed := range tier.Pick[uint64](10, 100, 100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &business{store: memory(t), effects: map[string]int{}}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
@@ -196,4 +197,9 @@ func (b *business) judge(t *testing.T, n int) {
 			t.Errorf("%s happened %d times, want once", id, got)
 		}
 	}
+}
+
+func TestKeysOfKilledConsumersAreResolvedInMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { killed(t, memory(t)) })
 }

@@ -8,11 +8,13 @@ import (
 	_ "github.com/go-sql-driver/mysql" // the driver of the pools
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 func TestKeysOfKilledConsumersAreResolvedInMySQL(t *testing.T) {
+	tier.Require(t, tier.Full)
 	for name, open := range map[string]func(*sql.DB, mysqlstore.Options) (*mysqlstore.Store, error){
 		"our own table":                  mysqlstore.New,
 		"a table of the Java original's": mysqlstore.NewJavaCompatible,

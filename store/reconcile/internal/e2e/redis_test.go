@@ -8,11 +8,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 func TestKeysOfKilledConsumersAreResolvedInRedis(t *testing.T) {
+	tier.Require(t, tier.Full)
 	for name, addrs := range map[string]func(*testing.T) *redis.UniversalOptions{
 		"a server": func(t *testing.T) *redis.UniversalOptions {
 			return &redis.UniversalOptions{Addrs: []string{testserver.Redis(t).Addr()}}
@@ -37,6 +39,7 @@ func TestKeysOfKilledConsumersAreResolvedInRedis(t *testing.T) {
 
 // What cannot be listed must not look like nothing to do.
 func TestAPassOverRecordsOfTheOriginalInRedisFails(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	client := connect(t, &redis.UniversalOptions{Addrs: []string{testserver.Redis(t).Addr()}})
 	s, err := redisstore.NewJavaCompatible(client, redisstore.Options{})

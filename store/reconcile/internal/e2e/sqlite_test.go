@@ -4,13 +4,12 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
 
 func TestKeysOfKilledConsumersAreResolvedInSQLite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "records.db")
 	s, err := sqlitestore.Open(t.Context(), file, sqlitestore.Options{Synchronous: "NORMAL"})
@@ -21,9 +20,4 @@ func TestKeysOfKilledConsumersAreResolvedInSQLite(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
-}
-
-func TestKeysOfKilledConsumersAreResolvedInMemory(t *testing.T) {
-	t.Parallel()
-	killed(t, memory(t))
 }

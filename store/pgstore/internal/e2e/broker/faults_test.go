@@ -4,14 +4,13 @@
 package broker_test
 
 import (
-	"flag"
 	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
-)
 
-var long = flag.Bool("long", false, "run the long form, which also fails if a recovery takes more than 15 s")
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+)
 
 // handlerTime is the longest time for which a handler waits after its write.
 const handlerTime = 4 * time.Millisecond
@@ -24,8 +23,9 @@ type plan struct {
 }
 
 func TestEveryOrderHasOneRowAfterFaults(t *testing.T) {
+	tier.Require(t, tier.Full)
 	p := plan{kills: 4, lostCommits: 10, outages: []time.Duration{time.Second}, standbyAway: time.Second}
-	if *long {
+	if tier.Current() == tier.Long {
 		p = plan{kills: 200, lostCommits: 200, outages: []time.Duration{time.Second, 30 * time.Second}, standbyAway: 45 * time.Second}
 	}
 	var all sync.WaitGroup // The subtests mostly wait, so they run at once whatever the flag -parallel says.
@@ -104,7 +104,7 @@ func (s *shop) awaitRecovery(fault string) {
 	s.awaitCommits()
 	took := time.Since(began)
 	s.t.Logf("figure: %s: both consumers commit %.1f s after the server is back", fault, took.Seconds())
-	if *long && took > 15*time.Second {
+	if tier.Current() == tier.Long && took > 15*time.Second {
 		s.t.Errorf("%s: the recovery took %v, want at most 15 s", fault, took)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/e2e"
@@ -185,7 +186,7 @@ func (s *shop) note(c *process, r report) {
 // await calls done with the mutex held, until it returns true.
 func (s *shop) await(what string, done func() bool) {
 	s.t.Helper()
-	for began := time.Now(); time.Since(began) < 2*time.Minute && !s.t.Failed(); time.Sleep(time.Millisecond) {
+	for began := time.Now(); time.Since(began) < wait.Limit && !s.t.Failed(); time.Sleep(time.Millisecond) {
 		s.mu.Lock()
 		ok := done()
 		s.mu.Unlock()
