@@ -21,6 +21,8 @@ type Options struct {
 	Namespace   string                // the consumer's, put in front of group and topic
 	Credentials primitive.Credentials // of an account that may create topics, where access control is on
 	TLS         *tls.Config           // nil: no TLS
+
+	timeout time.Duration // for one request; only tests change the default
 }
 
 // EnsureRetryTopic creates the retry topic of group on every broker that lacks it. It needs an
@@ -59,7 +61,8 @@ func CheckNameServers(ctx context.Context, nameServers []string, o Options) erro
 }
 
 func (o Options) client(nameServers []string) rmq.Client {
-	return rmq.NewClient(remoting.Caller{Credentials: o.Credentials, TLS: o.TLS}, func() []string { return nameServers })
+	caller := remoting.Caller{Credentials: o.Credentials, TLS: o.TLS, Timeout: o.timeout}
+	return rmq.NewClient(caller, func() []string { return nameServers })
 }
 
 func ensureTopic(ctx context.Context, topic string, queues int, nameServers []string, o Options) error {

@@ -18,9 +18,13 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
+
+// patient has the default options, but no request times out on a slow machine.
+var patient = rmqadmin.Options{}.WithTimeout(wait.Limit)
 
 // cluster is one name server and some brokers that know topics only.
 type cluster struct {
@@ -163,7 +167,9 @@ func (c *cluster) requests() []string {
 func TestRetryTopicIsCreatedOnEveryMaster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
-	o := rmqadmin.Options{Namespace: "shop", Credentials: primitive.Credentials{AccessKey: "ak", SecretKey: "sk"}}
+	o := patient
+	o.Namespace = "shop"
+	o.Credentials = primitive.Credentials{AccessKey: "ak", SecretKey: "sk"}
 	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, o); err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +187,7 @@ func TestTopicThatExistsIsLeftAsItIs(t *testing.T) {
 	c := newCluster(t, "a", "b")
 	c.topics["a"]["%RETRY%g"] = "4/4"
 	for range 2 {
-		if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{}); err != nil {
+		if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, patient); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -196,7 +202,7 @@ func TestRefusalOfABrokerIsReported(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b")
 	c.refuse = "a"
-	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{})
+	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, patient)
 	want := "rmqadmin: topic %RETRY%g: broker " + c.brokers["a"] + ": code 16: no permission"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
@@ -208,7 +214,7 @@ func TestCreationWaitsForTheRoute(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a")
 	c.hidden = 4
-	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, rmqadmin.Options{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", []string{c.nameServer}, patient); err != nil {
 		t.Fatal(err)
 	}
 	c.mu.Lock()
@@ -225,7 +231,7 @@ func TestCreationEndsWithItsContext(t *testing.T) {
 	defer cancel()
 	c.hidden = 1 << 30
 	c.vain = cancel
-	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{c.nameServer}, rmqadmin.Options{})
+	err := rmqadmin.EnsureRetryTopic(ctx, "g", []string{c.nameServer}, patient)
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "created, but the name servers do not know it yet") {
 		t.Errorf("got %v, want its end and what is missing", err)
 	}
@@ -235,10 +241,10 @@ func TestOneNameServerIsEnough(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a")
 	nameServers := []string{"127.0.0.1:1", c.nameServer}
-	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers, rmqadmin.Options{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers, patient); err != nil {
 		t.Fatal(err)
 	}
-	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers[:1], rmqadmin.Options{})
+	err := rmqadmin.EnsureRetryTopic(t.Context(), "g", nameServers[:1], patient)
 	if err == nil || !strings.Contains(err.Error(), "name server 127.0.0.1:1: ") {
 		t.Errorf("got %v, want the name server that does not answer", err)
 	}
@@ -247,7 +253,7 @@ func TestOneNameServerIsEnough(t *testing.T) {
 func TestNameServersThatDoNotAnswerAreNamed(t *testing.T) {
 	t.Parallel()
 	check := func(servers ...string) error {
-		return rmqadmin.CheckNameServers(t.Context(), servers, rmqadmin.Options{})
+		return rmqadmin.CheckNameServers(t.Context(), servers, patient)
 	}
 	if err := check("127.0.0.1:1", newCluster(t).nameServer); err != nil {
 		t.Errorf("got %v, although one answers", err)
@@ -265,7 +271,7 @@ func TestCreationRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	servers := []string{c.nameServer}
-	o := rmqadmin.Options{}
+	o := patient
 	for want, err := range map[string]error{
 		"the group is empty":           rmqadmin.EnsureRetryTopic(t.Context(), "", servers, o),
 		"no name server is known":      rmqadmin.EnsureRetryTopic(t.Context(), "g", nil, o),
@@ -285,20 +291,20 @@ func TestTopicsOnARealBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	name := fmt.Sprintf("topics-%d", time.Now().UnixNano())
-	if err := rmqadmin.CreateTopic(ctx, name, 5, servers, rmqadmin.Options{}); err != nil {
+	if err := rmqadmin.CreateTopic(ctx, name, 5, servers, patient); err != nil {
 		t.Fatal(err)
 	}
-	if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, rmqadmin.Options{}); err != nil {
+	if err := rmqadmin.EnsureRetryTopic(ctx, name, servers, patient); err != nil {
 		t.Fatal(err)
 	}
 	for topic, want := range map[string]int{name: 5, "%RETRY%" + name: 1} {
 		wantQueues(ctx, t, servers[0], topic, want)
-		if err := rmqadmin.CreateTopic(ctx, topic, 3, servers, rmqadmin.Options{}); err != nil {
+		if err := rmqadmin.CreateTopic(ctx, topic, 3, servers, patient); err != nil {
 			t.Fatal(err)
 		}
 		wantQueues(ctx, t, servers[0], topic, want)
 	}
-	err := rmqadmin.CreateTopic(ctx, "no blanks", 1, servers, rmqadmin.Options{})
+	err := rmqadmin.CreateTopic(ctx, "no blanks", 1, servers, patient)
 	if err == nil || !strings.Contains(err.Error(), "code 29: The specified topic contains illegal characters") {
 		t.Errorf("got %v, want the broker's refusal", err)
 	}
@@ -306,7 +312,7 @@ func TestTopicsOnARealBroker(t *testing.T) {
 
 func wantQueues(ctx context.Context, t *testing.T, nameServer, topic string, want int) {
 	t.Helper()
-	body, err := remoting.Caller{}.Call(ctx, nameServer, 105, map[string]string{"topic": topic})
+	body, err := remoting.Caller{Timeout: wait.Limit}.Call(ctx, nameServer, 105, map[string]string{"topic": topic})
 	if err != nil {
 		t.Fatal(err)
 	}

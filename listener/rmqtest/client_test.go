@@ -2,6 +2,7 @@ package rmqtest_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -14,24 +15,19 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
+	// The scenarios of the full tier mostly wait, so many run at once. The quick tests run one at a time: then requests
+	// are answered at once, and a stall rarely hits the client's fixed timeouts.
+	flag.Parse()
+	_ = flag.Set("test.parallel", tier.Pick("1", "8", "8")) // The flag exists.
 	os.Exit(m.Run())
 }
-
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("SKIPPED: it takes several seconds; run it without -short")
-	}
-}
-
-// timeout bounds what tests wait for, such as the client's second look at its
-// queues, 20 s after the first. It is used up only by a test that fails.
-const timeout = 90 * time.Second
 
 var instances atomic.Int64
 
@@ -79,7 +75,7 @@ func consumeTags(
 // stop shuts c down, but not under the race detector: the client's Shutdown races
 // with its own rebalance, and what is left behind only fails to connect.
 func stop(c rocketmq.PushConsumer) {
-	if !raceDetector {
+	if !tier.Race {
 		_ = c.Shutdown() // the client returns nil, always
 	}
 }
@@ -88,7 +84,7 @@ func stop(c rocketmq.PushConsumer) {
 // races with itself.
 func skipRacyClient(t *testing.T, where string) {
 	t.Helper()
-	if raceDetector {
+	if tier.Race {
 		t.Skip("the client races with itself in ", where)
 	}
 }
@@ -99,6 +95,7 @@ func produceWith(t testing.TB, at served, o ...producer.Option) rocketmq.Produce
 		producer.WithNameServer(primitive.NamesrvAddr{at.NameServer()}),
 		producer.WithGroupName("producers"),
 		producer.WithInstanceName(instance()),
+		producer.WithSendMsgTimeout(wait.Limit),
 	}, o...)...)
 	if err == nil {
 		err = p.Start()
@@ -140,7 +137,7 @@ func (i inbox) reject(level int) callback {
 func (i inbox) take(t *testing.T, n int) []*primitive.MessageExt {
 	t.Helper()
 	var got []*primitive.MessageExt
-	timeout := time.After(timeout)
+	timeout := time.After(wait.Limit)
 	for len(got) < n {
 		select {
 		case m := <-i:
@@ -159,16 +156,6 @@ func (i inbox) wantNone(t *testing.T) {
 	case m := <-i:
 		t.Errorf("got %v, want no more messages", m)
 	default:
-	}
-}
-
-// eventually waits until done, which it asks often.
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(timeout); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", timeout, what)
-		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -58,7 +59,7 @@ func (s *contractEnv) NameServer() string { return s.nameServer }
 
 func (s *contractEnv) findBroker() {
 	s.t.Helper()
-	body, err := remoting.Caller{}.Call(s.t.Context(), s.nameServer, int(remoting.GetCluster), nil)
+	body, err := caller.Call(s.t.Context(), s.nameServer, int(remoting.GetCluster), nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -77,8 +78,8 @@ func (s *contractEnv) findBroker() {
 func (s *contractEnv) deleteAtTheEnd(topics ...string) {
 	s.t.Cleanup(func() {
 		for _, topic := range topics {
-			_, _ = remoting.Caller{}.Call(context.Background(), s.broker, int(remoting.DeleteTopic), fields("topic", topic))
-			_, _ = remoting.Caller{}.Call(context.Background(), s.nameServer, int(remoting.DeleteRoute), fields("topic", topic))
+			_, _ = caller.Call(context.Background(), s.broker, int(remoting.DeleteTopic), fields("topic", topic))
+			_, _ = caller.Call(context.Background(), s.nameServer, int(remoting.DeleteRoute), fields("topic", topic))
 		}
 	})
 }
@@ -92,7 +93,7 @@ func (s *contractEnv) consume(cb callback, o ...consumer.Option) rocketmq.PushCo
 // readDead waits for dead letters, each named as by deliveryOf.
 func (s *contractEnv) readDead(names ...string) {
 	s.t.Helper()
-	eventually(s.t, "the dead letter topic", func() bool { return s.queues("%DLQ%"+s.group) > 0 })
+	wait.Until(s.t, "the dead letter topic", func() bool { return s.queues("%DLQ%"+s.group) > 0 })
 	in := newInbox()
 	consume(s.t, s, s.group+"-reader", "%DLQ%"+s.group, in.accept)
 	s.deleteAtTheEnd("%RETRY%" + s.group + "-reader")

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
@@ -34,7 +35,7 @@ func playRestart(s *contractEnv) {
 		return in.accept(ctx, msgs...)
 	})
 	in.take(s.t, 3)
-	eventually(s.t, "the first two messages are finished", func() bool {
+	wait.Until(s.t, "the first two messages are finished", func() bool {
 		behind := c.GetOffsetDiffMap()
 		retries, retried := behind["%RETRY%"+s.group]
 		return behind[s.topic] == 2 && retried && retries == 0
@@ -42,8 +43,8 @@ func playRestart(s *contractEnv) {
 	if err := c.Shutdown(); err != nil {
 		s.t.Fatal(err)
 	}
-	eventually(s.t, "the offset is stored", func() bool { return s.offset(remoting.QueryOffset) == 2 })
-	eventually(s.t, "the member has left", func() bool { return s.ask(remoting.ConsumerIDs, s.about(), nil).Code != 0 })
+	wait.Until(s.t, "the offset is stored", func() bool { return s.offset(remoting.QueryOffset) == 2 })
+	wait.Until(s.t, "the member has left", func() bool { return s.ask(remoting.ConsumerIDs, s.about(), nil).Code != 0 })
 	send(s.t, p, message(s.topic, "A-4", ""))
 	again := newInbox()
 	s.consume(again.accept)
@@ -117,12 +118,12 @@ func playRebalance(s *contractEnv) {
 	share := func(names ...string) {
 		s.t.Helper()
 		var queues map[string][]int
-		eventually(s.t, fmt.Sprint(names, " have equal shares"), func() bool {
+		wait.Until(s.t, fmt.Sprint(names, " have equal shares"), func() bool {
 			h.forget()
 			for range 4 {
 				send(s.t, p, message(s.topic, "A-0", ""))
 			}
-			eventually(s.t, "each queue has a message consumed", func() bool { return h.count() == 4 })
+			wait.Until(s.t, "each queue has a message consumed", func() bool { return h.count() == 4 })
 			queues = h.queues()
 			return !slices.ContainsFunc(names, func(name string) bool { return len(queues[name]) != 4/len(names) })
 		})

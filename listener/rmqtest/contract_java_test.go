@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/javatest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -35,7 +36,7 @@ func playJavaClient(s *contractEnv) {
 	if err != nil {
 		s.t.Fatalf("%v\n%s", err, output)
 	}
-	eventually(s.t, "the Java consumer's offset", func() bool { return s.offset(remoting.QueryOffset) == 12 })
+	wait.Until(s.t, "the Java consumer's offset", func() bool { return s.offset(remoting.QueryOffset) == 12 })
 
 	s.deleteAtTheEnd("%RETRY%" + s.group + "-go")
 	consume(s.t, s, s.group+"-go", s.topic, in.accept)

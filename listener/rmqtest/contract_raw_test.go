@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
@@ -54,12 +55,12 @@ func playOffsets(s *contractEnv) {
 	for i := range 2 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), ""))
 	}
-	eventually(s.t, "the messages are counted", func() bool { return s.offset(remoting.MaxOffset) == 2 })
+	wait.Until(s.t, "the messages are counted", func() bool { return s.offset(remoting.MaxOffset) == 2 })
 	show("a new group")
 	between := time.Now().UnixMilli() + 1
-	eventually(s.t, "the next millisecond", func() bool { return time.Now().UnixMilli() >= between })
+	wait.Until(s.t, "the next millisecond", func() bool { return time.Now().UnixMilli() >= between })
 	send(s.t, p, message(s.topic, "A-2", ""))
-	eventually(s.t, "the message is counted", func() bool { return s.offset(remoting.MaxOffset) == 3 })
+	wait.Until(s.t, "the message is counted", func() bool { return s.offset(remoting.MaxOffset) == 3 })
 	for _, at := range []struct {
 		what string
 		ms   int64
@@ -106,7 +107,7 @@ func playPulls(s *contractEnv) {
 	for i := range 3 {
 		send(s.t, p, message(s.topic, fmt.Sprint("A-", i), "").WithTag("paid"))
 	}
-	eventually(s.t, "the messages are there", func() bool { return s.offset(remoting.MaxOffset) == 3 })
+	wait.Until(s.t, "the messages are there", func() bool { return s.offset(remoting.MaxOffset) == 3 })
 	pull("three messages", 0)
 	pull("at most two", 0, "maxMsgNums", "2")
 	pull("one of them", 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -84,7 +85,8 @@ func (k steadyBank) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 func (s *contractEnv) startBank(k primitive.TransactionListener) rocketmq.TransactionProducer {
 	s.t.Helper()
 	p, err := producer.NewTransactionProducer(k, producer.WithNameServer(primitive.NamesrvAddr{s.nameServer}),
-		producer.WithGroupName(s.group+"-bank"), producer.WithInstanceName(instance()))
+		producer.WithGroupName(s.group+"-bank"), producer.WithInstanceName(instance()),
+		producer.WithSendMsgTimeout(wait.Limit))
 	if err == nil {
 		err = p.Start()
 	}

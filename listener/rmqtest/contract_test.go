@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -76,7 +77,7 @@ var differences = []difference{
 // What broker 5.3.3 showed is kept in testdata, so that rmqtest is compared with
 // it where no broker is.
 func TestClientsSeeOfRmqtestWhatTheBrokerShowed(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {

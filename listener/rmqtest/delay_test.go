@@ -1,7 +1,6 @@
 package rmqtest_test
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -20,28 +19,39 @@ func TestDelayedMessagesComeInTheOrderOfTheirTimes(t *testing.T) {
 	}
 	p := produceWith(t, b)
 	in := newInbox()
-	start := time.Now().Truncate(time.Millisecond) // a producer's times have no more
-	for _, level := range []int{9, 1, 2, 1} {      // 9 is the highest, 3
-		send(t, p, message("orders", fmt.Sprint("level ", level), "").WithDelayTimeLevel(level))
-	}
-	at := message("orders", "at once", "")
-	at.WithDelayTimestamp(start.Add(-time.Hour))
-	send(t, p, at)
-	timed := message("orders", "at a time", "")
-	timed.WithDelayTimestamp(start.Add(250 * time.Millisecond))
-	send(t, p, timed)
-	consume(t, b, "billing", "orders", in.accept)
-	in.take(t, 6)
-	want := []struct {
-		key   string
-		after time.Duration
-	}{
-		{"at once", 0}, {"level 1", 50}, {"level 1", 50}, {"level 2", 100}, {"level 9", 150}, {"at a time", 250},
-	}
-	for i, d := range b.DeliveriesTo("billing") {
-		if after := d.At.Sub(start); d.Keys != want[i].key || after < want[i].after*time.Millisecond {
-			t.Errorf("delivery %d: got %s after %v, want %s after %d ms", i, d.Keys, after, want[i].key, want[i].after)
+	// A delay begins at some moment during the send, so the time of a message is only known within these bounds.
+	earliest := map[string]time.Time{}
+	latest := map[string]time.Time{}
+	sendDelayed := func(key string, level int, delay time.Duration) {
+		earliest[key] = time.Now().Add(delay).Truncate(time.Millisecond) // A producer's times are in milliseconds.
+		m := message("orders", key, "")
+		if level > 0 {
+			m.WithDelayTimeLevel(level)
+		} else {
+			m.WithDelayTimestamp(earliest[key])
 		}
+		send(t, p, m)
+		latest[key] = time.Now().Add(delay)
+	}
+	sendDelayed("at once", 0, -time.Hour)
+	sendDelayed("at a time", 0, 250*time.Millisecond)
+	sendDelayed("above the highest level", 9, 150*time.Millisecond)
+	sendDelayed("level 1", 1, 50*time.Millisecond)
+	sendDelayed("level 2", 2, 100*time.Millisecond)
+	sendDelayed("level 1 again", 1, 50*time.Millisecond)
+	consume(t, b, "billing", "orders", in.accept)
+	if got := keysOf(in.take(t, 6)); len(got) != 6 {
+		t.Errorf("got %v, want each message once", got)
+	}
+	previous := ""
+	for _, d := range b.DeliveriesTo("billing") {
+		if early := earliest[d.Keys].Sub(d.At); early > 0 {
+			t.Errorf("%q came %v too early", d.Keys, early)
+		}
+		if latest[d.Keys].Before(earliest[previous]) {
+			t.Errorf("got %q after %q, want it before", d.Keys, previous)
+		}
+		previous = d.Keys
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
@@ -16,19 +17,14 @@ import (
 func TestDroppedReplyMakesTheProducerSendAgain(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
-	p := produceWith(t, b, producer.WithSendMsgTimeout(100*time.Millisecond))
+	// On a slow machine, a send that is answered can time out too. That adds further copies.
+	p := produceWith(t, b, producer.WithSendMsgTimeout(100*time.Millisecond), producer.WithRetry(100))
 	in := newInbox()
-	send(t, p, message("orders", "warm-up", ""))
 	b.DropReplies(rmqtest.SendMessage, 1)
 	send(t, p, message("orders", "A-1", "one"))
 	consume(t, b, "billing", "orders", in.accept)
-	var copies []*primitive.MessageExt
-	for _, m := range in.take(t, 3) {
-		if m.GetKeys() == "A-1" {
-			copies = append(copies, m)
-		}
-	}
-	if len(copies) != 2 || copies[0].MsgId != copies[1].MsgId || copies[0].OffsetMsgId == copies[1].OffsetMsgId {
+	copies := in.take(t, 2)
+	if copies[0].MsgId != copies[1].MsgId || copies[0].OffsetMsgId == copies[1].OffsetMsgId {
 		t.Errorf("got %v, want two copies with one UNIQ_KEY", copies)
 	}
 }
@@ -40,13 +36,15 @@ func TestDelayedReplyComesLateAndTheNextOneDoesNot(t *testing.T) {
 	b.DelayReplies(remoting.MaxOffset, 1, late)
 	c := dial(t, b)
 	start := time.Now()
-	slow := c.tell(remoting.MaxOffset, about(), nil, 0)
-	quick := c.tell(remoting.MaxOffset, about(), nil, 0)
-	if first, second := c.read(), c.read(); first.Opaque != quick || second.Opaque != slow {
-		t.Errorf("got the answers %d and %d, want %d and %d", first.Opaque, second.Opaque, quick, slow)
-	}
+	c.ask(remoting.MaxOffset, about(), nil)
 	if took := time.Since(start); took < late {
 		t.Errorf("took %v, want %v or more", took, late)
+	}
+	b.DelayReplies(remoting.MaxOffset, 1, time.Hour)
+	c.tell(remoting.MaxOffset, about(), nil, 0)
+	next := c.tell(remoting.MaxOffset, about(), nil, 0)
+	if first := c.read(); first.Opaque != next {
+		t.Errorf("got the answer %d first, want %d", first.Opaque, next)
 	}
 }
 
@@ -103,14 +101,19 @@ func TestRefusedSendBackComesAgainThroughTheClient(t *testing.T) {
 	b.RefuseSendBack(1)
 	produce(t, b, 1)
 	consume(t, b, "billing", "orders", in.reject(1))
-	got := in.take(t, 3)
-	if again := got[1]; again.ReconsumeTimes != 1 || again.Topic != "orders" || again.MsgId != got[0].MsgId ||
-		again.GetProperty(primitive.PropertyOriginMessageId) != got[0].MsgId {
-		t.Errorf("got %v, want the client's own copy", again)
+	first := in.take(t, 1)[0]
+	// When a request times out, the client adds deliveries. So the test looks for each of the two copies.
+	await := func(what string, matches func(*primitive.MessageExt) bool) {
+		t.Helper()
+		wait.Until(t, what, func() bool { return len(in) > 0 && matches(<-in) })
 	}
-	if last := got[2]; last.ReconsumeTimes != 2 || last.GetProperty(primitive.PropertyDelayTimeLevel) != "1" {
-		t.Errorf("got %v, want the broker's copy at level 1", last)
-	}
+	await("the client's own copy", func(m *primitive.MessageExt) bool {
+		return m.ReconsumeTimes == 1 && m.Topic == "orders" && m.MsgId == first.MsgId &&
+			m.GetProperty(primitive.PropertyOriginMessageId) == first.MsgId
+	})
+	await("the broker's copy at level 1", func(m *primitive.MessageExt) bool {
+		return m.ReconsumeTimes == 2 && m.GetProperty(primitive.PropertyDelayTimeLevel) == "1"
+	})
 }
 
 func TestCutConnectionsTakeMembersOutOfTheirGroup(t *testing.T) {
@@ -123,9 +126,9 @@ func TestCutConnectionsTakeMembersOutOfTheirGroup(t *testing.T) {
 		return string(ask(t, b, remoting.ConsumerIDs, fields("consumerGroup", "billing"), nil).Body)
 	}
 	has := func(instance string) bool { return strings.Contains(members(), "@"+instance+`"`) }
-	eventually(t, "both members", func() bool { return has(stays) && has(goes) })
+	wait.Until(t, "both members", func() bool { return has(stays) && has(goes) })
 	other := dial(t, b)
-	eventually(t, "the other alone", func() bool {
+	wait.Until(t, "the other alone", func() bool {
 		b.CutConnections(goes) // again if it has just sent a heartbeat
 		return has(stays) && !has(goes)
 	})

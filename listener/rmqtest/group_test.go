@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -18,7 +19,7 @@ func TestMembersShareTheQueuesAndTakeThemOver(t *testing.T) {
 	in := newInbox()
 	_, first := consume(t, b, "billing", "orders", in.accept)
 	second, other := consume(t, b, "billing", "orders", in.accept)
-	eventually(t, "both members consume", func() bool {
+	wait.Until(t, "both members consume", func() bool {
 		produce(t, b, 8)
 		shares := clientsOf(b.DeliveriesTo("billing"))
 		return shares[first] > 0 && shares[other] > 0
@@ -27,10 +28,10 @@ func TestMembersShareTheQueuesAndTakeThemOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	var last []rmqtest.Delivery
-	eventually(t, "the first consumes all queues", func() bool {
+	wait.Until(t, "the first consumes all queues", func() bool {
 		seen := len(b.DeliveriesTo("billing"))
 		produce(t, b, 8)
-		eventually(t, "8 deliveries", func() bool { return len(b.DeliveriesTo("billing")) >= seen+8 })
+		wait.Until(t, "8 deliveries", func() bool { return len(b.DeliveriesTo("billing")) >= seen+8 })
 		last = b.DeliveriesTo("billing")[seen:]
 		queues := map[int]bool{}
 		for _, d := range last {
@@ -49,7 +50,7 @@ func TestRunningConsumerCommitsWithItsPulls(t *testing.T) {
 	}
 	consume(t, b, "billing", "orders", in.accept)
 	sent := int64(0)
-	eventually(t, "a lag below what was sent", func() bool {
+	wait.Until(t, "a lag below what was sent", func() bool {
 		sent++
 		produce(t, b, 1)
 		in.take(t, 1)

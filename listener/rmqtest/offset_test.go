@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
@@ -47,7 +48,7 @@ func TestOffsetsAreFoundByTime(t *testing.T) {
 	}
 	produce(t, b, 2)
 	between := time.Now().UnixMilli() + 1
-	eventually(t, "the next millisecond", func() bool { return time.Now().UnixMilli() >= between })
+	wait.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() >= between })
 	produce(t, b, 2)
 	later := time.Now().Add(time.Hour).UnixMilli()
 	for at, want := range map[int64]int64{0: 0, between: 2, later: 4} {

@@ -10,13 +10,15 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
 // The client consumes 3 seconds after its start, when it asks for locks again.
 func TestOrderlyConsumerGetsMessagesOfAShardInTheirOrder(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	skipRacyClient(t, "orderly consumption")
 	b := rmqtest.Start(t)
@@ -41,14 +43,14 @@ func TestOrderlyConsumerGetsMessagesOfAShardInTheirOrder(t *testing.T) {
 }
 
 func TestOrderlyMessageThatFailsTooOftenIsADeadLetter(t *testing.T) {
-	skipIfShort(t)
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	skipRacyClient(t, "orderly consumption")
 	b := oneQueue(t)
 	produce(t, b, 1)
 	in := newInbox()
 	consume(t, b, "billing", "orders", in.suspend, consumer.WithConsumerOrder(true), consumer.WithMaxReconsumeTimes(2))
-	eventually(t, "the dead letter", func() bool { return len(b.DLQ("billing")) == 1 })
+	wait.Until(t, "the dead letter", func() bool { return len(b.DLQ("billing")) == 1 })
 	if dead := b.DLQ("billing")[0]; dead.GetKeys() != "A-0" || dead.GetProperty(primitive.PropertyRetryTopic) != "orders" {
 		t.Errorf("got %v", dead)
 	}
@@ -78,7 +80,7 @@ func TestOrderedMessagesThatAreSentToTheRetryTopicAreDeadLetters(t *testing.T) {
 
 func TestOneMemberAtATimeHoldsTheLockOfAQueue(t *testing.T) {
 	t.Parallel()
-	b := rmqtest.Start(t, rmqtest.Options{}.WithLockExpiry(200*time.Millisecond))
+	b := rmqtest.Start(t, rmqtest.Options{}.WithLockExpiry(time.Hour))
 	lock := func(r rmqtest.Request, client string, queues ...int) string {
 		body := map[string]any{"consumerGroup": "billing", "clientId": client}
 		var set []any
@@ -111,5 +113,9 @@ func TestOneMemberAtATimeHoldsTheLockOfAQueue(t *testing.T) {
 	if !holds("two", 0) {
 		t.Error("the queue is not free after unlocking")
 	}
-	eventually(t, "the lock expires", func() bool { return holds("one", 0) })
+	b = rmqtest.Start(t, rmqtest.Options{}.WithLockExpiry(20*time.Millisecond))
+	if !holds("two", 0) {
+		t.Error("the queue of a new broker is not free")
+	}
+	wait.Until(t, "the lock expires", func() bool { return holds("one", 0) })
 }

@@ -5,9 +5,13 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
+
+// caller sends requests without a client.
+var caller = remoting.Caller{Timeout: wait.Limit}
 
 // fields are the fields of a request: name, value, and so on.
 func fields(pairs ...string) map[string]string {
@@ -33,7 +37,7 @@ func ask(t *testing.T, b *rmqtest.Broker, r rmqtest.Request, fields map[string]s
 // code calls as the admin API of this module does and returns the answer's code.
 func code(t *testing.T, b *rmqtest.Broker, r rmqtest.Request, fields map[string]string) int {
 	t.Helper()
-	_, err := remoting.Caller{}.Call(t.Context(), b.NameServer(), int(r), fields)
+	_, err := caller.Call(t.Context(), b.NameServer(), int(r), fields)
 	var answer *remoting.CodeError
 	if errors.As(err, &answer) {
 		return answer.Code

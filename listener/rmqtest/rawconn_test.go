@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
@@ -27,7 +28,7 @@ func dialTo(t *testing.T, addr string) *rawConn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err == nil {
-		err = c.SetDeadline(time.Now().Add(timeout))
+		err = c.SetDeadline(time.Now().Add(wait.Limit))
 	}
 	if err != nil {
 		t.Fatal(err)

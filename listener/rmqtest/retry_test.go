@@ -7,12 +7,15 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
 func TestMessageSentBackComesAgainWithItsIdentityAndDiesAtTheLimit(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
+	discardCopiesOfTheClient(b)
 	in := newInbox()
 	if err := b.Produce("orders", message("orders", "A-1", "one")); err != nil {
 		t.Fatal(err)
@@ -35,7 +38,7 @@ func TestMessageSentBackComesAgainWithItsIdentityAndDiesAtTheLimit(t *testing.T)
 			t.Errorf("delivery %d: got %v, first was %v", k, m, first)
 		}
 	}
-	eventually(t, "the message in the DLQ", func() bool { return len(b.DLQ("billing")) == 1 })
+	wait.Until(t, "the message in the DLQ", func() bool { return len(b.DLQ("billing")) == 1 })
 	dead := b.DLQ("billing")[0]
 	if dead.ReconsumeTimes != 3 || dead.Topic != "%DLQ%billing" || dead.MsgId != first.MsgId ||
 		dead.GetProperty(primitive.PropertyRetryTopic) != "orders" {
@@ -51,6 +54,7 @@ func TestDelayLevelOfTheCallbackIsKept(t *testing.T) {
 	t.Parallel()
 	const long = 300 * time.Millisecond
 	b := rmqtest.Start(t, rmqtest.Options{DelayLevels: []time.Duration{time.Millisecond, long}})
+	discardCopiesOfTheClient(b)
 	in := newInbox()
 	if err := b.Produce("orders", message("orders", "A-1", "one")); err != nil {
 		t.Fatal(err)
@@ -66,14 +70,21 @@ func TestDelayLevelOfTheCallbackIsKept(t *testing.T) {
 func TestLevelBelowZeroIsTheDLQAtOnce(t *testing.T) {
 	t.Parallel()
 	b := rmqtest.Start(t)
+	discardCopiesOfTheClient(b)
 	in := newInbox()
 	if err := b.Produce("orders", message("orders", "A-1", "one")); err != nil {
 		t.Fatal(err)
 	}
 	consume(t, b, "billing", "orders", in.reject(-1))
-	eventually(t, "the message in the DLQ", func() bool { return len(b.DLQ("billing")) == 1 })
+	wait.Until(t, "the message in the DLQ", func() bool { return len(b.DLQ("billing")) == 1 })
 	if n := len(in.take(t, 1)); n != 1 {
 		t.Errorf("got %d deliveries", n)
 	}
 	in.wantNone(t)
+}
+
+// discardCopiesOfTheClient makes the broker acknowledge sends without storing them. If the answer to a send-back takes
+// three seconds, as on a stalled machine, the client sends a copy of its own, which would add deliveries.
+func discardCopiesOfTheClient(b *rmqtest.Broker) {
+	b.RefuseReplies(rmqtest.SendMessage, -1, remoting.Success)
 }

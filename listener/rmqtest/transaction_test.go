@@ -2,6 +2,7 @@ package rmqtest_test
 
 import (
 	"encoding/json"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -19,6 +21,8 @@ type bank struct {
 	first  map[string]primitive.LocalTransactionState
 	later  primitive.LocalTransactionState
 	checks atomic.Int64
+
+	sending sync.Mutex // A test holds it so that no answer to a check-back overtakes the first decision.
 }
 
 func (k *bank) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTransactionState {
@@ -26,6 +30,8 @@ func (k *bank) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTran
 }
 
 func (k *bank) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	k.sending.Lock()
+	defer k.sending.Unlock()
 	k.checks.Add(1)
 	return k.later
 }
@@ -38,7 +44,8 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 		"unknown": rmq.TxUnknown,
 	}}
 	p, err := producer.NewTransactionProducer(k, producer.WithNameServer(primitive.NamesrvAddr{b.NameServer()}),
-		producer.WithGroupName("bank"), producer.WithInstanceName(instance()))
+		producer.WithGroupName("bank"), producer.WithInstanceName(instance()),
+		producer.WithSendMsgTimeout(wait.Limit))
 	if err == nil {
 		err = p.Start()
 	}
@@ -47,6 +54,7 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = p.Shutdown() }) // the client returns nil, always
 	ids := map[string]string{}
+	k.sending.Lock()
 	for key := range k.first {
 		sent, err := p.SendMessageInTransaction(t.Context(), message("orders", key, key))
 		if err != nil {
@@ -54,6 +62,7 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 		}
 		ids[key] = sent.MsgID
 	}
+	k.sending.Unlock()
 	in := newInbox()
 	consume(t, b, "billing", "orders", in.accept)
 	for _, m := range in.take(t, 2) {
@@ -104,7 +113,7 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 	}
 	end := fields("commitLogOffset", last.ExtFields["commitLogOffset"], "commitOrRollback", "8",
 		"tranStateTableOffset", last.ExtFields["tranStateTableOffset"], "producerGroup", "bank")
-	eventually(t, "the message is given up", func() bool {
+	wait.Until(t, "the message is given up", func() bool {
 		return c.ask(rmqtest.EndTransaction, fields("commitLogOffset", end["commitLogOffset"], "commitOrRollback", "12",
 			"tranStateTableOffset", "77", "producerGroup", "bank"), nil).Remark == "Find prepared transaction message failed"
 	})
