@@ -19,6 +19,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -227,7 +228,8 @@ func TestHandle(t *testing.T) {
 			f.wantCounts(1, 0)
 		},
 		"RetryAfter lengthens the pauses up to its cap, which lets no step expire": func(f *fixture) {
-			f.options.Policy.Retention = 3 * time.Hour
+			pause := tier.Pick(10*time.Minute, time.Hour, time.Hour)
+			f.options.Policy.Retention = 3 * pause
 			f.start()
 			began := time.Now()
 			locks := 0
@@ -236,8 +238,8 @@ func TestHandle(t *testing.T) {
 				return errors.Join(err, dedup.RetryAfter(errTry, 99*time.Hour))
 			}), nil)
 			f.wantCounts(3, 1)
-			if got := time.Since(began).Round(time.Second); got != 2*time.Hour || locks != 1 {
-				f.Errorf("it took %v and ran its step %d times, want two pauses of an hour and once", got, locks)
+			if got := time.Since(began).Round(time.Second); got != 2*pause || locks != 1 {
+				f.Errorf("it took %v and ran its step %d times, want two pauses of %v and once", got, locks, pause)
 			}
 		},
 		"a permanent error is not retried, and a message without an ID can be sent again": func(f *fixture) {
@@ -339,7 +341,7 @@ func TestHandle(t *testing.T) {
 			f.options.DeadLetter = func(context.Context, anylistener.Message, error) error { return errTry }
 			stop := f.start()
 			handled := f.handle(f.Context(), order("A"), returns(errTry))
-			time.Sleep(time.Hour)
+			time.Sleep(tier.Pick(10*time.Minute, time.Hour, time.Hour))
 			f.want(stop(), nil)
 			f.want(<-handled, dedup.ErrDraining)
 		},

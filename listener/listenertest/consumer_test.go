@@ -17,6 +17,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -52,6 +53,8 @@ func listening(t *testing.T, o listener.Options, h listener.Handler) (*listenert
 		t.Fatal(err)
 	}
 	o.Guard = dedup.Options{Observer: listenertest.Observer(), Logger: slog.New(slog.DiscardHandler)}
+	o.Guard.CallTimeout = wait.Limit
+	o.Guard.ClaimTimeout = wait.Limit
 	l, err := listener.NewDedupConcurrentListener("billing", records, o)
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"crypto/rand"
-	"flag"
 	"runtime"
 	"slices"
 	"strconv"
@@ -15,10 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
-
-var heapPartitions = flag.Int("heap", 0, "measure the default buffer with so many blocked partitions on the real Kafka")
 
 // backlog describes the records that wait in each partition.
 type backlog struct {
@@ -54,8 +52,12 @@ func heapMB() float64 {
 }
 
 func TestBlockedPartitionsShareTheBufferAndStarveNoOther(t *testing.T) {
+	onlyOne := tier.Current() == tier.Quick || tier.Race // Each case moves megabytes.
 	for name, b := range map[string]backlog{"small": {500, 600, false}, "large": {20, 50_000, false}, "compressed": {20, 50_000, true}} {
 		for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition, kafkalistener.OrderNone} {
+			if onlyOne && (name != "large" || order != kafkalistener.OrderKey) {
+				continue
+			}
 			t.Run(name+" by "+order.String(), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { testBlockedPartitions(t, b, order) })
 			})
@@ -212,13 +214,12 @@ func TestPausedPartitionsWithLargeRecordsMoveToAnotherConsumer(t *testing.T) {
 }
 
 func TestTheHeapWithManyBlockedPartitions(t *testing.T) {
-	if *heapPartitions == 0 {
-		t.Skip("set -heap to the number of partitions")
-	}
+	tier.Require(t, tier.Long)
+	const partitions = 64
 	for name, b := range map[string]backlog{"small": {11_000, 200, false}, "large": {30, 100_000, false}, "compressed": {60, 100_000, true}} {
 		t.Run(name, func(t *testing.T) {
-			r := newFixture(t, int32(*heapPartitions), kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
-			r.fill(b, 0, *heapPartitions)
+			r := newFixture(t, partitions, kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA")))
+			r.fill(b, 0, partitions)
 			before := heapMB()
 			var began atomic.Bool
 			o := kafkalistener.Options{Key: kafkalistener.DefaultKey(), Order: kafkalistener.OrderPartition}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/killtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -29,22 +30,19 @@ import (
 // records or repeats many of them; with this library none is lost, the order of each Kafka key is
 // kept, and what runs again was running when its process was killed.
 func TestKilledConsumersLoseNothing(t *testing.T) {
-	d := 15 * time.Second
-	if text := os.Getenv("DEDUP_TEST_CHAOS_KAFKA"); text != "" {
-		var err error
-		if d, err = time.ParseDuration(text); err != nil {
-			t.Fatalf("DEDUP_TEST_CHAOS_KAFKA: %v", err)
-		}
-		t.Run("by partition", func(t *testing.T) { survive(t, guarded, kafkalistener.OrderPartition, d) })
-	}
-	for _, m := range []mode{first, last, loose, guarded, transacted} {
-		t.Run(string(m), func(t *testing.T) {
-			if m == guarded || m == transacted {
-				survive(t, m, kafkalistener.OrderKey, d)
-			} else {
-				survive(t, m, kafkalistener.OrderKey, min(d, 15*time.Second))
-			}
+	const short = 15 * time.Second
+	d := tier.Pick(short, short, 5*time.Minute)
+	t.Run(string(guarded), func(t *testing.T) { survive(t, guarded, kafkalistener.OrderKey, d) })
+	runInLongTier := func(name string, m mode, order kafkalistener.Order, d time.Duration) {
+		t.Run(name, func(t *testing.T) {
+			tier.Require(t, tier.Long)
+			survive(t, m, order, d)
 		})
+	}
+	runInLongTier("by partition", guarded, kafkalistener.OrderPartition, d)
+	runInLongTier(string(transacted), transacted, kafkalistener.OrderKey, d)
+	for _, m := range []mode{first, last, loose} {
+		runInLongTier(string(m), m, kafkalistener.OrderKey, short)
 	}
 }
 

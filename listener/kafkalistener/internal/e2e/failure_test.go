@@ -24,14 +24,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestMembersThatJoinAndLeaveRepeatNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	onEach(t, 6, func(r *fixture) {
 		const records = 600
 		ran := &handlerLog{}
@@ -155,9 +154,7 @@ func (f *failing) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 func TestAnOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newFakeFixture(t, 2)
@@ -326,9 +323,7 @@ func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 
 // During a deployment, an old process can get the retries of a topic that only new ones know.
 func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
@@ -550,9 +545,7 @@ func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 }
 
 func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
@@ -592,7 +585,10 @@ func TestAnOrderedDeadLetterDoesNotRunAgainAfterARewind(t *testing.T) {
 						}
 						return nil
 					})
-					r.eventually("all is committed", func() bool { return len(ran.all()) >= 3 && r.lag() == 0 })
+					r.eventually("all is committed", func() bool {
+						time.Sleep(100 * time.Millisecond) // Reading the lag takes several requests.
+						return len(ran.all()) >= 3 && r.lag() == 0
+					})
 					var start kadm.Offsets
 					start.AddOffset(r.orders, 0, 0, -1)
 					if err := errors.Join(stop(), kadm.NewClient(r.client).CommitAllOffsets(r.Context(), r.group, start)); err != nil {

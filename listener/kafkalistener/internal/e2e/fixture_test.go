@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -32,6 +33,7 @@ type fixture struct {
 	store  store.Store
 	orders string // the topic
 	group  string
+	limit  time.Duration // how long eventually and read wait
 
 	duplicates atomic.Int64 // that were skipped
 }
@@ -60,12 +62,14 @@ func newFakeFixture(t *testing.T, partitions int32, change ...func(*kfake.Cluste
 	for _, change := range change {
 		change(cluster)
 	}
-	return newFixture(t, partitions, kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
+	r := newFixture(t, partitions, kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
+	r.limit = 30 * time.Second // Fake time does not depend on the speed of the machine.
+	return r
 }
 
 func newFixture(t *testing.T, partitions int32, kafka ...kgo.Opt) *fixture {
 	id := store.NewOwner().String()[:8]
-	r := &fixture{T: t, kafka: kafka, orders: "orders-" + id, group: "billing-" + id}
+	r := &fixture{T: t, kafka: kafka, orders: "orders-" + id, group: "billing-" + id, limit: wait.Limit}
 	patient := kgo.UnknownTopicRetries(-1) // a busy broker shows a new topic late
 	var err error
 	if r.store, err = memstore.New(memstore.Options{}); err != nil {
@@ -163,7 +167,7 @@ func (d *handlerLog) all() []string {
 
 func (r *fixture) eventually(what string, ok func() bool) {
 	r.Helper()
-	r.eventuallyIn(30*time.Second, what, ok)
+	r.eventuallyIn(r.limit, what, ok)
 }
 
 func (r *fixture) eventuallyIn(d time.Duration, what string, ok func() bool) {
@@ -210,7 +214,7 @@ func (r *fixture) read(topic string, n int, o ...kgo.Opt) (found []*kgo.Record) 
 		r.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(r.Context(), r.limit)
 	defer cancel()
 	for len(found) < n {
 		fetches := c.PollFetches(ctx)

@@ -34,8 +34,7 @@ func eachKeyRunsOnce(r *fixture) {
 		return nil
 	})
 	r.eventually("all run", func() bool { return len(ran.all()) >= len(want) })
-	r.eventually("all offsets are marked", func() bool { return len(ran.all()) >= len(want) })
-	time.Sleep(100 * time.Millisecond)
+	r.eventually("all duplicates are skipped", func() bool { return r.duplicates.Load() >= 100 })
 	if err := stop(); err != nil {
 		r.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
 
@@ -39,9 +40,7 @@ func sharedScenarios() scenarios {
 }
 
 func TestTheScenariosOfKafka(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	all := sharedScenarios()
 	all["expired offsets are refused"] = expiredOffsets

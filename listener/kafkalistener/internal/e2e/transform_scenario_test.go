@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -32,9 +33,7 @@ func (d transformDriver) Start(_ store.Store, o brokertest.Options, h brokertest
 }
 
 func TestTheScenariosOfATransform(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	all := sharedScenarios()
 	// A rebalance aborts the transaction, so records can be made twice beside another member.
