@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // keyRow is a row of the table of keys.
@@ -142,6 +143,7 @@ func nested(t *testing.T, settings map[string]any) string {
 }
 
 func TestEveryKeyTakesTheValuesThatTheTableNames(t *testing.T) {
+	tier.Require(t, tier.Full)
 	existing := map[string]reflect.Value{}
 	keys(reflect.ValueOf(config.Default()), "", existing)
 	rows := keyRows(t)

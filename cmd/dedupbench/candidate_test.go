@@ -4,11 +4,16 @@ package main
 
 import (
 	"context"
+	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 func TestAProgramIsMeasuredByItsReportOrAsAWhole(t *testing.T) {
@@ -51,23 +56,35 @@ func TestARunThatLosesOrDoublesDoesNotCount(t *testing.T) {
 
 func TestAProgramThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	began := time.Now()
-	who := candidate{Command: "echo waiting >&2; sleep 60 & sleep 60; true"}
-	_, _, err := who.start(ctx, nil)
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	ended := make(chan error, 1)
+	go func() {
+		who := candidate{Command: `echo waiting >&2; (sleep 120; echo survived) >"$PIPE" & wait`}
+		_, _, err := who.start(ctx, []string{"PIPE=" + pipe})
+		ended <- err
+	}()
+	child, err := os.Open(pipe) // It returns when the child has opened the other end.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer child.Close()
+	cancel(context.DeadlineExceeded)
+	err = <-ended
 	if err == nil || !strings.Contains(err.Error(), "deadline exceeded") || !strings.HasSuffix(err.Error(), "\n  waiting") {
 		t.Errorf("got %v, want the deadline and what it said", err)
 	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("it took %v: the child still held its output", took)
+	if said, err := io.ReadAll(child); len(said) > 0 || err != nil {
+		t.Errorf("got %q, %v from the child, want it to be killed", said, err)
 	}
 }
 
 func TestAnotherRevisionTakesPart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs git and builds a program")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	repository := t.TempDir()
 	temp := t.TempDir()

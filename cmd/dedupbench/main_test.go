@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -46,9 +47,7 @@ func runBenchmark(t *testing.T, args ...string) (code int, rows map[string][]str
 }
 
 func TestWithoutServersAConsumerThatRunsDuplicatesIsInvalid(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs whole consumers")
-	}
+	tier.Require(t, tier.Full)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -82,6 +81,7 @@ func sharedStores(t *testing.T) map[string]string {
 func TestOnServersOursNeedsTheFewestRoundTrips(t *testing.T) {
 	for kind, address := range sharedStores(t) {
 		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			code, rows, log := runBenchmark(t, "-namesrv", testserver.Shared(t, "DEDUP_TEST_NAMESRV"),
 				"-store", kind, "-"+kind, address, "-batch", "4")
 			if code != 0 || len(rows) != 5 { // with two lines of the head

@@ -16,16 +16,19 @@ import (
 )
 
 func TestAnalyzeFindsThePlantedDuplicatesAmongManyMessages(t *testing.T) {
-	t.Parallel()
+	parallelUnlessMeasured(t)
 	type counts struct {
 		Messages, Keys, Duplicates, Conflicts int
 		WithoutKey                            int `json:"without_key"`
 		Complete                              bool
 	}
 	onEveryBroker(t, func(t *testing.T, s fixture) {
-		want := counts{Messages: *longRun, Complete: true}
+		measuring.Lock()
+		defer measuring.Unlock()
+		n := manyMessages()
+		want := counts{Messages: n, Complete: true}
 		planted := map[string]bool{}
-		s.fill(t, *longRun, func(i int) (key, body string) {
+		s.fill(t, n, func(i int) (key, body string) {
 			order := i
 			amount := 100
 			switch i % 1000 {
@@ -55,7 +58,7 @@ func TestAnalyzeFindsThePlantedDuplicatesAmongManyMessages(t *testing.T) {
 		if from == "" {
 			from = "--config=" + s.file // it has the account
 		}
-		out := s.measure(t, *longRun, s.plainRate(t, *longRun), 0,
+		out := s.measure(t, n, s.plainRate(t, n), 0,
 			"analyze", from, "--topic", s.topic, "--key=json:order.no", "--fingerprint=json:order.amount", "-o=json")
 		var got struct {
 			counts

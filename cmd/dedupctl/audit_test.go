@@ -184,9 +184,11 @@ func TestAnAuditRefusesWrongFlags(t *testing.T) {
 }
 
 func TestAnAuditCountsEachAmongManyMessages(t *testing.T) {
-	t.Parallel()
+	parallelUnlessMeasured(t)
 	onEveryBroker(t, func(t *testing.T, s fixture) {
-		n := *longRun
+		measuring.Lock()
+		defer measuring.Unlock()
+		n := manyMessages()
 		s = s.variant(t, "consumer.yaml", testserver.Shared(t, "DEDUP_TEST_REDIS"), testserver.Redis(t).Addr())
 		s.fill(t, n, func(i int) (key, body string) { return "K", fmt.Sprintf(`{"no":"order-%d","note":"%100s"}`, i, "") })
 		records, _ := s.auditedStore(t)

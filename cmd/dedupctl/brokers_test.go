@@ -19,6 +19,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
@@ -79,13 +80,13 @@ func askRocketMQ(t *testing.T, address string, code int, body string) string {
 		"code": code, "language": "GO", "version": 317,
 		"extFields": map[string]any{"AccessKey": administrator.AccessKey, "Signature": signature.Sum(nil)},
 	})
-	conn, err := net.DialTimeout("tcp", address, testTimeout)
+	conn, err := net.DialTimeout("tcp", address, wait.Limit)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	lengths := struct{ Frame, Header uint32 }{uint32(4 + len(header) + len(body)), uint32(len(header))}
-	err = errors.Join(conn.SetDeadline(time.Now().Add(testTimeout)),
+	err = errors.Join(conn.SetDeadline(time.Now().Add(wait.Limit)),
 		wire.Write(conn, wire.BigEndian, lengths),
 		wire.Write(conn, wire.BigEndian, append(header, body...)),
 		wire.Read(conn, wire.BigEndian, &lengths))

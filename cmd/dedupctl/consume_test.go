@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func client(t *testing.T) *redis.Client {
@@ -31,7 +32,7 @@ func client(t *testing.T) *redis.Client {
 func forget(t *testing.T, prefix string) {
 	t.Helper()
 	c := client(t)
-	ctx, cancel := context.WithTimeout(context.Background(), testTimeout) // the test's own has ended
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit) // the test's own has ended
 	defer cancel()
 	for names := c.Scan(ctx, 0, prefix+"*", 1000).Iterator(); names.Next(ctx); {
 		c.Del(ctx, names.Val())
@@ -53,7 +54,7 @@ func TestTheCommandRunsOncePerKey(t *testing.T) {
 	}
 	p := s.consume(t, `echo "$DEDUP_TOPIC $DEDUP_TAG $DEDUP_KEY $DEDUP_RECONSUME_TIMES $DEDUP_ATTEMPT $(cat)" >>ran; `+
 		`echo "$DEDUP_KEY" "$DEDUP_MESSAGE_ID" >>ids; echo "$DEDUP_KEY" is done; echo "$DEDUP_KEY" was easy >&2`)
-	eventually(t, "all keys have run", func() bool { return strings.Count(s.read("ids"), "\n") == 5 })
+	wait.Until(t, "all keys have run", func() bool { return strings.Count(s.read("ids"), "\n") == 5 })
 	// The duplicates come before or after: what is still deferred stays for the group.
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
@@ -83,7 +84,7 @@ func TestTheExitCodeOfTheCommandDecides(t *testing.T) {
 	s.produce(t, "hopeless")
 	p := s.consume(t, `echo "$DEDUP_KEY $DEDUP_ATTEMPT $DEDUP_RECONSUME_TIMES" >>ran
 		case "$DEDUP_KEY-$DEDUP_ATTEMPT" in hopeless*) exit 65;; fails-1) exit 3;; fails-2) kill -9 $$;; esac`)
-	eventually(t, "the third run", func() bool { return strings.Contains(s.read("ran"), "fails 3 2") })
+	wait.Until(t, "the third run", func() bool { return strings.Contains(s.read("ran"), "fails 3 2") })
 	p.signal(t, os.Interrupt)
 	p.exits(t, 0)
 	want := []string{"fails 1 0", "fails 2 1", "fails 3 2", "hopeless 1 0"}
@@ -104,7 +105,7 @@ func TestTheSummaryTellsWhatWasDone(t *testing.T) {
 	began := time.Now()
 	p := call(t, []string{"DEDUP_LOG_LEVEL=error", "DEDUP_LOG_FORMAT=json"}, "consume", "-config", s.file,
 		"-exec", "cd '"+s.dir+`'; echo >>"$DEDUP_KEY"; [ "$DEDUP_KEY-$DEDUP_ATTEMPT" != K-2-1 ]`)
-	eventually(t, "one has run twice", func() bool { return s.read("K-1") != "" && s.read("K-2") == "\n\n" && s.read("K-3") != "" })
+	wait.Until(t, "one has run twice", func() bool { return s.read("K-1") != "" && s.read("K-2") == "\n\n" && s.read("K-3") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	took := time.Since(began).Seconds()
@@ -131,7 +132,7 @@ func TestTheCommandDoesNotSeeOurSettings(t *testing.T) {
 	s.produce(t, "K")
 	p := call(t, []string{"DEDUP_LOG_LEVEL=debug", "MINE=kept"},
 		"consume", "-config", s.file, "-exec", "env >'"+s.dir+"/env'; echo >'"+s.dir+"/done'")
-	eventually(t, "the command has run", func() bool { return s.read("done") != "" })
+	wait.Until(t, "the command has run", func() bool { return s.read("done") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	env := sortedLines(s.read("env"))
@@ -147,7 +148,7 @@ func TestKeysThatNoVariableCanHold(t *testing.T) {
 	s.produce(t, "nul", "-body", `{"no":"a\u0000b"}`)
 	s.produce(t, "long", "-body", `{"no":"`+long+`"}`)
 	p := s.consume(t, `echo "$DEDUP_KEY" >>got`)
-	eventually(t, "both have run", func() bool { return strings.Count(s.read("got"), "\n") == 2 })
+	wait.Until(t, "both have run", func() bool { return strings.Count(s.read("got"), "\n") == 2 })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	want := []string{"a%00b", fmt.Sprintf("~%x", sha256.Sum256([]byte(long)))}
@@ -168,7 +169,7 @@ func (s fixture) ids(t *testing.T, attempt int) (ids []int) {
 	t.Helper()
 	for _, name := range []string{"parent", "child"} {
 		file := strconv.Itoa(attempt) + "." + name
-		eventually(t, file+" is there", func() bool { return strings.HasSuffix(s.read(file), "\n") })
+		wait.Until(t, file+" is there", func() bool { return strings.HasSuffix(s.read(file), "\n") })
 		pid, err := strconv.Atoi(strings.TrimSpace(s.read(file)))
 		if err != nil {
 			t.Fatal(err)
@@ -203,7 +204,7 @@ func TestKillingUsKillsTheCommandAndAnotherTakesOver(t *testing.T) {
 			for _, pid := range ids {
 				gone(t, pid)
 			}
-			eventually(t, "the survivor runs it", func() bool { return s.read("again") == "2\n" })
+			wait.Until(t, "the survivor runs it", func() bool { return s.read("again") == "2\n" })
 			survivor.signal(t, syscall.SIGTERM)
 			survivor.exits(t, 0)
 		})
@@ -215,7 +216,7 @@ func TestADrainWaitsForTheCommand(t *testing.T) {
 	s := newFixture(t)
 	s.produce(t, "K")
 	p := s.consume(t, `echo >began; sleep 2; echo >ended`)
-	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+	wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	if s.read("ended") == "" {
@@ -253,7 +254,7 @@ func TestADrainOverItsLimitEndsTheCommandAndGivesItsClaimBack(t *testing.T) {
 			// Within the lease: the claim was given back.
 			began = time.Now()
 			next := s.consume(t, `echo "$DEDUP_ATTEMPT" >again`)
-			eventually(t, "the next consumer runs it", func() bool { return s.read("again") == "2\n" })
+			wait.Until(t, "the next consumer runs it", func() bool { return s.read("again") == "2\n" })
 			if took := time.Since(began); took > 25*time.Second {
 				t.Errorf("the claim was held for %v", took)
 			}
@@ -281,7 +282,7 @@ func TestALostClaimKillsTheCommand(t *testing.T) {
 		gone(t, pid)
 	}
 	p.says(t, "lease lost")
-	eventually(t, "it runs again", func() bool { return s.read("again") != "" })
+	wait.Until(t, "it runs again", func() bool { return s.read("again") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 }
@@ -311,7 +312,7 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 			s := newFixture(t)
 			s.produce(t, "K")
 			p := s.consume(t, left+` & echo $! >left; sleep 1`)
-			eventually(t, "the command has run", func() bool { return strings.HasSuffix(s.read("left"), "\n") })
+			wait.Until(t, "the command has run", func() bool { return strings.HasSuffix(s.read("left"), "\n") })
 			pid, err := strconv.Atoi(strings.TrimSpace(s.read("left")))
 			if err != nil {
 				t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +23,7 @@ func runsEachOnce(t *testing.T, s fixture, table string, open func() (*sql.DB, e
 	t.Helper()
 	s.produce(t, "K", "-count", "4", "-resend", "50")
 	p := s.consume(t, `echo "$DEDUP_KEY $DEDUP_ATTEMPT" >>ran`)
-	eventually(t, "all keys have run", func() bool { return strings.Count(s.read("ran"), "\n") == 4 })
+	wait.Until(t, "all keys have run", func() bool { return strings.Count(s.read("ran"), "\n") == 4 })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	if got, want := strings.Join(sortedLines(s.read("ran")), ","), "K-1 1,K-2 1,K-3 1,K-4 1"; got != want {

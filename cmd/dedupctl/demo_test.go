@@ -15,12 +15,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, records := range map[string]func(*testing.T) string{
 		"sqlite": func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "dedup.db") },
@@ -42,16 +42,14 @@ func TestDemoShowsTheSameWithEveryStore(t *testing.T) {
 
 // It is killed again and again, and the same orders are sent again each time.
 func TestADemoThatIsKilledChargesNothingThatWasRecordedAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "dedup.db")
 	args := []string{"demo", "-json", "-messages", "500", "-seed", "7", "-store", "sqlite:" + file}
 	settled := map[string]bool{} // charged and recorded before a kill
 	for _, enough := range []int{20, 90} {
 		p := call(t, nil, args...)
-		eventually(t, fmt.Sprintf("%d orders are recorded", enough), func() bool {
+		wait.Until(t, fmt.Sprintf("%d orders are recorded", enough), func() bool {
 			return len(ledgerOf(t, file).recorded) >= enough
 		})
 		p.signal(t, syscall.SIGKILL)
@@ -111,9 +109,7 @@ func ledgerOf(t *testing.T, database string) ledgerFile {
 
 // A store that forgets what a killed demo has recorded is caught.
 func TestALedgerTellsWhenRecordsWereLost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "empty.db")
 	if err := os.WriteFile(file+".ledger", []byte("charged A-000001\nrecorded A-000001\n"), 0o600); err != nil {

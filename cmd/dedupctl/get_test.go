@@ -15,6 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -152,6 +154,7 @@ func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
 }
 
 func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
 	_, records := inUse(t, section)
@@ -183,7 +186,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		s.says(t, 0, "ls", claim.Key.ID)
 		s.says(t, 0, "stats", "consumers: 0")
 		s.says(t, 4, "doctor", "no broker")
-		guard, err := dedup.New(records, dedup.Options{CallTimeout: testTimeout, ClaimTimeout: testTimeout})
+		guard, err := dedup.New(records, dedup.Options{CallTimeout: wait.Limit, ClaimTimeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

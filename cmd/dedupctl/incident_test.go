@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -35,7 +36,7 @@ func (s fixture) ctl(t *testing.T, code int, args ...string) string {
 // shows waits until look has all the wanted patterns.
 func shows(t *testing.T, look func() string, patterns ...string) (text string) {
 	t.Helper()
-	for end := time.Now().Add(2 * testTimeout); ; time.Sleep(500 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(500 * time.Millisecond) {
 		text = look()
 		if !slices.ContainsFunc(patterns, func(p string) bool { return !regexp.MustCompile(p).MatchString(text) }) {
 			return text

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // first starts dedupctl as the first process of a PID namespace, as a container does.
@@ -35,8 +37,8 @@ func TestTheFirstProcessOfAContainerLeavesNoZombies(t *testing.T) {
 	s.produce(t, "K")
 	p := s.first(t, `i=0; while [ $i -lt 50 ]; do setsid sh -c 'sleep 0.1 & echo >>daemons' & i=$((i+1)); done; wait
 		echo >ended; exec sleep 600`)
-	eventually(t, "the command has made its daemons", func() bool { return s.read("ended") != "" })
-	eventually(t, "no zombie is left", func() bool {
+	wait.Until(t, "the command has made its daemons", func() bool { return s.read("ended") != "" })
+	wait.Until(t, "no zombie is left", func() bool {
 		left, err := exec.Command("ps", "-o", "stat=", "--ppid", p.inner(t)).Output()
 		return err == nil && !strings.Contains(string(left), "Z") && strings.Count(s.read("daemons"), "\n") == 50
 	})
@@ -48,7 +50,7 @@ func TestTheFirstProcessOfAContainerPassesSignalsAndExitCodeOn(t *testing.T) {
 	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
 	s.produce(t, "K")
 	p := s.first(t, `trap "echo >>told; exit" TERM; echo >began; while :; do sleep 0.1; done`)
-	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+	wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 	if err := exec.Command("kill", p.inner(t)).Run(); err != nil {
 		t.Fatal(err)
 	}

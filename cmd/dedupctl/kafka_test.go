@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // newKafkaFixture has a broker of its own with the topic orders.
@@ -25,9 +28,10 @@ func newKafkaFixture(t *testing.T) (fixture, kgo.Opt) {
 	t.Cleanup(cluster.Close)
 	s := fixture{dir: t.TempDir(), topic: "orders"}
 	s.file = s.write(t, "consumer.yaml", `
-kafka: {brokers: ["`+cluster.ListenAddrs()[0]+`"], group: billing, consume_from: first}
+kafka: {brokers: ["`+cluster.ListenAddrs()[0]+`"], group: billing, consume_from: first, session_timeout: 2m}
 store: {type: memory}
-drain_timeout: 1s
+defaults: {lease: 2m}
+drain_timeout: 2m
 topics: [{name: orders, key: json:order.no}]
 `)
 	return s, kgo.SeedBrokers(cluster.ListenAddrs()...)
@@ -46,15 +50,15 @@ func TestOrdersFromKafkaRunOnce(t *testing.T) {
 	send("-key", "A", "-count", "10", "-resend", "50")
 	send("-key", "bad")
 	c := s.consume(t, `test "$DEDUP_KEY" != bad || exit 65; echo "$DEDUP_TOPIC $DEDUP_KEY" $(cat) >>got`)
-	eventually(t, "ten orders run", func() bool { return strings.Count(s.read("got"), "\n") >= 10 })
+	wait.Until(t, "ten orders run", func() bool { return strings.Count(s.read("got"), "\n") >= 10 })
 	dead, err := kgo.NewClient(kafka, kgo.ConsumeTopics("billing-dead"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dead.Close()
-	eventually(t, "the bad one is dead", func() bool { return dead.PollFetches(t.Context()).NumRecords() > 0 })
+	wait.Until(t, "the bad one is dead", func() bool { return dead.PollFetches(t.Context()).NumRecords() > 0 })
 	// A duplicate runs no command, so only the offsets show that it has been consumed.
-	eventually(t, "all 16 records are committed", func() bool {
+	wait.Until(t, "all 16 records are committed", func() bool {
 		offsets, err := kadm.NewClient(dead).FetchOffsets(t.Context(), "billing")
 		var committed int64
 		for _, partition := range offsets["orders"] {
@@ -78,8 +82,9 @@ func TestACommandForKafkaThatOutlastsTheDrainIsTold(t *testing.T) {
 	t.Parallel()
 	s, _ := newKafkaFixture(t)
 	call(t, nil, "produce", "-config", s.file, "-topic", "orders", "-key", "A1").exits(t, 0)
-	c := s.consume(t, `trap "echo told >>got" TERM; echo began >>got; sleep 30 & wait; sleep 0.1`)
-	eventually(t, "the command runs", func() bool { return s.read("got") != "" })
+	s = s.variant(t, "consumer.yaml", "drain_timeout: 2m", "drain_timeout: 1s")
+	c := s.consume(t, `sleep 600 & trap "echo told >>got" TERM; echo began >>got; wait; sleep 0.1`, "--kill-after=1m")
+	wait.Until(t, "the command runs", func() bool { return s.read("got") != "" })
 	c.signal(t, syscall.SIGTERM)
 	c.exits(t, 3)
 	if got := s.read("got"); got != "began\ntold\n" {
@@ -88,9 +93,7 @@ func TestACommandForKafkaThatOutlastsTheDrainIsTold(t *testing.T) {
 }
 
 func TestAKafkaConsumerThatCanGetNothingSaysSo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	allow := func(resource kmsg.ACLResourceType, operations ...kmsg.ACLOperation) (all []kfake.ACL) {
 		for _, o := range operations {

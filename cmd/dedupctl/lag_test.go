@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func TestMessagesThatWaitWithoutAConsumerAreAProblem(t *testing.T) {
@@ -18,7 +20,7 @@ func TestMessagesThatWaitWithoutAConsumerAreAProblem(t *testing.T) {
 		s.says(t, 1, "stuck", want)
 
 		c := s.consume(t, "echo >>runs")
-		eventually(t, "all messages run", func() bool { return strings.Count(s.read("runs"), "\n") == 40 })
+		wait.Until(t, "all messages run", func() bool { return strings.Count(s.read("runs"), "\n") == 40 })
 		c.signal(t, syscall.SIGTERM)
 		c.exits(t, 0)
 		s.says(t, 0, "doctor", "lag: no message waits in "+s.topic)

@@ -4,10 +4,10 @@ package main_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,12 +22,23 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// The long form is: go test ./cmd/dedupctl -run AmongManyMessages -messages 1000000 -parallel 1 -v
-// On two cores it misses the rate on Kafka, where computing a key takes longer than fetching a record.
-var longRun = flag.Int("messages", 3000, "how many messages the long runs read; a million checks memory and rate too")
+// manyMessages returns how many messages the tests of large topics read.
+func manyMessages() int { return tier.Pick(3000, 3000, 1_000_000) }
+
+// parallelUnlessMeasured makes a test parallel, except in the long tier, where it compares rates.
+func parallelUnlessMeasured(t *testing.T) {
+	if tier.Current() < tier.Long {
+		t.Parallel()
+	}
+}
+
+// measuring lets the subtests for the brokers measure their rates one after another.
+var measuring sync.Mutex
 
 var silenceClients = sync.OnceFunc(func() { open.LogTo(slog.New(slog.DiscardHandler)) })
 
@@ -74,7 +85,7 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{s.address}), producer.WithGroupName(s.topic),
 		producer.WithInstanceName(store.NewOwner().String()),
 		producer.WithCredentials(primitive.Credentials{AccessKey: c.RocketMQ.AccessKey, SecretKey: c.RocketMQ.SecretKey.Reveal()}),
-		producer.WithRetry(0), producer.WithSendMsgTimeout(testTimeout)) // a retry after a timeout would add duplicates
+		producer.WithRetry(0), producer.WithSendMsgTimeout(wait.Limit)) // a retry after a timeout would add duplicates
 	if err != nil {
 		return err
 	}
@@ -87,14 +98,14 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 		build(i, func(key, body string) {
 			batch = append(batch, open.Message(c, s.topic, []byte(body)).WithKeys([]string{key}))
 		})
-		eventually(t, "the broker is not busy", func() bool {
+		wait.Until(t, "the broker is not busy", func() bool {
 			_, err = p.SendSync(t.Context(), batch...)
 			return err == nil || !strings.Contains(err.Error(), "flow control")
 		})
 		sent += int64(len(batch))
 	}
 	// A broker adds messages to their queues a moment after it has acknowledged them.
-	eventually(t, "the queues have the messages", func() bool { return err != nil || s.stored(t, c) >= before+sent })
+	wait.Until(t, "the queues have the messages", func() bool { return err != nil || s.stored(t, c) >= before+sent })
 	return err
 }
 
@@ -120,10 +131,10 @@ func (s fixture) stored(t *testing.T, c config.Config) (n int64) {
 func (s fixture) plainRate(t *testing.T, n int) float64 {
 	t.Helper()
 	consume := map[string]func(context.Context, func(int)) error{"Kafka": s.plainKafka, "RocketMQ": s.plainRocketMQ}[s.broker]
-	if consume == nil || n < 5000 {
+	if consume == nil || tier.Current() < tier.Long {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*wait.Limit)
 	defer cancel()
 	var got, took atomic.Int64
 	began := time.Now()
@@ -174,8 +185,8 @@ func (s fixture) plainRocketMQ(ctx context.Context, count func(int)) error {
 	return c.Shutdown()
 }
 
-// measure runs a command that reads n messages, logs its rate and peak memory, and returns its output. From a million
-// messages on, it wants less than 200 MB and half the plain rate.
+// measure runs a command that reads n messages, logs its rate and peak memory, and returns its output. In the long
+// tier, it wants less than 200 MB and half the plain rate.
 func (s fixture) measure(t *testing.T, n int, plain float64, code int, args ...string) string {
 	t.Helper()
 	began := time.Now()
@@ -185,8 +196,13 @@ func (s fixture) measure(t *testing.T, n int, plain float64, code int, args ...s
 	p.exits(t, code)
 	t.Logf("%s on %s: %d messages, %d MB, %.0f a second; a plain consumer: %.0f a second",
 		args[0], s.broker, n, megabytes, rate, plain)
-	if n >= 1_000_000 && (megabytes >= 200 || rate < plain/2) {
-		t.Error("want less than 200 MB, and at least half the rate of the plain consumer")
+	if tier.Current() == tier.Long && megabytes >= 200 {
+		t.Error("want less than 200 MB")
+	}
+	// Computing a key takes longer than fetching a record from Kafka, so two cores cannot reach the rate there.
+	reachable := s.broker != "Kafka" || runtime.NumCPU() > 2
+	if tier.Current() == tier.Long && reachable && rate < plain/2 {
+		t.Error("want at least half the rate of the plain consumer")
 	}
 	return p.stdout.String()
 }

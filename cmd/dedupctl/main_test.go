@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		binary = filepath.Join(dir, "dedupctl")
-		build := exec.Command("go", "build", "-o", binary, ".")
+		build := exec.Command("go", "build", "-ldflags=-s -w", "-o", binary, ".") // It links faster without symbols.
 		build.Stderr = os.Stderr
 		if err := build.Run(); err != nil {
 			fmt.Fprintln(os.Stderr, "go build:", err)
@@ -46,9 +47,6 @@ func TestMain(m *testing.M) {
 		return m.Run()
 	}())
 }
-
-// testTimeout is longer than anything here takes.
-const testTimeout = 60 * time.Second
 
 // process is a running dedupctl.
 type process struct {
@@ -70,7 +68,7 @@ func prepare(args []string) *process {
 	p := &process{Cmd: exec.Command(binary, args...), ended: make(chan struct{})}
 	p.Stdout = &p.stdout
 	p.Stderr = &p.stderr
-	p.WaitDelay = time.Second // if commands outlive it, which is a failure, they hold its output
+	p.WaitDelay = wait.Limit / 4 // If commands outlive it, which is a failure, they hold its output.
 	return p
 }
 
@@ -97,7 +95,7 @@ func (p *process) exits(t *testing.T, code int) {
 	t.Helper()
 	select {
 	case <-p.ended:
-	case <-time.After(testTimeout):
+	case <-time.After(wait.Limit):
 		t.Fatal("dedupctl does not end")
 	}
 	if got := p.ProcessState.ExitCode(); got != code {
@@ -118,7 +116,7 @@ const consuming = "dedupctl: consuming"
 // says waits until standard error holds the text.
 func (p *process) says(t *testing.T, text string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("dedupctl says %q", text), func() bool {
+	wait.Until(t, fmt.Sprintf("dedupctl says %q", text), func() bool {
 		select {
 		case <-p.ended:
 			if !strings.Contains(p.stderr.String(), text) {
@@ -128,16 +126,6 @@ func (p *process) says(t *testing.T, text string) {
 		}
 		return strings.Contains(p.stderr.String(), text)
 	})
-}
-
-// eventually waits until a condition holds, looking at it often.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > testTimeout {
-			t.Fatalf("not in %v: %s", testTimeout, what)
-		}
-	}
 }
 
 type buffer struct {
@@ -261,7 +249,7 @@ func (s fixture) produce(t *testing.T, key string, flags ...string) string {
 // waits to be noticed by its parent counts as gone.
 func gone(t *testing.T, pid int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("the end of process %d", pid), func() bool {
+	wait.Until(t, fmt.Sprintf("the end of process %d", pid), func() bool {
 		if syscall.Kill(pid, 0) != nil {
 			return true
 		}

@@ -20,6 +20,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -76,7 +78,7 @@ func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 				first := strings.Fields(s.ctl(t, 0, "replay", "--status", "done", "--dry-run"))
 				s.ctl(t, 0, "replay", first[0], "--message-id", first[2], "--depth", "1", "--dry-run")
 				s.ctl(t, 1, "replay", first[0], "--message-id", "0@99", "--dry-run")
-				eventually(t, "the other group has its three", func() bool { return len(s.read("other")) >= 3 })
+				wait.Until(t, "the other group has its three", func() bool { return len(s.read("other")) >= 3 })
 				if got := strings.Join(sortedLines(s.read("got")), " "); got != "x-K-1 x-K-1 x-K-2 x-K-2 x-K-3" || len(s.read("other")) != 3 {
 					t.Errorf("got %s, and %d in the other group", got, len(s.read("other")))
 				}
@@ -98,9 +100,7 @@ func TestTheDoctorFindsAGroupThatDisagrees(t *testing.T) {
 }
 
 func TestTheDoctorFindsASilentBroker(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	b := rmqtest.Start(t)
 	if err := b.CreateTopic("orders", 1); err != nil {
@@ -216,9 +216,7 @@ func TestStuckNamesTheApplicationIfTheFileDoesNot(t *testing.T) {
 }
 
 func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	s := fixture{file: withDeadKeys(t, 100)}
 	forget := strings.Fields("forget --application g --status dead -y --reason r -o json -c " + s.file)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // status returns the status of the answer to a request with the Host header of a kubelet.
@@ -62,9 +63,9 @@ func TestProbesAnswerUntilTheDrainHasEnded(t *testing.T) {
 			p.says(t, consuming)
 			site := "http://" + p.address(t)
 			wantProbes(t, site, "after the start", http.StatusOK)
-			eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+			wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 			p.signal(t, syscall.SIGTERM)
-			eventually(t, "it is not ready", func() bool { return status(t, http.MethodGet, site+"readyz") != http.StatusOK })
+			wait.Until(t, "it is not ready", func() bool { return status(t, http.MethodGet, site+"readyz") != http.StatusOK })
 			wantProbes(t, site, "during the drain", http.StatusServiceUnavailable)
 			s.write(t, "go", "")
 			p.exits(t, 0)
@@ -79,7 +80,9 @@ func TestAConsumerThatStillConnectsIsAliveButNotReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	env := []string{"DEDUP_STORE_REDIS_ADDRS=" + silent.Addr().String(), "DEDUP_STORE_REDIS_READ_TIMEOUT=2s"}
+	env := []string{
+		"DEDUP_STORE_REDIS_ADDRS=" + silent.Addr().String(), "DEDUP_STORE_REDIS_READ_TIMEOUT=10s", "DEDUP_DEFAULTS_LEASE=3m",
+	}
 	p := call(t, env, "consume", "-c", file(t, valid), "--exec", "true", "--probes", "127.0.0.1:0")
 	wantProbes(t, "http://"+p.address(t), "while the store is silent", http.StatusServiceUnavailable)
 }

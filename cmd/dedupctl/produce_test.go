@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func TestTheKeyGoesWhereTheConfigurationLooksForIt(t *testing.T) {
@@ -28,7 +30,7 @@ func TestTheKeyGoesWhereTheConfigurationLooksForIt(t *testing.T) {
 				t.Errorf("got %q, want no warning", &p.stderr)
 			}
 			c := s.consume(t, `echo "$DEDUP_KEY" >got`)
-			eventually(t, "the command runs", func() bool { return s.read("got") != "" })
+			wait.Until(t, "the command runs", func() bool { return s.read("got") != "" })
 			want := "A1\n"
 			if flags != nil {
 				want = "paid/A1\n"
@@ -63,7 +65,7 @@ func TestABodyFromAFileArrivesAsItIs(t *testing.T) {
 	s := newFixture(t)
 	s.produce(t, "A1", "-file", s.write(t, "body", body))
 	c := s.consume(t, `cat >part && mv part got`)
-	eventually(t, "the command runs", func() bool { return s.read("got") != "" })
+	wait.Until(t, "the command runs", func() bool { return s.read("got") != "" })
 	if s.read("got") != body {
 		t.Error("the command did not get the file's content")
 	}
@@ -137,7 +139,7 @@ func TestTheBodyMayComeFromStandardInput(t *testing.T) {
 	p.start(t)
 	p.exits(t, 0)
 	c := s.consume(t, `cat >part && mv part got`)
-	eventually(t, "the command runs", func() bool { return s.read("got") != "" })
+	wait.Until(t, "the command runs", func() bool { return s.read("got") != "" })
 	if got := s.read("got"); got != "from a pipe" {
 		t.Errorf("got %q, want what was piped in", got)
 	}

@@ -26,6 +26,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
@@ -33,7 +35,7 @@ import (
 // inUse writes a configuration with nothing but a store, and returns it with that store.
 func inUse(t *testing.T, section string) (string, store.Store) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	only := "store: {" + section + "}\n"
 	c, err := config.Load(file(t, only+"rocketmq: {name_servers: ['127.0.0.1:1'], group: g}\ntopics: [{name: t, key: keys}]\n"))
@@ -134,7 +136,9 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 }
 
 func showsDeadLetters(t *testing.T, f string, s store.Store) {
-	g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	g, err := dedup.New(s, dedup.Options{
+		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,9 +245,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 }
 
 func TestRecordsThatCannotBeReached(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	missing := filepath.Join(t.TempDir(), "missing.db")
 	for _, row := range []struct {
@@ -292,7 +294,7 @@ func TestARecordEditedByHandIsToldOfAndForgotten(t *testing.T) {
 		t.Errorf("got %q, want it to say that the record is corrupt", stdout)
 	}
 	once(t, 0, "forget", "-y", "--reason=test", "-config", s.file, k.String())
-	eventually(t, "the message runs", func() bool { return s.read("ran") != "" })
+	wait.Until(t, "the message runs", func() bool { return s.read("ran") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 }
@@ -314,7 +316,7 @@ func TestTheLogPrintsKeysAsAShellTakesThem(t *testing.T) {
 			p := call(t, []string{"DEDUP_LOG_FORMAT=" + format}, "consume", "-config", s.file, "-exec", "exit 65")
 			remedy := regexp.MustCompile(`dedupctl replay ([^"]*)"`)
 			var copied [][]string
-			eventually(t, "all are dead", func() bool {
+			wait.Until(t, "all are dead", func() bool {
 				copied = remedy.FindAllStringSubmatch(p.stderr.String(), -1)
 				return len(copied) == len(ids)
 			})

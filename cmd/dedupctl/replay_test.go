@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -120,7 +121,7 @@ func TestAReplayIsRefusedForAGuardWithAnotherKafkaClient(t *testing.T) {
 	}
 	defer kafka.Close()
 	s.produce(t, "K")
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	for r := range kafka.PollFetches(ctx).RecordsAll() {
 		k := store.Key{Application: s.topic, Topic: r.Topic, ID: string(r.Key)}
@@ -198,7 +199,7 @@ func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 			if change == forgetK {
 				s.produce(t, "K")
 			}
-			eventually(t, "another run", func() bool { return len(s.read("runs")) == runs+2 })
+			wait.Until(t, "another run", func() bool { return len(s.read("runs")) == runs+2 })
 		}
 	})
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 func TestWrongPasswordsAreSlowedAndLogged(t *testing.T) {
@@ -61,9 +63,7 @@ func TestWrongPasswordsAreSlowedAndLogged(t *testing.T) {
 }
 
 func TestOnlyTheReadingOfARequestIsLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func TestTheCommandHasOnlyChildrenOfItsOwn(t *testing.T) {
@@ -16,7 +18,7 @@ func TestTheCommandHasOnlyChildrenOfItsOwn(t *testing.T) {
 	s := newFixture(t)
 	s.produce(t, "K")
 	p := s.consume(t, `exec perl -e 'fork // die; 1 while wait() != -1; open F, ">ended"; print F "yes"'`)
-	eventually(t, "it has waited for all its children", func() bool { return s.read("ended") == "yes" })
+	wait.Until(t, "it has waited for all its children", func() bool { return s.read("ended") == "yes" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 }
@@ -28,7 +30,7 @@ func TestKillingUsKillsACommandThatResistsSIGTERM(t *testing.T) {
 	p := s.consume(t, `export TRAP='echo no >>byes'; `+family, "-kill-after", "30s")
 	ids := s.ids(t, 1)
 	p.signal(t, syscall.SIGTERM)
-	eventually(t, "both were told to stop", func() bool { return s.read("byes") == "no\nno\n" })
+	wait.Until(t, "both were told to stop", func() bool { return s.read("byes") == "no\nno\n" })
 	p.signal(t, syscall.SIGKILL)
 	for _, pid := range ids {
 		gone(t, pid)

@@ -3,7 +3,6 @@
 package main_test
 
 import (
-	"flag"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,10 +12,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
-
-// The long form logs all that an operator would see: go test ./cmd/dedupctl -run StagedIncident -all-incidents -v
-var allIncidents = flag.Bool("all-incidents", false, "stage all incidents, not only the short ones")
 
 // truth is the state after an incident. The numbers in the tool, the page and the metrics must all agree with it.
 type truth struct {
@@ -35,7 +33,7 @@ type answer struct {
 
 type stagedIncident struct {
 	name  string
-	short bool     // it runs without -all-incidents
+	short bool     // it runs in the full tier, and not only in the long one
 	on    []string // the brokers on which it can be staged; nil means all
 	stage func(*world)
 	truth
@@ -516,10 +514,11 @@ var stagedIncidents = []stagedIncident{
 	},
 }
 
+// With -v, this test logs all that an operator would see.
 func TestNoStatementIsFalseInAStagedIncident(t *testing.T) {
 	t.Parallel()
 	for _, in := range stagedIncidents {
-		if !in.short && !*allIncidents {
+		if !in.short && tier.Current() < tier.Long {
 			continue
 		}
 		t.Run(in.name, func(t *testing.T) {
@@ -541,7 +540,7 @@ func TestNoStatementIsFalseInAStagedIncident(t *testing.T) {
 // check repeats each query until its answer is true, because consumers report and commit with a delay. The audit is
 // first, so that the other queries see the final state.
 func (in stagedIncident) check(w *world) {
-	deadline := time.Now().Add(2 * testTimeout)
+	deadline := time.Now().Add(wait.Limit)
 	expect := func(name string, look func() string, pattern string, counts map[string]int) {
 		text := look()
 		for mismatch(text, pattern, counts) != "" && time.Now().Before(deadline) {
@@ -582,7 +581,7 @@ func (in stagedIncident) check(w *world) {
 		return
 	}
 	samples := map[string]int{`dedup_dead_lettered_total (\d+)`: in.counted, `dedup_running (\d+)`: in.running}
-	if *allIncidents { // Consumers update this gauge only once a minute.
+	if tier.Current() == tier.Long { // Consumers update this gauge only once a minute.
 		samples[`dedup_open_dead_letters (\S+)`] = in.dead
 	}
 	expect("metrics", w.metrics, "dedup_dead_lettered_total", samples)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -30,8 +31,11 @@ func newStepConsumer(t *testing.T, values ...string) *stepConsumer {
 	t.Helper()
 	s := &stepConsumer{command: commandOf(t, ""), log: filepath.Join(t.TempDir(), "log")}
 	s.env = []string{"LOG=" + s.log, "PATH=" + os.Getenv("PATH")}
+	s.policy.Lease = wait.Limit
 	records, _ := memstore.New(memstore.Options{})
-	s.guard, _ = dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	s.guard, _ = dedup.New(records, dedup.Options{
+		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit,
+	})
 	var err error
 	if s.steps, err = parseSteps(values); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // careless is a script as people write it: told to stop, it says that all is well
@@ -23,14 +25,14 @@ func TestExitZeroAfterSIGTERMIsNoProof(t *testing.T) {
 	s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms")
 	s.produce(t, "K")
 	p := s.consume(t, careless)
-	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+	wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 3)
 	if s.read("charged") != "" {
 		t.Fatal("it charged, so this shows nothing")
 	}
 	next := s.consume(t, careless)
-	eventually(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
+	wait.Until(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
 	next.signal(t, syscall.SIGTERM)
 	next.exits(t, 0)
 }
@@ -63,14 +65,14 @@ func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 			s := newFixture(t)
 			s.produce(t, "K")
 			p := s.consume(t, line)
-			eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+			wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 			for _, pid := range processes(t, p.Process.Pid) {
 				_ = syscall.Kill(pid, syscall.SIGTERM) // it has ended already: so it was told
 			}
 			p.exits(t, 0)
 			p.says(t, "KillMode=mixed")
 			next := s.consume(t, line)
-			eventually(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
+			wait.Until(t, "the next consumer charges", func() bool { return s.read("charged") == "\n" })
 			next.signal(t, syscall.SIGTERM)
 			next.exits(t, 0)
 		})
@@ -81,7 +83,7 @@ func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 		s.write(t, "charge.sh", careless)
 		s.produce(t, "K")
 		p := s.consume(t, "echo $$ >pid; sh ./charge.sh")
-		eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+		wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 		pid, err := strconv.Atoi(strings.TrimSpace(s.read("pid")))
 		if err != nil {
 			t.Fatal(err)
@@ -93,7 +95,7 @@ func TestAStopThatReachesTheCommandTooIsNoProof(t *testing.T) {
 		if err := syscall.Kill(-group, syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it runs again and charges", func() bool { return s.read("charged") == "\n" })
+		wait.Until(t, "it runs again and charges", func() bool { return s.read("charged") == "\n" })
 		p.signal(t, syscall.SIGTERM)
 		p.exits(t, 0)
 	})
@@ -115,9 +117,9 @@ func saysThatItIsDone(t *testing.T, line string) {
 	s.write(t, "charge.sh", careful)
 	s.produce(t, "K")
 	p := s.consume(t, line, "-kill-after", "30s")
-	eventually(t, "the command has begun", func() bool { return s.read("began") != "" })
+	wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 	p.signal(t, syscall.SIGTERM)
-	eventually(t, "it was told to stop", func() bool { return s.read("told") != "" })
+	wait.Until(t, "it was told to stop", func() bool { return s.read("told") != "" })
 	s.write(t, "go", "")
 	p.exits(t, 3)
 	if got := s.read("charged"); got != "\n" {

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // once calls dedupctl and waits for its end.
@@ -42,6 +44,7 @@ topics: [{name: orders, key: "order.no", lease: 30}]
 `
 
 func TestWrongUsage(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	f := file(t, valid)
 	for _, row := range []struct {
@@ -152,9 +155,7 @@ func TestValidate(t *testing.T) {
 }
 
 func TestValidateRefusesWhatConsumeRefusesWithoutAServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	const (
 		rocket = `rocketmq: {name_servers: ["127.0.0.1:1"], group: billing}, `

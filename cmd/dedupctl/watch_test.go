@@ -5,6 +5,8 @@ package main_test
 import (
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func TestTheLogTellsOfLostRecords(t *testing.T) {
@@ -13,7 +15,7 @@ func TestTheLogTellsOfLostRecords(t *testing.T) {
 	p := s.consume(t, "true")
 	c := client(t)
 	var names []string
-	eventually(t, "a heartbeat is saved", func() bool {
+	wait.Until(t, "a heartbeat is saved", func() bool {
 		names = c.Keys(t.Context(), s.prefix+"{heartbeat}*").Val()
 		return len(names) == 1
 	})
@@ -30,7 +32,7 @@ func TestTheWatchCanBeTurnedOff(t *testing.T) {
 	s := newFixture(t)
 	s.produce(t, "K")
 	p := call(t, []string{"DEDUP_STORE_WATCH=false"}, "consume", "-config", s.file, "-exec", "echo >'"+s.dir+"/done'")
-	eventually(t, "the command has run", func() bool { return s.read("done") != "" })
+	wait.Until(t, "the command has run", func() bool { return s.read("done") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 	if names := client(t).Keys(t.Context(), s.prefix+"{heartbeat}*").Val(); len(names) != 0 {

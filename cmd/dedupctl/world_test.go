@@ -27,6 +27,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // world has the servers and the consumer of one staged incident.
@@ -100,7 +101,7 @@ func (w *world) await(line, pattern string) []string {
 // awaitCounted waits until the consumer has counted a dead letter. On RocketMQ, a last delivery that gets no claim is
 // republished three times, and then waits for 100 seconds.
 func (w *world) awaitCounted() {
-	deadline := time.Now().Add(5 * testTimeout)
+	deadline := time.Now().Add(3 * wait.Limit)
 	for !strings.Contains(w.metrics(), "dead_lettered_total 1") {
 		if time.Now().After(deadline) {
 			w.t.Fatal("no dead letter was counted")

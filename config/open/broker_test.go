@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -42,7 +43,7 @@ func onServers(t *testing.T) config.Config {
 // and returns how often each key ran.
 func consumed(t *testing.T, c config.Config, ended int) map[string]int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	records, closeRecords, err := open.Store(ctx, c)
 	must(t, err)
@@ -161,7 +162,7 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			c := good
 			row.change(&c)
-			ctx, cancel := context.WithTimeout(t.Context(), ample)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			defer cancel()
 			err := open.NameServers(ctx, c)
 			if ok := row.setting == "topics"; ok != (err == nil) || (!ok && !strings.HasPrefix(err.Error(), row.setting+": ")) {

@@ -12,9 +12,11 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -152,7 +154,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 	c.Store.Layered.Recent = "memory"
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
-	l, err := open.Listener(c, s, open.Options{})
+	l, err := open.Listener(c, s, open.Options{Guard: dedup.Options{CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}})
 	must(t, err)
 	var runs int
 	callbacks := subscriptions{}

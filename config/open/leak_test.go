@@ -19,6 +19,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -29,9 +31,7 @@ func TestNothingIsLeftOfTwoHundredStartsAndStops(t *testing.T) {
 }
 
 func TestNothingIsLeftOfStartsAndStopsWithADatabase(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Run("MariaDB", func(t *testing.T) {
 		c := atMySQL(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 		tables(t, c)
@@ -77,7 +77,7 @@ func liveAll(t *testing.T, c config.Config, lives int) {
 // live is a start, some deliveries and a stop of everything but the client's own
 // consumer.
 func live(c config.Config) error {
-	ctx, cancel := context.WithTimeout(context.Background(), ample)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	records, closeRecords, err := open.Store(ctx, c)
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -63,7 +63,7 @@ func clean() error {
 	}
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), ample)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	names := client.Scan(ctx, 0, prefix+"*", 1000).Iterator()
 	for names.Next(ctx) {
@@ -73,9 +73,6 @@ func clean() error {
 	}
 	return names.Err()
 }
-
-// ample is a deadline that a call which works never needs.
-const ample = 30 * time.Second
 
 // configured is a valid configuration that nobody connects to.
 func configured() config.Config {

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -39,13 +40,10 @@ func runKeys(t *testing.T, c config.Config, n, idLength int, retention time.Dura
 	})
 	monitor, _ := store.As[store.Monitor](s)
 	waitForRuns := func(want int) {
-		for deadline := time.Now().Add(ample); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		wait.Until(t, fmt.Sprintf("a report of %d runs", want), func() bool {
 			all, err := report.Read(ctx, monitor)
-			if err == nil && len(all) > 0 && all[len(all)-1].LastMinute["t"].Ran == int64(want) {
-				return
-			}
-		}
-		t.Fatalf("no report of %d runs", want)
+			return err == nil && len(all) > 0 && all[len(all)-1].LastMinute["t"].Ran == int64(want)
+		})
 	}
 	waitForRuns(0)
 	for i := range n {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -306,7 +307,7 @@ func TestAWrongDSNIsNeverShown(t *testing.T) {
 		c := configured()
 		c.Store.Type = "mysql"
 		c.Store.MySQL.DSN = config.Secret(dsn)
-		ctx, cancel := context.WithTimeout(t.Context(), ample)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 		_, _, err := open.Store(ctx, c)
 		cancel()
 		shown := strings.Join([]string{fmt.Sprintf("%v %+v %#v", err, err, err), fmt.Sprint(c), c.String()}, " ")

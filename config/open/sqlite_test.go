@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -17,6 +18,7 @@ func atFile(t *testing.T) config.Config {
 	t.Helper()
 	c := configured()
 	c.Store.Type = "sqlite"
+	c.Store.SQLite.BusyTimeout = wait.Limit
 	c.Store.SQLite.File = filepath.Join(t.TempDir(), "records.db")
 	return c
 }

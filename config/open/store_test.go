@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -31,7 +32,7 @@ func at(addrs ...string) config.Config {
 // after a minute.
 func works(t *testing.T, c config.Config) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	s, closeStore, err := open.Store(ctx, c)
 	if err != nil {
@@ -61,7 +62,7 @@ func works(t *testing.T, c config.Config) {
 // fails wants an error that begins with the setting and holds no secret.
 func fails(t *testing.T, c config.Config, setting string) {
 	t.Helper()
-	failsWithin(t, ample, c, setting)
+	failsWithin(t, wait.Limit, c, setting)
 }
 
 // failsWithin is for servers that do not answer.
@@ -266,6 +267,9 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			c := at(row.addr(t)).Store
+			c.Redis.DialTimeout = wait.Limit
+			c.Redis.ReadTimeout = wait.Limit
+			c.MySQL.DialTimeout = wait.Limit
 			if row.change != nil {
 				row.change(&c)
 			}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -72,9 +72,7 @@ func TestAConfiguredConsumerSignsInAndSkipsDuplicates(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- l.Run(ctx, kafka...) }()
 		got := map[string]bool{<-runs: true, <-runs: true}
-		for end := time.Now().Add(10 * time.Second); l.Stats().Duplicates == 0 && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
-		}
+		wait.Until(t, "the duplicate is skipped", func() bool { return l.Stats().Duplicates > 0 })
 		stop()
 		if err := <-ended; err != nil || len(got) != 2 || len(runs) != 0 || l.Stats().Duplicates != 1 {
 			t.Errorf("%s: got the runs %v and %d more, %+v, %v; want two and a duplicate", mechanism, got, len(runs), l.Stats(), err)

@@ -6,7 +6,6 @@
 package pairtest
 
 import (
-	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -16,14 +15,12 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
-var (
-	randomCases = flag.Int("cases", 100, "how many random cases to run")
-	firstSeed   = flag.Int("seed", 1, "the seed of the first random case")
-	concurrency = flag.Int("concurrency", 32, "how many cases run at once; they mostly wait")
-)
+// concurrency is how many cases run at once. They mostly wait.
+const concurrency = 32
 
 // dimensions lists what a case can vary. A value that a listener does not have, such as a batch handler on Kafka, acts
 // like the first value of its dimension.
@@ -65,13 +62,18 @@ func TestEveryPairWorksOrIsRefused(t *testing.T) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
 	var running sync.WaitGroup
 	defer running.Wait()
-	semaphore := make(chan struct{}, *concurrency)
+	semaphore := make(chan struct{}, concurrency)
 	start := func(name string, c testCase) {
 		semaphore <- struct{}{}
 		running.Go(func() {
 			defer func() { <-semaphore }()
 			t.Run(name, func(t *testing.T) { newScenario(t, c, stores[c["store"]]).run() })
 		})
+	}
+	startRandom := func(seed uint64) { start(fmt.Sprint("seed ", seed), randomCase(rand.New(rand.NewPCG(seed, 0)))) }
+	if seed, ok := tier.Seed(t); ok {
+		startRandom(seed)
+		return
 	}
 	for name, b := range stores {
 		t.Run("moved back on "+name, func(t *testing.T) { testMovedBack(t, b, false) })
@@ -82,8 +84,8 @@ func TestEveryPairWorksOrIsRefused(t *testing.T) {
 	for i, c := range pairwiseCases() {
 		start(fmt.Sprint("pairs ", i), c)
 	}
-	for seed := *firstSeed; seed < *firstSeed+*randomCases; seed++ {
-		start(fmt.Sprint("seed ", seed), randomCase(rand.New(rand.NewPCG(uint64(seed), 0))))
+	for i := range tier.Pick[uint64](100, 100, 10_000) {
+		startRandom(i + 1)
 	}
 }
 

@@ -2,7 +2,6 @@ package pairtest
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,10 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-var patience = flag.Duration("patience", 2*time.Minute, "how long a case waits for a message")
 
 const (
 	payments = "payments"
@@ -177,7 +175,7 @@ func (s *scenario) send(messages ...message) {
 
 func (s *scenario) await(what string, ok func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(*patience); !ok(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(wait.Limit); !ok(); time.Sleep(50 * time.Millisecond) {
 		hopeless := time.Now().After(deadline) || s.member.Err() != nil || s.t.Failed()
 		if hopeless && !ok() {
 			s.t.Fatalf("waited in vain for %s; the member's error: %v", what, context.Cause(s.member))

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // TestMain lets the test binary stand in for dedupctl: first as the init process, then as its child.
@@ -44,7 +46,7 @@ func TestInitReapsOrphansAndEndsAsItsChildDoes(t *testing.T) {
 		echo ready
 		while kill -0 $PPID; do sleep 0.01; done`
 	for sig, want := range map[syscall.Signal]int{syscall.SIGTERM: 5, syscall.SIGALRM: 142} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 		defer cancel()
 		stdout := newOutput(t)
 		stderr := newOutput(t)

@@ -17,13 +17,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
-// patience only ends a test that would otherwise hang.
-const patience = 30 * time.Second
-
 // otherGroup starts a program in a new process group of the same session.
-const otherGroup = "timeout 60 "
+const otherGroup = "timeout 600 "
 
 var errStop = errors.New("stop")
 
@@ -44,7 +43,7 @@ type output struct {
 func newOutput(t *testing.T) output {
 	read, write, err := os.Pipe()
 	check(t, err)
-	check(t, read.SetReadDeadline(time.Now().Add(patience)))
+	check(t, read.SetReadDeadline(time.Now().Add(wait.Limit)))
 	t.Cleanup(func() {
 		read.Close()
 		write.Close()
@@ -94,7 +93,7 @@ func start(ctx context.Context, t *testing.T, r *Runner, line string) func() Res
 		select {
 		case err := <-ended:
 			check(t, err)
-		case <-time.After(patience):
+		case <-time.After(wait.Limit):
 			t.Fatal("Run has not returned")
 		}
 		return result
@@ -110,16 +109,16 @@ func wantResult(t *testing.T, got Result, code int, cause error) {
 
 func TestACommandGetsItsEnvironmentAndThreeFiles(t *testing.T) {
 	t.Parallel()
-	var stdout, stderr strings.Builder
-	r := newRunner(t, 0, &stdout, &stderr)
+	stdout := newOutput(t)
+	stderr := newOutput(t)
+	r := newRunner(t, 0, stdout.write, stderr.write)
 	const line = `cat; echo "$KEY$HOME" >&2; ls -l /proc/$$/fd | grep -c memfd:body
 		[ -e /proc/$$/fd/3 ] || exit 7`
 	got, err := r.Run(t.Context(), line, []string{"KEY=A42"}, []byte("body "))
 	check(t, err)
 	wantResult(t, got, 7, nil)
-	if stdout.String() != "body 1\n" || stderr.String() != "A42\n" {
-		t.Errorf("got %q and %q, want the body from one file, and only the given variable", &stdout, &stderr)
-	}
+	stdout.wantEnd("body 1\n")
+	stderr.wantEnd("A42\n")
 }
 
 func TestACommandDoesNotStartAfterItsContextHasEnded(t *testing.T) {
@@ -135,11 +134,11 @@ func TestAStoppedCommandHasItsGraceToCleanUp(t *testing.T) {
 	t.Parallel()
 	program := func(onTerm string) string {
 		return `sh -c 'trap "trap \"\" TERM; ` + onTerm + `" TERM; echo ready
-			while [ $((i += 1)) -lt 1200 ]; do sleep 0.05; done'`
+			while [ $((i += 1)) -lt 12000 ]; do sleep 0.05; done'`
 	}
 	const cleansUp = "sleep 0.2; echo clean; exit "
-	const forOrphans = patience / 3 // On a system that reaps no orphans, Run waits for the whole grace.
-	const deaf = `sh -c 'trap "" TERM; echo ready; sleep 60'`
+	const forOrphans = 20 * time.Second // On a system that reaps no orphans, Run waits for the whole grace.
+	const deaf = `sh -c 'trap "" TERM; echo ready; sleep 600'`
 	for name, c := range map[string]struct {
 		line   string
 		grace  time.Duration
@@ -156,10 +155,10 @@ func TestAStoppedCommandHasItsGraceToCleanUp(t *testing.T) {
 			t.Parallel()
 			out := newOutput(t)
 			ctx, stop := context.WithCancelCause(t.Context())
-			wait := start(ctx, t, newRunner(t, c.grace, out.write, nil), c.line)
+			result := start(ctx, t, newRunner(t, c.grace, out.write, nil), c.line)
 			out.line()
 			stop(errStop)
-			wantResult(t, wait(), c.code, errStop)
+			wantResult(t, result(), c.code, errStop)
 			out.wantEnd(c.output)
 		})
 	}
@@ -170,10 +169,10 @@ func TestAChildThatIgnoresTheSignalIsKilledAfterTheGrace(t *testing.T) {
 	out := newOutput(t)
 	ctx, stop := context.WithCancel(t.Context())
 	r := newRunner(t, 200*time.Millisecond, out.write, nil)
-	wait := start(ctx, t, r, otherGroup+`sh -c 'trap "" TERM; echo ready; sleep 60' & wait`)
+	result := start(ctx, t, r, otherGroup+`sh -c 'trap "" TERM; echo ready; sleep 600' & wait`)
 	out.line()
 	stop()
-	wait()
+	result()
 	out.wantEnd("")
 }
 
@@ -184,12 +183,12 @@ func TestACommandThatHasExitedIsNotStoppedWhileAChildHoldsItsOutput(t *testing.T
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		r := newRunner(t, 0, out.write, io.Discard)
-		wait := start(ctx, t, r, `(while kill -0 $$; do sleep 0.01; done; echo exited; sleep 60) &`)
+		result := start(ctx, t, r, `(while kill -0 $$; do sleep 0.01; done; echo exited; sleep 600) &`)
 		if stopped {
 			out.line()
 			stop()
 		}
-		wantResult(t, wait(), 0, nil)
+		wantResult(t, result(), 0, nil)
 	}
 }
 
@@ -229,10 +228,10 @@ func TestTheCauseOfTheContextOutranksASignalToTheWatchdog(t *testing.T) {
 	out := newOutput(t)
 	r := newRunner(t, 0, out.write, nil)
 	ctx, stop := context.WithCancelCause(t.Context())
-	wait := start(ctx, t, r, fmt.Sprintf("kill %d; echo ready; sleep 60", idleWatchdog(t, r).process.Pid))
+	result := start(ctx, t, r, fmt.Sprintf("kill %d; echo ready; sleep 600", idleWatchdog(t, r).process.Pid))
 	out.line()
 	stop(errStop)
-	if got := wait().StopCause; got != errStop {
+	if got := result().StopCause; got != errStop {
 		t.Errorf("got %v, want %v", got, errStop)
 	}
 }
@@ -271,7 +270,7 @@ func TestTheWatchdogKillsOnlyARunningCommandWhenItsInputEnds(t *testing.T) {
 				t.Fatalf("got the session %s, want %d", id, cmd.Process.Pid)
 			}
 			out.line()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			defer cancel()
 			script := exec.CommandContext(ctx, shell, "-c", c.setup+watchdogScript)
 			script.Stdin = strings.NewReader(id + "\n" + c.more)
