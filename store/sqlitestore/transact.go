@@ -13,9 +13,6 @@ import (
 
 var _ store.Transactor = (*Store)(nil)
 
-var errCommitted = errors.New("sqlitestore: the key is done although the handler failed, because the handler had" +
-	" committed its transaction: remove the commit from the handler")
-
 // Transact runs do in a transaction that also writes the record. Your tables must be in the same database. Keep do
 // short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout. While another
 // connection writes, Transact can wait beyond the end of ctx, for as long as the busy_timeout of its connection.
@@ -33,20 +30,14 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	}
 	defer tx.Rollback() // does nothing after the commit
 	x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
-	v, err := x.writeDone(ctx, r, false)
+	v, err := x.claim(ctx, false)
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
-	if failure := do(ctx, tx, v.Attempt); failure != nil {
-		if committed, _ := x.abort(ctx); committed { // A failed read must not hide the handler's error.
-			return v, errors.Join(failure, errCommitted)
-		}
-		return v, failure
+	if err := do(ctx, tx, v.Attempt); err != nil {
+		return v, err
 	}
-	if err := x.checkRecord(ctx); err != nil {
-		if committed, _ := x.abort(ctx); committed { // After a failed read, the next delivery finds the record.
-			return v, nil
-		}
+	if err := x.complete(ctx, r); err != nil {
 		return v, err
 	}
 	return v, x.commit(ctx)
@@ -70,7 +61,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	var first *transaction // Its record tells whether anything has been committed.
 	for i, r := range requests {
 		x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
-		results[i], err = x.writeDone(ctx, r, true)
+		results[i], err = x.claim(ctx, true)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +69,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 			continue
 		}
 		first = cmp.Or(first, x)
-		if err := x.runShared(ctx, func() error { return do(ctx, tx, i) }); err != nil {
+		if err := x.runShared(ctx, r, func() error { return do(ctx, tx, i) }); err != nil {
 			return nil, first.abortBatch(ctx, err)
 		}
 	}
@@ -88,16 +79,16 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	return results, first.commit(ctx)
 }
 
-// runShared runs one handler of a batch and checks its record. A savepoint shows whether the handler has ended the
+// runShared runs one handler of a batch and completes its record. A savepoint shows whether the handler has ended the
 // transaction, after which the statements of the next handlers would be committed one by one.
-func (x *transaction) runShared(ctx context.Context, handler func() error) error {
+func (x *transaction) runShared(ctx context.Context, r store.TxRequest, handler func() error) error {
 	if _, err := x.tx.ExecContext(ctx, "SAVEPOINT dedup_batch"); err != nil {
 		return storeError("transact", classify(err), err)
 	}
 	if err := handler(); err != nil {
 		return err
 	}
-	if err := x.checkRecord(ctx); err != nil {
+	if err := x.complete(ctx, r); err != nil {
 		return err
 	}
 	if _, err := x.tx.ExecContext(ctx, "RELEASE dedup_batch"); err != nil {
@@ -111,7 +102,8 @@ var errBatchCommitted = errors.New("a handler has committed the transaction of i
 // abortBatch rolls back and returns failure. If a handler may have committed the transaction itself, it returns a
 // MaybeApplied error instead, because the earlier handlers must not be told that their work is undone.
 func (x *transaction) abortBatch(ctx context.Context, failure error) error {
-	committed, err := x.abort(ctx)
+	_ = x.tx.Rollback() // It fails if the transaction has ended, and the record then tells how.
+	committed, err := x.committed(ctx)
 	if committed {
 		err = errBatchCommitted
 	}
@@ -119,12 +111,6 @@ func (x *transaction) abortBatch(ctx context.Context, failure error) error {
 		return storeError("transact", store.MaybeApplied, err)
 	}
 	return failure
-}
-
-// abort rolls back, and reports whether a handler had already committed the done record.
-func (x *transaction) abort(ctx context.Context) (committed bool, err error) {
-	_ = x.tx.Rollback() // It fails if the transaction has ended, and the record then tells how.
-	return x.committed(ctx)
 }
 
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
@@ -153,25 +139,21 @@ type transaction struct {
 	owner store.Owner
 }
 
-// writeDone writes the done record if the key can be claimed. It runs before the handler, so that a handler cannot
-// commit its data without the record. With newOnly, a key that has a record and is not done counts as busy.
-func (x *transaction) writeDone(ctx context.Context, r store.TxRequest, newOnly bool) (store.ClaimResult, error) {
+// claim claims the key inside the transaction. With newOnly, a key that has a record and is not done counts as busy.
+func (x *transaction) claim(ctx context.Context, newOnly bool) (store.ClaimResult, error) {
 	row, found, err := x.read(ctx)
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
-	const anyDuration = time.Minute // any duration works, because the claim is completed at once
+	const anyDuration = time.Minute // any duration works, because the claim is completed before the commit
 	c := store.Claim{Owner: x.owner, Lease: anyDuration, AttemptRetention: anyDuration}
-	now := time.Now().UnixMilli()
-	changed := row.Claim(&c, now)
+	changed := row.Claim(&c, time.Now().UnixMilli())
 	if newOnly && found && c.Result.State != store.Done {
 		return store.ClaimResult{State: store.Busy}, nil
 	}
 	if !changed || c.Result.State != store.Claimed {
 		return c.Result, c.Err
 	}
-	end := store.Settlement{Owner: x.owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint}
-	row.Settle(&end, now)
 	if err := x.write(ctx, &row, found); err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
@@ -182,15 +164,20 @@ func (x *transaction) writeDone(ctx context.Context, r store.TxRequest, newOnly 
 var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler" +
 	" did not return, and has committed any later statement on its own: return the errors of your statements")
 
-// checkRecord fails if the done record is gone, which means that SQLite has rolled the transaction back, including the
-// handler's writes.
-func (x *transaction) checkRecord(ctx context.Context) error {
-	row, _, err := x.read(ctx)
+// complete marks the record as done. It fails if the claim written earlier in this transaction is gone, which means
+// that SQLite has rolled the transaction back, including the handler's writes.
+func (x *transaction) complete(ctx context.Context, r store.TxRequest) error {
+	row, found, err := x.read(ctx)
+	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.owner) {
+		return storeError("transact", store.NotApplied, errRolledBack)
+	}
+	if err == nil {
+		end := store.Settlement{Owner: x.owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint}
+		row.Settle(&end, time.Now().UnixMilli())
+		err = x.write(ctx, &row, found)
+	}
 	if err != nil {
 		return storeError("transact", classify(err), err)
-	}
-	if row.Status != rule.Consumed || row.Owner != x.owner {
-		return storeError("transact", store.NotApplied, errRolledBack)
 	}
 	return nil
 }
@@ -202,7 +189,7 @@ func (x *transaction) commit(ctx context.Context) error {
 		return nil
 	}
 	class := classifyCommit(err)
-	if class == store.MaybeApplied || resultCode(err) == codeError { // A handler's own COMMIT causes codeError here.
+	if class == store.MaybeApplied {
 		switch committed, errRead := x.committed(ctx); {
 		case committed:
 			return nil

@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -174,46 +173,21 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 	b.sold(k, 1)
 }
 
-// The context ends when a handler outlasts its lease. The store can write nothing after that.
-func TestAHandlerThatCommitsAlsoCommitsItsRecord(t *testing.T) {
+// A deferred Commit also runs after a failure. If it committed a done record, the order would be lost.
+func TestAHandlerThatCommitsAndFailsLeavesNoDoneRecord(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		then func(cancel func()) error
-		want string // from Transact
-	}{
-		"and succeeds":             {func(func()) error { return nil }, "<nil>"},
-		"and outlasts its context": {func(cancel func()) error { cancel(); return nil }, "<nil>"},
-		"and fails":                {func(func()) error { return errors.New("no stock") }, "the key is done"},
-	} {
-		for _, batch := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, batch %t", name, batch), func(t *testing.T) {
-				b := newShop(t)
-				r := store.TxRequest{Key: request("1").Key, Owner: store.NewOwner(), Retention: time.Hour}
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				handler := func(ctx context.Context, tx *sql.Tx, _ int) error {
-					if _, err := tx.ExecContext(ctx, `INSERT INTO sale VALUES ('1'); COMMIT`); err != nil {
-						t.Error(err)
-					}
-					return c.then(cancel)
-				}
-				var err error
-				want := c.want
-				if batch {
-					want = store.MaybeApplied.String()
-					_, err = b.s.TransactBatch(ctx, []store.TxRequest{r}, handler)
-				} else {
-					_, err = b.s.Transact(ctx, r, handler)
-				}
-				if !strings.Contains(fmt.Sprint(err), want) {
-					t.Errorf("got %v, want %s", err, want)
-				}
-				if _, err := b.s.Transact(t.Context(), r, b.sell(r.Key)); err != nil {
-					t.Error(err)
-				}
-				b.sold(r.Key, 1)
-				b.answers(r.Key, store.Done)
-			})
-		}
+	b := newShop(t)
+	r := store.TxRequest{Key: request("1").Key, Owner: store.NewOwner(), Retention: time.Hour}
+	failure := errors.New("no stock")
+	_, err := b.s.Transact(t.Context(), r, func(_ context.Context, tx *sql.Tx, _ int) error {
+		defer tx.Commit()
+		return failure
+	})
+	if !errors.Is(err, failure) {
+		t.Errorf("got %v, want the handler's error", err)
+	}
+	r.Owner = store.NewOwner()
+	if got, err := b.s.Transact(t.Context(), r, b.sell(r.Key)); err != nil || got.State == store.Done {
+		t.Errorf("the next delivery: got %v, %v, want a key that is not done", got.State, err)
 	}
 }
