@@ -82,7 +82,8 @@ func (s *testEnv) findServers() {
 		s.NameServer = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV")
 		s.Levels = pushtest.BrokerLevels()
 	} else {
-		s.rmq = rmqtest.Start(s.t)
+		// With the default, the broker would give up a transaction that takes three seconds.
+		s.rmq = rmqtest.Start(s.t, rmqtest.Options{CheckAfter: time.Second})
 		s.NameServer = s.rmq.NameServer()
 		s.Levels = s.rmq.DelayLevels()
 	}

@@ -55,7 +55,6 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	s := newFaultEnv(t, realBroker, 1)
-	s.Alone = true
 	s.keepRecordsIn(s.needRedis())
 	neighbours := []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"}
 	s.sendTogether(slices.Insert(slices.Clone(neighbours), 4, "poison")...)
@@ -97,6 +96,7 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	if poison() < poisonAttempts {
 		t.Errorf("the poison was dead after %d runs, want %d", poison(), poisonAttempts)
 	}
+	s.Alone = true
 	s.join(listener.Options{}, succeed) // for what was left when the last one was killed
 	wait.Until(t, "every neighbour has run", func() bool {
 		return !slices.ContainsFunc(neighbours, func(id string) bool { return !slices.Contains(ran, id) && s.runs(id) == 0 })

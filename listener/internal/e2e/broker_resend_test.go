@@ -58,25 +58,32 @@ func TestBrokerADeadMessageThatIsSentAgainRuns(t *testing.T) {
 
 var clientID = regexp.MustCompile(`"consumerIdList":\["([^"]+)"`)
 
+// firstMember returns the client ID of a member of the group.
+func (s *testEnv) firstMember() (string, error) {
+	caller := remoting.Caller{Timeout: wait.Limit}
+	body, err := caller.Call(s.t.Context(), s.broker, remoting.ConsumerIDs, map[string]string{"consumerGroup": s.Group})
+	if err != nil {
+		return "", err
+	}
+	id := clientID.FindSubmatch(body)
+	if id == nil {
+		return "", errors.New("the group has no member")
+	}
+	return string(id[1]), nil
+}
+
 // consumeDirectly has the broker give a stored message to the group's member, as
 // dashboards do to send a dead letter again.
 func (s *testEnv) consumeDirectly(offsetID string) {
 	s.t.Helper()
-	const (
-		listOfGroup     = 38
-		consumeDirectly = 309
-	)
+	const consumeDirectly = 309
 	s.retry("consume directly", func() error {
-		body, err := remoting.Caller{}.Call(s.t.Context(), s.broker, listOfGroup, map[string]string{"consumerGroup": s.Group})
+		id, err := s.firstMember()
 		if err != nil {
 			return err
 		}
-		id := clientID.FindSubmatch(body)
-		if id == nil {
-			return errors.New("the group has no member")
-		}
 		_, err = remoting.Caller{}.Call(s.t.Context(), s.broker, consumeDirectly, map[string]string{
-			"consumerGroup": s.Group, "clientId": string(id[1]), "msgId": offsetID, "topic": s.Topic, "brokerName": "",
+			"consumerGroup": s.Group, "clientId": id, "msgId": offsetID, "topic": s.Topic, "brokerName": "",
 		})
 		return err
 	})

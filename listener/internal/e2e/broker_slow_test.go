@@ -32,7 +32,8 @@ func TestBrokerAHandlerLongerThanItsLeaseRunsOnce(t *testing.T) {
 		s := newEnv(t, on, 1)
 		lease := on.longLease()
 		stalls := countStalls(t)
-		s.join(listener.Options{Policy: dedup.Policy{Lease: lease}}, func(ctx context.Context, m *primitive.MessageExt) error {
+		o := listener.Options{Policy: dedup.Policy{Lease: lease}}
+		s.join(o, func(ctx context.Context, m *primitive.MessageExt) error {
 			if s.runs("order") > 1 {
 				return nil
 			}

@@ -57,7 +57,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	parallel := 8
 	if bestBroker() == realBroker && tier.Current() > tier.Quick {
-		parallel = 4 // With more tests at once, the real broker is too slow.
+		parallel = 6 // With more tests at once, the real broker is too slow.
 	}
 	pushtest.Main(m, parallel)
 }

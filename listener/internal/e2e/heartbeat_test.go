@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -20,13 +22,32 @@ func TestShutdownWaitsForTheAnswerToAHeartbeat(t *testing.T) {
 			t.Parallel()
 			s := newEnv(t, inProcess, 1)
 			s.ClientConsumer = plain
-			// The start waits for the first heartbeat. The second is due after a second, so it follows at once.
+			m := s.join(listener.Options{}, succeed)
 			const delay = 1500 * time.Millisecond
+			stalls := countStalls(t)
+			absent := time.Now()
 			s.rmq.DelayReplies(rmqtest.Heartbeat, -1, delay)
-			began := time.Now()
-			s.leave(s.join(listener.Options{}, succeed))
-			if took := time.Since(began); took < 2*delay {
-				t.Errorf("the consumer has stopped after %v, before the answer to its second heartbeat", took)
+			s.retry("remove the consumer from its group", func() error {
+				id, err := s.firstMember()
+				if err != nil {
+					return err
+				}
+				fields := map[string]string{"clientID": id, "consumerGroup": s.Group}
+				_, err = remoting.Caller{}.Call(t.Context(), s.broker, remoting.UnregisterClient, fields)
+				return err
+			})
+			wait.Until(t, "the next heartbeat brings the consumer back into its group", func() bool {
+				asked := time.Now()
+				if _, err := s.firstMember(); err != nil {
+					absent = asked
+					return false
+				}
+				return true
+			})
+			s.leave(m)
+			// After a stall, the client itself may have stopped waiting for the answer.
+			if took := time.Since(absent); took < delay && stalls() == 0 {
+				t.Errorf("the consumer has stopped %v after its heartbeat, before the answer", took)
 			}
 		})
 	}

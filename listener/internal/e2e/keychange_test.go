@@ -44,7 +44,7 @@ func deploy(t *testing.T, s store.Store, words string) func() string {
 		topic.Policy.Retention, _ = time.ParseDuration(word) // 0 for other words
 	}
 	l := sure(listener.NewDedupConcurrentListener("billing", s, listener.Options{
-		Topics: []key.Topic{topic}, Guard: longTimeouts(),
+		Topics: []key.Topic{topic}, Guard: noLog,
 	}))
 	return func() (got string) {
 		m := delivered("orders", "17", 0)
@@ -115,19 +115,20 @@ func TestRunningConsumersKeepTheirKeySetting(t *testing.T) {
 }
 
 func TestAChangedKeyIsNoticedInTransactionsAndBehindANewIndex(t *testing.T) {
-	t.Parallel()
-	recent := sure(memstore.New(memstore.Options{}))
-	layers := func() *layeredstore.Store {
-		index := sure(sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "records.db"), sqlitestore.Options{}))
-		t.Cleanup(func() { _ = index.Close() }) // the folder is removed anyway
-		return sure(layeredstore.New(index, recent, layeredstore.Options{}))
-	}
-	first := layers()
-	got := deploy(t, first, "json:customer tx")() + " " + deploy(t, first, "json:no tx")()
-	got += " " + deploy(t, layers(), "json:no")()
-	if want := "ran refused refused"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		recent := sure(memstore.New(memstore.Options{}))
+		layers := func() *layeredstore.Store {
+			index := sure(sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "records.db"), sqlitestore.Options{}))
+			t.Cleanup(func() { _ = index.Close() }) // the folder is removed anyway
+			return sure(layeredstore.New(index, recent, layeredstore.Options{}))
+		}
+		first := layers()
+		got := deploy(t, first, "json:customer tx")() + " " + deploy(t, first, "json:no tx")()
+		got += " " + deploy(t, layers(), "json:no")()
+		if want := "ran refused refused"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }
 
 // noMetadata is a store that answers for records, and for notes only while err is nil.

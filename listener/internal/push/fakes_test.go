@@ -24,6 +24,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -365,6 +366,9 @@ func (m *member) configure(more ...consumer.Option) {
 	options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver).Resolve()
 	must(m.t, m.applied.copyFrom(options.Elem()))
 	m.Consumer = m.factory.Current()
+	// Even in a bubble, a dial times out in real time.
+	m.brokers.Timeout = wait.Limit
+	m.monitor.brokers.Timeout = wait.Limit
 }
 
 // start starts the member, and waits for the monitor's first poll.
