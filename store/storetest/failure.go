@@ -28,11 +28,10 @@ var failureCases = []Case{{
 	needs: needSilent,
 	run: func(x *tester) {
 		s := x.h.Silent(x.t)
-		began := time.Now()
 		ctx, cancel := context.WithTimeout(x.ctx, 4*x.h.Unit)
 		defer cancel()
-		x.everyCallFails(ctx, s, x.key("silent"), store.NewOwner())
-		if passed, most := time.Since(began), 4*x.h.Unit+5*time.Second; passed > most {
+		passed := runningTime(func() { x.everyCallFails(ctx, s, x.key("silent"), store.NewOwner()) })
+		if passed > 4*x.h.Unit+5*time.Second {
 			x.failf("calls with a deadline of %v took %v", 4*x.h.Unit, passed)
 		}
 	},
@@ -202,4 +201,24 @@ func (x *tester) wantRetryableError(step string, err error) {
 	case store.ErrorClassOf(err) == store.NotRetryable:
 		x.failf("%s: got %v, which is permanent; want a class that permits a repeat", step, err)
 	}
+}
+
+// runningTime returns about how long do takes, without the time during which the machine stalls. It counts ticks,
+// because a ticker drops the ticks that the process misses.
+func runningTime(do func()) time.Duration {
+	const tick = 100 * time.Millisecond
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	total := make(chan time.Duration)
+	go func() {
+		for passed := time.Duration(0); ; passed += tick {
+			select {
+			case <-ticker.C:
+			case total <- passed:
+				return
+			}
+		}
+	}()
+	do()
+	return <-total
 }

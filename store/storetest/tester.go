@@ -127,8 +127,9 @@ func (x *tester) wantState(r store.Claim, want store.State) store.ClaimResult {
 func (x *tester) wantClaimedAfter(while store.State, r store.Claim) {
 	limit := time.Now().Add(20*x.h.Unit + 10*time.Second)
 	v := x.claim(r)
-	for v.State == while && time.Now().Before(limit) {
+	for overdue := false; v.State == while && !overdue; {
 		x.wait(x.h.Unit / 5)
+		overdue = time.Now().After(limit) // The last claim is sent after the limit, even if the machine stalls.
 		v = x.claim(r)
 	}
 	if v.State != store.Claimed {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/delayproxy"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // dialEcho connects to a new echo server, through a proxy unless the delay is 0.
@@ -39,7 +40,7 @@ func dialEcho(ctx context.Context, t testing.TB, delay time.Duration) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(time.Minute))
+	conn.SetDeadline(time.Now().Add(wait.Limit))
 	return conn
 }
 

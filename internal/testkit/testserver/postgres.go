@@ -14,7 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // PostgresServer is a private PostgreSQL server with a database "dedup". No user needs a password, and the superuser
@@ -123,7 +124,7 @@ func (s *PostgresServer) Promote() {
 
 func (s *PostgresServer) runClient(program string, args ...string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, postgresProgram(program), append(args, "--dbname="+s.DSN())...).CombinedOutput()
 	if err != nil {

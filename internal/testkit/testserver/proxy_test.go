@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // soon is how long a test waits to see that nothing comes.
 const soon = 50 * time.Millisecond
-
-// late is how long a test waits for what must come.
-const late = 10 * time.Second
 
 // echo starts a server that answers every line with the same line, and counts
 // the lines it has read.
@@ -63,11 +61,11 @@ func dial(t *testing.T, addr string) net.Conn {
 }
 
 // ask sends a line and returns the answer, or the error of waiting for it.
-func ask(c net.Conn, wait time.Duration) (string, error) {
+func ask(c net.Conn, limit time.Duration) (string, error) {
 	if _, err := io.WriteString(c, "hello\n"); err != nil {
 		return "", err
 	}
-	if err := c.SetReadDeadline(time.Now().Add(wait)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return "", err
 	}
 	return bufio.NewReader(c).ReadString('\n')
@@ -75,7 +73,7 @@ func ask(c net.Conn, wait time.Duration) (string, error) {
 
 func answers(t *testing.T, c net.Conn) {
 	t.Helper()
-	if got, err := ask(c, late); got != "hello\n" || err != nil {
+	if got, err := ask(c, wait.Limit); got != "hello\n" || err != nil {
 		t.Fatalf("got %q, %v, want an answer", got, err)
 	}
 }
@@ -89,7 +87,7 @@ func silent(t *testing.T, c net.Conn) {
 
 func ended(t *testing.T, c net.Conn) {
 	t.Helper()
-	if got, err := ask(c, late); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+	if got, err := ask(c, wait.Limit); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("got %q, %v, want the end of the connection", got, err)
 	}
 }
@@ -98,11 +96,7 @@ func ended(t *testing.T, c net.Conn) {
 // machine they come late.
 func swallows(t *testing.T, p *testserver.Proxy, left int) {
 	t.Helper()
-	for began := time.Now(); p.Swallowing() != left; time.Sleep(time.Millisecond) {
-		if time.Since(began) > late {
-			t.Fatalf("%d replies are still to be swallowed, want %d", p.Swallowing(), left)
-		}
-	}
+	wait.Until(t, "the proxy swallows a reply", func() bool { return p.Swallowing() == left })
 }
 
 func TestProxySwallowsTheNextReplies(t *testing.T) {
@@ -138,7 +132,7 @@ func TestProxyBreaksTheNextRepliesOffInTheMiddle(t *testing.T) {
 	p := testserver.NewProxy(t, addr)
 	c := dial(t, p.Addr())
 	p.BreakReplies(1)
-	if got, err := ask(c, late); got != "hel" || errors.Is(err, os.ErrDeadlineExceeded) {
+	if got, err := ask(c, wait.Limit); got != "hel" || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("got %q, %v, want half an answer and the end of the connection", got, err)
 	}
 	<-seen
@@ -196,8 +190,10 @@ func TestProxyBlackHoleTakesAndNeverAnswers(t *testing.T) {
 	<-seen
 	p.BlackHole(true)
 	during := dial(t, p.Addr())
-	silent(t, before)
-	silent(t, during)
+	for range 3 { // A stall can use up one wait before the proxy has seen the new connection.
+		silent(t, before)
+		silent(t, during)
+	}
 	select {
 	case line := <-seen:
 		t.Fatalf("the server got %q through a black hole", line)

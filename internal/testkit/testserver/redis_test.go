@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // say sends one inline command and returns the first line of the answer.
-func say(c net.Conn, wait time.Duration, command string) (string, error) {
-	if err := c.SetDeadline(time.Now().Add(wait)); err != nil {
+func say(c net.Conn, limit time.Duration, command string) (string, error) {
+	if err := c.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return "", err
 	}
 	if _, err := fmt.Fprintf(c, "%s\r\n", command); err != nil {
@@ -30,7 +31,7 @@ func say(c net.Conn, wait time.Duration, command string) (string, error) {
 
 func says(t *testing.T, c net.Conn, command, want string) {
 	t.Helper()
-	if got, err := say(c, late, command); got != want || err != nil {
+	if got, err := say(c, wait.Limit, command); got != want || err != nil {
 		t.Fatalf("%s: got %q, %v, want %q", command, got, err, want)
 	}
 }

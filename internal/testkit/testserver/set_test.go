@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // until asks again and again, on new connections, for an answer that takes an
@@ -13,9 +14,9 @@ import (
 func until(t *testing.T, s *testserver.Server, command, want string) {
 	t.Helper()
 	var got string
-	for began := time.Now(); time.Since(began) < 3*late; time.Sleep(10 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < wait.Limit; time.Sleep(10 * time.Millisecond) {
 		var err error
-		if got, err = say(dial(t, s.Addr()), late, command); err == nil && strings.HasPrefix(got, want) {
+		if got, err = say(dial(t, s.Addr()), wait.Limit, command); err == nil && strings.HasPrefix(got, want) {
 			return
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // SQLServer is a private MariaDB or MySQL process with a database "dedup". The
@@ -50,7 +51,7 @@ func (s *SQLServer) DSN(db string, params ...string) string {
 // returns the rows, one a line, columns separated by tabs.
 func (s *SQLServer) Exec(sql string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	// Newer clients require TLS unless they get --skip-ssl.
 	out, err := exec.CommandContext(ctx, s.client, "--no-defaults", "--protocol=tcp", "--host=127.0.0.1",

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 func executes(t *testing.T, s *testserver.SQLServer, sql, want string) {
@@ -25,7 +26,7 @@ func executes(t *testing.T, s *testserver.SQLServer, sql, want string) {
 func becomes(t *testing.T, s *testserver.SQLServer, sql, want string) {
 	t.Helper()
 	var got string
-	for began := time.Now(); time.Since(began) < late; {
+	for began := time.Now(); time.Since(began) < wait.Limit; {
 		if got = s.Exec(sql); got == want {
 			return
 		}
@@ -62,7 +63,7 @@ func TestAFrozenSQLServerAnswersLater(t *testing.T) {
 		t.Fatalf("a frozen server: got %v, want no answer", err)
 	}
 	s.Resume()
-	if reply, err := packet(c, late); err != nil || reply[0] != sqlOK {
+	if reply, err := packet(c, wait.Limit); err != nil || reply[0] != sqlOK {
 		t.Fatalf("a thawed server: got %q, %v, want the answer", reply, err)
 	}
 	executes(t, s, "SHOW TABLES", "t")
@@ -104,7 +105,7 @@ func TestProxyCountsTheGreetingOfAnSQLServerAsAReply(t *testing.T) {
 	s := testserver.SQL(t)
 	p := testserver.NewProxy(t, s.Addr())
 	p.CutReplies(1)
-	if got, err := packet(dial(t, p.Addr()), late); !errors.Is(err, io.EOF) {
+	if got, err := packet(dial(t, p.Addr()), wait.Limit); !errors.Is(err, io.EOF) {
 		t.Fatalf("instead of the greeting: got %q, %v, want the end", got, err)
 	}
 	p.SwallowReplies(1)
@@ -121,19 +122,19 @@ func TestProxyLosesTheReplyToACommit(t *testing.T) {
 	p := testserver.NewProxy(t, s.Addr())
 	s.Exec("CREATE TABLE t (a INT) ENGINE=InnoDB")
 	for _, c := range []struct {
-		lose func(int)
-		wait time.Duration
-		want error
-		rows string
+		lose  func(int)
+		limit time.Duration
+		want  error
+		rows  string
 	}{
-		{p.CutReplies, late, io.EOF, "1"},
-		{p.BreakReplies, late, io.ErrUnexpectedEOF, "2"},
+		{p.CutReplies, wait.Limit, io.EOF, "1"},
+		{p.BreakReplies, wait.Limit, io.ErrUnexpectedEOF, "2"},
 		{p.SwallowReplies, soon, os.ErrDeadlineExceeded, "3"},
-		{p.BreakRequests, late, io.EOF, "3"},
+		{p.BreakRequests, wait.Limit, io.EOF, "3"},
 	} {
 		conn := login(t, p.Addr())
 		c.lose(1)
-		if got, err := query(conn, c.wait, "INSERT INTO t VALUES (1)"); !errors.Is(err, c.want) {
+		if got, err := query(conn, c.limit, "INSERT INTO t VALUES (1)"); !errors.Is(err, c.want) {
 			t.Fatalf("got %q, %v, want %v", got, err, c.want)
 		}
 		becomes(t, s, "SELECT COUNT(*) FROM t", c.rows)
@@ -174,16 +175,16 @@ const (
 func login(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	c := dial(t, addr)
-	if greeting, err := packet(c, late); err != nil || greeting[0] != 10 {
+	if greeting, err := packet(c, wait.Limit); err != nil || greeting[0] != 10 {
 		t.Fatalf("greeting: got %q, %v, want version 10 of the protocol", greeting, err)
 	}
 	flags := withSchema | protocol41 | secureConn | authPlugin
 	answer := []byte{byte(flags), byte(flags >> 8), byte(flags >> 16), 0, 0, 0, 0, 1, 33}
 	answer = append(answer, make([]byte, 23)...)
 	answer = append(answer, "root\x00"+"\x00"+"dedup\x00mysql_native_password\x00"...)
-	reply, err := send(c, late, 1, answer)
+	reply, err := send(c, wait.Limit, 1, answer)
 	if err == nil && reply[0] == sqlOtherAuth {
-		reply, err = send(c, late, 3, nil) // no password is none in every way
+		reply, err = send(c, wait.Limit, 3, nil) // no password is none in every way
 	}
 	if err != nil || reply[0] != sqlOK {
 		t.Fatalf("login: got %q, %v, want success", reply, err)
@@ -193,26 +194,26 @@ func login(t *testing.T, addr string) net.Conn {
 
 func accepted(t *testing.T, c net.Conn, sql string) {
 	t.Helper()
-	if reply, err := query(c, late, sql); err != nil || reply[0] != sqlOK {
+	if reply, err := query(c, wait.Limit, sql); err != nil || reply[0] != sqlOK {
 		t.Fatalf("%s: got %q, %v, want success", sql, reply, err)
 	}
 }
 
 // query returns the answer to a statement without rows.
-func query(c net.Conn, wait time.Duration, sql string) ([]byte, error) {
-	return send(c, wait, 0, append([]byte{sqlQuery}, sql...))
+func query(c net.Conn, limit time.Duration, sql string) ([]byte, error) {
+	return send(c, limit, 0, append([]byte{sqlQuery}, sql...))
 }
 
-func send(c net.Conn, wait time.Duration, number byte, body []byte) ([]byte, error) {
+func send(c net.Conn, limit time.Duration, number byte, body []byte) ([]byte, error) {
 	head := []byte{byte(len(body)), byte(len(body) >> 8), byte(len(body) >> 16), number}
 	if _, err := c.Write(bytes.Join([][]byte{head, body}, nil)); err != nil {
 		return nil, err
 	}
-	return packet(c, wait)
+	return packet(c, limit)
 }
 
-func packet(c net.Conn, wait time.Duration) ([]byte, error) {
-	if err := c.SetReadDeadline(time.Now().Add(wait)); err != nil {
+func packet(c net.Conn, limit time.Duration) ([]byte, error) {
+	if err := c.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return nil, err
 	}
 	head := make([]byte, 4)
