@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -32,7 +33,7 @@ func newPair(t *testing.T) pair {
 type met struct {
 	answer string
 	value  string
-	lives  time.Duration // to 10 s
+	lives  time.Duration // rounded to minutes
 }
 
 // try puts a record in place and makes a call on it.
@@ -55,7 +56,7 @@ func (p pair) try(t *testing.T, s opened, value string, lives time.Duration,
 	}
 	m := met{answer: call(s, k)}
 	m.value = p.client.Get(ctx, recordName(k)).Val()
-	m.lives = p.client.PTTL(ctx, recordName(k)).Val().Round(10 * time.Second)
+	m.lives = p.client.PTTL(ctx, recordName(k)).Val().Round(time.Minute)
 	return m
 }
 
@@ -69,9 +70,9 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	other := strings.Repeat("f", 16) + strings.Repeat("0", 16)
 	values := append([]string{"", "list"}, malformed...)
 	for _, token := range []string{someToken, other} {
-		values = append(values, "P|"+token+"|2|0|20000|30000|7", "P|"+token+"|2|0|1|80000|0", "R|"+token+"|1|0|70000|9",
-			"D|"+token+"|60000", "D|"+token+"|9000000", "D|"+token+"|9000000:fedcba9876543211", "X|"+token+"|3|60000",
-			"P|"+token+"|2|0|20000|30000|7:00000001a", "R|"+token+"|1|0|70000|9:00000001a", "X|"+token+"|3|60000:00000001a")
+		values = append(values, "P|"+token+"|2|0|120000|180000|7", "P|"+token+"|2|0|1|480000|0", "R|"+token+"|1|0|420000|9",
+			"D|"+token+"|360000", "D|"+token+"|9000000", "D|"+token+"|9000000:fedcba9876543211", "X|"+token+"|3|360000",
+			"P|"+token+"|2|0|120000|180000|7:00000001a", "R|"+token+"|1|0|420000|9:00000001a", "X|"+token+"|3|360000:00000001a")
 	}
 	outcome := func(answer any, err error) string {
 		if err != nil {
@@ -82,7 +83,7 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	calls := map[string]func(opened, store.Key) string{
 		"claim": func(s opened, k store.Key) string {
 			v, err := s.Claim(within(t, ample), request(k, own))
-			v.LeaseLeft = v.LeaseLeft.Round(10 * time.Second)
+			v.LeaseLeft = v.LeaseLeft.Round(time.Minute)
 			return outcome(v, err)
 		},
 		"complete": func(s opened, k store.Key) string {
@@ -104,7 +105,7 @@ func TestTheFastPathDecidesAsTheScriptsDo(t *testing.T) {
 	}
 	for name, call := range calls {
 		for _, value := range values {
-			for _, lives := range []time.Duration{0, 40 * time.Second} {
+			for _, lives := range []time.Duration{0, 4 * time.Minute} {
 				if name == "claim" && strings.HasPrefix(value, "D|") && lives == 0 {
 					continue // the fast path answers done without looking at the expiry
 				}
@@ -201,7 +202,7 @@ func TestFastPathAndScriptsGoTogether(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	random := rand.New(rand.NewPCG(7, 7))
-	for range 200 {
+	for range tier.Pick(40, 200, 200) {
 		k := newKey()
 		a := store.NewOwner()
 		b := store.NewOwner()

@@ -131,13 +131,14 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 
 func TestABatchIntoABlackHoleMayBeAppliedAtItsDeadline(t *testing.T) {
 	t.Parallel()
-	p, s, _ := behindProxy(t, nil)
+	p, s, tries := behindProxy(t, nil)
 	p.BlackHole(true)
 	requests := batch(4)
 	s.Store.Claim(within(t, 100*time.Millisecond), requests)
+	want := classAtDeadline(tries.Load() > 0)
 	for i, got := range requests {
-		if got.Result.State != 0 || store.ErrorClassOf(got.Err) != store.MaybeApplied {
-			t.Errorf("claim %d: got %+v, %v, want an unknown outcome", i, got.Result, got.Err)
+		if got.Result.State != 0 || got.Err == nil || store.ErrorClassOf(got.Err) != want {
+			t.Errorf("claim %d: got %+v, %v, want %v", i, got.Result, got.Err, want)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -187,7 +188,7 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 		if !strings.Contains(c.Name, "look as if they had happened") {
 			continue
 		}
-		for range 5 {
+		for range tier.Pick(2, 5, 5) {
 			judged++
 			if err := c.Check(t, h); err != nil {
 				t.Errorf("%s: %v", c.Name, err)
@@ -205,7 +206,7 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
-	client := connect(t, server.Addr(), func(o *redis.Options) { o.ReadTimeout = 500 * time.Millisecond })
+	client := connect(t, server.Addr(), shortReadTimeout)
 	s := open(t, client)
 	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	const lease = time.Second
@@ -239,8 +240,8 @@ func TestNoClaimOutlivesItsLeaseOnceTheServerAnswersAgain(t *testing.T) {
 			if tries == 0 {
 				held++
 			}
-			if passed := time.Since(resumed); passed > 10*lease {
-				t.Fatalf("%v after the server was back a key is still %v", passed, v.State)
+			if passed := time.Since(resumed); v.LeaseLeft > lease || passed > ample {
+				t.Fatalf("%v after the server was back a key is still %+v", passed, v)
 			}
 			time.Sleep(20 * time.Millisecond)
 		}

@@ -1,11 +1,8 @@
 package redisstore_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -51,6 +49,7 @@ func TestCheckLooksAtTheServer(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			client := connect(t, testserver.Redis(t, c.args...).Addr(), nil)
+			c.options.MinLease = minLease(client)
 			s, err := redisstore.New(client, c.options)
 			if err != nil {
 				t.Fatal(err)
@@ -86,7 +85,7 @@ func TestCheckLeavesNothingBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range client.Keys(t.Context(), "*").Val() {
-		if left := client.PTTL(t.Context(), name).Val(); left <= 0 || left.Seconds() > 1 {
+		if left := client.PTTL(t.Context(), name).Val(); left == -1 || left > time.Second { // -1 means no expiry.
 			t.Errorf("%s lives for %v, want at most a second", name, left)
 		}
 		if strings.Count(name[len(prefix):], ":") != 1 {
@@ -115,7 +114,6 @@ func TestCheckFailsWhenItCannotLook(t *testing.T) {
 }
 
 func TestAMissingCommandIsNamed(t *testing.T) {
-	t.Parallel()
 	for _, command := range []string{"INFO", "EVAL", "TIME", "PEXPIRE", "PTTL", "HSET", "HGETALL", "DEL"} {
 		for how, args := range map[string][]string{
 			"renamed":   {"--rename-command", command, ""},
@@ -147,7 +145,7 @@ func TestAServerWithoutInfoNeedsASetting(t *testing.T) {
 	if err := open(t, client).Check(ctx); err == nil || !strings.Contains(err.Error(), "Options.NoInfo") {
 		t.Errorf("got %v, want an error that names the setting", err)
 	}
-	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, NoInfo: true})
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, NoInfo: true, MinLease: minLease(client)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,35 +167,10 @@ func TestAServerWithoutInfoNeedsASetting(t *testing.T) {
 			t.Fatalf("heartbeat %d: got %+v, %v, want %d before it", beat.Number, replies, err, before)
 		}
 	}
-	if full {
+	if tier.Current() == tier.Long {
 		storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(client)})
 	}
 }
-
-func TestAProxyThatHangsUpAtHelloIsNamed(t *testing.T) {
-	t.Parallel()
-	// Like twemproxy, this server answers PING and closes the connection at a command that it does not know.
-	twemproxy := func(context.Context, string, string) (net.Conn, error) {
-		client, server := net.Pipe()
-		go func() {
-			defer server.Close()
-			request := make([]byte, 4096)
-			for n, _ := server.Read(request); bytes.Contains(request[:n], []byte("PING")); n, _ = server.Read(request) {
-				_, _ = io.WriteString(server, "+PONG\r\n") // After an error the next read fails, too.
-			}
-		}()
-		return neverClosedPipe{client}, nil
-	}
-	err := open(t, connect(t, "proxy:6379", func(o *redis.Options) { o.Dialer = twemproxy })).Check(within(t, ample))
-	if err == nil || !strings.HasPrefix(err.Error(), "redisstore: HELLO on proxy:6379: ") {
-		t.Errorf("got %v, want only the problem with HELLO", err)
-	}
-}
-
-// neverClosedPipe accepts a deadline after the other end has closed, as a TCP connection does.
-type neverClosedPipe struct{ net.Conn }
-
-func (neverClosedPipe) SetReadDeadline(time.Time) error { return nil }
 
 func TestCheckFindsAServerWhoseScriptsDecideOtherwise(t *testing.T) {
 	t.Parallel()

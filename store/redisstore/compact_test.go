@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -42,7 +43,7 @@ func newCompactFleet(t testing.TB, client redis.UniversalClient) *compactFleet {
 
 func (f *compactFleet) open(compact int) opened {
 	f.t.Helper()
-	s, err := redisstore.New(f.client, redisstore.Options{Prefix: f.prefix, Compact: compact})
+	s, err := redisstore.New(f.client, redisstore.Options{Prefix: f.prefix, Compact: compact, MinLease: minLease(f.client)})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -105,17 +106,21 @@ func (p packing) Settle(ctx context.Context, settlements []store.Settlement) {
 }
 
 func TestContractWithCompactRecords(t *testing.T) {
+	contractVariant(t, tier.Quick)
 	t.Parallel()
 	for name, join := range map[string]func(*testing.T) redis.UniversalClient{
 		"a server": func(t *testing.T) redis.UniversalClient { return shared(t) },
 		"a cluster": func(t *testing.T) redis.UniversalClient {
+			tier.Require(t, tier.Full)
 			return connectCluster(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), nil)
 		},
 		"sentinels": func(t *testing.T) redis.UniversalClient {
+			tier.Require(t, tier.Full)
 			addrs := testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL")
 			return connectSentinels(t, addrs, testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER"))
 		},
 		"scripts alone and a default client": func(t *testing.T) redis.UniversalClient {
+			tier.Require(t, tier.Full)
 			client := connect(t, testserver.Shared(t, "DEDUP_TEST_REDIS"), defaults)
 			beforeSeven(client)
 			return client
@@ -159,11 +164,12 @@ func TestAMixedFleetRepeatsNothing(t *testing.T) {
 		return answer("OOM command not allowed"), strings.HasPrefix(cmd.Name(), "h") && rand.IntN(5) == 0
 	}})
 	f := newCompactFleet(t, client)
-	keys := newKeys(400)
+	perRound := tier.Pick(10, 50, 50)
+	keys := newKeys(8 * perRound)
 	stores := []opened{f.open(0), f.open(0), f.open(0)}
 	for round, compact := range []int{0, fewKeys, fewKeys, manyKeys, 0, manyKeys, 0, 0} {
 		stores[round%len(stores)] = f.open(compact)
-		known := keys[:50*(round+1)]
+		known := keys[:perRound*(round+1)]
 		var all sync.WaitGroup
 		for _, s := range append(stores, stores...) {
 			all.Go(func() {

@@ -3,12 +3,14 @@ package redisstore_test
 import (
 	"context"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
@@ -18,12 +20,14 @@ func TestContract(t *testing.T) {
 }
 
 func TestContractWithADefaultClient(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	join := func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, defaults) }
 	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS")), join)
 }
 
 func TestContractWithADefaultClusterClient(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	join := func(t testing.TB, addrs string) redis.UniversalClient {
 		return connectCluster(t, addrs, func(o *redis.ClusterOptions) { *o = redis.ClusterOptions{Addrs: o.Addrs} })
@@ -32,21 +36,33 @@ func TestContractWithADefaultClusterClient(t *testing.T) {
 }
 
 func TestContractOnACluster(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	join := func(t testing.TB, addrs string) redis.UniversalClient { return connectCluster(t, addrs, nil) }
 	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
 }
 
-// A client of sentinels sends the same commands as a plain client, so the whole suite runs only in the long form.
+// A client of sentinels sends the same commands as a plain client, so the whole suite runs only in the long tier.
 func TestContractUnderSentinels(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	master := testserver.Shared(t, "DEDUP_TEST_REDIS_MASTER")
 	ask := func(t testing.TB, addrs string) redis.UniversalClient { return connectSentinels(t, addrs, master) }
 	client := ask(t, testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL"))
-	if full {
+	if tier.Current() == tier.Long {
 		contract(t, client, ask)
 	} else if err := open(t, client).Check(within(t, ample)); err != nil {
 		t.Error(err)
+	}
+}
+
+// contractVariant skips a further run of the contract in the tiers below lowest, and under the race detector, which
+// needs only TestContract. The quick tier has one run for each record format.
+func contractVariant(t *testing.T, lowest tier.Tier) {
+	t.Helper()
+	tier.Require(t, lowest)
+	if tier.Race {
+		t.Skip("SKIPPED: runs without the race detector")
 	}
 }
 
@@ -56,7 +72,10 @@ func contract(t *testing.T, client redis.UniversalClient, connect func(testing.T
 	t.Helper()
 	s := open(t, client).Store
 	h := hooks(client)
-	if findings, err := s.Inspect(within(t, ample)); err != nil || len(findings) != 0 {
+	findings, err := s.Inspect(within(t, ample))
+	// A stock Redis has appendonly off. TestCheckLooksAtTheServer tests that advice.
+	findings = slices.DeleteFunc(findings, func(p *store.Problem) bool { return p.Advice && p.Field == "appendonly" })
+	if err != nil || len(findings) != 0 {
 		t.Errorf("inspect: got %v, %v, want nothing", findings, err)
 	}
 	h.Silent = func(t testing.TB) store.Store {
@@ -83,6 +102,7 @@ func TestContractOnKvrocks(t *testing.T) {
 }
 
 func TestContractByScriptsAlone(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	client := shared(t)
 	beforeSeven(client)

@@ -3,10 +3,15 @@
 package redisstore_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
+	"net"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -129,7 +134,8 @@ func TestACallThatWasGivenUpDuringTheHandshakeIsNeverSent(t *testing.T) {
 	if err := s.Wait(within(t, ample)); err != nil {
 		t.Fatal(err)
 	}
-	if items, err := s.Store.GetMetadata(within(t, ample), []string{group}); err != nil || len(items) != 0 {
+	reader := open(t, shared(t))
+	if items, err := reader.GetMetadata(within(t, ample), []string{group}); err != nil || len(items) != 0 {
 		t.Errorf("got %v, %v, want nothing written after the deadline", items, err)
 	}
 }
@@ -181,3 +187,52 @@ func TestASilentMasterOfADefaultClusterClientFailsOnlyItsOwnKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestClientOptionsAreAcceptedAndTellWhyAServerIsNotReached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := redisstore.ClientOptions("127.0.0.1:1")
+		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+		}
+		client := redis.NewClient(o)
+		t.Cleanup(func() {
+			client.Close()
+			time.Sleep(time.Minute) // go-redis dials in the background until it notices the end.
+		})
+		records, err := redisstore.New(client, redisstore.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := records.Check(ctx); err == nil || !strings.Contains(err.Error(), "connection refused") {
+			t.Errorf("got %v, want the refused connection", err)
+		}
+	})
+}
+
+func TestAProxyThatHangsUpAtHelloIsNamed(t *testing.T) {
+	// Like twemproxy, this server answers PING and closes the connection at a command that it does not know.
+	twemproxy := func(context.Context, string, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			request := make([]byte, 4096)
+			for n, _ := server.Read(request); bytes.Contains(request[:n], []byte("PING")); n, _ = server.Read(request) {
+				_, _ = io.WriteString(server, "+PONG\r\n") // After an error the next read fails, too.
+			}
+		}()
+		return neverClosedPipe{client}, nil
+	}
+	synctest.Test(t, func(t *testing.T) {
+		err := open(t, connect(t, "127.0.0.1:1", func(o *redis.Options) { o.Dialer = twemproxy })).Check(within(t, ample))
+		if err == nil || !strings.HasPrefix(err.Error(), "redisstore: HELLO on 127.0.0.1:1: ") {
+			t.Errorf("got %v, want only the problem with HELLO", err)
+		}
+	})
+}
+
+// neverClosedPipe accepts a deadline after the other end has closed, as a TCP connection does.
+type neverClosedPipe struct{ net.Conn }
+
+func (neverClosedPipe) SetReadDeadline(time.Time) error { return nil }

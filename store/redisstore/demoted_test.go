@@ -25,7 +25,7 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 	k := newKey()
 	k.Application = prefix // the names of the Java original have no prefix
 	stores := func(client *redis.Client) []opened {
-		java, err := redisstore.NewJavaCompatible(client, redisstore.Options{})
+		java, err := redisstore.NewJavaCompatible(client, redisstore.Options{MinLease: minLease(client)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +61,7 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		proxy := testserver.NewProxy(t, old.Addr())
 		var master atomic.Value
 		master.Store(proxy.Addr())
-		client := connect(t, "master:6379", func(o *redis.Options) {
+		client := connect(t, "127.0.0.1:1", func(o *redis.Options) {
 			o.PoolSize = 16
 			o.MaxRetries = -1
 			o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -82,7 +82,11 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		proxy.BlackHole(fault == "silent")
 		master.Store(next)
 		s := open(t, client)
-		_, _ = s.Get(within(t, 200*time.Millisecond), k) // it finds the old connections
+		timeout := ample
+		if fault == "silent" {
+			timeout = 200 * time.Millisecond
+		}
+		_, _ = s.Get(within(t, timeout), k) // it finds the old connections
 		_ = s.Wait(within(t, ample))
 		if _, err := s.Get(within(t, ample), k); err != store.ErrNoRecord {
 			t.Errorf("%s: second call: got %v, want the new master's answer", fault, err)

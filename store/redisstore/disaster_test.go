@@ -101,7 +101,7 @@ func (l *load) judge(t *testing.T, d failureScenario, left map[string]string, fo
 // of them from one that is gone.
 func recordsOf(t *testing.T, s *testserver.Server) map[string]string {
 	t.Helper()
-	conn := connect(t, s.Addr(), func(o *redis.Options) { o.ReadTimeout = ample }).Conn() // it may be starting still
+	conn := connect(t, s.Addr(), nil).Conn()
 	defer conn.Close()
 	ctx := within(t, ample)
 	_ = conn.ReadOnly(ctx) // only the replica of a cluster needs it, others refuse it

@@ -63,7 +63,7 @@ func TestAFailoverToAReplicaThatLaggedCostsWhatItLost(t *testing.T) {
 			// Sentinels never promote a replica that was cut off for more than ten times this setting.
 			downAfter := time.Second + time.Since(cutOff)/5
 			for _, addr := range set.Addrs() {
-				sentinel := connect(t, addr, func(o *redis.Options) { o.ReadTimeout = ample })
+				sentinel := connect(t, addr, nil)
 				err := sentinel.Do(t.Context(), "sentinel", "set", testserver.MasterName,
 					"down-after-milliseconds", downAfter.Milliseconds()).Err()
 				if err != nil {
@@ -97,7 +97,7 @@ func TestAFailoverInAClusterCostsWhatItLost(t *testing.T) {
 		heir:   c.Replicas[0],
 		crown:  c.Watch,
 	})
-	if found.outage > ample { // by itself the client looks once a minute
+	if found.outage > 30*time.Second { // by itself the client looks once a minute
 		t.Errorf("the client took %v to find the new master", found.outage)
 	}
 }

@@ -146,13 +146,15 @@ func TestRecordsSurviveAKillWithAppendonly(t *testing.T) {
 func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
-	s := open(t, connect(t, server.Addr(), nil))
+	client := connect(t, server.Addr(), nil)
+	s := open(t, client)
 	k := newKey()
 	a := store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
+	tries := trips(client)
 	server.Pause()
 	_, err := s.Claim(within(t, 100*time.Millisecond), request(k, a))
-	wantFailure(t, err, store.MaybeApplied, "")
+	wantFailure(t, err, classAtDeadline(tries.Load() > 0), "")
 	server.Resume()
 	claims(t, s, request(k, a), 1) // whether the first copy arrived or not
 }
@@ -197,6 +199,7 @@ func TestTLSFailsClosed(t *testing.T) {
 	ca := testserver.NewCA(t)
 	tomorrow := time.Now().Add(24 * time.Hour)
 	yesterday := time.Now().Add(-24 * time.Hour)
+	plain := testserver.Redis(t)
 	good := testserver.Redis(t, ca.Issue(t, "127.0.0.1", tomorrow).RedisArgs(ca)...)
 	for _, c := range []struct {
 		name   string
@@ -210,7 +213,7 @@ func TestTLSFailsClosed(t *testing.T) {
 		{"expired", testserver.Redis(t, ca.Issue(t, "127.0.0.1", yesterday).RedisArgs(ca)...),
 			&tls.Config{RootCAs: ca.Pool()}, store.NotRetryable, "expired"},
 		{"unknown authority", good, &tls.Config{RootCAs: testserver.NewCA(t).Pool()}, store.NotRetryable, "unknown authority"},
-		{"plain server, which waits for the end of a line", testserver.Redis(t),
+		{"plain server, which waits for the end of a line", plain,
 			&tls.Config{RootCAs: ca.Pool()}, store.MaybeApplied, ""},
 		{"plain client", good, nil, store.MaybeApplied, ""},
 	} {
@@ -219,9 +222,11 @@ func TestTLSFailsClosed(t *testing.T) {
 			s := open(t, connect(t, c.server.Addr(), func(o *redis.Options) {
 				fewRetries(o)
 				o.TLSConfig = c.tls
-				o.DialTimeout = time.Second
+				if c.server == plain {
+					o.DialTimeout = time.Second // Only this timeout ends the handshake.
+				}
 			}))
-			_, err := s.Claim(within(t, 5*time.Second), request(newKey(), store.NewOwner()))
+			_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
 			wantFailure(t, err, c.class, c.text)
 		})
 	}

@@ -22,7 +22,7 @@ func looks(t *testing.T, s opened, r store.Record) {
 		t.Errorf("get: %v", err)
 	}
 	for _, d := range []struct{ got, want *time.Duration }{{&got.LeaseLeft, &r.LeaseLeft}, {&got.ExpiresIn, &r.ExpiresIn}} {
-		if *d.got <= *d.want && *d.got > *d.want-10*time.Second {
+		if *d.got <= *d.want && *d.got > *d.want-plusStalls(10*time.Second) {
 			*d.got = *d.want
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -30,6 +31,7 @@ var wholeSeconds = []string{
 }
 
 func TestContractOfJavaCompatible(t *testing.T) {
+	contractVariant(t, tier.Quick)
 	t.Parallel()
 	client := private(t)
 	s := openCompat(t, client)
@@ -43,6 +45,7 @@ func TestContractOfJavaCompatible(t *testing.T) {
 }
 
 func TestContractOfJavaCompatibleOnACluster(t *testing.T) {
+	contractVariant(t, tier.Full)
 	t.Parallel()
 	client := connectCluster(t, testserver.Cluster(t, 2, 0).Addrs()[0], nil)
 	s := unlisted{Store: openCompat(t, client).Store}

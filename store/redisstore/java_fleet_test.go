@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -47,7 +48,7 @@ type grantLog struct {
 // As in real fleets our leases are shorter than the original's claims.
 const (
 	fleetLease   = 45 * time.Millisecond
-	fleetHorizon = 10 * time.Second
+	fleetHorizon = time.Hour
 	fleetExpire  = 70 * time.Millisecond // of the original's claims
 	tick         = 2 * time.Millisecond  // what rounding may take from an end
 )
@@ -68,11 +69,12 @@ func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 	s := openCompat(t, client)
 	all := &tally{counts: map[string]int{}}
 	const (
-		enough = 100
 		atOnce = 25
+		most   = 2000
 	)
+	enough := tier.Pick[uint64](25, 100, 100)
 	seed := uint64(0)
-	for began := time.Now(); seed < enough || (all.missing() != nil && time.Since(began) < ample); {
+	for seed < enough || (all.missing() != nil && seed < most) {
 		var fleets sync.WaitGroup
 		for range atOnce {
 			f := &fleet{
@@ -81,7 +83,7 @@ func TestAMixedFleetRunsAKeyOnce(t *testing.T) {
 			}
 			f.name = compatName(f.key)
 			for range 3 {
-				f.nodes = append(f.nodes, &theirNode{original: original{client, fleetExpire, time.Minute}}, &ourNode{})
+				f.nodes = append(f.nodes, &theirNode{original: original{client, fleetExpire, time.Hour}}, &ourNode{})
 			}
 			fleets.Go(f.run)
 			seed++

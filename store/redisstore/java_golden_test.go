@@ -94,7 +94,7 @@ func wantSame(t *testing.T, client *redis.Client, theirs, recorded map[string]re
 	}
 	for who, got := range map[string]map[string]record{"the original's": theirs, "ours": ours} {
 		same := maps.EqualFunc(got, recorded, func(a, b record) bool {
-			return a.value == b.value && a.left <= b.left && a.left > b.left-5*time.Second
+			return a.value == b.value && a.left <= b.left && a.left > b.left-plusStalls(5*time.Second)
 		})
 		if !same {
 			t.Errorf("%s: got %v, want %v", who, got, recorded)
@@ -236,7 +236,11 @@ func TestRetentionIsRoundedUpToWholeSeconds(t *testing.T) {
 			t.Fatal(err)
 		}
 		after := client.Time(t.Context()).Val()
-		ends := time.UnixMilli(client.PExpireTime(t.Context(), compatName(k)).Val().Milliseconds())
+		expiry := client.PExpireTime(t.Context(), compatName(k)).Val()
+		if expiry == -2 && client.Time(t.Context()).Val().Sub(before) >= want {
+			continue // The machine was so slow that the record has rightly expired.
+		}
+		ends := time.UnixMilli(expiry.Milliseconds())
 		if ends.Before(before.Add(want).Truncate(time.Millisecond)) || ends.After(after.Add(want)) {
 			t.Errorf("keep %v: ends %v to %v after the call, want %v", keep, ends.Sub(after), ends.Sub(before), want)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -65,9 +66,9 @@ func mainOf(companion string) string {
 
 func TestCompanionsOfHostileNamesAreInTheSlotOfTheirMainKeys(t *testing.T) {
 	t.Parallel()
-	client := private(t, "--cluster-enabled", "yes").WithTimeout(ample) // for all of it at once
+	client := private(t, "--cluster-enabled", "yes")
 	r := rand.New(rand.NewPCG(2024, 11))
-	const names = 20_000
+	names := tier.Pick(2000, 20_000, 20_000)
 	seen := map[string]bool{}
 	owners := map[string]string{}
 	kinds := map[string]int{}

@@ -126,7 +126,7 @@ func (n *ourNode) turn(f *fleet) {
 		})
 	case p < 10:
 		settle(func() error {
-			err := f.store.DeadLetter(ctx, f.key, n.token, time.Minute)
+			err := f.store.DeadLetter(ctx, f.key, n.token, time.Hour)
 			if err == nil {
 				f.happened("our park")
 				f.book.parked = true
@@ -216,7 +216,7 @@ func (n *ourNode) acts(f *fleet, step func() error) {
 
 func (n *ourNode) completes(f *fleet) {
 	n.running = false
-	c, err := f.store.Complete(f.t.Context(), f.key, n.token, time.Minute)
+	c, err := f.store.Complete(f.t.Context(), f.key, n.token, time.Hour)
 	if err != nil {
 		f.errorf("complete: %v", err)
 	}

@@ -33,7 +33,7 @@ func TestALostReplyOverSharedRecordsIsRecognisedByItsOwnerID(t *testing.T) {
 	t.Parallel()
 	p := testserver.NewProxy(t, private(t).Options().Addr)
 	s := openCompat(t, connect(t, p.Addr(), func(o *redis.Options) {
-		o.ReadTimeout = 300 * time.Millisecond
+		shortReadTimeout(o)
 		o.PoolSize = 1
 	}))
 	ctx := within(t, ample)
@@ -100,11 +100,13 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 	t.Parallel()
 	client := private(t, "--appendonly", "yes")
 	s := openCompat(t, client)
+	began := time.Now()
 	if findings, err := s.Inspect(within(t, ample)); err != nil || len(findings) != 0 {
 		t.Errorf("inspect: got %v, %v, want nothing", findings, err)
 	}
 	mains, companions := dump(t, client)
-	if len(mains) != 1 || len(companions) != 1 {
+	mayHaveExpired := time.Since(began) >= time.Second
+	if len(mains) > 1 || len(companions) > 1 || (len(mains)+len(companions) < 2 && !mayHaveExpired) {
 		t.Errorf("check left %v, %v, want its scratch record only", mains, companions)
 	}
 	for name, r := range mains {

@@ -18,7 +18,7 @@ import (
 // original.
 func openCompat(t testing.TB, client redis.UniversalClient) opened {
 	t.Helper()
-	s, err := redisstore.NewJavaCompatible(client, redisstore.Options{})
+	s, err := redisstore.NewJavaCompatible(client, redisstore.Options{MinLease: minLease(client)})
 	if err != nil {
 		t.Fatalf("NewJavaCompatible: %v", err)
 	}
@@ -114,6 +114,9 @@ func dump(t testing.TB, client *redis.Client) (mains, companions map[string]reco
 	companions = map[string]record{}
 	for _, name := range client.Keys(ctx, "*").Val() {
 		value, err := client.Get(ctx, name).Result()
+		if errors.Is(err, redis.Nil) {
+			continue // The key has just expired.
+		}
 		if err != nil {
 			t.Fatalf("%q: %v", name, err)
 		}
@@ -132,7 +135,7 @@ func wantMain(t testing.TB, client redis.UniversalClient, name, value string, d 
 	t.Helper()
 	ctx := within(t, ample)
 	got := client.Get(ctx, name).Val()
-	if left := client.PTTL(ctx, name).Val(); got != value || (value != "" && (left > d || left < d-10*time.Second)) {
+	if left := client.PTTL(ctx, name).Val(); got != value || (value != "" && (left > d || left < shortestLeft(d))) {
 		t.Errorf("%q: got %q for %v, want %q for %v", name, got, left, value, d)
 	}
 }
@@ -148,7 +151,7 @@ func wantPair(t testing.TB, client redis.UniversalClient, k store.Key, main, com
 func wantBusy(t testing.TB, s opened, k store.Key, token store.Owner, d time.Duration) {
 	t.Helper()
 	v, err := s.Claim(within(t, ample), request(k, token))
-	if v.State != store.Busy || v.LeaseLeft > d || v.LeaseLeft < d-10*time.Second || v.ExpiryRestored || err != nil {
+	if v.State != store.Busy || v.LeaseLeft > d || v.LeaseLeft < shortestLeft(d) || v.ExpiryRestored || err != nil {
 		t.Errorf("claim: got %+v, %v, want busy for %v", v, err, d)
 	}
 }

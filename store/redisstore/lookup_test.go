@@ -35,7 +35,7 @@ func (p *pipelines) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 func TestLookUpsTakeOneRoundTripAndRunNoScript(t *testing.T) {
 	t.Parallel()
 	client := shared(t)
-	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix})
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, MinLease: minLease(client)})
 	if err != nil {
 		t.Fatal(err)
 	}

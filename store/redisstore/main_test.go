@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -24,6 +26,7 @@ func (quiet) Printf(context.Context, string, ...any) {}
 
 func TestMain(m *testing.M) {
 	redis.SetLogger(quiet{})
+	go measureStalls()
 	code := m.Run()
 	if err := clean(); err != nil {
 		fmt.Fprintln(os.Stderr, "clean up:", err)
@@ -31,6 +34,29 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(code)
 }
+
+// stalledNanos is the sum of the stalls that measureStalls has seen.
+var stalledNanos atomic.Int64
+
+// measureStalls notes each time that the process does not run for a second or more. It ends with the process.
+func measureStalls() {
+	last := time.Now()
+	for range time.Tick(100 * time.Millisecond) {
+		gap := time.Since(last)
+		last = last.Add(gap)
+		if gap >= time.Second {
+			stalledNanos.Add(int64(gap))
+		}
+	}
+}
+
+// plusStalls widens the tolerance for a record's remaining time, because records age while the machine stalls.
+func plusStalls(tolerance time.Duration) time.Duration {
+	return tolerance + time.Duration(stalledNanos.Load())
+}
+
+// shortestLeft returns the least time that may be left of d when a test reads a record that it has just written.
+func shortestLeft(d time.Duration) time.Duration { return max(0, d-plusStalls(10*time.Second)) }
 
 // clean removes what these tests have left on the shared servers.
 func clean() error {
@@ -57,6 +83,7 @@ func sharedServers() (all []redis.UniversalClient) {
 	} {
 		if addrs := os.Getenv(env); addrs != "" {
 			o.Addrs = strings.Split(addrs, ",")
+			o.ReadTimeout = ample
 			all = append(all, redis.NewUniversalClient(o))
 		}
 	}
@@ -80,7 +107,7 @@ var prefix = "redisstore-test-" + store.NewOwner().String() + ":"
 // change if that is not nil.
 func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Client {
 	t.Helper()
-	o := &redis.Options{Addr: addr, ContextTimeoutEnabled: true, ReadTimeout: time.Second}
+	o := &redis.Options{Addr: addr, ContextTimeoutEnabled: true, ReadTimeout: ample, DialTimeout: ample}
 	if change != nil {
 		change(o)
 	}
@@ -91,6 +118,13 @@ func connect(t testing.TB, addr string, change func(*redis.Options)) *redis.Clie
 
 // defaults, as the argument of connect, leaves every option but the address to go-redis.
 func defaults(o *redis.Options) { *o = redis.Options{Addr: o.Addr} }
+
+// shortReadTimeout, as the argument of connect, makes a client soon give up a lost reply. A stall of the machine costs
+// a try as well, so the client has many.
+func shortReadTimeout(o *redis.Options) {
+	o.ReadTimeout = 300 * time.Millisecond
+	o.MaxRetries = 20
+}
 
 // dialOnce, as the argument of connect, makes go-redis report a refused connection at once.
 func dialOnce(o *redis.Options) { o.DialerRetries = 1 }
@@ -114,11 +148,20 @@ func singleOf(s *redisstore.Store) opened { return opened{single.Of(s), records{
 // open returns a Store over client with the prefix of these tests.
 func open(t testing.TB, client redis.UniversalClient) opened {
 	t.Helper()
-	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix})
+	s, err := redisstore.New(client, redisstore.Options{Prefix: prefix, MinLease: minLease(client)})
 	if err != nil {
 		t.Fatalf("New: %v", err)
 	}
 	return singleOf(s)
+}
+
+// minLease returns Options.MinLease for a client. With the default, a Store would cut an ample read timeout to
+// two seconds. A client with a timeout of its own gets the default.
+func minLease(client redis.UniversalClient) time.Duration {
+	if c, ok := client.(*redis.Client); ok && c.Options().ReadTimeout == ample {
+		return 30 * ample
+	}
+	return 0
 }
 
 // within is a context for calls that must not hang.
@@ -128,19 +171,8 @@ func within(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// full turns on the long forms of the tests: more seeds and more rounds.
-var full = os.Getenv("DEDUP_TEST_FULL") == "1"
-
-// rounds returns usual, or long if DEDUP_TEST_FULL is 1.
-func rounds(usual, long int) int {
-	if full {
-		return long
-	}
-	return usual
-}
-
 // ample is a deadline that a call which works never needs.
-const ample = 30 * time.Second
+const ample = wait.Limit
 
 // newKey is a key that no other test uses.
 func newKey() store.Key {

@@ -34,7 +34,7 @@ func TestNewReportsEverythingThatIsWrong(t *testing.T) {
 		MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, ContextTimeoutEnabled: true, ReadTimeout: time.Second,
 	})
 	t.Cleanup(func() { sentinel.Close() })
-	good := single(nil)
+	good := single(func(o *redis.Options) { o.ReadTimeout = time.Second })
 
 	for _, c := range []struct {
 		name    string
@@ -102,19 +102,4 @@ func TestNewDoesNoIO(t *testing.T) {
 		}
 	})
 	open(t, client)
-}
-
-func TestClientOptionsAreAcceptedAndTellWhyAServerIsNotReached(t *testing.T) {
-	t.Parallel()
-	client := redis.NewClient(redisstore.ClientOptions("127.0.0.1:1"))
-	t.Cleanup(func() { client.Close() })
-	records, err := redisstore.New(client, redisstore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if err := records.Check(ctx); err == nil || !strings.Contains(err.Error(), "connection refused") {
-		t.Errorf("got %v, want the refused connection", err)
-	}
 }

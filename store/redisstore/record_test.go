@@ -65,7 +65,7 @@ func stored(t *testing.T, client *redis.Client, k store.Key, want string, d time
 	if err != nil || got != want {
 		t.Errorf("record: got %q, %v, want %q", got, err, want)
 	}
-	if left := client.PTTL(t.Context(), recordName(k)).Val(); left > d || left < d-10*time.Second {
+	if left := client.PTTL(t.Context(), recordName(k)).Val(); left > d || left < shortestLeft(d) {
 		t.Errorf("record %q: expires in %v, want %v", got, left, d)
 	}
 }

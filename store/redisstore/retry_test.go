@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
-	"slices"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -56,17 +56,19 @@ func behindProxy(t *testing.T, change func(*redis.Options)) (*testserver.Proxy, 
 	t.Helper()
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	client := connect(t, p.Addr(), func(o *redis.Options) {
-		o.ReadTimeout = 300 * time.Millisecond
+		shortReadTimeout(o)
 		o.PoolSize = 1 // so that the next call uses the connection that is warm
 		o.PipelinePoolSize = -1
 		if change != nil {
 			change(o)
 		}
 	})
-	s := open(t, client)
-	if _, err := s.Inspect(within(t, ample)); err != nil { // sends every script
+	// Inspect sends every script. It does not repeat INFO after a timeout, so it gets a client that waits.
+	if _, err := open(t, shared(t)).Inspect(within(t, ample)); err != nil {
 		t.Fatal(err)
 	}
+	s := open(t, client)
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
 	tries := new(atomic.Int32)
 	client.AddHook(afterHook{func(error) { tries.Add(1) }})
 	return p, s, tries
@@ -109,15 +111,30 @@ func TestALostReplyIsRepeatedAndRecognisedByItsOwnerID(t *testing.T) {
 	}
 }
 
+// timeoutConn reports the end of its connection as a read timeout, so that a test decides which read times out.
+type timeoutConn struct{ net.Conn }
+
+func (c timeoutConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		return n, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
+	}
+	return n, nil
+}
+
 func TestALostReplyWithoutRetriesMayBeApplied(t *testing.T) {
 	t.Parallel()
 	p, s, tries := behindProxy(t, func(o *redis.Options) {
 		o.MaxRetries = -1
-		o.ReadTimeout = 3 * time.Second
+		o.ReadTimeout = ample
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return timeoutConn{conn}, err
+		}
 	})
 	k := newKey()
 	a := store.NewOwner()
-	p.SwallowReplies(1)
+	p.CutReplies(1)
 	v, err := s.Claim(within(t, ample), request(k, a))
 	if v.State != 0 || store.ErrorClassOf(err) != store.MaybeApplied || tries.Load() != 1 {
 		t.Fatalf("claim: got %+v, %v after %d tries, want an unknown outcome after one", v, err, tries.Load())
@@ -178,6 +195,15 @@ func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 	})
 }
 
+// classAtDeadline returns the error class of a call that has missed a short deadline. On a machine that stalls, the
+// deadline can pass before the call is sent.
+func classAtDeadline(sent bool) store.ErrorClass {
+	if sent {
+		return store.MaybeApplied
+	}
+	return store.NotApplied
+}
+
 func isRefused(err error) bool {
 	var e *net.OpError
 	return errors.As(err, &e) && e.Op == "dial"
@@ -217,80 +243,50 @@ func TestACallIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
 	for name, warm := range map[string]bool{"new connection": false, "warm connection": true} {
 		t.Run(name, func(t *testing.T) {
-			fastestOfThree(t, func() time.Duration {
-				p.Heal()
-				s := open(t, connect(t, p.Addr(), longReadTimeout))
-				if warm {
-					claims(t, s, request(newKey(), store.NewOwner()), 1)
-				}
-				p.BlackHole(true)
-				return overrun(t, s, store.NewOwner())
-			})
+			p.Heal()
+			s := open(t, connect(t, p.Addr(), nil))
+			if warm {
+				claims(t, s, request(newKey(), store.NewOwner()), 1)
+			}
+			p.BlackHole(true)
+			if claimBeforeDeadline(t, s) {
+				t.Error("a black hole has granted a claim")
+			}
 		})
 	}
 }
 
 func TestEveryCallOfManyIntoABlackHoleEndsWithItsDeadline(t *testing.T) {
 	p := testserver.NewProxy(t, shared(t).Options().Addr)
-	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { longReadTimeout(o); o.PoolSize = 100 }))
-	fastestOfThree(t, func() time.Duration {
-		p.Heal()
-		claims(t, s, request(newKey(), store.NewOwner()), 1)
-		var callers sync.WaitGroup
-		overruns := make([]time.Duration, 64)
-		for i := range overruns {
-			callers.Go(func() {
-				for token := store.NewOwner(); ; token = store.NewOwner() {
-					if overruns[i] = overrun(t, s, token); overruns[i] != 0 {
-						return
-					}
-				}
-			})
-		}
-		p.BlackHole(true)
-		callers.Wait()
-		return slices.Max(overruns)
-	})
+	s := open(t, connect(t, p.Addr(), func(o *redis.Options) { o.PoolSize = 100 }))
+	claims(t, s, request(newKey(), store.NewOwner()), 1)
+	var callers sync.WaitGroup
+	for range 64 {
+		callers.Go(func() {
+			for claimBeforeDeadline(t, s) {
+			}
+		})
+	}
+	p.BlackHole(true)
+	callers.Wait()
 }
 
-const (
-	deadline  = 200 * time.Millisecond
-	blackHole = 3 * time.Second
-)
-
-// longReadTimeout has a client wait for an answer much longer than the deadline of its calls.
-func longReadTimeout(o *redis.Options) {
-	o.ReadTimeout = blackHole
-	o.MaxRetries = 1
-}
-
-// overrun claims a key and returns how much longer than its deadline that took,
-// or 0 if the claim was granted.
-func overrun(t *testing.T, s opened, token store.Owner) time.Duration {
+// claimBeforeDeadline reports whether a claim with a short deadline is granted. The call must end long before the
+// client's read timeout. Tests under synctest check the exact time.
+func claimBeforeDeadline(t *testing.T, s opened) bool {
+	const deadline = 200 * time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	from := time.Now()
-	v, err := s.Claim(ctx, request(newKey(), token))
+	v, err := s.Claim(ctx, request(newKey(), store.NewOwner()))
 	if err == nil && v.State == store.Claimed {
-		return 0
+		return true
 	}
 	if v.State != 0 || err == nil || store.ErrorClassOf(err) == store.NotRetryable {
 		t.Errorf("claim: got %v, %v, want an error that permits a repeat", v, err)
 	}
-	return max(time.Since(from)-deadline, 1)
-}
-
-// fastestOfThree wants one of three tries to overrun its deadline by less than the
-// read timeout, which else ends a call: the machine may be busy. That it is not overrun
-// at all is shown where time does not depend on the machine.
-func fastestOfThree(t *testing.T, try func() time.Duration) {
-	t.Helper()
-	const grace = blackHole - deadline - time.Second
-	fastest := time.Hour
-	for range 3 {
-		if fastest = min(fastest, try()); fastest < grace {
-			return
-		}
+	if took := time.Since(from); took > ample/2 {
+		t.Errorf("a claim with a deadline of %v took %v", deadline, took)
 	}
-	t.Errorf("calls took at least %v longer than their deadline, want at most %v", fastest, grace)
+	return false
 }

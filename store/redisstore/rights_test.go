@@ -94,7 +94,7 @@ func TestTheRecommendedRightsAreEnough(t *testing.T) {
 		o.Username = "dedup"
 		o.Password = "password"
 	})
-	s, err := redisstore.New(client, redisstore.Options{})
+	s, err := redisstore.New(client, redisstore.Options{MinLease: minLease(client)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func TestAScanDoesNotHoldUpAMasterForACrowdedSlot(t *testing.T) {
 	c := testserver.Cluster(t, 2, 0, "--enable-debug-command", "yes")
 	// One command handles all 100,000 names, which takes a busy machine more than the usual second.
 	s := open(t, connectCluster(t, c.Addrs()[0], func(o *redis.ClusterOptions) { o.ReadTimeout = 2 * time.Second }))
-	owner := connect(t, c.Addrs()[0], func(o *redis.Options) { o.ReadTimeout = ample })
+	owner := connect(t, c.Addrs()[0], nil)
 	m := newMover(t, c)
 	crowded := slotOf("{b}")
 	if err := owner.Do(t.Context(), "debug", "populate", 100_001, "{b}").Err(); err != nil {
@@ -130,7 +130,7 @@ func survived(t *testing.T, s opened, keys []store.Key, exactly bool, strike fun
 // replicated waits until n replicas have what was written.
 func replicated(t *testing.T, master *testserver.Server, n int) {
 	t.Helper()
-	conn := connect(t, master.Addr(), func(o *redis.Options) { o.ReadTimeout = ample }).Conn()
+	conn := connect(t, master.Addr(), nil).Conn()
 	defer conn.Close()
 	ctx := t.Context()
 	last := conn.Set(ctx, prefix+"{b}", "last", time.Minute).Err() // in a slot of the first master

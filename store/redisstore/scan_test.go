@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -152,13 +153,13 @@ func TestAScanMissesNothingWhenTheTableGrowsOrShrinks(t *testing.T) {
 	client := private(t, "--enable-debug-command", "yes")
 	s := open(t, client)
 	other := open(t, client)
-	admin := connect(t, client.Options().Addr, func(o *redis.Options) { o.ReadTimeout = ample }) // of many keys at once
+	admin := connect(t, client.Options().Addr, nil)
 	keys := newKeys(500)
 	finish(t, s, keys)
 	populate(t, admin, 1<<16)
 	awaitTable(t, admin, 1<<16)
 	var here []*walk
-	for shown := 50; shown <= 350; shown += rounds(150, 50) {
+	for shown := 50; shown <= 350; shown += tier.Pick(150, 150, 50) {
 		w := newWalk(5)
 		for w.step(t, s) && len(w.shown) < shown {
 		}
@@ -184,7 +185,6 @@ func TestAScanMissesNothingWhenTheTableGrowsOrShrinks(t *testing.T) {
 // populate adds n foreign keys, called key:0 and so on.
 func populate(t testing.TB, client *redis.Client, n int) {
 	t.Helper()
-	client = client.WithTimeout(ample) // it answers when all is there
 	if err := client.Do(t.Context(), "debug", "populate", n).Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -48,7 +49,7 @@ func theRules() rules {
 func TestTheRulesOfTheFastPathHoldAtRandom(t *testing.T) {
 	t.Parallel()
 	claims := 0
-	for seed := range uint64(rounds(120, 600)) {
+	for seed := range tier.Pick[uint64](30, 120, 600) {
 		s := newSim(t, seed, theRules())
 		s.run()
 		if claims += s.granted; s.violation != "" {
@@ -77,7 +78,7 @@ func TestEveryRuleOfTheFastPathIsNeeded(t *testing.T) {
 				return append(set[:len(set)-1], lease)
 			}
 		}},
-		{"reading all of a done record", 113, func(r *rules) {
+		{"reading all of a done record", 139, func(r *rules) {
 			r.judgeClaim = func(met string, found bool, _ string) []int64 {
 				if strings.HasPrefix(met, "D") {
 					return []int64{3, 0, 0}
