@@ -4,6 +4,7 @@ package filter_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
@@ -21,9 +23,11 @@ import (
 
 var _ interface{ Seen(store.Key) bool } = (*filter.Manager)(nil)
 
-// table is an index whose records are all kept for a day.
+// table is an index whose records are all kept for the same time.
 type table struct {
 	store.Inspector // only Scan is called
+
+	retention time.Duration // 0 means a day
 
 	mu      sync.Mutex // guards what follows
 	rows    []row
@@ -45,7 +49,7 @@ func (x *table) complete(first, n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := range n {
-		x.rows = append(x.rows, row{key(first + i), time.Now().Add(day)})
+		x.rows = append(x.rows, row{key(first + i), time.Now().Add(cmp.Or(x.retention, day))})
 	}
 }
 
@@ -175,7 +179,7 @@ func TestAManagerBeginsWithTheRecordsThatItIsToldTo(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]int{0: 0, day - time.Hour: 1000, store.MaxDuration: 2000} {
 		x := &table{}
-		kept(t, x, 50_000, filter.ManagerOptions{}, func(t *testing.T, _ *filter.Manager) {
+		kept(t, x, 50_000, filter.ManagerOptions{Every: 5 * time.Minute}, func(t *testing.T, _ *filter.Manager) {
 			x.complete(0, 1000)
 			time.Sleep(2 * time.Hour)
 			x.complete(1000, 1000)
@@ -224,14 +228,17 @@ func TestAFullFilterIsReplacedByOneForWhatIsThere(t *testing.T) {
 	wantLines(t, log, "nearly full", "rebuild=0.1", "new filter is in use")
 }
 
+// simulatedHour is the length of an hour in tests that simulate days. Shorter days need fewer scans.
+func simulatedHour() time.Duration { return tier.Pick(10*time.Minute, 10*time.Minute, time.Hour) }
+
 // Every day brings as many keys as the day before.
 func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 	t.Parallel()
-	x := &table{}
+	x := &table{retention: 24 * simulatedHour()}
 	kept(t, x, 500, filter.ManagerOptions{Every: 5 * time.Minute}, func(t *testing.T, m *filter.Manager) {
 		for hour := range 8 * 24 {
 			x.complete(hour*50, 50)
-			time.Sleep(time.Hour)
+			time.Sleep(simulatedHour())
 		}
 		synctest.Wait()
 		if got := m.Stats(); got.Planned < 1700 || got.Planned > 1900 || got.Fill > 0.85 {
@@ -245,11 +252,11 @@ func TestAFilterDoesNotGrowWhileTheIndexDoesNot(t *testing.T) {
 
 func TestAFilterThatMayNotGrowIsReplacedByOneOfItsSize(t *testing.T) {
 	t.Parallel()
-	x := &table{}
+	x := &table{retention: 24 * simulatedHour()}
 	log := kept(t, x, 1000, filter.ManagerOptions{MaxBytes: 2200, Every: 5 * time.Minute}, func(t *testing.T, m *filter.Manager) {
 		for hour := range 4 * 24 {
 			x.complete(hour*40, 40)
-			time.Sleep(time.Hour)
+			time.Sleep(simulatedHour())
 		}
 		synctest.Wait()
 		if got := m.Stats(); got.Planned != 1000 || got.Fill > 1.25 {

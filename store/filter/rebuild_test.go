@@ -8,15 +8,27 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 )
 
 // Callers add keys for as long as it takes to replace the filter several times. Each key is in the index
-// a moment after it was added, as when its transaction commits.
+// a moment after it was added, as when its transaction commits. Only the long tier uses real time, and so measures
+// how long a call takes.
 func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	t.Parallel()
+	if tier.Current() == tier.Long {
+		replaceWhileCallersAdd(t, 5000)
+		return
+	}
+	synctest.Test(t, func(t *testing.T) { replaceWhileCallersAdd(t, 500) })
+}
+
+// replaceWhileCallersAdd begins with a filter for so many keys.
+func replaceWhileCallersAdd(t *testing.T, keys int) {
 	const (
 		callers      = 4
 		replacements = 5
@@ -24,7 +36,7 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 	)
 	const every = 50 * time.Millisecond // a caller may be held up for longer between adding a key and its commit
 	x := &table{}
-	m, err := filter.NewManager(x, 5000, filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
+	m, err := filter.NewManager(x, uint64(keys), filter.ManagerOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +62,7 @@ func TestReplacingAFilterNeitherForgetsKeysNorHoldsUpCallers(t *testing.T) {
 				m.Seen(key(first + added[c]))
 				raise(&slowest[n], int64(time.Since(began)))
 				x.complete(first+added[c], 1)
-				if old := added[c] - 1000; old >= 0 && !m.Seen(key(first+old)) {
+				if old := added[c] - keys/5; old >= 0 && !m.Seen(key(first+old)) {
 					t.Errorf("key %d of %d is called new", old, added[c])
 				}
 				// A scan never reaches the end of a table that grows faster than it is read.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -18,9 +19,7 @@ func TestContract(t *testing.T) {
 }
 
 func TestContractInRealTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	s := newStore(t, memstore.Options{})
 	storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks})

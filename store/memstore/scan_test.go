@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -57,9 +58,7 @@ func TestAScanShowsARecordThatTookTheRoomOfAnExpiredOne(t *testing.T) {
 }
 
 func TestAScanBesideClaimsShowsEveryRecordThatStaysOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	s := newStore(t, memstore.Options{})
 	const staying = 20_000
 	for i := range staying {

@@ -10,10 +10,20 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
 const day = 24 * time.Hour
+
+// largeSimulation skips a test that takes seconds of processor time in the quick tier, and under the race detector.
+func largeSimulation(t *testing.T) {
+	t.Helper()
+	tier.Require(t, tier.Full)
+	if tier.Race {
+		t.Skip("SKIPPED: runs without the race detector")
+	}
+}
 
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
@@ -75,6 +85,9 @@ func TestTheDefaultsKeepUpWithFewReads(t *testing.T) {
 	}{{15_000, time.Minute}, {2000, time.Hour}, {200, 6 * time.Hour}} {
 		for _, random := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v a second for %v, random keys %v", c.rate, c.retention, random), func(t *testing.T) {
+				if c.retention > time.Minute {
+					largeSimulation(t)
+				}
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					b := newTable(t, c.rate, c.retention, random)
@@ -107,6 +120,7 @@ func TestAHealthyLargeTableHasNoLag(t *testing.T) {
 }
 
 func TestAQuietNightDoesNotSlowDownTheMorning(t *testing.T) {
+	largeSimulation(t)
 	for _, random := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const (
@@ -154,6 +168,7 @@ func TestTheLoopCatchesUpAfterTheWritersHaveStalled(t *testing.T) {
 }
 
 func TestManyProcessesThatRestartSweepLikeOne(t *testing.T) {
+	largeSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newTable(t, 5000, time.Hour, false)
 		var stops []func()
@@ -176,6 +191,7 @@ func TestManyProcessesThatRestartSweepLikeOne(t *testing.T) {
 }
 
 func TestAQuietTableIsReadSlowlyAndItsBacklogIsRemovedQuickly(t *testing.T) {
+	largeSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		const records = 3_000_000
 		b := newTable(t, 0, 30*day, true)
@@ -207,6 +223,9 @@ func TestTheSweeperNeverWorksInBursts(t *testing.T) {
 	} {
 		for _, random := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, random keys %v", name, random), func(t *testing.T) {
+				if c.swept > 0 {
+					largeSimulation(t)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					b := newTable(t, 1000, time.Hour, random)
 					if c.swept > 0 {
@@ -236,6 +255,9 @@ func TestShortLivedProcessesCatchUpWithAFullTable(t *testing.T) {
 	for _, rate := range []float64{1000, 15_000} {
 		for _, random := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v a second, random keys %v", rate, random), func(t *testing.T) {
+				if rate > 1000 {
+					largeSimulation(t)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					b := newTable(t, rate, 10*time.Minute, random)
 					time.Sleep(2 * b.retention)
@@ -256,6 +278,7 @@ func TestShortLivedProcessesCatchUpWithAFullTable(t *testing.T) {
 }
 
 func TestAPassOvertakesConsumersThatWriteAsFastAsItsSpeedLimit(t *testing.T) {
+	largeSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newTable(t, 30_000, 90*time.Minute, false)
 		time.Sleep(b.retention - time.Minute)

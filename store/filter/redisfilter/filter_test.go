@@ -13,6 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -88,11 +90,7 @@ func name() string { return "test-" + store.NewOwner().String() }
 // ready waits until f knows a key, which it does once a filter is there.
 func ready(t *testing.T, f *redisfilter.Filter) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !f.Seen(key(0)); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("there is no filter after 30 s")
-		}
-	}
+	wait.Until(t, "there is a filter", func() bool { return f.Seen(key(0)) })
 }
 
 func turn(t *testing.T, f *redisfilter.Filter) {
@@ -121,7 +119,7 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			client := redis.NewUniversalClient(&redis.UniversalOptions{
-				Addrs: strings.Split(testserver.Shared(t, env), ","),
+				Addrs: strings.Split(testserver.Shared(t, env), ","), ReadTimeout: wait.Limit,
 			})
 			defer client.Close()
 			x := newTable(t)
@@ -164,7 +162,7 @@ func TestConsumersShareAFilterThatGrows(t *testing.T) {
 func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	server := testserver.Redis(t)
-	client := redis.NewClient(&redis.Options{Addr: server.Addr()}) // It ignores deadlines.
+	client := redis.NewClient(&redis.Options{Addr: server.Addr(), ReadTimeout: wait.Limit}) // It ignores deadlines.
 	defer client.Close()
 	x := newTable(t)
 	x.complete(0, 300)
@@ -202,14 +200,17 @@ func TestAFilterThatRedisHasLostIsMadeAgain(t *testing.T) {
 	if f.Seen(key(1 << 20)) {
 		t.Error("a new key costs a read while Redis does not answer")
 	}
-	if took := time.Since(began); took > time.Second {
+	most := tier.Pick(wait.Limit/2, wait.Limit/2, time.Second) // The client alone would wait for wait.Limit.
+	if took := time.Since(began); took > most {
 		t.Errorf("Seen took %v with a silent Redis, want about 0.1 s", took)
 	}
 }
 
 func TestAFullRedisCostsNoReadsOfTheDatabase(t *testing.T) {
 	t.Parallel()
-	client := redis.NewClient(&redis.Options{Addr: testserver.Redis(t).Addr(), ContextTimeoutEnabled: true})
+	client := redis.NewClient(&redis.Options{
+		Addr: testserver.Redis(t).Addr(), ContextTimeoutEnabled: true, ReadTimeout: wait.Limit,
+	})
 	defer client.Close()
 	filled := member(t, client, "filled", newTable(t))
 	run(t, filled)

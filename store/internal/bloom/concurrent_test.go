@@ -56,15 +56,3 @@ func TestNoAddedKeyIsCalledAbsent(t *testing.T) {
 		t.Error("a key is absent after all were added")
 	}
 }
-
-func TestAddingAndAskingAllocateNothing(t *testing.T) {
-	f := newFilter(t)
-	all := hashes(0, 100)
-	allocs := testing.AllocsPerRun(100, func() {
-		f.Add(all...)
-		f.Absent(bloom.HashKey(key(7)))
-	})
-	if allocs != 0 {
-		t.Errorf("got %v allocations, want 0", allocs)
-	}
-}

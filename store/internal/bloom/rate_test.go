@@ -7,14 +7,13 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
 
 // It has one goroutine, so the race detector would only make it slow.
 func TestAFullBloomKeepsItsRate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	const asked = 1_000_000
 	for _, c := range []struct {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -51,9 +52,7 @@ func (c failingCache) Settle(ctx context.Context, settlements []store.Settlement
 }
 
 func TestContractOnSQLite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	index, db := onSQLite(t)
 	cache := failingCache{memory(t)}

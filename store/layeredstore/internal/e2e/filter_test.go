@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -45,6 +46,7 @@ var filterKinds = []string{"bloom", "bitmap", "redis"}
 // While orders and their duplicates keep coming, the filters of two consumers are overfilled until their answers are
 // wrong, and are rebuilt. Then both consumers and Redis restart with empty filters, and all that happens again.
 func TestEachOrderRunsOnceWhileFiltersAreOverfilledAndRestarted(t *testing.T) {
+	tier.Require(t, tier.Full)
 	t.Parallel()
 	var running sync.WaitGroup // The cases mostly wait, so all run at once.
 	defer running.Wait()
@@ -121,7 +123,8 @@ func (s *shop) test() {
 
 // produce sends each order twice, with a late duplicate of another one. It stays at most 200 orders ahead.
 func (s *shop) produce(ctx context.Context) error {
-	for sleep.For(ctx, 10*time.Millisecond) {
+	pause := tier.Pick(30*time.Millisecond, 30*time.Millisecond, 10*time.Millisecond)
+	for sleep.For(ctx, pause) {
 		if s.sent.Load() >= s.handled.Load()+200 {
 			continue
 		}
@@ -202,8 +205,8 @@ func (s *shop) overfill(filters ...keyFilter) {
 }
 
 func (s *shop) awaitOrders() {
-	want := s.handled.Load() + 100
-	await(s, "100 more orders", func() bool { return s.handled.Load() >= want })
+	want := s.handled.Load() + tier.Pick[int64](30, 30, 100)
+	await(s, "more orders", func() bool { return s.handled.Load() >= want })
 }
 
 // pausable is an index whose scans can be held up, so that a filter cannot be rebuilt.
