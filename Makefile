@@ -1,17 +1,14 @@
 # The pattern "work" stands for the packages of all modules in go.work. CONTRIBUTING.md explains the targets.
-.PHONY: test lint integration matrix bench tidy generate cross
+.PHONY: test full long lint bench tidy generate cross
 
 test:
-	go test -short work
-
-lint:
-	scripts/check.sh lint
-
-integration:
 	scripts/test.sh
 
-matrix:
-	scripts/matrix.sh
+full long:
+	scripts/test.sh $@
+
+lint:
+	scripts/check.sh
 
 bench:
 	scripts/bench.sh

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the checks that need no server, on Linux or macOS. It prints the time of every step and exits 1 if any failed.
-#
-#   scripts/check.sh        the linters, then the short tests
-#   scripts/check.sh lint   only the linters; CI uses this, because scripts/test.sh runs every test
+# Runs the linters, on Linux or macOS. It prints the time of every step and exits 1 if any failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# shellcheck source=scripts/compiler.sh
+. scripts/compiler.sh
 
 failed=''
 
@@ -28,7 +28,7 @@ absent() {
 }
 
 check_scripts() {
-  local script scripts=(.ci/run scripts/*.sh scripts/services/*.sh)
+  local script scripts=(.ci/run scripts/*.sh scripts/*/*.sh)
   for script in "${scripts[@]}"; do bash -n "$script" || return 1; done
   absent '^.{121,}' --include='*.sh' || return 1
   ! command -v shellcheck >/dev/null || shellcheck "${scripts[@]}"
@@ -52,8 +52,6 @@ step 'tidy' 'make tidy' scripts/tidy.sh -diff
 step 'golangci-lint' 'see the message; silence one line with //nolint:LINTER // reason' lint .
 step 'golangci-lint, recipes' 'see the message' lint sample/recipes
 step 'api.txt, links, pages' 'see the message; scripts/gate/main.go lists the checks' go run ./scripts/gate
-[ "${1:-}" = lint ] || step 'short tests' 'run the failing package alone: go test -short ./PACKAGE' \
-  env DEDUP_TEST_SERVERS=none go test -short -vet=off work
 
 [ -z "$failed" ] || { echo "check: failed, first at: $failed"; exit 1; }
 echo "check: all good in $SECONDS s"

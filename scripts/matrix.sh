@@ -3,16 +3,16 @@
 # An entry that cannot be downloaded is "not run", and the others go on. Any other error is a failure. The last
 # lines have the verdict of each entry, and bin/matrix-results has the output of "go test -json".
 #
-#   scripts/matrix.sh                         all entries; those of MySQL, Redis and Valkey need micromamba
+#   scripts/matrix.sh                         all entries; those of the stores need micromamba
 #   scripts/matrix.sh mysql-8.0 redis-7.4     only these entries, which may name any version
-#   scripts/matrix.sh postgres-18             an entry that runs only if you name it; it needs micromamba, too
-#   scripts/matrix.sh -write                  the same, and write docs/versions.md; use it after test.sh has passed
+#   scripts/matrix.sh -write                  all entries, and write docs/versions.md; first run "test.sh full"
 #   DEDUP_MATRIX_STRICT=1 scripts/matrix.sh   "not run" is a failure, too
 #
-# The variables at the top of test.sh apply here as well. To pass your own flags to "go test", run it yourself:
+# "scripts/test.sh long matrix" takes the same arguments, and runs the long forms of the tests.
+# To pass your own flags to "go test", run it yourself:
 #   export DEDUP_SERVICES_ENTRY=rocketmq-4.9.5
 #   scripts/services.sh up && eval "$(scripts/services.sh env strict)"
-#   go test ./listener/internal/rocketmqtest -everywhere
+#   go test ./listener/internal/rocketmqtest -v
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -21,18 +21,13 @@ if [[ ${1:-} = -* && $* != -write ]]; then
   exit 2
 fi
 
-# The two lists run at the same time. The tests of the first keep the processor busy; those of the second mostly wait.
-busy_entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4)
-waiting_entries=(rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1)
-main_mysql='mysql-8.4' # Only this version also runs the tests outside package mysqlstore, which take minutes.
+entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18)
+[[ $* == '' || $* == -write ]] || entries=("$@")
+main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 
-readonly unavailable=69 # the exit code of a download that has failed, as in services.sh
 results=bin/matrix-results
 # shellcheck source=scripts/phases.sh
 . scripts/phases.sh
-
-# services COMMAND runs services.sh for the servers of the current entry.
-services() { DEDUP_SERVICES_ENTRY=$entry scripts/services.sh "$@"; }
 
 # fetch_lowest_drivers downloads the very versions that our go.mod files require. The workspace selects newer ones.
 fetch_lowest_drivers() {
@@ -42,7 +37,21 @@ fetch_lowest_drivers() {
     xargs go -C / mod download || return $unavailable # Outside a module, this changes no go.sum.
 }
 
-fetch() { if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else services fetch; fi; }
+fetch() {
+  if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else DEDUP_SERVICES_ENTRY=$entry services fetch; fi
+}
+
+# usual_servers prints the servers of test.sh that the current entry needs besides its own.
+usual_servers() {
+  local stores='redis redis-cluster redis-sentinel mariadb postgres pgbouncer'
+  case $entry in
+    mysql-*) if runs_everything_on_mysql; then echo "$stores rocketmq kafka"; else echo mariadb; fi ;;
+    lowest-drivers) echo "$stores rocketmq" ;;
+    rocketmq-* | proxy-*) echo redis mariadb postgres ;;
+  esac
+}
+
+runs_everything_on_mysql() { [ "$entry" = $main_mysql ] && [ "${DEDUP_TEST_LONG:-}" = 1 ]; }
 
 # test_lowest_pgx uses a workspace without dedupctl and the samples, which select the newest pgx.
 test_lowest_pgx() (
@@ -67,7 +76,7 @@ test_lowest_drivers() {
 test_mysql() {
   local files folders names code=0
   go_test -parallel 8 ./store/mysqlstore || code=1
-  [ "$entry" = $main_mysql ] || return $code
+  runs_everything_on_mysql || return $code
   mapfile -t files < <(grep -rlE 'testserver\.(On|Shared)?SQL\(' --include='*_test.go' --exclude-dir=mysqlstore ./*)
   mapfile -t folders < <(dirname "${files[@]}" | sort -u)
   names=$(grep -hoP '^func \KTest\w+' "${files[@]}" | paste -s -d '|')
@@ -93,14 +102,13 @@ run_tests() {
 }
 
 # test_entry starts the servers of the current entry, runs its tests and stops those servers again.
+# shellcheck disable=SC2046 # one word for each server
 test_entry() (
-  case $entry in
-    mysql-* | lowest-drivers | rocketmq-4.* | proxy-*) use_servers || return 1 ;; # These need the usual servers, too.
-  esac
+  [ -z "$(usual_servers)" ] || { start_servers $(usual_servers) && export_servers strict $(usual_servers); } || return 1
   if [ "$entry" != lowest-drivers ]; then
-    trap 'services down' EXIT
-    DEDUP_SERVICES_ENTRY=$entry use_servers || return 1
-    services versions >"$results/$entry.version" || return 1
+    export DEDUP_SERVICES_ENTRY=$entry
+    trap stop_servers EXIT
+    start_servers && export_servers strict && services versions >"$results/$entry.version" || return 1
   fi
   case $entry in
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
@@ -113,18 +121,24 @@ test_entry() (
   esac
 )
 
-run_entries() {
-  local entry log code
-  for entry in "$@"; do
-    code=0
-    log=$(fetch 2>&1) || code=$?
-    [ -z "$log" ] || echo "$log"
-    case $code in
-      0) timed "$entry" test_entry ;;
-      "$unavailable") record 'not run' "$entry" "${log##*$'\n'}" ;;
-      *) record FAIL "$entry" "${log##*$'\n'}" ;;
+# fetch_entries sorts the entries that can be downloaded into two lists, which will run at the same time. The tests of
+# the first keep the processor busy; those of the second mostly wait.
+fetch_entries() {
+  local entry
+  for entry in "${entries[@]}"; do
+    fetch_or_record "$entry" '' fetch || continue
+    # shellcheck disable=SC2046 # one word for each server
+    [ -z "$(usual_servers)" ] || services fetch $(usual_servers)
+    case $entry in
+      mysql-* | lowest-drivers) busy_entries+=("$entry") ;;
+      *) waiting_entries+=("$entry") ;;
     esac
   done
+}
+
+run_entries() {
+  local entry
+  for entry in "$@"; do timed "$entry" test_entry; done
 }
 
 run_busy_entries() { run_entries "${busy_entries[@]}"; }
@@ -134,7 +148,7 @@ run_waiting_entries() { run_entries "${waiting_entries[@]}"; }
 # shellcheck disable=SC2016 # the backquotes are Markdown
 table_rows() {
   local file
-  scripts/services.sh versions | sed 's/.*/| & | `scripts\/test.sh` |/'
+  services versions | sed 's/.*/| & | `scripts\/test.sh full` |/'
   for file in "$results"/*.version; do
     printf '| %s | `scripts/matrix.sh %s` |\n' "$(<"$file")" "$(basename "$file" .version)"
   done
@@ -147,20 +161,17 @@ write_table() {
     -e "/<!-- versions:begin -->/r $results/table" "$1"
 }
 
-[ -z "${DEDUP_TEST_DOWN:-}" ] || trap 'scripts/services.sh down 2>/dev/null' EXIT
-case $* in
-  '' | -write)
-    scripts/test.sh install
-    scripts/tool.sh gotestsum --version # installs it before two entries need it at once
-    side_by_side run_busy_entries run_waiting_entries
-    ;;
-  *) run_entries "$@" ;;
-esac
+busy_entries=()
+waiting_entries=()
+fetch_entries
+[ ${#busy_entries[@]} = 0 ] || scripts/tool.sh gotestsum --version # installs it before two entries need it at once
+run_job side_by_side run_busy_entries run_waiting_entries
 if [ -n "${DEDUP_MATRIX_STRICT:-}" ] && grep -q '^not run' "$verdicts"; then
   record FAIL DEDUP_MATRIX_STRICT 'every entry must run'
 fi
 report
 if [ "$*" = -write ]; then
+  start_servers # to ask them for their versions
   write_table docs/versions.md '| server | command |'
   write_table docs/versions.zh.md '| 服务端 | 命令 |'
 fi

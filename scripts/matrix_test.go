@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
 // fakeMicromamba serves only version 1.0 of a package, and the Redis server in it exits at once. Like the real
@@ -25,9 +27,7 @@ ln -s "$(type -P false)" "$2/bin/redis-server"
 `
 
 func TestTheMatrixExcusesOnlyAFailedDownload(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs scripts/services.sh")
-	}
+	tier.Require(t, tier.Full)
 	for _, row := range []struct {
 		name, command string
 		passes        bool
@@ -38,7 +38,7 @@ func TestTheMatrixExcusesOnlyAFailedDownload(t *testing.T) {
 		{"a release needs every entry", "DEDUP_MATRIX_STRICT=1 scripts/matrix.sh redis-0.1", false,
 			`not run +redis-0.1 .*\n.*every entry must run`},
 		{"a server is downloaded and does not start", "scripts/matrix.sh redis-1.0 redis-0.1", false,
-			`FAIL +redis-1.0 .*\nnot run +redis-0.1 .*`},
+			`not run +redis-0.1 .*\n(    .*\n)+FAIL +redis-1.0 .*`},
 		{"an entry is misspelt", "scripts/matrix.sh rdis-1.0", false, `FAIL +rdis-1.0 .*such as mysql-8.4`},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -9,15 +9,21 @@
 # masters broker-a and broker-b and the administrator rootadmin with the secret adminsecret1. They create no topic
 # or group by themselves. services/broker-b.conf tells how a test makes retention run.
 #
-#   services.sh up             install what is missing, start what is not running, wait until it works
-#   services.sh fetch          only install what is missing; exit 69 if a download fails
-#   services.sh down           stop what "up" started, and nothing else
-#   services.sh status         show what runs; exit 1 unless everything works
-#   services.sh env [strict]   print the export lines for "go test"; strict: a missing server fails
-#   services.sh versions       print the version of each server, such as "MariaDB 10.11.14"
+#   services.sh up [NAME...]             install what is missing, start what is not running, wait until it works
+#   services.sh fetch [NAME...]          only install what is missing; exit 69 if that is not possible
+#   services.sh down [NAME...]           stop what "up" started, and nothing else
+#   services.sh status [NAME...]         show what runs; exit 1 unless everything works
+#   services.sh stopped [NAME...]        print the names of the servers that are not running
+#   services.sh env [strict] [NAME...]   print the export lines of the started servers; strict: a missing one fails
+#   services.sh versions [NAME...]       print the version of each server, such as "MariaDB 10.11.14"
+#   services.sh tools                    install what the full tier of tests needs besides servers, such as gcc
 #   services.sh alone [SERVER OPTION...]
 #                              for benchmarks: start or restart a separate mariadb, mysql, postgres or redis with more
 #                              options, and print its address and version; without SERVER, stop and delete them
+#
+# Without names, a command applies to all of these: redis, redis-cluster, redis-sentinel, rocketmq (the open cluster),
+# rocketmq-acl (cluster 5), kafka, rabbitmq, mariadb, postgres, pgbouncer, prometheus and chromium. On systems other
+# than Debian and Ubuntu, redis, mariadb and postgres work if they are installed, and on Linux also rocketmq.
 #
 # Set DEDUP_SERVICES_ENTRY to an entry of scripts/matrix.sh, such as mysql-8.4, to apply a command to the servers of
 # that entry instead. They run beside the others.
@@ -28,7 +34,7 @@
 # RabbitMQ +65 to +67, RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block
 # from 21000 if that is not set. Servers that are already there are never touched.
 set -euo pipefail
-export LC_ALL=C.UTF-8
+if [ "$(uname)" = Linux ]; then export LC_ALL=C.UTF-8; else export LC_ALL=C; fi
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 conf=$root/scripts/services
@@ -38,13 +44,18 @@ server_options=() # more options for the server that "alone" starts
 prometheus=$downloads/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
-# The services, in the order in which they start. They start concurrently unless "prerequisite" says otherwise.
+servers=(redis redis-cluster redis-sentinel rocketmq rocketmq-acl kafka rabbitmq mariadb postgres pgbouncer
+  prometheus chromium)
+
+# A server consists of services. They start in this order, and concurrently unless "prerequisite" says otherwise.
 services=(redis cluster sentinel epmd namesrv namesrv5 broker5 broker kafka rabbitmq postgres mariadb pgbouncer)
 
 say() { printf 'services: %s\n' "$*" >&2; }
 die() { say "$@"; exit 1; }
 unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 
+# shellcheck source=scripts/services/packages.sh
+. "$conf/packages.sh"
 # shellcheck source=scripts/services/redis.sh
 . "$conf/redis.sh"
 # shellcheck source=scripts/services/rocketmq.sh
@@ -62,6 +73,39 @@ unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 
 entry=${DEDUP_SERVICES_ENTRY:-}
 [ -z "$entry" ] || select_entry "$entry"
+
+# server_of SERVICE prints the name under which the command line selects the service.
+server_of() {
+  case $1 in
+    cluster | sentinel) echo "redis-$1" ;;
+    namesrv | broker) echo rocketmq ;;
+    namesrv? | broker? | proxy?) echo rocketmq-acl ;;
+    epmd) echo rabbitmq ;;
+    *) echo "$1" ;;
+  esac
+}
+
+# select_servers [NAME...] limits the command to these servers.
+select_servers() {
+  local name
+  [ $# -gt 0 ] || return 0
+  [ -z "$entry" ] || die "got the names '$*' and the entry $entry; leave out the names or unset DEDUP_SERVICES_ENTRY"
+  for name in "$@"; do
+    [[ " ${servers[*]} " == *" $name "* ]] || die "got the server '$name', want one of: ${servers[*]}"
+  done
+  servers=("$@")
+}
+
+is_selected() { [ -n "$entry" ] || [[ " ${servers[*]} " == *" $1 "* ]]; }
+
+# selected [SERVICE...] prints those of the services that belong to a selected server. The default is all services.
+selected() {
+  local service
+  [ $# -gt 0 ] || set -- "${services[@]}"
+  for service in "$@"; do
+    ! is_selected "$(server_of "$service")" || echo "$service"
+  done
+}
 
 use_base() {
   base=$1 namesrv_port=$1 broker_port=$(($1 + 11)) redis_port=$(($1 + 20))
@@ -82,7 +126,7 @@ ports() {
   esac
 }
 
-addresses() { ports "$1" | sed 's/^/127.0.0.1:/' | paste -s -d ,; }
+addresses() { ports "$1" | sed 's/^/127.0.0.1:/' | paste -s -d , -; }
 
 # members SERVICE prints the names of the service's processes. Each process has a data folder of that name.
 members() {
@@ -122,6 +166,18 @@ reset_if_stopped() {
 
 listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
+# within SECONDS COMMAND... kills the command if it takes longer. macOS has no program "timeout".
+within() {
+  local pid until=$((SECONDS + $1))
+  "${@:2}" <&0 &
+  pid=$!
+  while kill -0 $pid 2>/dev/null; do
+    [ $SECONDS -le $until ] || kill -9 $pid
+    sleep 0.02
+  done
+  wait $pid
+}
+
 block_is_free() {
   local offset
   for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 55 56 60 61 {65..67} {70..78} {80..88} 90 91; do
@@ -154,6 +210,10 @@ choose_base() {
 # tell the process from a later one with the same ID. It fails if the process has exited.
 identity() {
   local stat
+  if [ "$(uname)" != Linux ]; then
+    stat=$(TZ=UTC ps -o state= -o lstart= -p "$1" | tr -s ' ') && [[ $stat != Z* ]] && echo "$1 ${stat#* }"
+    return
+  fi
   stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
   # shellcheck disable=SC2086 # the fields after the command's name, which may hold spaces
   set -- "$1" ${stat##*) }
@@ -176,7 +236,8 @@ all_alive() {
 # any_alive [SERVICE...] reports whether a process of these services is running. The default is all services.
 any_alive() {
   local service member
-  for service in "${@:-${services[@]}}"; do
+  [ $# -gt 0 ] || set -- "${services[@]}"
+  for service in "$@"; do
     for member in $(members "$service"); do
       ! alive "$member" || return 0
     done
@@ -184,13 +245,23 @@ any_alive() {
   return 1
 }
 
-# launch NAME COMMAND... runs a server that outlives this script.
+# launch NAME COMMAND... runs a server that outlives this script. It does so from a separate process group, so that
+# Ctrl-C cannot come between starting the server and saving its process ID.
 launch() {
   local name=$1
   shift
   say "starting $name"
-  (cd "$data/$name" && exec setsid "$@" "${server_options[@]}" </dev/null >out.log 2>&1 9>&-) &
-  identity $! >"$data/$name/pid" || true # if the server has already exited, await reports that
+  [ ${#server_options[@]} = 0 ] || set -- "$@" "${server_options[@]}"
+  ! installed setsid || set -- setsid "$@"
+  set -m
+  (
+    set +m
+    cd "$data/$name"
+    "$@" </dev/null >out.log 2>&1 9>&- &
+    identity $! >pid || true # if the server has already exited, await reports that
+  ) &
+  set +m
+  wait $!
 }
 
 # stop NAME... ends these servers side by side, by force after stop_timeout seconds.
@@ -202,11 +273,13 @@ stop() {
     case $name in
       postgres) kill -INT "$(pid_of "$name")" ;; # After SIGTERM it would wait for its clients to leave.
       *) kill "$(pid_of "$name")" ;;
-    esac
+    esac || true # It may have ended just now.
   done
   for name in "$@"; do
-    while alive "$name" && [ $SECONDS -lt $until ]; do sleep 0.1; done
-    ! alive "$name" || kill -9 "$(pid_of "$name")"
+    while alive "$name"; do
+      [ $SECONDS -lt $until ] || kill -9 "$(pid_of "$name")" || break
+      sleep 0.1
+    done
     rm -f "$data/$name/pid"
   done
 }
@@ -218,110 +291,71 @@ await() {
   local service=$1 member until=$((SECONDS + start_timeout))
   until works "$service"; do
     if ! all_alive "$service" || [ $SECONDS -ge $until ]; then
-      say "$service does not work; the end of its logs:"
+      say "the end of the logs of $service:"
       for member in $(members "$service"); do
         tail -n 25 "$data/$member"/{out,server}.log >&2 2>/dev/null || true
       done
-      exit 1
+      die "$service does not work. If its data is damaged or from another version, delete its folder in $data."
     fi
     sleep 0.5
   done
 }
 
-as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
-
-# install_packages PACKAGE... installs packages of the distribution. Without arguments it does nothing.
-install_packages() {
-  [ $# -gt 0 ] || return 0
-  say "installing $*"
-  logged apt as_root apt-get update -qq
-  logged apt as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
-}
-
-install_missing() {
-  local missing=()
-  command -v redis-server >/dev/null || missing+=(redis-server)
-  command -v redis-cli >/dev/null || missing+=(redis-tools)
-  command -v mariadbd >/dev/null || missing+=(mariadb-server-core)
-  command -v mariadb >/dev/null || missing+=(mariadb-client-core)
-  if ! command -v chromedriver >/dev/null; then
-    # Ubuntu's package only installs a snap, which fails in a container.
-    if grep -qis ubuntu /etc/os-release; then
-      say "the browser tests will fail without chromedriver in PATH; try 'snap install chromium' and" \
-        "'snap alias chromium.chromedriver chromedriver'"
-    else
-      missing+=(chromium chromium-driver)
-    fi
+fetch_chromium() {
+  # Ubuntu's package only installs a snap, which fails in a container.
+  if ! installed chromedriver && grep -qis ubuntu /etc/os-release; then
+    say "the browser tests will fail without chromedriver in PATH; try 'snap install chromium' and" \
+      "'snap alias chromium.chromedriver chromedriver'"
+    return
   fi
-  install_packages "${missing[@]}"
-}
-
-# unpack_packages FOLDER PACKAGE... replaces the folder with the files of these packages of the distribution.
-unpack_packages() {
-  local folder=$1 file
-  rm -rf "$folder"
-  mkdir "$folder"
-  (cd "$folder" && logged apt apt-get download "${@:2}")
-  for file in "$folder"/*.deb; do dpkg -x "$file" "$folder"; done
-  rm "$folder"/*.deb
+  installed chromedriver || install_packages chromium chromium-driver
 }
 
 # fetch_prometheus unpacks the distribution's package. Installing it would start a server.
 fetch_prometheus() {
   local part=$prometheus.part packages=(prometheus)
   [ ! -d "$prometheus" ] || return 0
+  prepare_apt prometheus
   say "fetching Prometheus (about 30 MB, once)"
-  logged apt as_root apt-get update -qq
   [ -z "$(apt-cache show promtool 2>/dev/null)" ] || packages+=(promtool) # a package of its own from Debian 13 on
   unpack_packages "$part" "${packages[@]}"
   mv "$part/usr/bin" "$prometheus"
   rm -r "$part"
 }
 
-# logged LOG COMMAND... shows what the command printed only if it fails.
-logged() {
-  local log=$data/$1.log
-  shift
-  "$@" >"$log" 2>&1 && return
-  tail -n 20 "$log" >&2
-  die "failed: $*"
-}
-
-# download WHAT COMMAND... is like logged, but a failure has its own exit code. The last line then names the download
-# and quotes the first error of the command.
-download() {
-  local reason
-  (logged download "${@:2}") && return
-  reason=$(grep -m 1 -E 'ERROR|does not exist|nothing provides|critical' "$data/download.log") ||
-    reason=$(tail -n 1 "$data/download.log")
-  reason=$(sed -E 's/\x1b\[[0-9;]*m//g; s/^ +//' <<<"$reason") # Maven writes color codes even in batch mode.
-  unavailable "cannot download $1: ${reason:0:300}"
-}
-
-# fetch installs and downloads the missing servers. It takes a file lock that is held until the script ends, so that
-# two sets of servers cannot choose the same ports.
-fetch() {
-  mkdir -p "$data"
+# lock takes a file lock that is held until the script ends, so that two sets of servers cannot choose the same ports.
+# macOS has no flock, and runs only one set.
+lock() {
   exec 9>"$downloads/lock"
-  flock -w 600 9 || die "another 'services.sh up' has been running for ten minutes"
+  ! installed flock || flock -w 600 9 || die "another services.sh has been running for ten minutes"
+}
+
+# fetch installs and downloads the missing servers.
+fetch() {
+  local server
+  mkdir -p "$data"
+  lock
   if [ -n "$entry" ]; then
     fetch_entry
     return
   fi
-  install_missing
-  fetch_rocketmq "$open_lib"
-  fetch_rocketmq "$managed_lib"
-  fetch_jars "$kafka_lib" kafka.xml
-  fetch_rabbitmq
-  fetch_postgres
-  fetch_prometheus
+  for server in "${servers[@]}"; do
+    case $server in
+      redis*) fetch_redis ;;
+      rocketmq) fetch_rocketmq "$open_lib" ;;
+      rocketmq-acl) fetch_rocketmq "$managed_lib" ;;
+      kafka) fetch_jars "$kafka_lib" kafka.xml ;;
+      *) "fetch_$server" ;;
+    esac
+  done
 }
 
 up() {
   local service member first
+  ! is_selected pgbouncer || servers+=(postgres)
   fetch
   choose_base
-  for service in "${services[@]}"; do
+  for service in $(selected); do
     for first in $(prerequisite "$service"); do await "$first"; done
     reset_if_stopped "$service"
     for member in $(members "$service"); do
@@ -329,17 +363,29 @@ up() {
       alive "$member" || start "$service" "$member"
     done
   done
-  for service in "${services[@]}"; do await "$service"; done
-  for service in "${services[@]}"; do say "up: $service $(addresses "$service")"; done
+  for service in $(selected); do await "$service"; done
+  for service in $(selected); do say "up: $service $(addresses "$service")"; done
+}
+
+# stop_selected SERVICE... stops those of the services that belong to a selected server.
+stop_selected() {
+  local service
+  # shellcheck disable=SC2046 # one word for each process
+  stop $(for service in $(selected "$@"); do members "$service"; done)
 }
 
 down() {
   [ -d "$data" ] || return 0
-  exec 9>"$downloads/lock"
-  flock -w 600 9 || die "a 'services.sh up' has been running for ten minutes"
+  lock
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
-  stop kafka rabbitmq proxy5 broker broker{4,5}-{a,b} sentinel-{1,2,3} mariadb mysql pgbouncer
-  stop epmd namesrv namesrv{4,5} replica master cluster-{1,2,3} redis postgres
+  ! is_selected redis-sentinel || stop sentinel-{1,2,3}
+  stop_selected kafka rabbitmq proxy5 broker broker{4,5} mariadb mysql pgbouncer
+  stop_selected epmd namesrv namesrv{4,5} sentinel cluster redis postgres
+}
+
+stopped() {
+  local service
+  for service in $(selected); do any_alive "$service" || server_of "$service"; done | sort -u
 }
 
 alone() {
@@ -362,7 +408,7 @@ alone() {
 status() {
   local service failed=0
   known_base
-  for service in "${services[@]}"; do
+  for service in $(selected); do
     if ! any_alive "$service"; then
       echo "$service: not running"
       failed=1
@@ -378,13 +424,14 @@ status() {
 
 pids() {
   local member
-  for member in $(members "$1"); do pid_of "$member"; done | paste -s -d ' '
+  for member in $(members "$1"); do pid_of "$member"; done | paste -s -d ' ' -
 }
 
 # variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
 variables_of() {
   case $1 in
-    redis | namesrv | kafka | rabbitmq | mariadb | pgbouncer) echo "${1^^}=$(addresses "$1")" ;;
+    redis | namesrv | kafka | rabbitmq | mariadb | pgbouncer)
+      echo "$1=$(addresses "$1")" | tr '[:lower:]' '[:upper:]' ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
     broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
@@ -395,16 +442,27 @@ variables_of() {
   esac
 }
 
+# was_started SERVICE reports whether "up" has started the service and "down" has not stopped it. It may have crashed.
+was_started() { [ -e "$data/$(members "$1" | cut -d ' ' -f 1)/pid" ]; }
+
 print_env() {
-  local service
+  local service strict=''
+  if [ "${1:-}" = strict ]; then
+    strict=yes
+    shift
+  fi
+  select_servers "$@"
   known_base
   any_alive || die "nothing runs; start it with scripts/services.sh up"
-  for service in "${services[@]}"; do variables_of "$service"; done | sed 's/^/export DEDUP_TEST_/'
-  [ "${1:-}" != strict ] || echo "export DEDUP_TEST_STRICT=1"
-  case $entry in
-    '') printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus" ;;
-    redis-* | valkey-*) printf 'export PATH=%q\n' "$PATH" ;; # for servers that tests start
-  esac
+  for service in $(selected); do
+    ! was_started "$service" || variables_of "$service"
+  done | sed 's/^/export DEDUP_TEST_/'
+  [ -z "$strict" ] || echo "export DEDUP_TEST_STRICT=1"
+  if [ -z "$entry" ] && is_selected prometheus && [ -d "$prometheus" ]; then
+    printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus"
+  fi
+  # Tests also start Redis servers of their own.
+  [[ $(command -v redis-server) != "$downloads"/* ]] || printf 'export PATH=%q\n' "$PATH"
 }
 
 # version_of SERVICE prints the product and its version. It prints nothing for name servers, sentinels and the like.
@@ -425,12 +483,13 @@ versions() {
   local service
   known_base
   any_alive || die "nothing runs; start it with scripts/services.sh up"
-  for service in "${services[@]}"; do version_of "$service"; done | sort -u
+  for service in $(selected); do version_of "$service"; done | sort -u
 }
 
 case ${1:-} in
-  up | fetch | down | status | versions) "$1" ;;
+  up | fetch | down | status | stopped | versions) select_servers "${@:2}"; "$1" ;;
+  tools) mkdir -p "$data"; fetch_tools ;;
   alone) "$@" ;;
-  env) print_env "${2:-}" ;;
-  *) sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
+  env) print_env "${@:2}" ;;
+  *) sed -n '2,/^set /{/^#/s/^# \{0,1\}//p;}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
 esac

@@ -4,10 +4,6 @@ on:
     branches: [main]
   pull_request:
   workflow_call: # by release.yml
-    inputs:
-      strict:
-        description: fail if an entry of the version matrix cannot be downloaded
-        type: boolean
 permissions:
   contents: read
 jobs:
@@ -27,8 +23,6 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
       - run: bash .ci/run
-        env:
-          DEDUP_MATRIX_STRICT: ${{ inputs.strict && '1' || '' }}
   oldest: # the real Go 1.24, and rocketmq-client-go v2.1.2
     runs-on: ubuntu-latest
     container: debian:12
@@ -41,7 +35,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version: "1.24"
-      - run: scripts/test.sh install
+      - run: scripts/services.sh tools
       - run: go build ./...
       - name: Build pgxstore
         working-directory: store/pgstore/pgxstore
@@ -51,7 +45,7 @@ jobs:
       - name: Run the old service
         shell: bash
         run: |
-          scripts/services.sh up
+          scripts/services.sh up rocketmq redis
           servers=$(scripts/services.sh env strict)
           eval "$servers"
           go test -v -run TestAnOldService ./scripts/install -oldclient
@@ -70,7 +64,10 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
       - run: go vet work
-      - run: go test -short work
+      - if: runner.os == 'Windows'
+        run: go test -short work
+      - if: runner.os == 'macOS'
+        run: brew install redis && /bin/bash scripts/test.sh
   image:
     runs-on: ubuntu-latest
     timeout-minutes: 15

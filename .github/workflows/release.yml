@@ -13,12 +13,14 @@ concurrency: release
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
+  long:
+    uses: ./.github/workflows/long.yml
     with:
       strict: true
   vulnerabilities:
     uses: ./.github/workflows/vulnerabilities.yml
   release:
-    needs: [ci, vulnerabilities]
+    needs: [ci, long, vulnerabilities]
     runs-on: ubuntu-latest
     timeout-minutes: 45
     permissions:

@@ -23,7 +23,7 @@ select_entry() {
 fetch_entry() {
   case $entry in
     mysql-5.*) fetch_conda mysql ;;
-    postgres-*) fetch_conda postgresql ;;
+    postgres-*) fetch_conda postgresql; fetch_pgbouncer ;;
     rocketmq-*) fetch_rocketmq "$managed_lib" ;;
     proxy-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
     *) fetch_conda "${entry%-*}-server" ;;
@@ -34,7 +34,7 @@ fetch_entry() {
 # complete, so a file marks it as complete instead.
 fetch_conda() {
   [ ! -e "$conda_prefix/complete" ] || return 0
-  command -v micromamba >/dev/null ||
+  installed micromamba ||
     unavailable 'micromamba is not in PATH; get it as https://mamba.readthedocs.io describes under "Installation"'
   say "fetching $entry (once)"
   rm -rf "$conda_prefix"

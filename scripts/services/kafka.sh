@@ -27,7 +27,7 @@ works_kafka() {
   local reply
   reply=$({
     printf '\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x01\xff\xff' >&3
-    timeout 3 head -c 10 <&3 | od -An -tu1 | tr -s ' '
+    within 3 head -c 10 <&3 | od -An -tu1 | tr -s ' '
   } 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$kafka_port") || return 1
   [[ $reply == *' 0 0 0 1 0 0' ]]
 }

@@ -4,6 +4,9 @@
 
 # mariadbd is in /usr/sbin, which by default is only on root's PATH.
 PATH=$PATH:/usr/sbin
+unset MYSQL_PWD # It is meant for the user's own server.
+
+fetch_mariadb() { installed mariadbd mariadb || install_packages mariadb-server-core mariadb-client-core; }
 
 # MySQL and MariaDB refuse to run as root unless they get --user=root.
 sql_user() { [ "$(id -u)" != 0 ] || echo --user=root; }
@@ -25,9 +28,10 @@ start_mariadb() {
   local part=$data/mariadb/data.part
   if [ ! -d "$data/mariadb/data" ]; then
     rm -rf "$part"
+    # The path is relative, because mariadb-install-db cannot handle a space in it.
     # shellcheck disable=SC2046 # an empty result must not become an argument
-    logged mariadb-install mariadb-install-db --no-defaults --datadir="$part" $(sql_user) \
-      --auth-root-authentication-method=normal --skip-test-db
+    (cd "$data/mariadb" && logged mariadb-install mariadb-install-db --no-defaults --datadir=./data.part $(sql_user) \
+      --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve)
     mv "$part" "$data/mariadb/data"
   fi
   launch_sql mariadb "$mariadb_port" mariadbd --no-defaults
@@ -50,7 +54,7 @@ start_mysql() {
   [[ $entry == mysql-* ]] || die 'set DEDUP_SERVICES_ENTRY to a version of MySQL, such as mysql-8.4'
   local part=$data/mysql/data.part
   local mysqld=("$conda_prefix/bin/mysqld" --no-defaults --lc-messages-dir="$conda_prefix/share/mysql")
-  command -v mariadb >/dev/null || install_packages mariadb-client-core
+  installed mariadb || install_packages mariadb-client-core
   initialize_mysql "${mysqld[@]}"
   if [ ! -d "$data/mysql/data" ]; then
     rm -rf "$part"
@@ -63,7 +67,7 @@ start_mysql() {
 # sql_version PORT prints the server's version, and fails until the database "dedup" exists.
 # Newer clients require TLS unless they get --skip-ssl.
 sql_version() {
-  timeout 5 mariadb --no-defaults --protocol=tcp --host=127.0.0.1 --port="$1" --user=root --skip-ssl \
+  within 5 mariadb --no-defaults --protocol=tcp --host=127.0.0.1 --port="$1" --user=root --skip-ssl \
     --batch --skip-column-names --execute='SELECT VERSION()' dedup 2>/dev/null
 }
 

@@ -3,35 +3,55 @@
 # password. An entry of the version matrix replaces only PostgreSQL.
 
 postgres_files=$downloads/postgres-packages
-pgbouncer=$postgres_files/usr/sbin/pgbouncer
+pgbouncer_files=$downloads/pgbouncer-packages
+pgbouncer=$pgbouncer_files/usr/sbin/pgbouncer
+
+# shellcheck disable=SC2086 # Variables such as PGHOSTADDR are meant for the user's own server.
+unset ${!PG*}
 
 # Both servers refuse to run as root. The user nobody runs them instead, with root's access to files, because this tree
 # may be in a private folder.
-not_as_root=()
+not_as_root=(env)
 [ "$(id -u)" != 0 ] || not_as_root=(setpriv --reuid=nobody --securebits=+no_setuid_fixup
   --inh-caps=+dac_override --ambient-caps=+dac_override)
 
 # dependencies PATTERN PACKAGE... prints the direct dependencies of the packages whose names begin with the pattern.
 dependencies() { apt-cache depends "${@:2}" | sed -nE "s/^ +Depends: ($1.*)/\\1/p" | sort -u; }
 
-# fetch_postgres unpacks the distribution's packages and installs their libraries. Installing the packages themselves
-# would start both servers.
-fetch_postgres() {
-  local server packages libraries
-  ! { "$pgbouncer" --version && "$(postgres_bin)/postgres" --version; } &>/dev/null || return 0
-  say "fetching PostgreSQL and PgBouncer (about 20 MB, once)"
-  logged apt as_root apt-get update -qq
-  server=$(dependencies 'postgresql-[0-9]' postgresql)
-  packages=("$server" "${server/-/-client-}" pgbouncer)
-  mapfile -t libraries < <(dependencies lib "${packages[@]}")
-  install_packages --no-upgrade tzdata "${libraries[@]}"
-  unpack_packages "$postgres_files.part" "${packages[@]}"
-  rm -rf "$postgres_files"
-  mv "$postgres_files.part" "$postgres_files"
+# unpack_server FOLDER PACKAGE... unpacks the distribution's packages and installs their libraries. Installing the
+# packages themselves would enable a service.
+unpack_server() {
+  say "fetching ${*:2} (up to 20 MB, once)"
+  # shellcheck disable=SC2046 # one word for each package
+  install_packages tzdata $(dependencies lib "${@:2}")
+  unpack_packages "$1.part" "${@:2}"
+  rm -rf "$1"
+  mv "$1.part" "$1"
 }
 
+fetch_postgres() {
+  local server
+  ! postgres_bin >/dev/null || return 0
+  prepare_apt postgresql
+  server=$(dependencies 'postgresql-[0-9]' postgresql)
+  unpack_server "$postgres_files" "$server" "${server/-/-client-}"
+}
+
+fetch_pgbouncer() {
+  ! "$pgbouncer" --version &>/dev/null || return 0
+  prepare_apt pgbouncer
+  unpack_server "$pgbouncer_files" pgbouncer
+}
+
+# postgres_bin prints the folder with the programs of PostgreSQL, and fails if there is none. The packages of Debian,
+# Red Hat and Homebrew do not put them in PATH.
 postgres_bin() {
-  if [[ $entry == postgres-* ]]; then echo "$conda_prefix/bin"; else echo "$postgres_files"/usr/lib/postgresql/*/bin; fi
+  local folder
+  for folder in "$(dirname "$(command -v postgres)")" {"$postgres_files",}/usr/lib/postgresql/*/bin \
+    /usr/pgsql-*/bin {/opt/homebrew,/usr/local}/opt/postgresql*/bin; do
+    ! installed "$folder"/{postgres,initdb,psql,pg_basebackup} || { echo "$folder"; return; }
+  done
+  return 1
 }
 
 # initialize_postgres creates the data folder with the database "dedup".
@@ -40,14 +60,14 @@ initialize_postgres() {
   [ ! -d "$data/postgres/data" ] || return 0
   rm -rf "$part"
   logged postgres-install "${not_as_root[@]}" "$(postgres_bin)/initdb" --username=postgres --auth=trust \
-    --encoding=UTF8 --locale=C.UTF-8 --no-sync "$part"
+    --encoding=UTF8 --no-locale --no-sync "$part"
   logged postgres-install "${not_as_root[@]}" "$(postgres_bin)/postgres" --single -D "$part" postgres \
     <<<'CREATE DATABASE dedup'
   mv "$part" "$data/postgres/data"
 }
 
 start_postgres() {
-  fetch_postgres # "alone" and the entries of the matrix have not done it
+  fetch_postgres # "alone" has not done it
   initialize_postgres
   launch postgres "${not_as_root[@]}" "$(postgres_bin)/postgres" -D "$data/postgres/data" --port="$postgres_port" \
     --listen_addresses=127.0.0.1 --unix_socket_directories= --max_connections=600
@@ -68,7 +88,7 @@ start_pgbouncer() {
 
 # postgres_version PORT prints the version of the PostgreSQL that answers on the port.
 postgres_version() {
-  timeout 5 "$(postgres_bin)/psql" --no-psqlrc --no-align --tuples-only --command='SHOW server_version' \
+  within 5 "$(postgres_bin)/psql" --no-psqlrc --no-align --tuples-only --command='SHOW server_version' \
     "postgres://postgres@127.0.0.1:$1/dedup?sslmode=disable" 2>/dev/null | cut -d ' ' -f 1
 }
 

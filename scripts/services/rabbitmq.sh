@@ -9,8 +9,9 @@ erlang=$rabbitmq_files/usr/lib/erlang
 fetch_rabbitmq() {
   local part=$rabbitmq_files.part packages
   [ ! -d "$rabbitmq_files" ] || return 0
+  prepare_apt rabbitmq-server
+  fetch_redis
   say "fetching RabbitMQ (about 35 MB, once)"
-  logged apt as_root apt-get update -qq
   mapfile -t packages < <(apt-cache depends --recurse --important rabbitmq-server | grep -x 'erlang-[a-z0-9-]*')
   unpack_packages "$part" rabbitmq-server "${packages[@]}"
   # shellcheck disable=SC2016 # Debian's script has a fixed path, and must read the variable instead.
@@ -53,7 +54,7 @@ works_rabbitmq() {
   local reply
   reply=$({
     printf 'AMQP\x00\x00\x09\x01' >&3
-    timeout 3 head -c 3 <&3 | od -An -tu1 | tr -s ' '
+    within 3 head -c 3 <&3 | od -An -tu1 | tr -s ' '
   } 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$rabbitmq_port") || return 1
   [ "$reply" = ' 1 0 0' ]
 }

@@ -7,12 +7,23 @@
 
 master_name=records
 
-cli() { timeout 3 redis-cli -p "$@" 2>/dev/null; }
+PATH=$PATH:$downloads/bin
+
+# fetch_redis avoids the package redis-server, which enables a service. The program itself is in redis-tools under the
+# name redis-check-rdb, and acts as the server when it is called redis-server.
+fetch_redis() {
+  ! installed redis-server || return 0
+  installed redis-check-rdb || install_packages redis-tools
+  mkdir -p "$downloads/bin"
+  ln -sf "$(command -v redis-check-rdb)" "$downloads/bin/redis-server"
+}
+
+cli() { within 3 redis-cli -p "$@" 2>/dev/null; }
 
 # redis_conf MEMBER PORT writes a server's own copy of the configuration file, because a sentinel makes
 # the server rewrite that file, and the change must not end up in the repository.
 redis_conf() {
-  { cat "$conf/redis.conf"; printf 'port %s\ndir %s\n' "$2" "$data/$1"; } >"$data/$1/redis.conf"
+  { cat "$conf/redis.conf"; printf 'port %s\ndir "%s"\n' "$2" "$data/$1"; } >"$data/$1/redis.conf"
 }
 
 start_redis() {
@@ -20,7 +31,11 @@ start_redis() {
   launch redis redis-server "$data/redis/redis.conf"
 }
 
-works_redis() { [ "$(cli "$redis_port" ping)" = PONG ]; }
+works_redis() {
+  local reply
+  { printf 'PING\r\n' >&3 && read -r -t 3 reply <&3; } 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$redis_port" &&
+    [[ $reply == +PONG* ]]
+}
 
 # start_cluster MEMBER starts a cluster node. At the first start it writes a nodes.conf that lists all three
 # nodes and their slots, so that the cluster need not be created with commands.

@@ -33,10 +33,11 @@ find_java() {
 # fetch_jars FOLDER POM [MAVEN-OPTION...] downloads the dependencies of a POM. FOLDER appears only when complete.
 # Without -U, Maven would remember a refused download for a day.
 fetch_jars() {
+  find_java >/dev/null || install_packages default-jdk-headless
   [ ! -d "$1" ] || return 0
+  installed mvn || install_packages maven
   say "fetching ${1##*/} (up to 100 MB, once)"
   rm -rf "$1.part"
-  command -v mvn >/dev/null || install_packages maven
   download "${1##*/} with Maven" \
     mvn -q -B -U -f "$conf/$2" "${@:3}" dependency:copy-dependencies -DoutputDirectory="$1.part"
   mv "$1.part" "$1"
@@ -44,24 +45,24 @@ fetch_jars() {
 
 # fetch_rocketmq FOLDER [MAVEN-OPTION...] downloads the version in the name of FOLDER, and installs what it needs.
 fetch_rocketmq() {
-  local missing=()
-  find_java >/dev/null || missing+=(default-jdk-headless)
-  command -v gcc >/dev/null || missing+=(gcc)
-  [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
-  install_packages "${missing[@]}"
+  [ "$(uname)" = Linux ] || unavailable 'this script starts RocketMQ only on Linux, where it can keep it on loopback'
+  [ "$(df -P "$downloads" | awk 'NR == 2 { print $5 + 0 }')" -le 90 ] ||
+    unavailable 'RocketMQ refuses messages on a disk that is more than 90 % full; free some space'
+  install_c_compiler
   fetch_jars "$1" rocketmq.xml "-Drocketmq.version=${1##*-}" "${@:2}"
   [ -e "$loopback" ] || logged gcc gcc -shared -fPIC -o "$loopback" "$conf/loopback.c"
 }
 
 # launch_java MEMBER HEAP CLASS ARGUMENT...: user.home is where RocketMQ keeps its store and its logs.
 launch_java() {
-  local folder=$data/$1 program flags=()
+  local folder=$data/$1 program flags=(-XX:-UsePerfData)
   # Only the open cluster carries enough load to gain from the optimizing compiler.
-  [ -z "$(cluster_of "$1")" ] || flags=(-XX:TieredStopAtLevel=1 -Xms32m -XX:-UsePerfData)
+  [ -z "$(cluster_of "$1")" ] || flags+=(-XX:TieredStopAtLevel=1 -Xms32m)
   # RocketMQ 4 ignores rmq.logback.configurationFile and reads these files.
   mkdir -p "$folder/conf"
   for program in namesrv broker tools; do cp "$conf/logback.xml" "$folder/conf/logback_$program.xml"; done
-  launch "$1" env LD_PRELOAD="$loopback" "$(find_java)" "-Xmx$2" -Xss512k -XX:+UseSerialGC "${flags[@]}" \
+  ln -sf "$loopback" "$folder" # LD_PRELOAD cannot name a path with a space.
+  launch "$1" env LD_PRELOAD=./loopback.so "$(find_java)" "-Xmx$2" -Xss512k -XX:+UseSerialGC "${flags[@]}" \
     --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED \
     --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED \
     -Djava.net.preferIPv4Stack=true "-Duser.home=$folder" "-Drocketmq.home.dir=$folder" \
@@ -110,8 +111,8 @@ ask() {
   header='{"code":'$2',"language":"OTHER","version":453,"opaque":1,"flag":0,"extFields":{'$3'}}'
   {
     printf '%b%s%s' "$(bytes $((4 + ${#header} + ${#body})))$(bytes ${#header})" "$header" "$body" >&3
-    length=$(timeout 3 head -c 4 <&3 | od -An -tu1 | awk 'NF == 4 { print (($1 * 256 + $2) * 256 + $3) * 256 + $4 }')
-    timeout 3 head -c "${length:?no reply}" <&3 | tr -d '\0'
+    length=$(within 3 head -c 4 <&3 | od -An -tu1 | awk 'NF == 4 { print (($1 * 256 + $2) * 256 + $3) * 256 + $4 }')
+    within 3 head -c "${length:?no reply}" <&3 | tr -d '\0'
   } 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$1"
 }
 

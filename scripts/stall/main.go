@@ -3,7 +3,7 @@
 // Stall runs a test binary and freezes it and its child processes at random moments, as an overloaded machine does.
 // A test that fails only then depends on the speed of the machine, or has found a fault.
 //
-// "scripts/test.sh stall SEED" uses it for the quick tier. To examine one test more closely:
+// "scripts/test.sh long stalls SEED" uses it for the quick tier. To examine one test more closely:
 //
 //	go build -o bin/stall ./scripts/stall
 //	go test -exec "$PWD/bin/stall -seed 7 -interval 50ms" -run NAME -count 10 ./PACKAGE

@@ -1,0 +1,36 @@
+# The long tier of the tests. Its parts are separate jobs, because a job may take six hours at most.
+name: long
+on:
+  schedule:
+    - cron: "43 1 * * 0"
+  workflow_dispatch:
+  workflow_call: # by release.yml
+    inputs:
+      strict:
+        description: fail if an entry of the version matrix cannot be downloaded
+        type: boolean
+permissions:
+  contents: read
+jobs:
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [forms, matrix, stalls]
+    runs-on: ubuntu-latest
+    container: debian:12
+    timeout-minutes: 360
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - run: scripts/test.sh long ${{ matrix.part }}
+        env:
+          DEDUP_MATRIX_STRICT: ${{ inputs.strict && '1' || '' }}

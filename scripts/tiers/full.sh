@@ -1,0 +1,97 @@
+# shellcheck shell=bash disable=SC2154 # test.sh and phases.sh set what is not set here
+# The full tier of test.sh, which reads this file. The long tier runs the same phases with DEDUP_TEST_LONG=1.
+
+# Most packages run once, with the servers and under the race detector. These patterns name the exceptions.
+#
+# These packages run with the servers but without the race detector, because the RocketMQ client has races of
+# its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
+uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/(demo|testkit/testserver))(/|$)'
+# The tests of these packages mostly wait, and they have their brokers to themselves.
+own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
+# These packages need no server and keep every core busy. They start no goroutines outside their tests.
+cpu_bound='/(dedup/internal/protocol|scripts)(/|$)'
+# Compiling the many dependencies of the samples for the race detector would take minutes.
+samples='/sample(/|$)'
+# Under the race detector, these stores run the contract suite in only one of their configurations.
+has_contracts='/(redisstore|mysqlstore|pgstore/internal/e2e)$'
+# These packages count allocations, or have smaller sizes under the race detector.
+also_without_race='/(dedup|store/sweep)$'
+# This package allocates nothing only if the compiler inlines.
+needs_inlining='/bloom$'
+
+fetch_everything() { services tools && services fetch; }
+
+compile_everything() {
+  compile_workspace || return 1
+  [ -z "$selected_recipes" ] || (cd sample/recipes && compile "$selected_recipes")
+}
+
+# compile_for_race uses only the processor time that the tests leave.
+compile_for_race() (
+  chrt --idle --pid 0 $BASHPID
+  compile "$(packages . "$cpu_bound|$samples")" -race
+)
+
+# The two tests that are left out build with the lowest versions of the drivers, so matrix.sh runs them.
+cpu_bound_tests() {
+  DEDUP_TEST_STRICT=1 test_packages "$(packages "$cpu_bound")" -skip 'TestAnOldService|TestEveryModuleInstalls' "$@"
+}
+
+# Packages that share brokers run one after another: on two cores, two rebalances at the same time take longer
+# than the tests allow.
+shared_broker_tests() { test_packages "$(packages "$uses_brokers" "$own_brokers")" -p 1 "$@"; }
+
+own_broker_tests() {
+  local code=0
+  test_packages "$(packages "$own_brokers")" -p 1 "$@" || code=1
+  (cd sample/recipes && test_packages "$selected_recipes" -p 1 "$@") || code=1
+  return $code
+}
+
+all_broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
+broker_tests() { export_servers strict && side_by_side all_broker_tests compile_for_race "$@"; }
+
+# variants repeats the tests of two packages in another set-up: with an AUTO_INCREMENT key, and in Kafka transactions.
+variants() {
+  local code=0
+  export_servers strict || return 1
+  unset DEDUP_TEST_LONG
+  go_test ./store/mysqlstore -parallel 8 -surrogate || code=1
+  (cd sample/recipes && go_test ./clients -transactional) || code=1
+  return $code
+}
+
+# Four tests of a package run at a time, because most of them wait for a server.
+race_with_servers() {
+  export_servers strict && test_packages "$(packages . "$uses_brokers|$cpu_bound")" -race -parallel 4 "$@"
+}
+
+without_race() {
+  local code=0
+  export_servers strict || return 1
+  test_packages "$(packages "$has_contracts")" -parallel 8 -run '^TestContract' "$@" || code=1
+  test_packages "$(packages "$also_without_race")" "$@" || code=1
+  GOFLAGS=$normal_compiler test_packages "$(packages "$needs_inlining")" "$@" || code=1
+  return $code
+}
+
+# The long forms of these packages have run with the brokers, and are too slow for the race detector.
+race_without_servers() {
+  DEDUP_TEST_LONG='' DEDUP_TEST_SERVERS=none test_packages "$(packages "$uses_brokers" "$samples")" -race "$@"
+}
+
+# Each server runs only while it is needed, because even an idle one takes processor time.
+full_tier() {
+  timed 'download the rest' while_compiling compile_everything fetch_everything
+  stop_after_failure download
+  phase cpu-bound cpu_bound_tests "$@"
+  timed 'start the servers' run_job start_servers
+  stop_after_failure start
+  phase brokers broker_tests "$@"
+  [ "$tier" != long ] || [ -n "$filter" ] || phase variants variants
+  stop_servers 'rocketmq|kafka|rabbitmq'
+  phase race-with-servers race_with_servers "$@"
+  phase without-race without_race "$@"
+  stop_servers
+  phase race-without-servers race_without_servers "$@"
+}
