@@ -121,12 +121,19 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore, desc: take a store.Store}
         no-test-libraries:
           list-mode: lax
-          files: [$all, "!**test/*.go", "!**/e2e/*.go", "!${config-path}/internal/testkit/testserver/**", "!$test"]
+          files:
+            - $all
+            - "!**test/*.go"
+            - "!**/e2e/*.go"
+            - "!${config-path}/internal/testkit/{testserver,tier,wait}/**"
+            - "!$test"
           deny:
             - {pkg: testing, desc: only for tests and packages named ...test}
             - {pkg: github.com/anishathalye/porcupine, desc: only for tests and packages named ...test}
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: only for tests and packages named ...test}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver, desc: only for tests}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier, desc: only for tests}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait, desc: only for tests}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest, desc: only for tests}
   exclusions:
     rules:

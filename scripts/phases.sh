@@ -11,7 +11,8 @@ command -v go >/dev/null || { echo 'Go 1.26 or newer is not in PATH; see https:/
 # Each of these variables points the tests at a server of the version matrix. Only the entry for it may set it.
 unset DEDUP_TEST_MYSQL DEDUP_TEST_ROCKETMQ4 DEDUP_TEST_ROCKETMQ5_PROXY DEDUP_SERVICES_ENTRY
 
-# shellcheck disable=SC2086 # The drivers for PostgreSQL read variables such as PGOPTIONS, which are not meant for tests.
+# The drivers for PostgreSQL read variables such as PGOPTIONS, which are not meant for tests.
+# shellcheck disable=SC2086 # one word for each variable
 unset ${!PG*}
 
 rm -rf "$results"
