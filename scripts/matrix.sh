@@ -46,6 +46,7 @@ usual_servers() {
   local stores='redis redis-cluster redis-sentinel mariadb postgres pgbouncer'
   case $entry in
     mysql-*) if runs_everything_on_mysql; then echo "$stores rocketmq kafka"; else echo mariadb; fi ;;
+    postgres-*) echo redis ;;
     lowest-drivers) echo "$stores rocketmq" ;;
     rocketmq-* | proxy-*) echo redis mariadb postgres ;;
   esac
@@ -128,7 +129,7 @@ fetch_entries() {
   for entry in "${entries[@]}"; do
     fetch_or_record "$entry" '' fetch || continue
     # shellcheck disable=SC2046 # one word for each server
-    [ -z "$(usual_servers)" ] || services fetch $(usual_servers)
+    [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
       mysql-* | lowest-drivers) busy_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;

@@ -37,6 +37,7 @@ case "$tier ${1:-}" in
   *' -h' | *' -help' | *' --help' | "$tier "[!.-]*) usage ;;
 esac
 filter=$* # It is empty if the whole tier runs.
+[ "$part" != stalls ] || filter=''
 while [[ ${1:-} == .* ]]; do
   patterns+=" $1"
   shift
@@ -50,6 +51,7 @@ for variable in ${!DEDUP_TEST_*}; do
   esac
 done
 [ "$tier" != long ] || export DEDUP_TEST_LONG=1
+[ "$part" != matrix ] || exec scripts/matrix.sh "$@"
 
 results=bin/test-results
 # shellcheck source=scripts/phases.sh
@@ -87,7 +89,7 @@ compile_workspace() {
 }
 
 # while_compiling COMPILE FETCH runs two functions at once. The second stays in the foreground, where sudo can ask for a
-# password and where an installation is never killed.
+# password.
 while_compiling() {
   start_job "$1"
   "$2" || { kill_job; return 1; }
@@ -108,7 +110,6 @@ case "$tier $part" in
     full_tier "$@"
     ;;
   'long forms') full_tier "$@" ;;
-  'long matrix') scripts/matrix.sh "$@"; exit ;;
   'long stalls') quick_tier_with_stalls "$@" ;;
   'long ')
     full_tier "$@"

@@ -33,7 +33,7 @@ fetch_postgres() {
   local server
   ! postgres_bin >/dev/null || return 0
   prepare_apt postgresql
-  server=$(dependencies 'postgresql-[0-9]' postgresql)
+  server=$(dependencies 'postgresql-[0-9]' postgresql) || unavailable 'cannot download postgresql: apt does not know it'
   unpack_server "$postgres_files" "$server" "${server/-/-client-}"
 }
 

@@ -64,11 +64,13 @@ short_tests_without_servers() (
   test_packages "$(packages . "$uses_quick_servers")" -short "$@"
 )
 
-# Eight tests of a package run at a time, because most of them wait for a server.
-# shellcheck disable=SC2086 # one word for each server
+# Eight tests of a package run at a time, because most of them wait for a server. If one server does not start, the
+# others are still tested.
 short_tests_with_servers() (
-  local code=0
-  [ -z "$to_start" ] || { start_servers $to_start && export_servers $to_start; } || return 1
+  local server code=0
+  for server in $to_start; do
+    { start_servers "$server" && export_servers "$server"; } || code=1
+  done
   test_packages "$(packages "$uses_quick_servers")" -short -parallel 8 "$@" || code=1
   stop_servers
   return $code
@@ -87,6 +89,8 @@ record_quick_servers() {
       record tested "$product" "${!variable:-started by scripts/services.sh}"
     elif [ -z "$filter" ]; then
       record FAIL "$product" "${proof%%/*} of $package did not run on it"
+    else
+      record started "$product" "the selected tests do not include ${proof%%/*} of $package"
     fi
   done
   cat "$server_verdicts" >>"$verdicts"
