@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/user"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -236,8 +239,26 @@ func TestRetriesAndDeadLettersOfOtherTopics(t *testing.T) {
 	})
 }
 
+// removeNewSnapshotFolders removes, after the test, the empty folders that the client creates in the home directory
+// when it uses an address server.
+func removeNewSnapshotFolders(t *testing.T) {
+	current, err := user.Current()
+	if err != nil {
+		return
+	}
+	folder := current.HomeDir
+	for _, name := range []string{"logs", "rocketmq-go", "snapshot"} {
+		folder = filepath.Join(folder, name)
+		if _, err := os.Stat(folder); err != nil {
+			created := folder
+			t.Cleanup(func() { _ = os.Remove(created) }) // It fails if another program has put a file there.
+		}
+	}
+}
+
 func TestAnAppendedUnitNameReachesTheAddressServer(t *testing.T) {
 	t.Parallel()
+	removeNewSnapshotFolders(t)
 	var path atomic.Value
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path.Store(r.URL.Path)

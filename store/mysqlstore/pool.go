@@ -32,7 +32,9 @@ type pool struct {
 	kept           keptConns
 	shards         atomic.Int64 // how many shards use db; 0 if the Store is not a shard
 
-	endTimeout, readBackTimeout time.Duration // the constants of these names; only tests change them
+	// Only tests change these two timeouts.
+	endTimeout      time.Duration // limits a commit or a rollback
+	readBackTimeout time.Duration // limits the reads that find out whether a commit has happened
 
 	background batcher.Tasks
 }

@@ -222,7 +222,7 @@ func TestAProxyThatHangsUpAtHelloIsNamed(t *testing.T) {
 				_, _ = io.WriteString(server, "+PONG\r\n") // After an error the next read fails, too.
 			}
 		}()
-		return neverClosedPipe{client}, nil
+		return noDeadlinePipe{client}, nil
 	}
 	synctest.Test(t, func(t *testing.T) {
 		err := open(t, connect(t, "127.0.0.1:1", func(o *redis.Options) { o.Dialer = twemproxy })).Check(within(t, ample))
@@ -232,7 +232,7 @@ func TestAProxyThatHangsUpAtHelloIsNamed(t *testing.T) {
 	})
 }
 
-// neverClosedPipe accepts a deadline after the other end has closed, as a TCP connection does.
-type neverClosedPipe struct{ net.Conn }
+// noDeadlinePipe accepts a deadline after the other end has closed, as a TCP connection does.
+type noDeadlinePipe struct{ net.Conn }
 
-func (neverClosedPipe) SetReadDeadline(time.Time) error { return nil }
+func (noDeadlinePipe) SetReadDeadline(time.Time) error { return nil }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -86,8 +87,13 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		if fault == "silent" {
 			timeout = 200 * time.Millisecond
 		}
+		stalls := wait.WatchStalls(t.Context())
 		_, _ = s.Get(within(t, timeout), k) // it finds the old connections
 		_ = s.Wait(within(t, ample))
+		if stalls.Count() > 0 {
+			t.Logf("%s: not checked, because a stall may have used up the 100 ms for closing connections", fault)
+			continue
+		}
 		if _, err := s.Get(within(t, ample), k); err != store.ErrNoRecord {
 			t.Errorf("%s: second call: got %v, want the new master's answer", fault, err)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,7 +25,6 @@ func (quiet) Printf(context.Context, string, ...any) {}
 
 func TestMain(m *testing.M) {
 	redis.SetLogger(quiet{})
-	go measureStalls()
 	code := m.Run()
 	if err := clean(); err != nil {
 		fmt.Fprintln(os.Stderr, "clean up:", err)
@@ -35,24 +33,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// stalledNanos is the sum of the stalls that measureStalls has seen.
-var stalledNanos atomic.Int64
-
-// measureStalls notes each time that the process does not run for a second or more. It ends with the process.
-func measureStalls() {
-	last := time.Now()
-	for range time.Tick(100 * time.Millisecond) {
-		gap := time.Since(last)
-		last = last.Add(gap)
-		if gap >= time.Second {
-			stalledNanos.Add(int64(gap))
-		}
-	}
-}
+var processStalls = wait.WatchStalls(context.Background())
 
 // plusStalls widens the tolerance for a record's remaining time, because records age while the machine stalls.
 func plusStalls(tolerance time.Duration) time.Duration {
-	return tolerance + time.Duration(stalledNanos.Load())
+	return tolerance + processStalls.Total()
 }
 
 // shortestLeft returns the least time that may be left of d when a test reads a record that it has just written.

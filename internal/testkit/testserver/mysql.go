@@ -11,7 +11,7 @@ import (
 )
 
 // IsMySQL reports whether the SQL server under test is MySQL, which is the case if DEDUP_TEST_MYSQL has its address.
-// Otherwise it is MariaDB. scripts/matrix.sh repeats on MySQL the tests of every file that calls
+// Otherwise it is MariaDB. The long tier repeats on MySQL the tests of every file that calls
 // [SharedSQL], [OnSQL] or [SQL].
 func IsMySQL() bool { return os.Getenv("DEDUP_TEST_MYSQL") != "" }
 

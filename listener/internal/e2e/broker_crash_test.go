@@ -130,7 +130,7 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, bestBroker(), 4)
 	s.keepRecordsIn(testserver.Shared(t, "DEDUP_TEST_REDIS"))
-	stalls := countStalls(t)
+	stalls := wait.WatchStalls(t.Context())
 	v := s.startHangingConsumer()
 	// The survivor takes no queue before the kill. While a queue moves, both could receive one message, and the
 	// retries of that duplicate would be counted below. Afterwards it takes all queues, because a broker that handles
@@ -157,7 +157,7 @@ func TestBrokerAKilledConsumersMessagesRunElsewhere(t *testing.T) {
 	s.wantRuns(t, 1, keys...)
 	for _, id := range v.running() {
 		later := slices.DeleteFunc(s.deliveries(id), func(d seenDelivery) bool { return d.at.Before(killed) })
-		if len(later) > 2+stalls() {
+		if len(later) > 2+stalls.Count() {
 			t.Errorf("%s was delivered %d times after the kill, want once more at most than for what was left of its lease: %+v",
 				id, len(later), s.deliveries(id))
 		}

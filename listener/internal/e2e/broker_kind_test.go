@@ -33,7 +33,7 @@ func bestBroker() brokerKind {
 	return inProcess
 }
 
-// onBestBroker runs a test of the library's main job. Only these tests use the real broker in the quick tier.
+// onBestBroker runs a test of the library's main job. It uses the real broker even in the quick tier, if there is one.
 func onBestBroker(t *testing.T, test func(*testing.T, brokerKind)) { runOn(t, bestBroker(), test) }
 
 // onBrokers is like onBestBroker, but uses rmqtest in the quick tier.

@@ -131,7 +131,7 @@ func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, inProcess, 1)
 	o := listener.Options{MaxReconsumeTimes: 2, LastWait: 50 * time.Millisecond, Policy: dedup.Policy{Lease: lease}}
-	stalls := countStalls(t)
+	stalls := wait.WatchStalls(t.Context())
 	s.join(o, func(context.Context, *primitive.MessageExt) error { return dedup.NotStarted(errBoom) })
 	s.send("order")
 	wait.Until(t, "it is a dead letter", func() bool { return s.dead() > 0 })
@@ -141,7 +141,7 @@ func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 			begun++
 		}
 	}
-	if begun < 4 || (begun > 4 && stalls() == 0) {
+	if begun < 4 || (begun > 4 && stalls.Count() == 0) {
 		t.Errorf("its retries began %d times, want 4: one for the message and three for its copies", begun)
 	}
 }
@@ -149,13 +149,13 @@ func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 func TestBrokerAPermanentFailureIsDeadLetteredAtOnce(t *testing.T) {
 	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
-		stalls := countStalls(t)
+		stalls := wait.WatchStalls(t.Context())
 		s.join(listener.Options{}, func(context.Context, *primitive.MessageExt) error { return dedup.Permanent(errBoom) })
 		s.send("order")
 		wait.Until(t, "it is a dead letter", func() bool { return s.dead() > 0 })
 		runs := s.runs("order")
 		seen := len(s.deliveries("order"))
-		if runs == 0 || max(runs, seen) > 1+stalls() {
+		if runs == 0 || max(runs, seen) > 1+stalls.Count() { // After a timeout, the client publishes the message again.
 			t.Errorf("got %d runs and %d deliveries, want 1 and 1", runs, seen)
 		}
 	})
@@ -165,7 +165,7 @@ func TestBrokerAPermanentFailureInABatchIsDeadLetteredAlone(t *testing.T) {
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		keys := ids("order", 4)
-		stalls := countStalls(t)
+		stalls := wait.WatchStalls(t.Context())
 		s.sendTogether(keys...)
 		s.join(listener.Options{BatchSize: 4}, func(_ context.Context, m *primitive.MessageExt) error {
 			if string(m.Body) == keys[1] {
@@ -188,7 +188,7 @@ func TestBrokerAPermanentFailureInABatchIsDeadLetteredAlone(t *testing.T) {
 			t.Errorf("%d messages are in the dead-letter queue, want one", ran)
 		}
 		for _, id := range keys {
-			if n := len(s.deliveries(id)); n != 1 && stalls() == 0 {
+			if n := len(s.deliveries(id)); n != 1 && stalls.Count() == 0 {
 				t.Errorf("%s: got %d deliveries, want 1", id, n)
 			}
 		}

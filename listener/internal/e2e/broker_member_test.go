@@ -98,7 +98,7 @@ func withLongTimeouts(o listener.Options) listener.Options {
 		o.Policy.Lease = 90 * time.Second // It must be less than the default LastWait.
 		// The takeover of an expired claim can wait for two call timeouts, so this one is well below wait.Limit.
 		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, 20*time.Second)
-		// A busy duplicate asks for a delay that outlasts the lease. Without the long levels, it returns in seconds.
+		// A busy duplicate asks for a delay that outlasts the lease. With only the short delays, it returns in seconds.
 		last := slices.IndexFunc(o.DelayLevels, func(d time.Duration) bool { return d > lease })
 		o.DelayLevels = o.DelayLevels[:last+1]
 	}

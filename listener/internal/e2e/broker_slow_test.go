@@ -31,7 +31,7 @@ func TestBrokerAHandlerLongerThanItsLeaseRunsOnce(t *testing.T) {
 	onBestBroker(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
 		lease := on.longLease()
-		stalls := countStalls(t)
+		stalls := wait.WatchStalls(t.Context())
 		o := listener.Options{Policy: dedup.Policy{Lease: lease}}
 		s.join(o, func(ctx context.Context, m *primitive.MessageExt) error {
 			if s.runs("order") > 1 {
@@ -43,7 +43,7 @@ func TestBrokerAHandlerLongerThanItsLeaseRunsOnce(t *testing.T) {
 		wait.Until(t, "the first copy runs", func() bool { return s.runs("order") >= 1 })
 		s.send("order")
 		wait.Until(t, "both copies are acknowledged", func() bool { return s.count(acknowledged) >= 2 })
-		if n := stalls(); n > 0 { // A process that stands still cannot renew, so each stall may cost a run.
+		if n := stalls.Count(); n > 0 { // A process that stands still cannot renew, so each stall may cost a run.
 			if runs := s.runs("order"); runs > 1+n {
 				t.Errorf("got %d runs after %d stalls, want at most %d", runs, n, 1+n)
 			}

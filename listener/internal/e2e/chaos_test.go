@@ -23,8 +23,8 @@ const (
 // shortChaos is just long enough for every action: a run of less than 40 seconds never restarts the store.
 const shortChaos = 45 * time.Second
 
-// soakTime returns how long a test goes on. Runs on MySQL are always short, because scripts/matrix.sh repeats them
-// for each version.
+// soakTime returns how long a test goes on. Runs on MySQL are always short, because the long ones
+// have already run on MariaDB.
 func soakTime(short, long time.Duration) time.Duration {
 	if testserver.IsMySQL() {
 		return short

@@ -2,15 +2,12 @@ package e2e
 
 import (
 	"log/slog"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -56,32 +53,4 @@ func newFixture(t *testing.T, s store.Store, o listener.Options) *fixture {
 // longTimeouts returns the options of a guard without a log, whose store calls outlast the stalls of a slow machine.
 func longTimeouts() dedup.Options {
 	return dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}
-}
-
-// countStalls returns a function that tells how often this process has stood still for over a second from now on.
-// Such a stall can end a short lease. It can also duplicate a message, because the client publishes a copy if its
-// request for a retry or a dead letter exceeds a fixed timeout.
-func countStalls(t *testing.T) func() int {
-	var mu sync.Mutex // guards last and stalls
-	last := time.Now()
-	stalls := 0
-	count := func() int {
-		mu.Lock()
-		defer mu.Unlock()
-		now := time.Now()
-		if now.Sub(last) > time.Second {
-			stalls++
-		}
-		last = now
-		return stalls
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for sleep.For(t.Context(), 20*time.Millisecond) {
-			count()
-		}
-	}()
-	t.Cleanup(func() { <-done })
-	return count
 }

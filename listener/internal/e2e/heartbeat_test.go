@@ -24,7 +24,7 @@ func TestShutdownWaitsForTheAnswerToAHeartbeat(t *testing.T) {
 			s.ClientConsumer = plain
 			m := s.join(listener.Options{}, succeed)
 			const delay = 1500 * time.Millisecond
-			stalls := countStalls(t)
+			stalls := wait.WatchStalls(t.Context())
 			absent := time.Now()
 			s.rmq.DelayReplies(rmqtest.Heartbeat, -1, delay)
 			s.retry("remove the consumer from its group", func() error {
@@ -46,7 +46,7 @@ func TestShutdownWaitsForTheAnswerToAHeartbeat(t *testing.T) {
 			})
 			s.leave(m)
 			// After a stall, the client itself may have stopped waiting for the answer.
-			if took := time.Since(absent); took < delay && stalls() == 0 {
+			if took := time.Since(absent); took < delay && stalls.Count() == 0 {
 				t.Errorf("the consumer has stopped %v after its heartbeat, before the answer", took)
 			}
 		})

@@ -366,7 +366,7 @@ func (m *member) configure(more ...consumer.Option) {
 	options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver).Resolve()
 	must(m.t, m.applied.copyFrom(options.Elem()))
 	m.Consumer = m.factory.Current()
-	// Even in a bubble, a dial times out in real time.
+	// Even under synctest, a dial times out in real time.
 	m.brokers.Timeout = wait.Limit
 	m.monitor.brokers.Timeout = wait.Limit
 }

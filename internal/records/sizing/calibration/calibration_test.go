@@ -193,7 +193,7 @@ func TestRowsTakeWhatIsEstimated(t *testing.T) {
 	for order, rising := range map[string]bool{"rising": true, "random": false} {
 		forRecords(t, "MySQL, "+order, func(t *testing.T, r sizing.Record) {
 			if !testserver.IsMySQL() {
-				t.Skip("SKIPPED: MariaDB's statistics show one page for this table; run scripts/matrix.sh mysql-8.4")
+				t.Skip("SKIPPED: MariaDB's statistics show one page for this table; run scripts/test.sh long matrix mysql-8.4")
 			}
 			table := "sizing_" + store.NewOwner().String()[:16]
 			db, s := openMySQL(t, "root@tcp("+testserver.SharedSQL(t)+")/dedup", table)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,8 +95,10 @@ const (
 func (b *inbox) want(want, kind, name string, do txHandler) {
 	b.t.Helper()
 	c := newClaims(1)[0]
-	var err error
-	stalled := stalledTime(func() { err = b.run(endsAfter(b.t, wait.Limit), kind, c, do) })
+	ctx, cancel := context.WithCancel(b.t.Context())
+	defer cancel()
+	stalls := wait.WatchStalls(ctx)
+	err := b.run(endsAfter(b.t, wait.Limit), kind, c, do)
 	result := store.ErrorClassOf(err).String()
 	switch {
 	case err == nil:
@@ -106,7 +107,7 @@ func (b *inbox) want(want, kind, name string, do txHandler) {
 		result = "no stock"
 	case errors.Is(err, errNoStock):
 		result = "no stock and a warning"
-	case stalled > 4*time.Second && store.ErrorClassOf(err) == store.MaybeApplied:
+	case stalls.Total() > 4*time.Second && store.ErrorClassOf(err) == store.MaybeApplied:
 		// The store has five seconds to read the record back. If stalls use them up, only the rows must be right.
 		result, _, _ = strings.Cut(want, ",")
 	}
@@ -116,29 +117,6 @@ func (b *inbox) want(want, kind, name string, do txHandler) {
 	if got != want {
 		b.t.Errorf("%s: %s: got %q (%v), want %q", kind, name, got, err, want)
 	}
-}
-
-// stalledTime calls do, and returns about how long this process stood still meanwhile. A ticker drops its ticks then.
-func stalledTime(do func()) time.Duration {
-	const period = 100 * time.Millisecond
-	began := time.Now()
-	var ticks atomic.Int64
-	done := make(chan struct{})
-	defer close(done)
-	go func() {
-		ticker := time.NewTicker(period)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				ticks.Add(1)
-			case <-done:
-				return
-			}
-		}
-	}()
-	do()
-	return time.Since(began) - time.Duration(ticks.Load())*period
 }
 
 func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
