@@ -6,8 +6,8 @@
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
 uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/(demo|testkit/testserver))(/|$)'
-# The tests of these packages mostly wait, and they have their brokers to themselves.
-own_brokers='/(rocketmqtest|kafkalistener)(/|$)'
+# Among them, these packages have their brokers to themselves, or only start and stop consumers on the shared ones.
+own_brokers='/(rocketmqtest|kafkalistener|config/open|demo|quickstart|testserver)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(dedup/internal/protocol|scripts)(/|$)'
 # Compiling the many dependencies of the samples for the race detector would take minutes.
@@ -19,6 +19,14 @@ also_without_race='/(dedup|store/sweep)$'
 # This package allocates nothing only if the compiler inlines.
 needs_inlining='/bloom$'
 
+# SQLite is translated from C and keeps its data outside Go's heap, where the race detector sees nothing. Instrumenting
+# it only makes it six times slower. Its database/sql driver is still checked.
+race=(-race '-gcflags=modernc.org/sqlite/lib=-race=false -l -dwarf=false'
+  '-gcflags=modernc.org/libc=-d=checkptr=0 -l -dwarf=false')
+
+# By default, every program with the race detector sleeps for a second before it exits.
+export GORACE=${GORACE:-atexit_sleep_ms=50}
+
 fetch_everything() { services tools && services fetch; }
 
 compile_everything() {
@@ -29,7 +37,7 @@ compile_everything() {
 # compile_for_race uses only the processor time that the tests leave.
 compile_for_race() (
   chrt --idle --pid 0 $BASHPID
-  compile "$(packages . "$cpu_bound|$samples")" -race
+  compile "$(packages . "$cpu_bound|$samples")" "${race[@]}"
 )
 
 # The two tests that are left out build with the lowest versions of the drivers, so matrix.sh runs them.
@@ -63,7 +71,7 @@ variants() {
 
 # Four tests of a package run at a time, because most of them wait for a server.
 race_with_servers() {
-  export_servers strict && test_packages "$(packages . "$uses_brokers|$cpu_bound")" -race -parallel 4 "$@"
+  export_servers strict && test_packages "$(packages . "$uses_brokers|$cpu_bound")" "${race[@]}" -parallel 4 "$@"
 }
 
 without_race() {
@@ -77,7 +85,8 @@ without_race() {
 
 # The long forms of these packages have run with the brokers, and are too slow for the race detector.
 race_without_servers() {
-  DEDUP_TEST_LONG='' DEDUP_TEST_SERVERS=none test_packages "$(packages "$uses_brokers" "$samples")" -race "$@"
+  DEDUP_TEST_LONG='' DEDUP_TEST_SERVERS=none \
+    test_packages "$(packages "$uses_brokers" "$samples")" "${race[@]}" "$@"
 }
 
 # Each server runs only while it is needed, because even an idle one takes processor time.
