@@ -151,7 +151,8 @@ func TestHandlersAndStepsRunInTheSpansOfTheObserver(t *testing.T) {
 	} {
 		s := &spans{derive: c.derive}
 		var out strings.Builder
-		g := guardWith(t, dedup.Options{Observer: s, Logger: slog.New(slog.NewTextHandler(&out, nil))})
+		both := dedup.Observers(dedup.ObserverFunc(func(context.Context, dedup.Event) {}), s)
+		g := guardWith(t, dedup.Options{Observer: both, Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		d := dedup.Delivery{Key: key("1"), Redelivered: true, Fallback: true, Properties: headers{"trace": "T"}}
 		r := g.Deliver(withSpan(t.Context(), "top"), d, func(ctx context.Context) error {
 			_, err := dedup.Step(ctx, "charge", func(ctx context.Context) (int, error) {

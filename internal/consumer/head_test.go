@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -19,6 +20,23 @@ func TestTheHeadOfASuccessfulMessageAllocatesNothing(t *testing.T) {
 	})
 	if got != 0 {
 		t.Errorf("got %v allocations, want 0", got)
+	}
+}
+
+func TestOnlyAFailedOrDeferredHeadHasAnErrorClass(t *testing.T) {
+	noStock := dedup.WithClass("no stock", errors.New("sold out"))
+	for result, want := range map[dedup.Result]string{
+		{Outcome: dedup.Failed, Err: noStock}:         "no stock",
+		{Outcome: dedup.Deferred, Err: noStock}:       "no stock",
+		{Outcome: dedup.Deferred, Err: dedup.ErrBusy}: "",
+	} {
+		c := &Consumer[int]{heads: new(heads)}
+		h := c.NewHead(Position{Topic: "orders"})
+		it := &Item[int]{Result: result}
+		it.AfterDelivery(h)
+		if h.class != want {
+			t.Errorf("%+v: got the class %q, want %q", result, h.class, want)
+		}
 	}
 }
 
