@@ -90,7 +90,7 @@ record_quick_servers() {
     elif [ -z "$filter" ]; then
       record FAIL "$product" "${proof%%/*} of $package did not run on it"
     else
-      record started "$product" "the selected tests do not include ${proof%%/*} of $package"
+      record found "$product" "the selected tests do not include ${proof%%/*} of $package"
     fi
   done
   cat "$server_verdicts" >>"$verdicts"
