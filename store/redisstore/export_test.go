@@ -49,6 +49,8 @@ var (
 	ProlongLua  = restoreRetentionScript.source
 	ReleaseLua  = releaseScript.source
 	RenewLua    = renewScript.source
+
+	JavaRenewLua = javaVariant(renewScript, "").source
 )
 
 // ForgetSHA is the hash by which a forget calls its script.

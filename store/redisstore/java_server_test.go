@@ -96,6 +96,40 @@ func TestAServerWithoutMemoryRefusesSharedClaimsAndTakesCompletes(t *testing.T) 
 	wantMain(t, client, compatName(deleted), "CONSUMING", time.Minute)
 }
 
+// Redis before 7.2 reads its clock for every PTTL of a script. This test makes any version do so: each of the first
+// reads of a TTL comes after a stall of 50 ms.
+func TestAServerThatStallsInsideAScriptStillKnowsTheOwner(t *testing.T) {
+	t.Parallel()
+	const stalling = `
+		local server, reads = redis, 0
+		local redis = {pcall = server.pcall, error_reply = server.error_reply}
+		function redis.call(command, ...)
+		  local reply = server.call(command, ...)
+		  if command ~= 'PTTL' then return reply end
+		  reads = reads + 1
+		  return reply - 50 * math.min(reads, tonumber(ARGV[2]))
+		end
+	`
+	client := private(t)
+	s := openCompat(t, client)
+	for stalls := range 8 {
+		// A main key whose expiry is shifted belongs to a Java consumer.
+		for shift, want := range map[int64]int64{0: 1, 50: 0, -50: 0} {
+			k := newKey()
+			a := store.NewOwner()
+			claims(t, s, request(k, a), 1)
+			names := []string{compatName(k), companionName(k)}
+			leaseEnd := time.Now().Add(time.Hour)
+			client.PExpireAt(t.Context(), names[0], time.UnixMilli(leaseEnd.UnixMilli()+shift))
+			client.PExpireAt(t.Context(), names[1], leaseEnd.Add(request(k, a).AttemptRetention))
+			got, err := client.Eval(t.Context(), stalling+redisstore.JavaRenewLua, names, a.String(), stalls).Int64Slice()
+			if err != nil || got[0] != want {
+				t.Errorf("renewal with %d stalls and a shift of %d ms: got %v, %v, want %d", stalls, shift, got, err, want)
+			}
+		}
+	}
+}
+
 func TestCheckOfJavaCompatible(t *testing.T) {
 	t.Parallel()
 	client := private(t, "--appendonly", "yes")
@@ -105,8 +139,9 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 		t.Errorf("inspect: got %v, %v, want nothing", findings, err)
 	}
 	mains, companions := dump(t, client)
-	mayHaveExpired := time.Since(began) >= time.Second
-	if len(mains) > 1 || len(companions) > 1 || (len(mains)+len(companions) < 2 && !mayHaveExpired) {
+	// After a second, the scratch record may have expired, and the check may have started again with another one.
+	slow := time.Since(began) >= time.Second
+	if !slow && (len(mains) != 1 || len(companions) != 1) {
 		t.Errorf("check left %v, %v, want its scratch record only", mains, companions)
 	}
 	for name, r := range mains {

@@ -8,6 +8,7 @@
 -- Go claim from a Java claim, which has the same value and no owner ID.
 local COMPANION_TTL = 600000 -- how long the companion of a done record lives, in milliseconds
 local SKEW = 10 -- how far a slot migration may shift the two expiries apart, in milliseconds
+local MAX_READS = 10 -- how often the two expiries are read on a server that keeps stalling
 local CLAIM_EXPIRE = 60000 -- the Java default for a claim; used if the main key has no expiry
 local DONE_EXPIRE = 86400000 -- the Java default for a done record; used if the main key has no expiry
 
@@ -16,12 +17,18 @@ local main_ttl = main_value and redis.call('PTTL', KEYS[1])
 if main_ttl == 0 then main_value = false end -- The main key expires within this millisecond.
 
 -- held reports whether the main key still belongs to the claim in the companion. Redis before 7.2 reads its
--- clock for every PTTL, so the TTL is read once more in case the server stalled between the first two reads.
+-- clock for every PTTL, so two TTLs can only be compared if the server did not stall between their reads. The
+-- companion's TTL is therefore read before and after that of the main key, until both reads agree.
 local function held()
-  local function shows(ttl)
-    return ttl > record.attempt_retention and math.abs(ttl - record.attempt_retention - main_ttl) <= SKEW
+  if main_ttl == -1 then return true end
+  local before, main = ttl, main_ttl
+  for _ = 1, MAX_READS do
+    local after = redis.call('PTTL', KEYS[2])
+    if before - after <= 1 then break end
+    before = after
+    main = redis.call('PTTL', KEYS[1])
   end
-  return main_ttl == -1 or shows(ttl) or shows(redis.call('PTTL', KEYS[2]))
+  return before > record.attempt_retention and math.abs(before - record.attempt_retention - main) <= SKEW
 end
 
 local from_java = false -- true if the record was derived from a value that a Java consumer wrote
