@@ -51,11 +51,16 @@ type database struct {
 	*memstore.Store
 	errCheck error
 	sweeps   atomic.Int64
-	timeout  atomic.Int64 // the time that the latest claim was given
+	timeout  atomic.Int64 // the time that the latest claim or check was given
 }
 
-func (d *database) Check(context.Context) error { return d.errCheck }
-func (d *database) LockTimeout() time.Duration  { return 2 * time.Second }
+func (d *database) Check(ctx context.Context) error {
+	deadline, _ := ctx.Deadline()
+	d.timeout.Store(int64(time.Until(deadline)))
+	return d.errCheck
+}
+
+func (d *database) LockTimeout() time.Duration { return 2 * time.Second }
 
 func (d *database) Sweep(context.Context, string, int) (store.SweepResult, error) {
 	d.sweeps.Add(1)
@@ -228,6 +233,19 @@ func TestRunWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
 			counted := len(reports) == 1 && reports[0].Topics["orders"].Prevented == 1
 			if swept := f.db.sweeps.Load() > 0; counted == o.NoWatch || swept == o.NoSweep {
 				t.Errorf("NoWatch=%v, NoSweep=%v: got the reports %+v and swept=%v", o.NoWatch, o.NoSweep, reports, swept)
+			}
+		})
+	}
+}
+
+func TestTheCheckOfASlowStoreMayTakeAsLongAsAClaim(t *testing.T) {
+	t.Parallel()
+	for own, want := range map[time.Duration]time.Duration{0: 10 * time.Second, time.Minute: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, consumer.Options{Guard: dedup.Options{ClaimTimeout: own}})
+			err := f.Run(t.Context(), nil, func() error { return nil })
+			if got := time.Duration(f.db.timeout.Load()); err != nil || got != want {
+				t.Errorf("ClaimTimeout %v: got %v, %v, want %v", own, got, err, want)
 			}
 		})
 	}

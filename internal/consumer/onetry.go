@@ -60,7 +60,7 @@ func (c *Consumer[M]) concludeTry(
 	case action != DeadLetter:
 		return Wait, max(RedeliveryPause, pause), nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.storeTimeout())
 	defer cancel()
 	if !r.Dead() {
 		used, err := c.usedAttempts(ctx, it)
@@ -100,7 +100,7 @@ func (c *Consumer[M]) recordDead(ctx context.Context, it *Item[M]) error {
 // reopen lets a dead letter run again, with all its attempts and its saved steps. The dead-letter record is deleted
 // last, so that the next delivery can finish the work after an error.
 func (c *Consumer[M]) reopen(ctx context.Context, it *Item[M]) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.storeTimeout())
 	defer cancel()
 	d := &it.Delivery
 	if err := c.forget(ctx, it.counterKey()); err != nil {

@@ -11,8 +11,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// checkTimeout is the timeout for checking the store when a consumer starts.
-const checkTimeout = 10 * time.Second
+// storeTimeout returns the time limit for a series of store calls, such as the check when a consumer starts. It is 10
+// seconds, unless the user allows a slow store more than that for one claim.
+func (c *Consumer[M]) storeTimeout() time.Duration {
+	return max(10*time.Second, c.Options.Guard.ClaimTimeout)
+}
 
 // Run checks the store and the key settings of the topics, and then calls consume. That function must receive
 // messages until ctx ends, and drain. The loss detector and the sweeper run until it has returned.
@@ -61,7 +64,7 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 		}
 	}
 	if s, ok := store.As[store.Checker](c.store); ok {
-		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+		ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
 		defer cancel()
 		if err := s.Check(ctx); err != nil {
 			return fmt.Errorf("check the store: %w", err)

@@ -20,7 +20,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // lease is for tests in which a lease must expire, such as those that kill a consumer.
@@ -45,9 +44,6 @@ func newMember(
 	o.DelayLevels = p.Levels
 	if p.LongTimeouts {
 		o = withLongTimeouts(o)
-		if inMySQL, ok := records.(*mysqlstore.Store); ok {
-			records = longCheck{inMySQL}
-		}
 	}
 	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
 	o.Namespace = p.Namespace
@@ -107,15 +103,6 @@ func withLongTimeouts(o listener.Options) listener.Options {
 		o.DelayLevels = o.DelayLevels[:last+1]
 	}
 	return o
-}
-
-// longCheck gives the many statements of MySQL's check more than the ten seconds that a listener allows at its start.
-type longCheck struct{ *mysqlstore.Store }
-
-func (s longCheck) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait.Limit)
-	defer cancel()
-	return s.Store.Check(ctx)
 }
 
 // allQueues is the rebalance strategy of a member that has no other beside it.
