@@ -131,11 +131,15 @@ func TestABatchWhoseReplyIsLostIsRepeated(t *testing.T) {
 
 func TestABatchIntoABlackHoleMayBeAppliedAtItsDeadline(t *testing.T) {
 	t.Parallel()
-	p, s, tries := behindProxy(t, nil)
+	p := testserver.NewProxy(t, shared(t).Options().Addr)
+	client := connect(t, p.Addr(), nil)
+	s := open(t, client)
+	claimsAll(t, s, batch(4)) // This opens the connection for pipelines.
 	p.BlackHole(true)
 	requests := batch(4)
+	class := classAtDeadline(client, requests[0].Key)
 	s.Store.Claim(within(t, 100*time.Millisecond), requests)
-	want := classAtDeadline(tries.Load() > 0)
+	want := class()
 	for i, got := range requests {
 		if got.Result.State != 0 || got.Err == nil || store.ErrorClassOf(got.Err) != want {
 			t.Errorf("claim %d: got %+v, %v, want %v", i, got.Result, got.Err, want)

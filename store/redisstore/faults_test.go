@@ -151,10 +151,10 @@ func TestACallEndsWithItsDeadlineWhileTheServerIsFrozen(t *testing.T) {
 	k := newKey()
 	a := store.NewOwner()
 	claims(t, s, request(newKey(), a), 1)
-	tries := trips(client)
+	class := classAtDeadline(client, k)
 	server.Pause()
 	_, err := s.Claim(within(t, 100*time.Millisecond), request(k, a))
-	wantFailure(t, err, classAtDeadline(tries.Load() > 0), "")
+	wantFailure(t, err, class(), "")
 	server.Resume()
 	claims(t, s, request(k, a), 1) // whether the first copy arrived or not
 }

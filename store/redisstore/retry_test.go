@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -195,13 +196,22 @@ func TestADeadlineSaysWhatWasMetBefore(t *testing.T) {
 	})
 }
 
-// classAtDeadline returns the error class of a call that has missed a short deadline. On a machine that stalls, the
-// deadline can pass before the call is sent.
-func classAtDeadline(sent bool) store.ErrorClass {
-	if sent {
-		return store.MaybeApplied
+// classAtDeadline returns a function that gives the error class of a claim of k that has missed a short deadline. On a
+// machine that stalls, the deadline can pass before the claim is sent, for example while the store reads its marker.
+func classAtDeadline(client *redis.Client, k store.Key) func() store.ErrorClass {
+	var sent atomic.Bool
+	client.AddHook(replyHook{answer: func(cmd redis.Cmder) (error, bool) {
+		if slices.Contains(cmd.Args(), any(recordName(k))) {
+			sent.Store(true)
+		}
+		return nil, false
+	}})
+	return func() store.ErrorClass {
+		if sent.Load() {
+			return store.MaybeApplied
+		}
+		return store.NotApplied
 	}
-	return store.NotApplied
 }
 
 func isRefused(err error) bool {

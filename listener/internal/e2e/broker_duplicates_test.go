@@ -223,7 +223,8 @@ func TestBrokerABatchWithoutUniqKeyIsRecognisedOnRetries(t *testing.T) {
 		s.deliver(batch...)
 		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 4},
 			func(_ context.Context, m *primitive.MessageExt) error {
-				if m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) != "" {
+				// A retry has a UNIQ_KEY if the client has published it itself, as it does when a send-back times out.
+				if m.ReconsumeTimes == 0 && m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) != "" {
 					t.Error("the client has given a member of a batch a UNIQ_KEY")
 				}
 				if string(m.Body) == keys[2] && s.runs(keys[2]) <= 2 {
@@ -237,8 +238,6 @@ func TestBrokerABatchWithoutUniqKeyIsRecognisedOnRetries(t *testing.T) {
 		if attempts := s.count(func(e dedup.Event) bool { return e.Attempt == 3 }); attempts != 1 {
 			t.Errorf("got %d third attempts, want 1: the key changed between the retries", attempts)
 		}
-		if skipped := s.count(outcome(dedup.Skipped)); skipped < 3 {
-			t.Errorf("got %d skipped siblings, want those of the failed batch at least", skipped)
-		}
+		wait.Until(t, "the siblings in the failed batch are skipped", func() bool { return s.count(outcome(dedup.Skipped)) >= 3 })
 	})
 }
