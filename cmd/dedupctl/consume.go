@@ -67,9 +67,6 @@ func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if err != nil {
 		return err
 	}
-	for _, w := range c.Warnings() {
-		t.log.Warn("dedupctl: " + w.Error())
-	}
 	if s.grace, err = graceFor(c, s.grace); err != nil {
 		return err
 	}

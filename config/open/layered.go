@@ -27,7 +27,7 @@ const cacheCheckTimeout = 3 * time.Second
 func layeredStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
 	layers := c.Store.Layered
 	c.Store.Type = layers.Index
-	index, closeIndex, err := Store(ctx, c)
+	index, closeIndex, err := storeOfType(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}

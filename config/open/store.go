@@ -23,8 +23,8 @@ const startTimeout = 10 * time.Second
 // the consumer has stopped.
 //
 // It connects to the server first and returns an error if the user lacks a right or if the
-// server's settings would lose records. Settings that are only unwise are logged by
-// slog.Default.
+// server's settings would lose records. Settings of the server that are only unwise, and
+// [config.Config.Warnings], are logged by slog.Default.
 //
 // With store.type layered it starts even if the cache cannot be used, and logs an
 // error that names the setting to check.
@@ -36,6 +36,14 @@ func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
 	}
+	for _, w := range c.Warnings() {
+		slog.WarnContext(ctx, "dedup: "+w.Error())
+	}
+	return storeOfType(ctx, c)
+}
+
+// storeOfType opens the store that store.type names in a valid configuration.
+func storeOfType(ctx context.Context, c config.Config) (s store.Store, closeStore func() error, err error) {
 	switch c.Store.Type {
 	case "redis":
 		return redisStore(ctx, c)

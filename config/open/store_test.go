@@ -86,6 +86,9 @@ func TestTheMemoryStoreNeedsNoServer(t *testing.T) {
 	c := configured()
 	c.Store = config.Store{Type: "memory"}
 	works(t, c)
+	if !strings.Contains(logged.String(), "records end with the process") {
+		t.Error("the log lacks the warning of the configuration")
+	}
 }
 
 func TestTheTestRedisWorks(t *testing.T) {
