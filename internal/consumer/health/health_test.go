@@ -100,3 +100,18 @@ func TestTheKeySettingsOfManyTopicsAreReadTogether(t *testing.T) {
 		t.Errorf("got %s after %d reads, want a conflict only for t99 after 3", got, s.reads)
 	}
 }
+
+func TestAStartWithoutTheRecordsOfATopicIsLogged(t *testing.T) {
+	s, err := memstore.New(memstore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	r := health.NewReporter("billing", "billing", s, slog.New(slog.NewTextHandler(&log, nil)))
+	protected := r.ProtectKeys(s, func(string) health.KeySetting { return health.KeySetting{Name: "keys"} })
+	protected.Claim(t.Context(), []store.Claim{{Key: store.Key{Topic: "orders"}}})
+	err = r.CheckKeys(t.Context(), "orders", "refunds")
+	if got := log.String(); err != nil || strings.Count(got, "no records") != 1 || !strings.Contains(got, "topic=refunds") {
+		t.Errorf("got %v and the log %q, want one line about refunds", err, got)
+	}
+}

@@ -64,13 +64,14 @@ func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
 	var errs []error
 	distinct := slices.Compact(slices.Sorted(slices.Values(topics)))
 	for part := range slices.Chunk(distinct, topicsPerRead) {
-		errs = append(errs, r.keys.check(ctx, part))
+		errs = append(errs, r.checkKeys(ctx, part))
 	}
 	return errors.Join(errs...)
 }
 
-// check does the work of CheckKeys with one read of the store and one of the cache.
-func (s *keyStore) check(ctx context.Context, topics []string) error {
+// checkKeys does the work of CheckKeys with one read of the store and one of the cache.
+func (r *Reporter) checkKeys(ctx context.Context, topics []string) error {
+	s := r.keys
 	var keys []*topicKey
 	var groups []string
 	for _, topic := range topics {
@@ -96,6 +97,11 @@ func (s *keyStore) check(ctx context.Context, topics []string) error {
 	var errs []error
 	for _, k := range keys {
 		errs = append(errs, cmp.Or(k.compareWith(saved), k.compareWith(cached)))
+		known := slices.ContainsFunc(saved, func(m store.Metadata) bool { return m.Group == k.metadataGroup })
+		if err == nil && !known && !store.SharesWithJava(s) { // Java consumers save no key setting.
+			r.log.InfoContext(ctx, "dedup: the store has no records of this topic, so every key is new; if you expected "+
+				"some, check the store's address, prefix or table, and the group", "consumerGroup", r.group, "topic", k.topic)
+		}
 	}
 	return errors.Join(errs...)
 }
