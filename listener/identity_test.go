@@ -113,3 +113,14 @@ func TestAnApplicationThatGroupsMayShareIsWarnedOf(t *testing.T) {
 		}
 	}
 }
+
+func TestACallbackOnAConsumerWithoutOurOptionsIsWarnedOfOnce(t *testing.T) {
+	var lines bytes.Buffer
+	r := newFixture(t, listener.Options{Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))}})
+	cb := r.Each(r.handler())
+	consumeFor(t, "billing", cb, orders("1")...)
+	consumeFor(t, "billing", cb, orders("2")...)
+	if strings.Count(lines.String(), "can skip messages") != 1 {
+		t.Errorf("got %q, want one warning", lines.String())
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"slices"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -102,6 +104,8 @@ type base struct {
 	sender    *push.Sender
 	copies    push.Copies
 
+	warnedOfSkips sync.Once
+
 	callback func(*handler) Callback // registers a handler and returns the function that the client calls
 }
 
@@ -116,6 +120,11 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 		return nil, err
 	}
 	return l, nil
+}
+
+func isMessageID(f key.Func) bool {
+	expression, _ := f.Expression() // The options have been validated.
+	return expression == "message_id"
 }
 
 func (l *base) init(group string, s store.Store, o Options, callback func(*handler) Callback) error {
@@ -146,6 +155,10 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.initPush(d)
 	for _, w := range o.warnings(true) {
 		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
+	}
+	if isMessageID(o.Key) || slices.ContainsFunc(o.Topics, func(t key.Topic) bool { return isMessageID(t.Key) }) {
+		l.core.Log.Warn("dedup: Key is the message ID: set a business key if a Java producer sends batches: up to "+
+			"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped", "consumerGroup", group)
 	}
 	if push.IsOldClient() {
 		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+

@@ -205,7 +205,7 @@ func TestANilCallbackAcknowledgesNothing(t *testing.T) {
 	}
 }
 
-func TestAForgottenKeyIsToldAtStart(t *testing.T) {
+func TestAForgottenOrUnsafeKeyIsToldAtStart(t *testing.T) {
 	keyed := key.Topic{Name: "orders", Key: key.Keys()}
 	for name, c := range map[string]struct {
 		options listener.Options
@@ -214,7 +214,9 @@ func TestAForgottenKeyIsToldAtStart(t *testing.T) {
 		"nothing chosen":      {listener.Options{}, "all topics: Key is not set"},
 		"one topic forgotten": {listener.Options{Topics: []key.Topic{keyed, {Name: "refunds"}}}, "topic refunds: Key is not set"},
 		"every topic chosen":  {listener.Options{Topics: []key.Topic{keyed}}, ""},
-		"chosen for all":      {listener.Options{Key: key.MessageID()}, ""},
+		"chosen for all":      {listener.Options{Key: listener.DefaultKey()}, ""},
+		"the message ID":      {listener.Options{Key: key.MessageID()}, "a Java producer sends batches"},
+		"one topic's ID":      {listener.Options{Topics: []key.Topic{{Name: "orders", Key: key.MessageID()}}}, "a Java producer"},
 	} {
 		var log strings.Builder
 		c.options.Guard.Logger = slog.New(slog.NewTextHandler(&log, nil))

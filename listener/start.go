@@ -6,6 +6,8 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
 
 // Start calls [DedupConcurrentListener.Run] in the background. It returns nil when the consumer has started, or the
@@ -38,6 +40,18 @@ func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, err
 type pushConsumer struct {
 	rocketmq.PushConsumer
 	listener *base
+}
+
+// Subscribe makes the same checks as the listener's Subscribe.
+func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector, cb Callback) error {
+	selector, err := push.BrokerSelector(selector)
+	if err == nil {
+		err = c.listener.checkSubscription(c.PushConsumer, topic, selector)
+	}
+	if err != nil {
+		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
+	}
+	return c.PushConsumer.Subscribe(topic, selector, cb)
 }
 
 func (c *pushConsumer) Start() error { return c.listener.Start(context.Background(), c.PushConsumer) }

@@ -87,9 +87,16 @@ func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageS
 	if managed := l.consumers.Current(); managed != nil {
 		return managed.CheckNewTopic(topic, s)
 	}
-	l.core.Log.Warn("dedup: without the listener's ConsumerOptions the client can skip messages in silence when a "+
-		"topic grows or is trimmed: pass them to rocketmq.NewPushConsumer", "consumerGroup", l.group, "topic", topic)
+	l.warnOfSkips()
 	return nil
+}
+
+// warnOfSkips logs once what a consumer that was made without ConsumerOptions can lose.
+func (l *base) warnOfSkips() {
+	l.warnedOfSkips.Do(func() {
+		l.core.Log.Warn("dedup: without the listener's ConsumerOptions the client can skip messages in silence when a "+
+			"topic grows or is trimmed: pass them to rocketmq.NewPushConsumer", "consumerGroup", l.group)
+	})
 }
 
 // Wrap returns a callback to subscribe with instead of cb. It leaves duplicates out of
@@ -199,6 +206,9 @@ func (l *base) routeOf(ctx context.Context, first *primitive.MessageExt, h *hand
 	r.Handler = h
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		r.err = l.checkGroup(c.ConsumerGroup)
+		if l.consumers.Current() == nil && rmq.SimulationOf(ctx) == nil {
+			l.warnOfSkips()
+		}
 	}
 	if r.err == nil {
 		l.core.SetHandler(r.Topic, h)

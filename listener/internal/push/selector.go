@@ -48,8 +48,9 @@ func BrokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error
 			return s, fmt.Errorf("the client cannot send the tag %q to the broker, because it does not escape it: "+
 				"subscribe to * and compare the tag in the handler", tag)
 		}
-		if len(tag) != utf8.RuneCountInString(tag) {
-			tags = append(tags, tagWithHash(javaHash(tag)))
+		ascii := len(tag) == utf8.RuneCountInString(tag)
+		if extra := tagWithHash(javaHash(tag)); !ascii && !slices.Contains(tags, extra) {
+			tags = append(tags, extra)
 		}
 	}
 	if strings.ContainsFunc(s.Expression, func(r rune) bool { return r < ' ' || r > '~' }) {

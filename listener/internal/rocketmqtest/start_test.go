@@ -47,6 +47,7 @@ func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
 			}
 			d.must(l.Subscribe(c, d.name, d.selector, handle))
 			pushtest.WantError(t, l.Subscribe(c, d.name, d.selector, handle), "subscribe once")
+			pushtest.WantError(t, c.Subscribe(d.name, d.selector, l.Each(handle)), "subscribe once")
 			d.must(c.Start())
 			d.Send(brokertest.Orders, brokertest.Message{Body: []byte(`{"no":1}`)})
 			d.await("the handler", begun.Load)
