@@ -138,6 +138,7 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 		c.message.restore(&original)
 		if action == consumer.DeadLetter {
 			c.head.Publishing()
+			c.message.group = l.consumer.Options.Group
 			c.message.retries = c.retries
 			return l.deadLetter(ctx, c.message, cause)
 		}

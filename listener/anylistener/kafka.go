@@ -24,8 +24,9 @@ func KafkaID[P int | int32](partition P, offset int64, timestamp time.Time) stri
 }
 
 // KafkaDeadLetterHeaders returns the headers for a dead letter, given the arguments of Options.DeadLetter. They are
-// m.Headers, followed by those that package kafkalistener writes: the topic, the position (m.ID), the number of retries
-// and the error. H is the header type of your client, such as kafka.Header or sarama.RecordHeader.
+// m.Headers, followed by those that package kafkalistener writes: the topic, the group, the position (m.ID), the
+// number of retries and the error. H is the header type of your client, such as kafka.Header or
+// sarama.RecordHeader.
 func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
 	var headers []H
 	add := func(name, value string) {
@@ -38,7 +39,7 @@ func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		add(name, m.Headers[name])
 	}
-	kafkaheader.Write(add, m.Topic, m.ID, m.retries, cause)
+	kafkaheader.Write(add, m.Topic, m.group, m.ID, m.retries, cause)
 	return headers
 }
 

@@ -15,7 +15,7 @@ import (
 // Message describes a message of your client. Set Topic, and the fields that your key function reads.
 type Message struct {
 	Topic   string
-	Tag     string            // RocketMQ's tag; it is part of the record's key unless Topic.KeyWithoutTag is set
+	Tag     string            // RocketMQ's tag or a routing key; part of the record's key unless Topic.KeyWithoutTag is set
 	Key     string            // the Kafka key or RocketMQ's KEYS, for key.Keys
 	Body    []byte            // for key.JSON
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
@@ -44,7 +44,8 @@ type Message struct {
 	// like a marker. Set it if your client filters markers, as Sarama does. kafka-go's Reader does not filter them.
 	NoMarkers bool
 
-	// retries is how often the message was retried before it became a dead letter.
+	// group and retries say in which consumer group, and after how many retries, the message became a dead letter.
+	group   string
 	retries int
 
 	// identity equals ID, or is a random string if ID is empty, so that two messages without an ID are not treated as

@@ -53,7 +53,7 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 		return err
 	}
 	defer producer.Close()
-	return produce(ctx, producer, forwardedRecord(r, retry, 0, 0, nil))
+	return produce(ctx, producer, forwardedRecord(r, b.listener.group, retry, 0, 0, nil))
 }
 
 func (b *Broker) createRetryTopic(ctx context.Context) error {

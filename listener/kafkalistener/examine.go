@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,10 +20,12 @@ import (
 )
 
 const (
-	noRecords   = "consumers get no records"
-	blocks      = "a record that fails can block its partition"
-	checkAccess = "check the address of Kafka, the credentials and the user's rights"
-	createTopic = "kafka-topics.sh --bootstrap-server BROKER --create --topic "
+	noRecords      = "consumers get no records"
+	blocks         = "a record that fails can block its partition"
+	checkAccess    = "check the address of Kafka, the credentials and the user's rights"
+	deletesFailed  = "Kafka deletes a failed record when another one has the same Kafka key"
+	stopCompaction = "set its cleanup.policy to delete"
+	createTopic    = "kafka-topics.sh --bootstrap-server BROKER --create --topic "
 )
 
 // Examine checks the subscribed topics and those of Options.Topics, the topics of the group, the user's
@@ -84,8 +87,8 @@ func denies(rights []kadm.ACLOperation, right kadm.ACLOperation) bool {
 // headerOverhead is an upper bound for the bytes that the retry and dead-letter headers add to a record.
 const headerOverhead = 1024
 
-// examineOwnTopics checks that the retry topic and the dead-letter topic exist, are writable, and accept the
-// largest record of the subscribed topics.
+// examineOwnTopics checks that the retry topic and the dead-letter topic exist, are writable, are not compacted,
+// and accept the largest record of the subscribed topics.
 func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []dedup.Finding {
 	var all []dedup.Finding
 	o := &b.listener.options
@@ -104,6 +107,8 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 		case denies(found[name].AuthorizedOperations, kadm.OpWrite):
 			f = diag.Found("topic", "the user may not write to %s", name).
 				If(true, diag.Problem, blocks, "allow Write on it")
+		case isCompacted(ctx, b.admin, name):
+			f = diag.Found("topic", "%s is compacted", name).If(true, diag.Problem, deletesFailed, stopCompaction)
 		case limit > 0 && limit < need:
 			f = diag.Found("topic", "%s takes only records up to %d bytes", name, limit).
 				If(true, diag.Warning, blocks, fmt.Sprintf("set its max.message.bytes to %d or more", 2*need))
@@ -115,13 +120,18 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 
 // sizeLimit returns max.message.bytes of a topic, or 0 if Kafka does not tell it.
 func (b *Broker) sizeLimit(ctx context.Context, topic string) int {
-	limit, _ := strconv.Atoi(b.topicSetting(ctx, topic, "max.message.bytes")) // 0 without a value
+	limit, _ := strconv.Atoi(topicSetting(ctx, b.admin, topic, "max.message.bytes")) // 0 without a value
 	return limit
 }
 
+// isCompacted reports whether Kafka says that a topic is compacted.
+func isCompacted(ctx context.Context, admin *kadm.Client, topic string) bool {
+	return strings.Contains(topicSetting(ctx, admin, topic, "cleanup.policy"), "compact")
+}
+
 // topicSetting returns a setting of a topic, or "" if Kafka does not tell it.
-func (b *Broker) topicSetting(ctx context.Context, topic, name string) string {
-	configs, _ := b.admin.DescribeTopicConfigs(ctx, topic) // the user may lack this optional right
+func topicSetting(ctx context.Context, admin *kadm.Client, topic, name string) string {
+	configs, _ := admin.DescribeTopicConfigs(ctx, topic) // the user may lack this optional right
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
 			if c.Key == name {

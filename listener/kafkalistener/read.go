@@ -37,7 +37,7 @@ func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _
 	starts, errStarts := b.admin.ListStartOffsets(ctx, name)
 	written, _ := b.admin.ListEndOffsets(ctx, name) // the next request reports a partition that does not answer
 	ends, errEnds := b.admin.ListCommittedOffsets(ctx, name)
-	compacted := b.topicSetting(ctx, name, "cleanup.policy") != "delete"
+	compacted := topicSetting(ctx, b.admin, name, "cleanup.policy") != "delete"
 	for _, p := range topics[name].Partitions.Sorted() {
 		start, hasStart := starts.Lookup(name, p.Partition)
 		end, hasEnd := ends.Lookup(name, p.Partition)
@@ -175,8 +175,8 @@ const (
 	readWait        = 100 * time.Millisecond // a broker without new records must not hold up the other fetches
 )
 
-// Read implements [admin.Broker]. It joins no group, and skips the records of aborted transactions. Message.Send
-// publishes to the group's retry topic, and creates it if it is missing.
+// Read implements [admin.Broker]. It joins no group. It skips aborted records, and the retries and dead letters of
+// other groups. Message.Send publishes to the group's retry topic, and creates it if it is missing.
 func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) (err error) {
 	r := rangeReader{broker: b, open: map[topicPartition]*admin.Range{}, gaps: map[topicPartition]int64{}}
 	for _, wanted := range ranges {
@@ -276,6 +276,10 @@ func (r rangeReader) advance(record *kgo.Record) *admin.Queue {
 		r.finish(at)
 	}
 	if record.Offset >= wanted.To || record.Attrs.IsControl() {
+		return nil
+	}
+	forwarded := wanted.Queue.Topic == admin.RetryTopic || wanted.Queue.Topic == admin.DeadLetterTopic
+	if forwarded && otherGroup(record, r.broker.listener.group) != "" {
 		return nil
 	}
 	return &wanted.Queue

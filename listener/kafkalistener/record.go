@@ -83,14 +83,14 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	return &c
 }
 
-// forwardedRecord copies a record for the retry topic or the dead-letter topic. It adds headers with the original
-// position, the retry count, and either the retry delay or the error.
-func forwardedRecord(r *kgo.Record, topic string, retries int, pause time.Duration, cause error) *kgo.Record {
+// forwardedRecord copies a record for the retry topic or the dead-letter topic. It adds headers with the group, the
+// original position, the retry count, and either the retry delay or the error.
+func forwardedRecord(r *kgo.Record, group, topic string, retries int, pause time.Duration, cause error) *kgo.Record {
 	c := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: slices.Clone(r.Headers)}
 	add := func(name, value string) {
 		c.Headers = append(c.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
-	kafkaheader.Write(add, r.Topic, Record{r}.position(), retries, cause)
+	kafkaheader.Write(add, r.Topic, group, Record{r}.position(), retries, cause)
 	if cause == nil {
 		add(kafkaheader.Pause, pause.String())
 	}
@@ -109,13 +109,23 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 	added = map[string]string{}
 	for _, h := range r.Headers[first:] {
 		switch h.Key {
-		case kafkaheader.Topic, kafkaheader.Position, kafkaheader.Retries, kafkaheader.Pause, kafkaheader.Error:
+		case kafkaheader.Topic, kafkaheader.Group, kafkaheader.Position, kafkaheader.Retries,
+			kafkaheader.Pause, kafkaheader.Error:
 			added[h.Key] = string(h.Value)
 		default:
 			own = append(own, h)
 		}
 	}
 	return own, added
+}
+
+// otherGroup returns the group that a retry or dead letter names, or "" if it names none or the given one.
+func otherGroup(r *kgo.Record, group string) string {
+	_, added := splitHeaders(r)
+	if added[kafkaheader.Group] == group {
+		return ""
+	}
+	return added[kafkaheader.Group]
 }
 
 // original restores the topic, position and headers that a retry or dead letter had before it was forwarded.

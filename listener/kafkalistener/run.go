@@ -19,9 +19,10 @@ const commitTime = 10 * time.Second
 // run is the state of a running Listener.
 type run struct {
 	*Listener
-	scheduler  *scheduler
-	fetchSizer *fetchSizer
-	sending    sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
+	scheduler   *scheduler
+	fetchSizer  *fetchSizer
+	sending     sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
+	otherGroups sync.Map     // has the groups whose skipped retries were logged
 }
 
 // Run consumes the subscribed topics until ctx ends. Pass the options of the client that say
@@ -124,7 +125,7 @@ func (r *run) pollItems(ctx context.Context, client *kgo.Client) (items []*item,
 }
 
 func (r *run) newItem(raw *kgo.Record) *item {
-	it := &item{offset: raw.Offset, epoch: raw.LeaderEpoch, finished: raw.Attrs.IsControl()}
+	it := &item{offset: raw.Offset, epoch: raw.LeaderEpoch, finished: raw.Attrs.IsControl() || r.skipRetry(raw)}
 	if it.finished {
 		return it
 	}
@@ -134,6 +135,25 @@ func (r *run) newItem(raw *kgo.Record) *item {
 		it.record, it.retries, it.pause = parseRetry(it.record)
 	}
 	return it
+}
+
+// skipRetry reports whether a record is a retry of another group, and logs the first one of each group. If two groups
+// ran each other's retries, every failure would double their number.
+func (r *run) skipRetry(raw *kgo.Record) bool {
+	if raw.Topic != r.options.RetryTopic {
+		return false
+	}
+	other := otherGroup(raw, r.group)
+	if other == "" {
+		return false
+	}
+	_, logged := r.otherGroups.LoadOrStore(other, true)
+	if !logged {
+		r.consumer.Log.Warn("dedup: skipping all retries of another group: give each group its own retry topic; "+
+			"if you have renamed the group, see docs/kafka.md",
+			"consumerGroup", r.group, "otherGroup", other, "topic", raw.Topic, "queue", raw.Partition, "offset", raw.Offset)
+	}
+	return true
 }
 
 // maxBatch is the largest number of Kafka records whose keys are claimed in one call to the store.
@@ -217,7 +237,7 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 	case retryInPlace:
 		r.scheduler.retryAfter(it, pause)
 	case retryInTopic:
-		go r.forward(it, forwardedRecord(it.record, r.options.RetryTopic, it.retries, pause, nil))
+		go r.forward(it, forwardedRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause, nil))
 	case deadLetter:
 		it.head.Publishing()
 		go r.forwardDead(it, delivered.Delivery, *result)
@@ -228,7 +248,7 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
 	d.MessageID = fmt.Sprintf("%d@%d", it.record.Partition, it.record.Offset)
 	r.consumer.Guard.MarkDead(context.Background(), d, result)
-	r.forward(it, forwardedRecord(it.record, r.options.DeadLetterTopic, it.retries, 0, result.Err))
+	r.forward(it, forwardedRecord(it.record, r.group, r.options.DeadLetterTopic, it.retries, 0, result.Err))
 }
 
 // revoked is the OnPartitionsRevoked callback. It waits for those partitions' running handlers and commits offsets.

@@ -68,10 +68,13 @@ func produce(ctx context.Context, client *kgo.Client, r *kgo.Record) error {
 }
 
 // createOwnTopics creates the retry topic and the dead-letter topic if they are needed and missing. The retry
-// topic gets as many partitions as the largest subscribed topic.
+// topic gets as many partitions as the largest subscribed topic. At the start, it refuses a compacted topic.
 func (s *session) createOwnTopics(ctx context.Context, found kadm.TopicDetails) error {
 	for _, name := range s.ownTopics {
 		if found.Has(name) {
+			if !s.connected && isCompacted(ctx, s.admin, name) {
+				return fmt.Errorf("topic %s is compacted, so %s: %s", name, deletesFailed, stopCompaction)
+			}
 			continue
 		}
 		partitions := 1

@@ -11,6 +11,7 @@ import (
 // These headers are appended to the record's own headers, which may have the same names. Topic is appended first.
 const (
 	Topic    = "dedup-topic"   // the record's original topic
+	Group    = "dedup-group"   // the consumer group to which the retry or dead letter belongs
 	Position = "dedup-place"   // the original partition, offset and timestamp
 	Retries  = "dedup-retries" // the number of retries so far
 	Pause    = "dedup-pause"   // the retry delay, counted from the timestamp of the retry record
@@ -26,9 +27,10 @@ func FormatPosition(partition int32, offset int64, timestamp time.Time) string {
 	return fmt.Sprintf("%d@%d@%s", partition, offset, strconv.FormatInt(timestamp.UnixMilli(), 36))
 }
 
-// Write calls add for Topic, Position and Retries, and for Error unless cause is nil.
-func Write(add func(name, value string), topic, position string, retries int, cause error) {
+// Write calls add for Topic, Group, Position and Retries, and for Error unless cause is nil.
+func Write(add func(name, value string), topic, group, position string, retries int, cause error) {
 	add(Topic, topic)
+	add(Group, group)
 	add(Position, position)
 	add(Retries, strconv.Itoa(retries))
 	if cause != nil {

@@ -213,16 +213,16 @@ func workersByHand(ctx context.Context, r *benchRun) error {
 }
 
 func saramaRecipe(ctx context.Context, r *benchRun) error {
-	group, err := sarama.NewConsumerGroup([]string{r.kafka}, r.group, clients.SaramaConfig())
+	client, err := sarama.NewClient([]string{r.kafka}, clients.SaramaConfig())
 	check(err)
-	defer group.Close()
+	defer client.Close()
 	l, err := anylistener.New(r.group, r.store(), anylistener.Options{
 		Topics:     []key.Topic{{Name: r.topic, Key: key.Keys()}},
 		DeadLetter: clients.KafkaGoDeadLetter([]string{r.kafka}, r.topic+"-dead"),
 	})
 	check(err)
 	h := clients.SaramaHandler{Listener: l, Charge: func(context.Context, *sarama.ConsumerMessage) error { return r.handle() }}
-	return l.Run(ctx, func(ctx context.Context) error { return h.Consume(ctx, group, r.topic) })
+	return l.Run(ctx, func(ctx context.Context) error { return h.Consume(ctx, client, r.group, []string{r.topic}) })
 }
 
 func saramaByHand(ctx context.Context, r *benchRun) error {

@@ -69,11 +69,11 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 	config.Metadata.Full = false
 	config.Consumer.Group.Session.Timeout = 30 * time.Second
 	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
-	group, err := sarama.NewConsumerGroup([]string{d.address}, d.group, config)
+	client, err := sarama.NewClient([]string{d.address}, config)
 	if err != nil {
 		return err
 	}
-	defer group.Close()
+	defer client.Close()
 	handler := clients.SaramaHandler{Listener: l, Charge: func(ctx context.Context, r *sarama.ConsumerMessage) error {
 		m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
 		for _, header := range r.Headers {
@@ -81,7 +81,9 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		}
 		return h(ctx, m)
 	}}
-	return l.Run(ctx, func(ctx context.Context) error { return handler.Consume(ctx, group, d.Name(brokertest.Orders)) })
+	return l.Run(ctx, func(ctx context.Context) error {
+		return handler.Consume(ctx, client, d.group, []string{d.Name(brokertest.Orders)})
+	})
 }
 
 func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/recipes/clients"
 )
 
 // orders returns an order for each letter of ids, all with the same body.
@@ -198,12 +199,25 @@ func deadLetterHeaders(f *brokertest.Fixture, d *driver) {
 	want := map[string]string{
 		brokertest.IDHeader: "dead",
 		"dedup-topic":       r.Topic,
+		"dedup-group":       d.group,
 		"dedup-place":       "1@3@" + strconv.FormatInt(r.Timestamp.UnixMilli(), 36),
 		"dedup-retries":     "2",
 		"dedup-error":       brokertest.ErrHandler.Error(),
 	}
 	if got := f.AwaitDeadLetter("dead").Headers; !maps.Equal(got, want) {
 		f.Errorf("got the headers %v, want %v", got, want)
+	}
+}
+
+func TestSaramasDefaultSettingsAreReported(t *testing.T) {
+	config := sarama.NewConfig()
+	config.Metadata.Full = false // The client then connects to no broker.
+	client, err := sarama.NewClient([]string{"127.0.0.1:1"}, config)
+	check(err)
+	defer client.Close()
+	err = clients.SaramaHandler{}.Consume(t.Context(), client, "billing", []string{"orders"})
+	if err == nil || !strings.Contains(err.Error(), "IsolationLevel") || !logged.has("Offsets.Initial") {
+		t.Errorf("got %v, want a refusal of IsolationLevel and a log line about Offsets.Initial", err)
 	}
 }
 

@@ -39,6 +39,9 @@ func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylist
 	if err := c.Validate(); err != nil { // It also sets the default Dialer.
 		return err
 	}
+	if c.StartOffset == kafka.LastOffset {
+		log.Print("kafka-go: the first records of a new partition are skipped: set StartOffset to FirstOffset")
+	}
 	transport := &kafka.Transport{
 		Dial: c.Dialer.DialFunc, DialTimeout: c.Dialer.Timeout, TLS: c.Dialer.TLS, SASL: c.Dialer.SASLMechanism,
 		ClientID: c.Dialer.ClientID, MetadataTopics: c.Topics,

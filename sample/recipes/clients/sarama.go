@@ -27,11 +27,23 @@ func SaramaConfig() *sarama.Config {
 	return config
 }
 
-// Consume joins the group again after every rebalance or error, until ctx ends or the group is closed.
-func (h SaramaHandler) Consume(ctx context.Context, group sarama.ConsumerGroup, topics ...string) error {
+// Consume joins the group again after every rebalance or error, until ctx ends or the client is closed.
+// Each group needs a client of its own.
+func (h SaramaHandler) Consume(ctx context.Context, client sarama.Client, groupID string, topics []string) error {
+	if client.Config().Consumer.Offsets.Initial != sarama.OffsetOldest {
+		log.Print("sarama: the first records of a new partition are skipped: set Consumer.Offsets.Initial to OffsetOldest")
+	}
+	if client.Config().Consumer.IsolationLevel != sarama.ReadCommitted {
+		return errors.New("sarama: aborted orders would run: set Consumer.IsolationLevel to ReadCommitted")
+	}
+	group, err := sarama.NewConsumerGroupFromClient(groupID, client)
+	if err != nil {
+		return err
+	}
+	defer group.Close()
 	for {
 		err := group.Consume(ctx, topics, h)
-		if ctx.Err() != nil || errors.Is(err, sarama.ErrClosedConsumerGroup) {
+		if ctx.Err() != nil || client.Closed() {
 			return err
 		}
 		if err != nil {

@@ -12,8 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -201,6 +203,75 @@ func TestRetryAfterHoldsUpAnOrderedPartitionButNoShutdown(t *testing.T) {
 			err := stop()
 			if got := ran.all(); err != nil || len(got) != life+1 || got[life] != "a" || time.Since(began) > time.Minute {
 				t.Errorf("life %d: got the runs %v and %v after %v, want one more of a", life, got, err, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestTwoGroupsCanShareTheirRetryAndDeadLetterTopics(t *testing.T) {
+	onEach(t, 1, func(r *fixture) {
+		ran := &handlerLog{}
+		logged := &handlerLog{}
+		o := kafkalistener.Options{
+			Order: kafkalistener.OrderNone, Retries: slices.Repeat([]time.Duration{10 * time.Millisecond}, 2),
+			RetryTopic: r.group + "-retry", DeadLetterTopic: r.group + "-dead",
+			Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(logged, nil))},
+		}
+		groups := []string{"other-" + r.group, r.group}
+		for _, group := range groups {
+			r.group = group
+			r.start(o, func(context.Context, *kgo.Record) error { ran.add(group); return errTry })
+		}
+		r.send("a")
+		r.read(o.DeadLetterTopic, 2)
+		for _, group := range groups {
+			l, err := kafkalistener.New(group, r.store, o)
+			r.must(err)
+			broker := l.Broker(r.client)
+			r.eventually("all retries are committed", func() bool {
+				time.Sleep(time.Second) // The client commits only every five seconds.
+				queues, err := broker.Queues(r.Context(), admin.RetryTopic)
+				return err == nil && queues[0].Committed == queues[0].End
+			})
+			queues, err := broker.Queues(r.Context(), admin.DeadLetterTopic)
+			r.must(err)
+			dead := 0
+			all := []admin.Range{{Queue: queues[0], To: queues[0].End}}
+			r.must(broker.Read(r.Context(), all, func(admin.Message) bool { dead++; return true }))
+			if dead != 1 {
+				r.Errorf("an operator of %s sees %d dead letters, want 1", group, dead)
+			}
+			if got := strings.Count(strings.Join(logged.all(), ""), "otherGroup="+group); got != 1 {
+				r.Errorf("got %d log lines about the retries of %s, want 1", got, group)
+			}
+		}
+		r.wantInAnyOrder(ran.all(), slices.Repeat(groups, 3)...)
+	})
+}
+
+func TestACompactedRetryOrDeadLetterTopicIsRefused(t *testing.T) {
+	onEach(t, 1, func(r *fixture) {
+		topic := r.group + "-dead"
+		client := kadm.NewClient(r.client)
+		_, err := client.CreateTopic(r.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact,delete")}, topic)
+		r.must(err)
+		for _, o := range []kafkalistener.Options{
+			{},
+			{Order: kafkalistener.OrderNone, RetryTopic: topic, DeadLetterTopic: r.group + "-retry"},
+		} {
+			o.Guard.Logger = slog.New(slog.DiscardHandler)
+			l, err := kafkalistener.New(r.group, r.store, o)
+			r.must(err)
+			r.must(l.Subscribe(r.orders, func(context.Context, *kgo.Record) error { return nil }))
+			r.eventually("the doctor reports it", func() bool {
+				return slices.ContainsFunc(l.Broker(r.client).Examine(r.Context()), func(f dedup.Finding) bool {
+					return f.What == topic+" is compacted"
+				})
+			})
+			ctx, cancel := context.WithTimeout(r.Context(), r.limit)
+			defer cancel()
+			if err := l.Run(ctx, r.kafka...); err == nil || !strings.Contains(err.Error(), "cleanup.policy") {
+				r.Errorf("got %v, want an error that names cleanup.policy", err)
 			}
 		}
 	})
