@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// defaultKeepAliveInterval is well below the default redelivery timeout of JetStream and SQS, which is 30 seconds.
+// defaultKeepAliveInterval is well below the default redelivery timeout of JetStream, which is 30 seconds.
 const defaultKeepAliveInterval = 5 * time.Second
 
 // Result says what to tell the broker after [Listener.Try]. At most one of Ack and DeadLetter is set. If neither is, as

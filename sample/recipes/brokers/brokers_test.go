@@ -132,7 +132,7 @@ func TestJetStreamDoesNotRedeliverWhileTheHandlerRuns(t *testing.T) {
 func TestADeadLetterWaitsForAMissingQueue(t *testing.T) {
 	onBothBrokers(t, func(t *testing.T, d driver) {
 		d.deleteDeadLetterQueue()
-		events := start(t, d, 1, func(_ context.Context, order string) error {
+		events := start(t, d, 3, func(_ context.Context, order string) error {
 			if order == "next" {
 				return nil
 			}
@@ -154,15 +154,17 @@ func TestADeadLetterWaitsForAMissingQueue(t *testing.T) {
 func TestRabbitMQKeepsAMessageThatTheRetryQueueDoesNotTake(t *testing.T) {
 	t.Parallel()
 	r := newRabbitMQ(t)
+	events := start(t, r, 1, func(_ context.Context, order string) error {
+		return map[string]error{"A1": dedup.RetryAfter(errDeclined, time.Hour)}[order]
+	})
+	r.send("first")
+	events.await("done first", 1)
 	r.delete(".retry")
 	r.send("A1")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	err := newJournal(t).consume(ctx, r, newMemory(t), 1, func(context.Context, string) error { return errDeclined })
-	if err == nil || !strings.Contains(err.Error(), r.Queue+".retry") {
-		t.Fatalf("got %v, want an error that names the retry queue", err)
-	}
-	await(t, "the message to return to its queue", func() bool { return r.length("") == 1 })
+	events.await("run A1", 1)
+	time.Sleep(time.Second) // The worker gets time to publish in vain.
+	r.declare()
+	await(t, "the retry", func() bool { return r.length(".retry") > 0 })
 }
 
 func TestRabbitMQReportsALostConnectionAndKeepsTheMessage(t *testing.T) {
@@ -176,7 +178,8 @@ func TestRabbitMQReportsALostConnectionAndKeepsTheMessage(t *testing.T) {
 	for _, result := range []error{errDeclined, nil} {
 		lost := connectRabbitMQ(t, r.location)
 		err := events.consume(ctx, lost, records, 1, func(context.Context, string) error {
-			_ = lost.conn.CloseDeadline(time.Now()) // This closes the socket without the closing handshake.
+			_ = lost.conn.CloseDeadline(time.Now())
+			_ = lost.receiving.CloseDeadline(time.Now()) // This closes the socket without the closing handshake.
 			return result
 		})
 		if err == nil || ctx.Err() != nil {
@@ -206,14 +209,7 @@ func TestRabbitMQHasNoDeliveryLimit(t *testing.T) {
 // start consumes in this process until the test ends.
 func start(t *testing.T, d driver, workers int, h handler) journal {
 	events := newJournal(t)
-	records := newMemory(t)
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := events.consume(t.Context(), d, records, workers, h); err != nil {
-			t.Errorf("the consumer has stopped: %v", err)
-		}
-	})
-	t.Cleanup(running.Wait)
+	events.start(d, workers, h)
 	return events
 }
 
@@ -222,6 +218,7 @@ func start(t *testing.T, d driver, workers int, h handler) journal {
 type journal struct {
 	t    *testing.T
 	file *os.File
+	key  key.Func
 }
 
 func newJournal(t *testing.T) journal { return openJournal(t, filepath.Join(t.TempDir(), "journal")) }
@@ -230,7 +227,25 @@ func openJournal(t *testing.T, path string) journal {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	check(t, err)
 	t.Cleanup(func() { _ = file.Close() })
-	return journal{t, file}
+	return journal{t, file, func(m *key.Message) (string, error) { return string(m.Body), nil }}
+}
+
+// start consumes in this process until stop is called or the test ends.
+func (j journal) start(d driver, workers int, h handler) (stop func()) {
+	records := newMemory(j.t)
+	ctx, cancel := context.WithCancel(j.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := j.consume(ctx, d, records, workers, h); err != nil {
+			j.t.Errorf("the consumer has stopped: %v", err)
+		}
+	})
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	j.t.Cleanup(stop)
+	return stop
 }
 
 // consume runs a listener and its workers, and notes what they do.
@@ -241,7 +256,7 @@ func (j journal) consume(ctx context.Context, d driver, records store.Store, wor
 	}
 	l, err := anylistener.New("billing", records, anylistener.Options{
 		OneTry:  true,
-		Key:     func(m *key.Message) (string, error) { return string(m.Body), nil },
+		Key:     j.key,
 		Retries: slices.Repeat([]time.Duration{50 * time.Millisecond}, attempts-1),
 		Policy:  dedup.Policy{Lease: lease, StoreWait: time.Second},
 		Guard: dedup.Options{

@@ -84,7 +84,9 @@ func TestNoOrderIsLostOrRepeatedThroughKillsAndAnOutage(t *testing.T) {
 				events.await("done "+order, messages)
 			}
 		}
-		awaitDeadLetters(t, d, 1)
+		if got := d.deadLetters(); got < 1 || got > 2 {
+			t.Errorf("got %d dead letters, want 1, or 2 if the first kill came before the acknowledgement", got)
+		}
 		await(t, "an empty queue", func() bool { return d.undelivered() == 0 })
 		events.want("run poison", attempts)
 		events.want("run slow", 1)

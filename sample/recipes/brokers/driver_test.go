@@ -62,16 +62,28 @@ func onBothBrokers(t *testing.T, test func(*testing.T, driver)) {
 
 type rabbitMQ struct {
 	location
-	t     *testing.T
-	conn  *amqp.Connection
-	ch    *amqp.Channel
-	noIDs bool
+	t         *testing.T
+	conn      *amqp.Connection
+	receiving *amqp.Connection
+	ch        *amqp.Channel
+	noIDs     bool
+	charge    func(context.Context, amqp.Delivery, handler) error // optional
 }
 
 func newRabbitMQ(t *testing.T) *rabbitMQ {
+	r := existingRabbitMQ(t, nil)
+	r.declare()
+	return r
+}
+
+// existingRabbitMQ declares queues without the recipe. The map has their arguments by the suffixes of their names.
+func existingRabbitMQ(t *testing.T, queues map[string]amqp.Table) *rabbitMQ {
 	url := "amqp://" + testserver.Shared(t, "DEDUP_TEST_RABBITMQ") + "?heartbeat=60"
 	r := connectRabbitMQ(t, location{URL: url, Queue: "orders-" + rand.Text()})
-	r.declare()
+	for suffix, arguments := range queues {
+		_, err := r.ch.QueueDeclare(r.Queue+suffix, true, false, false, false, arguments)
+		check(t, err)
+	}
 	t.Cleanup(func() {
 		for _, suffix := range []string{".retry", "", ".dead"} {
 			r.delete(suffix)
@@ -81,12 +93,25 @@ func newRabbitMQ(t *testing.T) *rabbitMQ {
 }
 
 func connectRabbitMQ(t *testing.T, at location) *rabbitMQ {
-	conn, err := amqp.Dial(at.URL)
-	check(t, err)
-	t.Cleanup(func() { _ = conn.Close() })
+	conn := dialRabbitMQ(t, at.URL, amqp.Config{})
 	ch, err := conn.Channel()
 	check(t, err)
-	return &rabbitMQ{location: at, t: t, conn: conn, ch: ch}
+	return &rabbitMQ{location: at, t: t, conn: conn, receiving: dialRabbitMQ(t, at.URL, amqp.Config{}), ch: ch}
+}
+
+func dialRabbitMQ(t *testing.T, url string, config amqp.Config) *amqp.Connection {
+	conn, err := amqp.DialConfig(url, config)
+	check(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// route binds the queue to an exchange of its own, which is deleted with it, and publishes there.
+func (r *rabbitMQ) route(exchange, routingKey string, m amqp.Publishing) {
+	exchange = r.Queue + "-" + exchange
+	check(r.t, r.ch.ExchangeDeclare(exchange, "direct", true, true, false, false, nil))
+	check(r.t, r.ch.QueueBind(r.Queue, routingKey, exchange, false, nil))
+	check(r.t, r.ch.Publish(exchange, routingKey, false, false, m))
 }
 
 func (r *rabbitMQ) send(order string) {
@@ -98,19 +123,24 @@ func (r *rabbitMQ) send(order string) {
 }
 
 func (r *rabbitMQ) consume(ctx context.Context, l *anylistener.Listener, h handler) error {
-	return brokers.RabbitMQ{Queue: r.Queue, Listener: l, Charge: func(ctx context.Context, d amqp.Delivery) error {
+	charge := func(ctx context.Context, d amqp.Delivery) error {
+		if r.charge != nil {
+			return r.charge(ctx, d, h)
+		}
 		if d.Headers["shop"] != "north" || d.Type != "order" {
 			return errHeaderLost
 		}
 		return h(ctx, string(d.Body))
-	}}.Consume(ctx, r.conn)
+	}
+	recipe := brokers.RabbitMQ{Queue: r.Queue, Listener: l, Charge: charge, Receiving: r.receiving, Publishing: r.conn}
+	return recipe.Consume(ctx)
 }
 
 func (r *rabbitMQ) undelivered() int { return r.length(".retry") + r.length("") }
 func (r *rabbitMQ) deadLetters() int { return r.length(".dead") }
 func (r *rabbitMQ) moveBack()        { check(r.t, brokers.MoveBackRabbitMQ(r.conn, r.Queue)) }
 
-func (r *rabbitMQ) declare()               { check(r.t, brokers.DeclareRabbitMQ(r.ch, r.Queue)) }
+func (r *rabbitMQ) declare()               { check(r.t, brokers.DeclareRabbitMQ(r.conn, r.Queue)) }
 func (r *rabbitMQ) deleteDeadLetterQueue() { r.delete(".dead") }
 
 func (r *rabbitMQ) length(suffix string) int {
@@ -126,11 +156,19 @@ func (r *rabbitMQ) delete(suffix string) {
 
 type jetStream struct {
 	location
-	t  *testing.T
-	js jetstream.JetStream
+	t      *testing.T
+	js     jetstream.JetStream
+	charge func(context.Context, jetstream.Msg, handler) error // optional
 }
 
 func newJetStream(t *testing.T) *jetStream {
+	j := existingJetStream(t)
+	j.declare()
+	return j
+}
+
+// existingJetStream starts a server that has only the stream of orders.
+func existingJetStream(t *testing.T) *jetStream {
 	if testing.Short() {
 		t.Skip("SKIPPED, NO SERVER: go test -short starts no servers")
 	}
@@ -146,7 +184,6 @@ func newJetStream(t *testing.T) *jetStream {
 	j := connectJetStream(t, location{URL: s.ClientURL()})
 	_, err = j.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders.>"}})
 	check(t, err)
-	j.declare()
 	return j
 }
 
@@ -168,6 +205,16 @@ func (j *jetStream) declare() {
 	check(j.t, err)
 }
 
+func (j *jetStream) createConsumer(config jetstream.ConsumerConfig) {
+	_, err := j.js.CreateConsumer(j.t.Context(), "orders", config)
+	check(j.t, err)
+}
+
+func (j *jetStream) publish(subject, order string) {
+	_, err := j.js.Publish(j.t.Context(), subject, []byte(order))
+	check(j.t, err)
+}
+
 // send sets a header that makes every other stream refuse the message, so the recipe must not copy it to a dead letter.
 func (j *jetStream) send(order string) {
 	m := &nats.Msg{Subject: "orders.paid", Data: []byte(order), Header: nats.Header{"shop": {"north"}}}
@@ -181,6 +228,9 @@ func (j *jetStream) consume(ctx context.Context, l *anylistener.Listener, h hand
 		return err
 	}
 	return brokers.JetStream{Client: j.js, Listener: l, Charge: func(ctx context.Context, m jetstream.Msg) error {
+		if j.charge != nil {
+			return j.charge(ctx, m, h)
+		}
 		if m.Headers().Get("shop") != "north" || m.Subject() != "orders.paid" {
 			return errHeaderLost
 		}
