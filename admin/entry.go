@@ -80,6 +80,9 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*report.Report) Entry
 	if e.Status == Retrying && r.Owner.IsDead() {
 		e.Status = Dead
 	}
+	if r.Owner.IsTx() {
+		e.Record.Attempt = 0
+	}
 	startKnown := e.Status != Running
 	if n := nodes[r.Owner.Node()]; n != nil {
 		e.Owner = n.Process

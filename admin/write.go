@@ -302,6 +302,9 @@ func (w writer) reopen(ctx context.Context, s *keyChange) (err error) {
 func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
 	one := single.Of(w.caches.database())
 	k := e.Key
+	if e.Record.Owner.IsTx() {
+		t = t.AsTx()
+	}
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {

@@ -66,6 +66,14 @@ func (r *run) step(in protocol.Input) (action protocol.Action, wakeAt time.Durat
 	return r.machine.Step(in), r.machine.Wake()
 }
 
+// number returns the number of the attempt for users. It is 0 in a transaction, where a rollback undoes the count.
+func (a *attempt) number() int {
+	if a.machine.Config.InTx {
+		return 0
+	}
+	return a.machine.Result.Attempt
+}
+
 // describe copies the fields that identify the message from a delivery into the attempt.
 func (a *attempt) describe(d *Delivery) {
 	a.key = d.Key
@@ -101,6 +109,9 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		return
 	}
 	a.owner = g.owners.next(a.message)
+	if config.InTx {
+		a.owner = a.owner.AsTx()
+	}
 	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
 }
 

@@ -136,7 +136,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			for id := range strings.SplitSeq(c.keys, "") {
 				ds = append(ds, dedup.Delivery{Key: key(id), Message: 1, Policy: policy, BatchTx: true, Tx: func(ctx context.Context, tx *sql.Tx) error {
 					owner, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) { trace += string("?+-"[end]) })
-					if at, _ := dedup.FromContext(ctx); err != nil || at.Key.ID != id || at.Attempt != 1 || owners[owner] {
+					if at, _ := dedup.FromContext(ctx); err != nil || at.Key.ID != id || at.Attempt != 0 || owners[owner] {
 						t.Errorf("%s: got %+v and %v, want attempt 1 of %s with a new owner ID", name, at, err, id)
 					}
 					owners[owner] = true

@@ -125,11 +125,19 @@ func protect(fn func() error, done func(error)) {
 	err := ErrGoexit // stays when fn neither returns nor panics
 	defer func() {
 		if v := recover(); v != nil {
-			err = &PanicError{Value: v, Stack: debug.Stack()}
+			err = panicError(v)
 		}
 		done(err)
 	}()
 	err = usercode.Call(fn)
+}
+
+// panicError describes a recovered value. A panic that was recovered before keeps its first stack.
+func panicError(v any) *PanicError {
+	if earlier, ok := v.(*PanicError); ok {
+		return earlier
+	}
+	return &PanicError{Value: v, Stack: debug.Stack()}
 }
 
 // enclosing returns the context of the innermost handler that ctx is derived from, or nil outside a handler.
@@ -151,7 +159,7 @@ func (c *runContext) contains(match func(*run) bool) bool {
 // Running describes the claim under which a handler runs.
 type Running struct {
 	Key         store.Key
-	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish
+	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish; 0 in a transaction handler
 	Unprotected bool // there is no claim, because of RunUnprotected
 
 	Fingerprint store.Fingerprint // of the message; see [ErrConflict] for its use in a Verifier
@@ -166,7 +174,7 @@ func FromContext(ctx context.Context) (Running, bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return Running{r.key, r.machine.Result.Attempt, r.machine.Result.Unprotected, r.machine.Config.Fingerprint}, true
+	return Running{r.key, r.number(), r.machine.Result.Unprotected, r.machine.Config.Fingerprint}, true
 }
 
 // currentRun returns the run of the handler that ctx belongs to. It returns nil outside a handler, and in a

@@ -61,6 +61,9 @@ func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 // writeDead writes the records of a dead letter, and retries until ctx ends.
 func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result) (deadRecord, error) {
 	owner := g.owners.next(d.Message).AsDead()
+	if d.Tx != nil {
+		owner = owner.AsTx()
+	}
 	record := deadRecord{unknown: d.Key.Validate() == nil}
 	if r.Attempt == 0 && !d.Ordered && g.reachability.IsDown() { // Its delivery has not waited for the store either.
 		return record, nil

@@ -63,6 +63,9 @@ func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, reco
 		slog.String("remedy", "to list, replay or dismiss it: dedupctl stuck"))
 	if o, ok := rp.observer.(DeadLetterObserver); ok {
 		e := Event{Key: d.Key, Redelivered: d.Redelivered, Fallback: d.Fallback, Result: *r, properties: d.Properties}
+		if d.Tx != nil {
+			e.Attempt = 0
+		}
 		rp.callObserver(ctx, func() { o.ObserveDeadLetter(ctx, e) })
 	}
 	if err := rp.inventory.TrySend(ctx); err != nil {

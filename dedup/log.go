@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -71,6 +72,27 @@ func (l *logger) logLimited(ctx context.Context, level slog.Level, kind lineKind
 		attrs = append(attrs, slog.Int("suppressed", last.suppressed))
 	}
 	l.log(ctx, level, text, attrs...)
+}
+
+// logEndedTx logs that a handler or a step has ended its transaction. end is an error of package txend, or nil for no
+// line. The line has no rate limit, because somebody may have to repair each of the keys.
+func (l *logger) logEndedTx(ctx context.Context, k store.Key, end error) {
+	if end == nil {
+		return
+	}
+	text := "dedup: a handler has ended its transaction"
+	remedy := "return the error of each statement, and remove Begin, Commit, Rollback and, on MySQL, statements that" +
+		" commit, such as CREATE TABLE"
+	switch end {
+	case txend.ErrCommitted:
+		text += ", so work that it had not finished by then may be lost"
+		remedy += "; if the key's data is missing: dedupctl replay --force " + k.String()
+	case txend.ErrUnknown:
+		text += ", so its work may be incomplete or repeated"
+		remedy += "; then check the key's data"
+	}
+	l.log(ctx, slog.LevelError, text,
+		slog.String("key", k.String()), slog.Any("error", end), slog.String("remedy", remedy))
 }
 
 // outageKind returns the rate-limit group for the log line of an event that a store outage caused. It returns false

@@ -159,6 +159,6 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 	}
 	if IsPermanent(result.Err) {
 		// If this fails, the permanent error still makes the message a dead letter.
-		_ = l.deadLetters.markKey(ctx, a.key, l.owners.next(a.message).AsDead(), a.machine.Config.Retention, true)
+		_ = l.deadLetters.markKey(ctx, a.key, l.owners.next(a.message).AsTx().AsDead(), a.machine.Config.Retention, true)
 	}
 }

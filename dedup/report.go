@@ -62,6 +62,8 @@ func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 			rp.listUnfinished(&e, a.message, &a.machine.Config)
 		}
 	}
+	result := e.Result
+	e.Attempt = a.number()
 	if rp.observer != nil {
 		observerCtx := ctx
 		if a.observerCtx != nil {
@@ -71,7 +73,7 @@ func (rp *reporter) report(ctx context.Context, a *attempt) Result {
 	}
 	rp.waiters.Notify(&a.key)
 	rp.logEvent(ctx, &e)
-	return e.Result
+	return result
 }
 
 // reportUnclaimed logs and counts a delivery that ends without a new claim, such as a duplicate within a batch.

@@ -31,6 +31,9 @@ func (o Outcome) String() string { return protocol.Outcome(o).String() }
 func (o Outcome) Finished() bool { return protocol.Outcome(o).Finished() }
 
 // Result describes how one delivery ended.
+//
+// A rollback undoes the count of attempts. So for a transaction handler, an Attempt above 0 only says that the key was
+// claimed, and in an [Event] it is always 0.
 type Result struct {
 	Outcome        Outcome
 	Err            error                // why it was deferred or failed; with Ran, why the success is not recorded

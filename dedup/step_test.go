@@ -866,6 +866,27 @@ func TestARenamedStepIsReported(t *testing.T) {
 	}
 }
 
+func TestAStepThatOutlivesASuccessfulHandlerIsLogged(t *testing.T) {
+	withOrder(t, func(o *order) {
+		log := o.captureLog()
+		started := make(chan struct{})
+		returned := make(chan struct{})
+		defer close(returned)
+		o.run(func(ctx context.Context) error {
+			go dedup.Step(ctx, "ship", func(context.Context) (any, error) {
+				close(started)
+				<-returned
+				return nil, errBoom
+			})
+			<-started
+			return nil
+		})
+		if !strings.Contains(log.String(), "while a step was running") {
+			t.Errorf("got the log %q, want an error about the step", log.String())
+		}
+	})
+}
+
 // Callees remember these keys, so a new version must not change them. The value was computed with sha256sum.
 func TestStepKeysAreStableAndDistinct(t *testing.T) {
 	withOrder(t, func(o *order) {

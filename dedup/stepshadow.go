@@ -1,12 +1,14 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -42,13 +44,13 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 		value, failure = c.fn(ctx, tx)
 		return "", failure
 	})
-	switch {
-	case failure != nil:
-		return value, failure
-	case value != nil && errors.Is(err, store.ErrInvalid): // The function has committed, and would do so in each retry.
-		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, err))
+	end := txend.Find(err, failure)
+	r.guard.logger.logEndedTx(ctx, r.key, end)
+	invalid := value != nil && failure == nil && errors.Is(err, store.ErrInvalid)
+	if invalid || end == txend.ErrUnknown { // The function may have committed, and would do so in each retry.
+		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, opaque(err)))
 	}
-	return value, err
+	return value, cmp.Or(failure, err)
 }
 
 // dryRun applies the rules for names and results to a step that has returned value, and fills c.decoded.

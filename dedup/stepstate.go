@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,6 +21,7 @@ type stepState struct {
 	run     *run
 	claimed bool         // the run has a claim and is not in shadow mode; otherwise nothing is loaded or saved
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
+	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
@@ -54,6 +56,8 @@ func (r *run) stepState() *stepState {
 func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool, err error) {
 	s.writes.Add(1)
 	defer s.writes.Add(-1)
+	s.running.Add(1)
+	defer s.running.Add(-1)
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
@@ -173,8 +177,21 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	}
 	var step steps.Step
 	var stepErr error
+	var panicked *PanicError
+	defer func() { // A panic waits until here, because the step may have committed with a deferred call.
+		if panicked != nil {
+			panic(panicked)
+		}
+	}()
 	r := s.run
-	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (_ store.Steps, err error) {
+		defer func() {
+			if v := recover(); v != nil {
+				panicked = panicError(v)
+				stepErr = errStepPanicked
+				err = stepErr
+			}
+		}()
 		value, err := c.fn(ctx, tx)
 		stepErr = err
 		if err != nil && !IsAlreadyDone(err) {
@@ -186,7 +203,11 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		}
 		return s.nextVersion(step), stepErr
 	})
+	end := txend.Find(err, stepErr)
+	r.guard.logger.logEndedTx(ctx, r.key, end)
 	switch {
+	case end == txend.ErrUnknown:
+		return "", s.saveLost(ctx, c.name, opaque(err))
 	case IsAlreadyDone(stepErr): // the changes are rolled back, so only the step is left to save
 		return step.Result, s.save(ctx, step)
 	case stepErr != nil:
@@ -203,6 +224,9 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	}
 	return "", err
 }
+
+// opaque keeps only the text of an error, so that a mark such as [AlreadyDone] has no effect on the handler.
+func opaque(err error) error { return errors.New(err.Error()) }
 
 // finished returns the step to save for a result, and fills c.decoded. It returns an error if the result cannot be
 // encoded, is too large, or cannot be decoded again.
@@ -335,6 +359,10 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 	if s == nil {
 		return kind
 	}
+	if succeeded && s.running.Load() > 0 {
+		r.guard.logger.log(&r.ctx, slog.LevelError, "dedup: a handler has returned nil while a step was running, so "+
+			"that step is cancelled and never retried: wait for your goroutines", slog.String("key", r.key.String()))
+	}
 	if succeeded || s.writes.Load() > 0 {
 		s.warnOfUnused()
 	}
@@ -361,7 +389,8 @@ func (s *stepState) warnOfUnused() {
 	for _, step := range s.saved {
 		if _, called := s.used[step.Name]; !called {
 			s.run.guard.logger.log(&s.run.ctx, slog.LevelWarn, "dedup: a saved step was not used: if it was renamed, "+
-				"it has run again", slog.String("key", s.run.key.String()), slog.String("step", step.Name))
+				"it has run again; if the handler returned before it, the later steps have not run",
+				slog.String("key", s.run.key.String()), slog.String("step", step.Name))
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -54,6 +55,8 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
 // recorded as done. [AfterTx] tells fn how the transaction ended.
+//
+// fn must not end the transaction. If it does, the guarantees above may not hold, and an error is logged for the key.
 func (g *Guard) DoTx(
 	ctx context.Context, k store.Key, p Policy, fn func(context.Context, *sql.Tx) error,
 ) (Outcome, error) {
@@ -107,19 +110,24 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
 		if !dead && err == nil {
 			r.ordered = false
-			r.owner = g.owners.next(r.message)
+			r.owner = g.owners.next(r.message).AsTx()
 			g.transact(ctx, r)
 			return
 		}
 		result = store.ClaimResult{State: store.DeadLettered}
 	}
 	if granted {
+		end := txend.Find(err, failure)
+		g.logger.logEndedTx(ctx, r.key, end)
 		g.runTxHooks(ctx, r, failure, err)
+		if end == txend.ErrCommitted {
+			err = nil
+		}
 	}
 	switch {
 	case granted && failure != nil:
 		if r.action.Kind == protocol.Complete { // a done record with the old owner ID would suggest a commit
-			r.owner = g.owners.next(r.message)
+			r.owner = g.owners.next(r.message).AsTx()
 		}
 		return
 	case granted:
@@ -222,7 +230,10 @@ func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
 // runTxHooks tells the functions passed to AfterTx how the transaction ended.
 func (g *Guard) runTxHooks(ctx context.Context, r *run, handlerErr, storeErr error) {
 	end := TxUnknown
-	switch {
+	switch own := txend.Find(storeErr, handlerErr); {
+	case own == txend.ErrCommitted:
+		end = TxCommitted
+	case own == txend.ErrUnknown:
 	case handlerErr != nil:
 		end = TxRolledBack
 	case storeErr == nil:

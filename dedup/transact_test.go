@@ -75,7 +75,7 @@ func TestATransactionIsCommittedOnceAndItsDuplicatesAreSkipped(t *testing.T) {
 		l := newLedger(t)
 		r := l.deliver(t, short(), func(ctx context.Context) error {
 			time.Sleep(time.Second)
-			if at, ok := dedup.FromContext(ctx); !ok || at.Attempt != 1 || at.Key != key("1") {
+			if at, ok := dedup.FromContext(ctx); !ok || at.Attempt != 0 || at.Key != key("1") {
 				t.Errorf("inside the handler: got %+v, %v", at, ok)
 			}
 			return nil

@@ -19,25 +19,28 @@ const messageOffset = 8
 func NewOwner() Owner {
 	var t Owner
 	rand.Read(t[:messageOffset]) // never fails since Go 1.24: it aborts the program instead
-	t[nodeBytes] &^= deadBit
+	t[nodeBytes] &^= deadBit | txBit
 	return t
 }
 
 // nodeBytes is the length of the prefix that all owner IDs of one guard share.
 const nodeBytes = 3
 
-// Plus returns the nth owner ID after t. The first 2³⁹ of them differ, and all have the Node of t. This is much
+// Plus returns the nth owner ID after t. The first 2³⁸ of them differ, and all have the Node of t. This is much
 // cheaper than NewOwner.
 func (t Owner) Plus(n uint64) Owner {
 	node := [nodeBytes]byte(t[:])
 	binary.BigEndian.PutUint64(t[:], binary.BigEndian.Uint64(t[:])+n)
 	copy(t[:], node[:])
-	t[nodeBytes] &^= deadBit
+	t[nodeBytes] &^= deadBit | txBit
 	return t
 }
 
-// deadBit is the flag in byte nodeBytes of an owner ID that makes tools show the record as a dead letter.
-const deadBit = 0x80
+// These flags in byte nodeBytes of an owner ID tell tools how to show a record.
+const (
+	deadBit = 0x80
+	txBit   = 0x40
+)
 
 // AsDead returns t with a mark for tools: a retrying record with such an owner ID belongs to a dead letter. Stores
 // treat it like any other owner ID, so the mark keeps no message from running.
@@ -48,6 +51,16 @@ func (t Owner) AsDead() Owner {
 
 // IsDead reports whether t is from [Owner.AsDead].
 func (t Owner) IsDead() bool { return t[nodeBytes]&deadBit != 0 }
+
+// AsTx returns t with a mark for tools: the record belongs to a transaction handler, so its count of attempts leaves
+// out those that were rolled back. Stores treat it like any other owner ID.
+func (t Owner) AsTx() Owner {
+	t[nodeBytes] |= txBit
+	return t
+}
+
+// IsTx reports whether t is from [Owner.AsTx].
+func (t Owner) IsTx() bool { return t[nodeBytes]&txBit != 0 }
 
 // Node returns the six hex digits that all owner IDs of one guard share. Tools find the guard's process by them.
 func (t Owner) Node() string { return hex.EncodeToString(t[:nodeBytes]) }

@@ -50,7 +50,7 @@ type StepTransactor interface {
 	// *Error that is not MaybeApplied, nothing is committed. After MaybeApplied, the data and the steps may both be
 	// committed; the next owner finds out with LoadSteps.
 	//
-	// do must not end the transaction. If it does, and its data may have been committed without the steps, the error
-	// wraps ErrInvalid.
+	// do must not end the transaction. If it does, the error says so. It wraps ErrInvalid if do has returned nil, and
+	// its data may have been committed without the steps.
 	TransactStep(ctx context.Context, k Key, t Owner, do func(ctx context.Context, tx *sql.Tx) (Steps, error)) error
 }

@@ -23,7 +23,8 @@ type Transactor interface {
 	// been called. MaybeApplied: the commit may have happened; call again to find out, the
 	// key is Done then.
 	//
-	// do must not commit, roll back, or use tx after it has returned. Another
+	// do must not commit, roll back, or use tx after it has returned. If it ends the
+	// transaction, the promises above may not hold, and the error says so. Another
 	// transaction that needs the same rows waits for this one. If the two deadlock,
 	// do gets the error.
 	Transact(ctx context.Context, r TxRequest,

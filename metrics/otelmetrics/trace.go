@@ -72,8 +72,11 @@ func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
 	if !span.IsRecording() {
 		return
 	}
-	span.SetAttributes(attribute.String("dedup.outcome", e.Outcome.String()), attribute.Int("dedup.attempt", e.Attempt),
+	span.SetAttributes(attribute.String("dedup.outcome", e.Outcome.String()),
 		attribute.Bool("dedup.duplicate_prevented", e.Prevented))
+	if e.Attempt > 0 {
+		span.SetAttributes(attribute.Int("dedup.attempt", e.Attempt))
+	}
 	if e.Conflict {
 		span.SetAttributes(attribute.Bool("dedup.conflict", true))
 	}

@@ -10,7 +10,8 @@ import (
 // wraps the connections of c, the connector of go-sql-driver/mysql or of a wrapper
 // around that, so that [Store.Transact] sees the errors of your statements.
 //
-// A transaction then takes two round trips less. And if your handler hides a deadlock
+// A transaction then takes three round trips less. Your handler's Commit is refused, and so
+// are statements that commit, such as TRUNCATE. And if your handler hides a deadlock
 // or a lock wait timeout, its further statements fail and everything is rolled back.
 // Without a Connector, such statements can be committed without the earlier ones. Errors
 // that a stored procedure handles stay invisible, so these statements do not fail.

@@ -3,7 +3,6 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -19,69 +18,6 @@ func wantErrorText(t *testing.T, err error, what string) {
 	if err == nil || !strings.Contains(err.Error(), what) {
 		t.Errorf("got %v, want an error that says %q", err, what)
 	}
-}
-
-// Over a Connector nothing is committed but by Transact.
-func TestAHandlerThatEndsItsTransactionGetsAClearError(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
-		run := func(k store.Key, end func(*sql.Tx) error, result error) error {
-			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-				if err := b.sell(k)(ctx, tx, attempt); err != nil {
-					return err
-				}
-				if err := end(tx); (err != nil) != tell {
-					t.Errorf("its own end: got %v, want it refused: %t", err, tell)
-				}
-				return result
-			})
-			return err
-		}
-		committed := newKey()
-		failed := newKey()
-		undone := newKey()
-		err := run(committed, (*sql.Tx).Commit, nil)
-		failure := run(failed, (*sql.Tx).Commit, errHandler)
-		if !errors.Is(failure, errHandler) {
-			t.Errorf("got %v, want the callback's error", failure)
-		}
-		if tell {
-			wantErrorText(t, err, "remove its Commit or Rollback")
-			b.sold(committed, 0)
-			b.sold(failed, 0)
-			b.answersTx(failed, store.Claimed)
-		} else {
-			if err != nil {
-				t.Errorf("got %v, want what is committed to count", err)
-			}
-			wantErrorText(t, failure, "the key is done although the handler failed")
-			b.sold(committed, 1)
-			b.answersTx(failed, store.Done)
-		}
-		tell = false
-		fails(t, "transact", run(undone, (*sql.Tx).Rollback, nil), store.NotApplied)
-		b.sold(undone, 0)
-		b.answersTx(undone, store.Claimed)
-	})
-}
-
-func TestAHandlerThatFailsAfterAStatementThatCommitsGetsAClearError(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
-		k := newKey()
-		made := table(t, b.db)
-		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
-			if _, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB"); err != nil {
-				t.Error(err)
-			}
-			return errHandler
-		})
-		if !errors.Is(err, errHandler) {
-			t.Errorf("got %v, want the callback's error", err)
-		}
-		wantErrorText(t, err, "the key is done although the handler failed")
-		b.answersTx(k, store.Done)
-	})
 }
 
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {

@@ -94,8 +94,8 @@ func TestATransactionThatItsHandlerHasRolledBackIsNotCommitted(t *testing.T) {
 				if err := b.sell(k)(ctx, tx, attempt); err != nil {
 					return err
 				}
-				_, err := tx.ExecContext(ctx, statement)
-				return err
+				_, _ = tx.ExecContext(ctx, statement) // A Connector may refuse it.
+				return nil
 			})
 			b.sold(k, 0)
 			fails(t, statement, err, store.NotApplied)

@@ -223,12 +223,12 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 			failure = do(ctx, tx, attempt)
 			return failure
 		})
+		if failure != nil {
+			failure = err
+		}
 		return err
 	})
-	if failure != nil {
-		return v, failure
-	}
-	return v, err
+	return v, cmp.Or(failure, err)
 }
 
 // TransactBatch makes a transaction at the shard of the first request, and leaves out the requests of other shards.
@@ -287,10 +287,14 @@ func (s *Sharded) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
 	var failure error // the step's error, which is returned without a shard number
 	err := s.onShard(opTransact, k, func(shard *Store) error {
-		return shard.TransactStep(ctx, k, t, func(ctx context.Context, tx *sql.Tx) (steps store.Steps, _ error) {
+		err := shard.TransactStep(ctx, k, t, func(ctx context.Context, tx *sql.Tx) (steps store.Steps, _ error) {
 			steps, failure = do(ctx, tx)
 			return steps, failure
 		})
+		if failure != nil {
+			failure = err
+		}
+		return err
 	})
 	return cmp.Or(failure, err)
 }

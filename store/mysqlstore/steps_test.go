@@ -120,7 +120,8 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 			{"CREATE TABLE", func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB")
 				return err
-			}, lost, 1},
+			}, unlessTold, soldUnlessTold},
+			{"Commit and an error", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return errHandler }, unlessTold, soldUnlessTold},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				b.t = t

@@ -195,12 +195,12 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 //
 // do must return the errors of its statements. If it hides a deadlock, after which the
 // server has undone the transaction, Transact still notices and commits nothing. For
-// this it reads the record again before the commit; with a [Connector] it does so only
-// after an error, which saves time.
+// this it sets a savepoint, and releases it before the commit. With a [Connector], most
+// transactions need neither statement.
 //
-// do must not end the transaction itself. If it does, it gets an error, and with a
-// Connector nothing is committed. A statement that commits, such as CREATE TABLE, cannot
-// be undone: if do fails after one, the error says that the key is done already.
+// do must not end the transaction itself. A Connector refuses Commit and statements that
+// commit, such as CREATE TABLE. Without one, or in a stored procedure, a commit cannot be
+// prevented, and the error then says that the key is done.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := r.Validate(); err != nil {
@@ -227,9 +227,8 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 // TransactStep runs do in a transaction that then saves the steps of k. The notes at [Store.Transact] about the pool,
 // hidden errors and [Connector] apply.
 //
-// The error wraps [store.ErrInvalid] if do returns nil although the transaction has already ended. A statement that
-// commits implicitly, such as CREATE TABLE, ends it. Without a Connector, so do Commit, Rollback and a deadlock whose
-// error do has ignored.
+// The error wraps [store.ErrInvalid] if do returns nil although its data may have been committed without the steps, for
+// example by a stored procedure. Without a Connector, this is assumed whenever the transaction has ended inside do.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
 	if err := k.ValidateOwned(t); err != nil {

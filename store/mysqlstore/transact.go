@@ -3,14 +3,12 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
 // transactor runs handlers and steps in transactions that also write their records.
@@ -54,18 +52,16 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		return v, nil
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	if err := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, v.Attempt) }); err != nil {
-		return v, x.abort(ctx, err)
+	if err := x.tx.Guard(ctx, false); err != nil {
+		x.rollback(ctx)
+		return store.ClaimResult{}, tr.pool.transactFailed(err, store.NotApplied)
 	}
-	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
-		return v, tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
+	err = x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, v.Attempt) })
+	if err := x.checkHandler(ctx, err); err != nil {
+		return v, err
 	}
 	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
 	defer cancel()
-	if err := x.checkOpen(ending); err != nil && !errors.Is(err, sql.ErrTxDone) { // commit handles ErrTxDone.
-		x.rollback(ctx)
-		return v, tr.pool.transactFailed(err, store.NotApplied)
-	}
 	return v, x.commit(ending)
 }
 
@@ -160,11 +156,8 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 		x.record.steps, err = do(ctx, x.tx.SQL)
 		return err
 	})
-	if err != nil {
-		return x.abort(ctx, err)
-	}
-	if err := ctx.Err(); err != nil { // NotSent keeps the pool's idle connections open.
-		return tr.pool.transactFailed(neterr.NotSent(err), store.NotApplied)
+	if err := x.checkHandler(ctx, err); err != nil {
+		return err
 	}
 	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
 	defer cancel()
@@ -173,29 +166,12 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 		return x.commit(ending)
 	}
 	x.rollback(ctx)
-	// ErrTxDone can mean that the step has called Commit itself. There are two exceptions: a Connector refuses such a
-	// Commit, and when ctx ends, database/sql rolls the transaction back.
-	maybeCommitted := errors.Is(err, sql.ErrTxDone) && !x.tx.Watched() && ctx.Err() == nil
-	if maybeCommitted || errorNumber(err) == erNoSavepoint {
-		return errStepEnded
-	}
 	err = tr.pool.checkTableLock(ctx, err)
 	return tr.pool.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
 }
 
-var errStepEnded = fmt.Errorf("mysqlstore: transact: %w: the transaction ended inside the step, so its data may be"+
-	" committed: return the errors of your statements, and remove Commit, Rollback and statements such as CREATE TABLE",
-	store.ErrInvalid)
-
-// saveSteps verifies that the transaction is still open, and then saves the steps. It checks first, because after a
-// rollback the write would be committed on its own.
+// saveSteps saves the steps in the open transaction.
 func (tr *transactor) saveSteps(ctx context.Context, x *transaction) error {
-	if x.tx.Aborted() {
-		return errRolledBack
-	}
-	if _, err := x.tx.SQL.ExecContext(ctx, "RELEASE SAVEPOINT dedup_step"); err != nil {
-		return err
-	}
 	if x.record.steps == "" {
 		return nil
 	}

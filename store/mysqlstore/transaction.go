@@ -1,14 +1,21 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // transaction is a user's transaction that also writes the record of a key.
@@ -24,33 +31,83 @@ type transaction struct {
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
 // nil.
-var errRolledBack = errors.New("a ROLLBACK, or an error such as a deadlock or a lock wait timeout, has ended the" +
-	" transaction, but the handler returned nil: return the errors of your statements, and send no ROLLBACK")
+var errRolledBack = errors.New("an error such as a deadlock or a lock wait timeout has ended the" +
+	" transaction, but the handler returned nil: return the errors of your statements")
 
-// errCommitted means that the handler failed after it had committed the transaction, including the done
-// record.
-var errCommitted = errors.New("mysqlstore: the key is done although the handler failed, because the handler had" +
-	" committed its transaction, with Commit or with a statement such as CREATE TABLE: remove that")
-
-// abort rolls back after the handler has failed, and returns the handler's error. It adds errCommitted if the
-// handler had already committed the transaction itself, which marked the key as done.
-func (x *transaction) abort(ctx context.Context, failure error) error {
-	x.rollback(ctx)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
-	defer cancel()
+// checkHandler returns nil if the handler has succeeded, and its transaction can be committed. Otherwise it ends the
+// transaction and returns the handler's failure or its own error. If the handler has ended the transaction itself, it
+// adds an error of package txend.
+func (x *transaction) checkHandler(ctx context.Context, failure error) error {
 	if isReadOnly(failure) {
+		x.rollback(ctx)
 		x.pool.closeIdleConns(failure)
 		return failure
 	}
-	if x.record.op == opSaveSteps { // The steps are saved last, so the handler cannot have committed them.
-		return failure
+	ending, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
+	defer cancel()
+	blameless := failure != nil && x.serverRolledBack(ending, failure)
+	open, err := x.tx.Release(ending)
+	if ctx.Err() != nil && err != txwatch.ErrEnded {
+		err = neterr.NotSent(ctx.Err()) // NotSent keeps the pool's idle connections open.
 	}
-	mine, err := x.committed(ctx, "")
-	x.pool.closeIdleConns(err)
-	if mine {
-		return errors.Join(failure, errCommitted)
+	if failure == nil && err == nil && !open {
+		err = x.checkOpen(ending)
 	}
-	return failure
+	if failure == nil && err == nil {
+		return nil
+	}
+	isStep := x.record.op == opSaveSteps
+	if failure == nil && !isStep && errorNumber(err) == erNoSavepoint && x.checkOpen(ending) == nil {
+		// The handler has committed the record, so a rollback would lose what it has written after a BEGIN of its own.
+		return txend.Join(x.tx.Commit(ending), txend.ErrCommitted)
+	}
+	x.rollback(ctx)
+	var end error
+	if !open {
+		end = x.handlerEnd(ctx, err, blameless)
+	}
+	switch {
+	case failure != nil, end == txend.ErrCommitted:
+		return txend.Join(failure, end)
+	case isStep && end == txend.ErrUnknown:
+		return fmt.Errorf("mysqlstore: transact: %w: %w", store.ErrInvalid, end)
+	}
+	return x.pool.transactFailed(cmp.Or(end, err), store.NotApplied)
+}
+
+// serverRolledBack reports whether the handler has failed after an error such as a deadlock. The handler may have
+// replaced that error by its own, so without a Connector it asks the server for the error of the last statement.
+func (x *transaction) serverRolledBack(ctx context.Context, failure error) bool {
+	if errorNumber(failure) == 0 && !x.tx.Watched() {
+		var last mysql.MySQLError
+		err := x.tx.SQL.QueryRowContext(ctx, "SHOW ERRORS").Scan(new(string), &last.Number, new(string))
+		return err == nil && mayRollBack(&last)
+	}
+	return mayRollBack(failure)
+}
+
+// handlerEnd returns an error of package txend if the handler has ended the transaction, and otherwise nil. cause is
+// the error of the check after the handler. If blameless is true, the server's rollback explains a missing savepoint.
+func (x *transaction) handlerEnd(ctx context.Context, cause error, blameless bool) error {
+	maybeCommitted := x.tx.MaybeCommitted()
+	if maybeCommitted && x.record.op != opSaveSteps { // Steps are saved last, so their record shows nothing.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
+		defer cancel()
+		mine, err := x.committed(ctx, "")
+		x.pool.closeIdleConns(err)
+		if mine {
+			return txend.ErrCommitted
+		}
+		maybeCommitted = err != nil
+	}
+	byCall := cause == txwatch.ErrEnded || errors.Is(cause, sql.ErrTxDone)
+	switch {
+	case byCall && !maybeCommitted:
+		return txend.ErrRolledBack
+	case byCall, errorNumber(cause) == erNoSavepoint && !blameless:
+		return txend.ErrUnknown
+	}
+	return nil
 }
 
 // begin starts the transaction and calls setUp, which executes our own statements before the handler runs. If setUp
@@ -106,8 +163,7 @@ func (x *transaction) setSavepoint(ctx context.Context) error {
 	if _, err := x.tx.SQL.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
 		return err
 	}
-	_, err := x.tx.SQL.ExecContext(ctx, "SAVEPOINT dedup_step")
-	return err
+	return x.tx.Guard(ctx, true)
 }
 
 // checkOpen verifies that the server has not rolled back the transaction, and with it the done record. It uses a

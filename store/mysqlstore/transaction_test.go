@@ -6,18 +6,17 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // written and unwritten answer the query for the record of a transaction.
@@ -87,14 +86,14 @@ func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
 		handler, want error
 	}{
 		"in the handler":            {nil, errReadOnly, errReadOnly},
-		"after the handler's error": {script{sqlWritten: {errReadOnly}}, errHandler, errHandler},
-		"before the commit":         {script{sqlWritten: {errReadOnly}}, nil, errReadOnly},
+		"after the handler's error": {script{"RELEASE SAVEPOINT": {errReadOnly}, sqlWritten: {errReadOnly}}, errHandler, errHandler},
+		"before the commit":         {script{"RELEASE SAVEPOINT": {errReadOnly}}, nil, errReadOnly},
 		"in the commit":             {script{sqlWritten: {written}, "COMMIT": {mysql.ErrInvalidConn}}, nil, nil},
-		"after the commit":          {script{sqlWritten: {written, errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
+		"after the commit":          {script{sqlWritten: {errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
 	} {
 		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
 			err := f.transact(t.Context(), func(*sql.Tx) error { return c.handler })
-			if !errors.Is(err, c.want) || strings.Contains(fmt.Sprint(err), "the key is done") {
+			if !errors.Is(err, c.want) || errors.Is(err, txend.ErrCommitted) {
 				t.Errorf("got %v, want only %v", err, c.want)
 			}
 			f.wantSent("disconnect", 3)
@@ -116,7 +115,7 @@ func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
 			cancel()
 			return errHandler
 		})
-		wantMentions(t, err, errHandler.Error(), "the key is done")
+		wantMentions(t, err, errHandler.Error(), "marked the key as done")
 	})
 	onFake(t, "the server is silent", nil, func(t *testing.T, f *fakeServer) {
 		began := time.Now()
@@ -124,8 +123,8 @@ func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
 			f.play(script{"": {silence{}}})
 			return errHandler
 		})
-		if took := time.Since(began); err != errHandler || took != 10*time.Second {
-			t.Errorf("got %v after %v, want %v after 5s each for the rollback and the read", err, took, errHandler)
+		if took := time.Since(began); err != errHandler || took != 15*time.Second {
+			t.Errorf("got %v after %v, want %v after 5s each for the check, the rollback and the read", err, took, errHandler)
 		}
 	})
 }
@@ -248,6 +247,6 @@ func TestAConnectorRefusesTheCommitOfAStep(t *testing.T) {
 			_ = tx.Commit() // The step hides the error.
 			return "", nil
 		}
-		wantFailure(t, s.TransactStep(within(t, ample), newKey(), store.NewOwner(), step), notApplied(txwatch.ErrEnded))
+		wantFailure(t, s.TransactStep(within(t, ample), newKey(), store.NewOwner(), step), notApplied(txend.ErrRolledBack))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
@@ -111,7 +112,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 		return err
 	})
 	if err != nil {
-		return err
+		return txend.Join(err, uncommittedEnd(x.finish(ctx, nil)))
 	}
 	err = x.commit(ctx, func() error { return s.save(x, steps) })
 	switch {
@@ -121,8 +122,8 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 		return err
 	case hasState(err, "42P01", "42501"): // The table is not found, or may not be written.
 		err = fmt.Errorf("%w; a step that changes the role or the search_path must restore it", err)
-	case errors.Is(err, errEnded) && !errors.Is(err, sql.ErrTxDone):
-		err = fmt.Errorf("%w: %w; its later statements were committed on their own", store.ErrInvalid, err)
+	case uncommittedEnd(err) == txend.ErrUnknown:
+		err = fmt.Errorf("%w: %w", store.ErrInvalid, err)
 	case neterr.As[unknownOutcome](err) && steps != "":
 		// Finding our steps proves the commit. Finding anything else does not disprove it, because a new owner may have
 		// taken over since.
@@ -131,7 +132,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 			return nil
 		}
 	}
-	return commitError(err)
+	return txend.Join(commitError(err), uncommittedEnd(err))
 }
 
 // save writes a postponed renewal and the steps, and allows the commit.

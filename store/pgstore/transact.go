@@ -1,13 +1,16 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -23,9 +26,6 @@ const (
 	// transactTries is how often Transact tries to write a record before it answers Busy.
 	transactTries = 3
 )
-
-var errCommitted = errors.New("pgstore: the key is done although the handler failed, because the handler had" +
-	" committed its transaction: remove the commit from the handler")
 
 // Transact writes the done record of r.Key in a transaction, calls do and commits. The state Claimed with a nil error
 // means that the record and do's changes are committed. With any other state, do was not called. The state is Busy if
@@ -53,16 +53,38 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return result, readError(opTransact, err)
 	}
 	defer x.close()
-	if failure := x.run(ctx, func() error { return do(ctx, x.tx, result.Attempt) }); failure != nil {
+	failure := x.run(ctx, func() error { return do(ctx, x.tx, result.Attempt) })
+	if failure == nil {
+		err = x.commit(ctx, nil)
+	} else {
 		err = x.finish(ctx, nil)
 		x.close()
-		if errors.Is(err, errEnded) && s.confirm(ctx, r, unknownOutcome{err}) == nil {
-			return result, errors.Join(failure, errCommitted)
-		}
-		return result, failure
 	}
-	err = x.commit(ctx, nil)
-	return result, s.confirm(ctx, r, markUnknown(err, errors.Is(err, errEnded)))
+	if err == nil || neterr.As[unknownOutcome](err) {
+		return result, cmp.Or(failure, s.confirm(ctx, r, err))
+	}
+	end := s.handlerEnd(ctx, r, err)
+	if end != txend.ErrCommitted {
+		failure = cmp.Or(failure, commitError(err))
+	}
+	return result, txend.Join(failure, end)
+}
+
+// handlerEnd finds out whether the handler has ended a transaction that the store could not finish, and returns an
+// error of package txend if so. It reads the record whatever the cause, because a cancelled context or a failed
+// statement can hide an earlier commit.
+func (s *Store) handlerEnd(ctx context.Context, r store.TxRequest, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
+	defer cancel()
+	found := &row{key: r.Key.Bounded()}
+	err := s.readRows(ctx, []*row{found})
+	switch {
+	case err == nil && found.Status == rule.Consumed && found.Owner == r.Owner:
+		return txend.ErrCommitted
+	case err != nil && errors.Is(cause, errEnded):
+		return txend.ErrUnknown
+	}
+	return uncommittedEnd(cause)
 }
 
 // beginWithRecord returns a transaction that has written the done record, or nil if the claim is not granted. It first

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
@@ -190,6 +191,18 @@ func (x *transaction) checkOpen() error {
 	}
 	x.abandon() // The driver may have read the rest of the handler's result, so the connection must not be used again.
 	return errors.New("the connection is busy or closed: close all rows before the handler returns")
+}
+
+// uncommittedEnd returns the error of package txend for a result of checkOpen, or nil if the handler has not ended the
+// transaction. The caller knows that the transaction itself was not committed.
+func uncommittedEnd(err error) error {
+	switch {
+	case !errors.Is(err, errEnded):
+		return nil
+	case errors.Is(err, sql.ErrTxDone):
+		return txend.ErrRolledBack
+	}
+	return txend.ErrUnknown // A statement has ended it, so each later one was committed on its own.
 }
 
 // checkCursor returns errEnded, unless the cursor of forbidCommit shows that RESET ALL has only turned the marker off.

@@ -22,9 +22,6 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (stor
 	return s.records.LoadSteps(ctx, k, t)
 }
 
-var errStepEnded = fmt.Errorf("sqlitestore: transact step: %w: the transaction ended inside the step, so its data may"+
-	" be committed: return the errors of your statements, and remove Commit and Rollback", store.ErrInvalid)
-
 // TransactStep runs do in a transaction that then saves the steps of k. As with [Store.Transact], all other calls that
 // write wait for it. Renewals wait too, so keep do much shorter than the lease.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
@@ -37,22 +34,16 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	if err != nil {
 		return storeError(op, classify(err), err)
 	}
-	defer tx.Rollback() // does nothing after the commit
-	// The savepoint exists for as long as the transaction does. Without it, the steps could be committed on their own
-	// after SQLite has rolled the user's data back.
-	if _, err := tx.ExecContext(ctx, `SAVEPOINT dedup_step`); err != nil {
-		return storeError(op, classify(err), err)
-	}
-	steps, err := do(ctx, tx)
+	defer tx.close()
+	var steps store.Steps
+	err = tx.run(ctx, op, func() (err error) {
+		steps, err = do(ctx, tx.Tx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `RELEASE dedup_step`)
-	// An ended context causes ErrTxDone too, but then database/sql has rolled everything back.
-	if resultCode(err) == codeError || (errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil) {
-		return errStepEnded
-	}
-	if err == nil && steps != "" {
+	if steps != "" {
 		err = (&transaction{s, tx, k.Bounded(), t}).saveSteps(ctx, steps)
 	}
 	if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) {

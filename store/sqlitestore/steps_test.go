@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -83,12 +84,12 @@ func TestAStepIsNeverSavedWithoutItsData(t *testing.T) {
 		"it fails":                        {func(*sql.Tx, func()) error { return failure }, failure, 0},
 		"it panics":                       {func(*sql.Tx, func()) error { panic(failure) }, failure, 0},
 		"its context ends":                {func(_ *sql.Tx, cancel func()) error { cancel(); return nil }, context.Canceled, 0},
-		"it calls Commit":                 {func(tx *sql.Tx, _ func()) error { return tx.Commit() }, store.ErrInvalid, 1},
-		"it calls Rollback":               {func(tx *sql.Tx, _ func()) error { return tx.Rollback() }, store.ErrInvalid, 0},
-		"it sends COMMIT":                 {ignoring(`COMMIT`), store.ErrInvalid, 1},
-		"it begins another transaction":   {ignoring(`ROLLBACK`, `BEGIN`, `INSERT INTO sale VALUES ('1')`), store.ErrInvalid, 0},
-		"it hides a rollback":             {ignoring(rollsBack), store.ErrInvalid, 0},
-		"it hides a rollback and goes on": {ignoring(rollsBack, `INSERT INTO sale VALUES ('1')`), store.ErrInvalid, 1},
+		"it calls Commit":                 {func(tx *sql.Tx, _ func()) error { return tx.Commit() }, txend.ErrRolledBack, 0},
+		"it calls Rollback":               {func(tx *sql.Tx, _ func()) error { return tx.Rollback() }, txend.ErrRolledBack, 0},
+		"it sends COMMIT":                 {ignoring(`COMMIT`), txend.ErrRolledBack, 0},
+		"it begins another transaction":   {ignoring(`ROLLBACK`, `BEGIN`, `INSERT INTO sale VALUES ('1')`), txend.ErrRolledBack, 0},
+		"it hides a rollback":             {ignoring(rollsBack), txend.ErrRolledBack, 0},
+		"it hides a rollback and goes on": {ignoring(rollsBack, `INSERT INTO sale VALUES ('1')`), txend.ErrRolledBack, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newShop(t)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
@@ -20,6 +21,7 @@ type Store struct {
 	owned   bool // Open has opened db, so Close must close it
 	queue   *writeQueue
 	records sqlstore.Records
+	limiter batcher.TxLimiter
 }
 
 var (

@@ -17,8 +17,8 @@ var _ store.Transactor = (*Store)(nil)
 // short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout. While another
 // connection writes, Transact can wait beyond the end of ctx, for as long as the busy_timeout of its connection.
 //
-// do must return when a statement fails. SQLite rolls the transaction back after some errors, such as a timeout or a
-// full disk, and then commits each later statement on its own, without the record.
+// Nothing is saved if do ends the transaction, or goes on after an error that has ended it, such as a full disk. To
+// ensure this, the store replaces the commit hook of the connection.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := wrapInvalid("transact", r.Validate()); err != nil {
@@ -28,13 +28,13 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	if err != nil {
 		return store.ClaimResult{}, storeError("transact", classify(err), err)
 	}
-	defer tx.Rollback() // does nothing after the commit
+	defer tx.close()
 	x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
 	v, err := x.claim(ctx, false)
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
-	if err := do(ctx, tx, v.Attempt); err != nil {
+	if err := tx.run(ctx, "transact", func() error { return do(ctx, tx.Tx, v.Attempt) }); err != nil {
 		return v, err
 	}
 	if err := x.complete(ctx, r); err != nil {
@@ -56,7 +56,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	if err != nil {
 		return nil, storeError("transact", classify(err), err)
 	}
-	defer tx.Rollback() // does nothing after the commit
+	defer tx.close()
 	results := make([]store.ClaimResult, len(requests))
 	var first *transaction // Its record tells whether anything has been committed.
 	for i, r := range requests {
@@ -69,7 +69,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 			continue
 		}
 		first = cmp.Or(first, x)
-		if err := x.runShared(ctx, r, func() error { return do(ctx, tx, i) }); err != nil {
+		if err := x.runShared(ctx, r, func() error { return do(ctx, tx.Tx, i) }); err != nil {
 			return nil, first.abortBatch(ctx, err)
 		}
 	}
@@ -113,28 +113,10 @@ func (x *transaction) abortBatch(ctx context.Context, failure error) error {
 	return failure
 }
 
-// beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
-// the lock, a transaction that first reads could not write after another connection's commit.
-func (s *Store) beginLocked(ctx context.Context) (*sql.Tx, error) {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	err = s.retryWhileBusy(ctx, func() error {
-		_, err := tx.ExecContext(ctx, s.withTable(`DELETE FROM dedup_record WHERE application = x''`))
-		return err
-	})
-	if err != nil {
-		_ = tx.Rollback() // The transaction has written nothing, so a failed rollback does no harm.
-		return nil, err
-	}
-	return tx, nil
-}
-
 // transaction is a transaction that has both the user's statements and the record of one key.
 type transaction struct {
 	store *Store
-	tx    *sql.Tx
+	tx    *userTx
 	key   store.Key // bounded
 	owner store.Owner
 }

@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"errors"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -106,20 +105,6 @@ func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 	}
 	b.sold(k, 0)
 	b.answers(k, store.Claimed)
-	b.sold(k, 1)
-}
-
-func TestAWriteAfterAHiddenRollbackIsReportedAsCommitted(t *testing.T) {
-	t.Parallel()
-	b := newShop(t)
-	k := store.Key{Application: "a", Topic: "t", ID: "1"}
-	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-		_, _ = tx.ExecContext(ctx, `INSERT OR ROLLBACK INTO sale VALUES (NULL)`) // The handler hides this error.
-		return b.sell(k)(ctx, tx, attempt)
-	})
-	if err == nil || !strings.Contains(err.Error(), "has committed any later statement") {
-		t.Errorf("got %v, want an error that warns of the committed statement", err)
-	}
 	b.sold(k, 1)
 }
 

@@ -26,7 +26,7 @@ func TestEntStaysInTheTransaction(t *testing.T) {
 		panics  bool
 		left    int
 	}{
-		{"without NopTx", unwrapped, nil, true, items},
+		{"without the wrapper", unwrapped, nil, true, items},
 		{"a handler that fails", orm.Ent, errors.New("warehouse is closed"), false, items},
 		{"a handler that succeeds", orm.Ent, nil, false, items - 1},
 	} {

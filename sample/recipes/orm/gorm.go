@@ -27,8 +27,16 @@ func openGORM(pool *sql.DB) (*gorm.DB, error) {
 // parse every model again.
 func GORM(ctx context.Context, g *gorm.DB, tx *sql.Tx) *gorm.DB {
 	session := g.Session(&gorm.Session{NewDB: true, Context: ctx}) // setting Context clones the Statement
-	session.Statement.ConnPool = tx
+	session.Statement.ConnPool = &gormTx{tx}
 	return session
+}
+
+type gormTx struct{ *sql.Tx }
+
+// Commit rolls back, so that the message fails. Inside a transaction GORM's Begin fails, and its result then skips all
+// statements but Commit. That would commit the record without the order.
+func (t *gormTx) Commit() error {
+	return errors.Join(errors.New("use Transaction instead of Begin and Commit"), t.Rollback())
 }
 
 // BookByGORM is the handler for GORM.

@@ -56,10 +56,11 @@ func closeIdle(pool *pgxpool.Pool) {
 // configuration file, or from [pgstore.New] with pgx's own driver, which otelsql may wrap. With any other store, every
 // statement fails.
 //
-// Commit and Rollback do nothing and return an error: the store commits if the handler returns nil, and rolls back
-// otherwise. Begin starts a nested transaction, which you end as usual. After the handler has returned, the transaction
-// and its rows, batches and nested transactions return [pgx.ErrTxClosed]. Conn and LargeObjects panic, because the
-// store could not stop their results from using the connection after the handler has returned.
+// The store commits if the handler returns nil, and rolls back otherwise. Commit does nothing and returns an error.
+// Rollback, unless it follows Commit, undoes everything and fails the message. Begin starts a nested transaction, which
+// you end as usual. After the handler has returned, the transaction and its rows, batches and nested transactions
+// return [pgx.ErrTxClosed]. Conn returns nil and LargeObjects panics, because the store could not stop their results
+// from using the connection after the handler has returned.
 //
 // The result is never nil, and is not safe for concurrent use. A handler can use both tx and the result, one at a time.
 func Tx(tx *sql.Tx) pgx.Tx {

@@ -27,8 +27,9 @@ type transaction struct {
 	access *txconn.Access // nil outside a handler
 	conn   *pgx.Conn      // nil with another driver
 
-	savepoint string // empty unless the transaction is nested
-	ended     atomic.Bool
+	savepoint    string // empty unless the transaction is nested
+	ended        atomic.Bool
+	commitCalled atomic.Bool
 }
 
 // use calls f if the handler may still use the connection, and if the queries would commit nothing.
@@ -63,13 +64,28 @@ func (t *transaction) Begin(ctx context.Context) (pgx.Tx, error) {
 	return &transaction{access: t.access, conn: t.conn, savepoint: savepoint}, nil
 }
 
-func (t *transaction) Commit(ctx context.Context) error   { return t.end(ctx, "RELEASE ") }
-func (t *transaction) Rollback(ctx context.Context) error { return t.end(ctx, "ROLLBACK TO ") }
-
-func (t *transaction) end(ctx context.Context, command string) error {
-	if t.savepoint == "" {
-		return t.use(func() error { return errEnd })
+// Commit leaves the commit of the outer transaction to the store.
+func (t *transaction) Commit(ctx context.Context) error {
+	if t.savepoint != "" {
+		return t.endNested(ctx, "RELEASE ")
 	}
+	t.commitCalled.Store(true)
+	return t.use(func() error { return errEnd })
+}
+
+// Rollback really rolls the outer transaction back. Otherwise a handler that then returns nil would save the changes
+// that it wanted to undo.
+func (t *transaction) Rollback(ctx context.Context) error {
+	switch {
+	case t.savepoint != "":
+		return t.endNested(ctx, "ROLLBACK TO ")
+	case t.commitCalled.Load():
+		return pgx.ErrTxClosed
+	}
+	return t.use(func() error { return t.access.Tx.Rollback() })
+}
+
+func (t *transaction) endNested(ctx context.Context, command string) error {
 	_, err := t.Exec(ctx, command+t.savepoint)
 	t.ended.Store(true)
 	return err
@@ -107,9 +123,8 @@ func (t *transaction) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResu
 	return &batchResults{result{t, err}, inner}
 }
 
-func (t *transaction) Conn() *pgx.Conn {
-	panic("pgxstore: Conn is not supported: use the methods of the transaction")
-}
+// Conn returns nil and does not panic, because River calls it for each statement and accepts nil.
+func (t *transaction) Conn() *pgx.Conn { return nil }
 
 func (t *transaction) LargeObjects() pgx.LargeObjects {
 	panic("pgxstore: LargeObjects is not supported: use the SQL functions lo_from_bytea, lo_put and lo_get")

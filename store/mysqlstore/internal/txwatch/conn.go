@@ -96,6 +96,34 @@ func (c *watchedConn) checkStatement(query string) error {
 	return nil
 }
 
+// beforeStatement returns an error if a statement must not be sent. It applies the rules of [Tx.Guard].
+func (c *watchedConn) beforeStatement(ctx context.Context, query string) error {
+	t := c.state
+	if err := c.checkStatement(query); err != nil || t == nil || !t.guarded.Load() {
+		return err
+	}
+	switch effectOf(query) {
+	case keepsOpen:
+		return nil
+	case ends:
+		t.refused.Store(true)
+		t.aborted.Store(true)
+		return errEndsTx
+	case mayEnd:
+		t.sentUnknown.Store(true)
+	case usesSavepoint: // Our savepoint must come first, because a rollback to an earlier one would remove it.
+	}
+	if t.hasSavepoint.Load() {
+		return nil
+	}
+	_, err := c.fullConn.ExecContext(ctx, setSavepoint, nil)
+	t.hasSavepoint.Store(err == nil)
+	return c.observe(err)
+}
+
+var errEndsTx = errors.New("mysqlstore: this statement would end the handler's transaction: remove BEGIN, COMMIT," +
+	" ROLLBACK and LOCK TABLES, and create, change or truncate tables outside the handler")
+
 // errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
 var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
 	" return the error of that statement")
@@ -111,33 +139,33 @@ func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.T
 		return tx, err
 	}
 	w.watched.Store(true)
-	w.failed.Store(c.hasUnwatchedStmt)
 	c.state = w
+	if c.hasUnwatchedStmt {
+		c.markUnwatched()
+	}
 	return watchedTx{tx, c, w}, nil
 }
 
 func (c *watchedConn) IsValid() bool { return !c.txLeftOpen && c.fullConn.IsValid() }
 
 func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if err := c.checkStatement(query); err != nil {
+	if err := c.beforeStatement(ctx, query); err != nil {
 		return nil, err
 	}
-	c.markUnwatchedIf(mayHideRollback(query))
 	result, err := c.fullConn.ExecContext(ctx, query, args)
 	return result, c.observe(err)
 }
 
 func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	if err := c.checkStatement(query); err != nil {
+	if err := c.beforeStatement(ctx, query); err != nil {
 		return nil, err
 	}
-	c.markUnwatchedIf(mayHideRollback(query))
 	rows, err := c.fullConn.QueryContext(ctx, query, args)
 	return c.watchRows(rows, err)
 }
 
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	if err := c.checkStatement(query); err != nil {
+	if err := c.beforeStatement(ctx, query); err != nil {
 		return nil, err
 	}
 	stmt, err := c.fullConn.PrepareContext(ctx, query)
@@ -145,27 +173,20 @@ func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.
 		return nil, err
 	}
 	if full, ok := stmt.(fullStmt); ok {
-		return watchedStmt{full, c, query, mayHideRollback(query)}, nil
+		return watchedStmt{full, c, query}, nil
 	}
 	c.hasUnwatchedStmt = true
-	c.markUnwatchedIf(true)
+	c.markUnwatched()
 	return stmt, nil
 }
 
-// markUnwatchedIf notes, if unwatched is true, that a statement may roll back without this wrapper seeing an error.
-// Tx.MaybeRolledBack then returns true.
-func (c *watchedConn) markUnwatchedIf(unwatched bool) {
-	if unwatched && c.state != nil {
+// markUnwatched notes that a statement may roll back without this wrapper seeing an error. Tx.MaybeRolledBack then
+// returns true.
+func (c *watchedConn) markUnwatched() {
+	if c.state != nil {
 		c.state.failed.Store(true)
+		c.state.sentUnknown.Store(true)
 	}
-}
-
-// mayHideRollback reports whether a statement might roll the transaction back and still succeed. ROLLBACK does so,
-// stored procedures and MariaDB's compound statements can catch a deadlock, and EXECUTE can run any of these. A false
-// positive, such as a column named "handler", costs only one query.
-func mayHideRollback(query string) bool {
-	return containsFold(query, "call") || containsFold(query, "handler") ||
-		containsFold(query, "rollback") || containsFold(query, "execute")
 }
 
 // containsFold reports whether the query contains a lower-case word, ignoring case. It does not copy the
@@ -191,6 +212,7 @@ type watchedTx struct {
 func (t watchedTx) Commit() error {
 	return t.end("COMMIT", func() error {
 		t.conn.txLeftOpen = true
+		t.state.refused.Store(true)
 		return ErrEnded
 	})
 }
@@ -199,6 +221,7 @@ func (t watchedTx) Rollback() error { return t.end("ROLLBACK", t.Tx.Rollback) }
 
 func (t watchedTx) end(statement string, otherwise func() error) error {
 	t.conn.state = nil
+	t.state.done.Store(true)
 	ctx := t.state.endCtx.Load()
 	if ctx == nil {
 		return otherwise()

@@ -16,25 +16,22 @@ type fullStmt interface {
 // watchedStmt wraps a prepared statement and records its errors, so that a Tx notices a rollback.
 type watchedStmt struct {
 	fullStmt
-	conn            *watchedConn
-	query           string
-	mayHideRollback bool
+	conn  *watchedConn
+	query string
 }
 
 func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	if err := s.conn.checkStatement(s.query); err != nil {
+	if err := s.conn.beforeStatement(ctx, s.query); err != nil {
 		return nil, err
 	}
-	s.conn.markUnwatchedIf(s.mayHideRollback)
 	result, err := s.fullStmt.ExecContext(ctx, args)
 	return result, s.conn.observe(err)
 }
 
 func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	if err := s.conn.checkStatement(s.query); err != nil {
+	if err := s.conn.beforeStatement(ctx, s.query); err != nil {
 		return nil, err
 	}
-	s.conn.markUnwatchedIf(s.mayHideRollback)
 	rows, err := s.fullStmt.QueryContext(ctx, args)
 	return s.conn.watchRows(rows, err)
 }
@@ -65,7 +62,7 @@ func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error
 	if full, ok := rows.(fullRows); ok {
 		return &watchedRows{full, c}, nil
 	}
-	c.markUnwatchedIf(true)
+	c.markUnwatched()
 	return rows, nil
 }
 

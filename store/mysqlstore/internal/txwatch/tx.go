@@ -25,6 +25,12 @@ type Tx struct {
 	failed  atomic.Bool // a statement failed or could not be watched, so a rollback is possible
 	aborted atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
 
+	guarded      atomic.Bool // Guard was called, and Release was not
+	hasSavepoint atomic.Bool
+	sentUnknown  atomic.Bool // a statement whose effect on the transaction is unknown was sent
+	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
+	done         atomic.Bool // database/sql has ended the transaction
+
 	shared atomic.Pointer[sharedHandler]   // nil unless several handlers share the transaction
 	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
 }
@@ -55,8 +61,45 @@ func (t *Tx) Watched() bool { return t.watched.Load() }
 func (t *Tx) Aborted() bool { return t.aborted.Load() }
 
 // MaybeRolledBack reports whether the server may have rolled the transaction back. It is false only if the connection
-// has seen every statement succeed, and none of them can roll back without an error.
+// has seen every statement succeed. Use Guard for statements that can roll back without an error.
 func (t *Tx) MaybeRolledBack() bool { return !t.Watched() || t.failed.Load() }
+
+// The savepoint exists for as long as the transaction does.
+const (
+	setSavepoint     = "SAVEPOINT dedup_handler"
+	releaseSavepoint = "RELEASE SAVEPOINT dedup_handler"
+)
+
+// Guard prepares the transaction for a handler. A watched connection then refuses statements that end the transaction,
+// and sets a savepoint before the first one that might. Guard sets it at once if the connection cannot see every
+// statement, or if alwaysCheck is true.
+func (t *Tx) Guard(ctx context.Context, alwaysCheck bool) (err error) {
+	if alwaysCheck || t.MaybeRolledBack() {
+		_, err = t.SQL.ExecContext(ctx, setSavepoint)
+		t.hasSavepoint.Store(true)
+	}
+	t.guarded.Store(true)
+	return err
+}
+
+// Release ends the effect of Guard. It reports whether the server has confirmed that the transaction is still open.
+// If it is not, the error is [ErrEnded], [sql.ErrTxDone] or the server's error for a missing savepoint.
+func (t *Tx) Release(ctx context.Context) (confirmed bool, err error) {
+	t.guarded.Store(false)
+	switch {
+	case t.refused.Load():
+		return false, ErrEnded
+	case t.done.Load():
+		return false, sql.ErrTxDone
+	case t.Aborted(), !t.hasSavepoint.Load():
+		return false, nil
+	}
+	_, err = t.SQL.ExecContext(ctx, releaseSavepoint)
+	return err == nil, err
+}
+
+// MaybeCommitted reports whether the handler could have committed something since Guard.
+func (t *Tx) MaybeCommitted() bool { return !t.Watched() || t.sentUnknown.Load() }
 
 // Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context.
 func (t *Tx) Commit(ctx context.Context) error {

@@ -142,16 +142,25 @@ func TestAConnectionWorksAgainAfterItsDeadlockedTransaction(t *testing.T) {
 	wantState(t, begin(t, db), state{})
 }
 
-func TestAStatementThatSucceedsMayHaveRolledBack(t *testing.T) {
+func TestAGuardedTransactionRefusesOrChecksStatementsThatCouldEndIt(t *testing.T) {
 	t.Parallel()
-	for query, want := range map[string]bool{
-		"CALL p": true, " call p": true, "DECLARE CONTINUE Handler": true, "SELECT cal, handle": false,
-		"ROLLBACK": true, "DO 1; rollback": true, "EXECUTE s": true,
+	for want, queries := range map[effect][]string{
+		keepsOpen:     {"SELECT handler, 'commit';", "SET @n = 1"},
+		usesSavepoint: {"SAVEPOINT a", "rollback work to a", "RELEASE SAVEPOINT a"},
+		mayEnd:        {" call p", "BEGIN NOT ATOMIC", "DO 1; rollback", "EXECUTE s", "CREATE TEMPORARY TABLE t", "DROP PREPARE s", "/*! COMMIT */"},
+		ends:          {"commit;", "BEGIN WORK", "ROLLBACK -- TO a", "CREATE /**/ TABLE t", "TRUNCATE`t`"},
 	} {
-		inEveryWay(t, query, func(t *testing.T, _ *fakeConn, tx *Tx, send func() error) {
-			wantError(t, send(), nil)
-			wantState(t, tx, state{maybeRolledBack: want})
-		})
+		for _, query := range queries {
+			inEveryWay(t, query, func(t *testing.T, c *fakeConn, tx *Tx, send func() error) {
+				wantError(t, tx.Guard(t.Context(), false), nil)
+				wantError(t, send(), map[effect]error{ends: errEndsTx}[want])
+				checked, err := tx.Release(t.Context())
+				wantError(t, err, map[effect]error{ends: ErrEnded}[want])
+				if checked != (want == usesSavepoint || want == mayEnd) || tx.MaybeCommitted() != (want == mayEnd) {
+					t.Errorf("got the calls %q and MaybeCommitted %t", c.calls, tx.MaybeCommitted())
+				}
+			})
+		}
 	}
 }
 
@@ -287,7 +296,7 @@ func TestASharedTransactionRefusesStatementsThatCouldEndIt(t *testing.T) {
 				if sent := slices.Contains(c.calls, query); !errors.Is(err, want) || sent != (want == nil) {
 					t.Errorf("%q: got %v and the calls %q, want %v", query, err, c.calls, want)
 				}
-				wantState(t, tx, state{want != nil || containsFold(query, "rollback"), want != nil})
+				wantState(t, tx, state{want != nil, want != nil})
 			})
 		}
 	}

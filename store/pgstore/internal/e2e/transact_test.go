@@ -122,6 +122,8 @@ func (b *inbox) want(want, kind, name string, do txHandler) {
 func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 	t.Parallel()
 	const invalid = "not retryable, 0 orders, 0 records"
+	const ownCommit = "outcome unknown, 1 orders, 1 records"
+	const told = "no stock and a warning, 0 orders, 0 records"
 	const warned = "no stock and a warning, 1 orders, 1 records"
 	Each(t, Routes, func(t *testing.T, r Route) {
 		db := r.Open(t)
@@ -136,10 +138,10 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 			"order!, leave rows":         {refused, refused, refused},
 			"order!, ROLLBACK":           {refused, refused, invalid},
 			"order!, RESET ALL":          {refused, committed, committed},
-			"order!, Commit()":           {committed, refused, refused},
-			"order!, COMMIT":             {committed, refused, invalid},
-			"order!, Commit(), fail":     {warned, failed, failed},
-			"order!, COMMIT, fail":       {warned, failed, failed},
+			"order!, Commit()":           {ownCommit, refused, refused},
+			"order!, COMMIT":             {ownCommit, refused, invalid},
+			"order!, Commit(), fail":     {warned, failed, told},
+			"order!, COMMIT, fail":       {warned, failed, told},
 			"ROLLBACK AND CHAIN, order!": {refused, refused, invalid},
 
 			"order!, SAVEPOINT a, SELECT 1/0, ROLLBACK TO a":        {committed, committed, committed},

@@ -86,8 +86,8 @@ func Inspect(driverConn any) (pgx PGX, inTransaction bool) {
 // Access is one handler's permission to use a connection.
 type Access struct {
 	PGX
+	Tx *sql.Tx
 
-	tx      *sql.Tx
 	inUse   sync.Mutex
 	revoked atomic.Bool
 }
@@ -96,7 +96,7 @@ var granted sync.Map // from *sql.Tx to *Access
 
 // Grant lets Find return the connection of tx, until Revoke is called.
 func Grant(tx *sql.Tx, conn PGX) *Access {
-	a := &Access{PGX: conn, tx: tx}
+	a := &Access{PGX: conn, Tx: tx}
 	granted.Store(tx, a)
 	return a
 }
@@ -129,7 +129,7 @@ func (a *Access) Use(ifEnded error, f func() error) error {
 // Revoke ends the access. If a call is still running, the handler's work is incomplete. Revoke then closes the socket,
 // which rolls the transaction back, and waits for the call. It must be called only once.
 func (a *Access) Revoke() {
-	granted.Delete(a.tx)
+	granted.Delete(a.Tx)
 	a.revoked.Store(true)
 	if !a.inUse.TryLock() {
 		_ = a.PgConn.Conn().Close() // The call reports the failure.

@@ -1,0 +1,65 @@
+package txwatch
+
+import "strings"
+
+// effect is what a statement can do to its transaction without returning an error.
+type effect uint8
+
+const (
+	keepsOpen     effect = iota
+	usesSavepoint        // it sets or releases a savepoint, or rolls back to one
+	mayEnd               // its text does not tell, as with CALL
+	ends
+)
+
+// effectOf classifies a statement by its first word. The server lets no trigger or stored function commit, but a stored
+// procedure can. See https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html.
+func effectOf(query string) effect {
+	verb, rest := cutWord(strings.TrimRight(query, ";"+spaces))
+	if strings.Contains(rest, ";") { // A second statement may follow.
+		return mayEnd
+	}
+	switch {
+	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "DO", "SHOW"):
+		return keepsOpen
+	case isAny(verb, "SAVEPOINT", "RELEASE"):
+		return usesSavepoint
+	case isAny(verb, "COMMIT", "START", "ALTER", "RENAME", "TRUNCATE", "LOCK"):
+		return ends
+	}
+	second, rest := cutWord(rest)
+	if isAny(second, "WORK") {
+		second, rest = cutWord(rest)
+	}
+	switch {
+	case isAny(verb, "ROLLBACK") && isAny(second, "TO"):
+		return usesSavepoint
+	case isAny(verb, "ROLLBACK", "BEGIN") && second == "" && rest == "":
+		return ends
+	case isAny(verb, "CREATE", "DROP") && isAny(second, "TABLE", "INDEX", "UNIQUE", "VIEW"):
+		return ends
+	case isAny(verb, "SET") && (strings.HasPrefix(second, "@") || isAny(second, "SESSION")):
+		if !containsFold(query, "autocommit") && !containsFold(query, "password") {
+			return keepsOpen
+		}
+	}
+	return mayEnd
+}
+
+// cutWord returns the first word of SQL text, and the text after that word.
+func cutWord(text string) (word, rest string) {
+	text = skipComments(text)
+	if end := strings.IndexAny(text, "(*/`"+spaces); end >= 0 {
+		return text[:end], text[end:]
+	}
+	return text, ""
+}
+
+func isAny(word string, keywords ...string) bool {
+	for _, keyword := range keywords {
+		if strings.EqualFold(word, keyword) {
+			return true
+		}
+	}
+	return false
+}
