@@ -11,11 +11,12 @@ import (
 
 // Primary result codes of SQLite; see https://sqlite.org/rescode.html.
 const (
-	codeError  = 1
-	codeBusy   = 5
-	codeLocked = 6
-	codeFull   = 13
-	codeIO     = 10
+	codeError      = 1
+	codeBusy       = 5
+	codeLocked     = 6
+	codeFull       = 13
+	codeIO         = 10
+	codeConstraint = 19
 )
 
 // classes maps SQLite's result codes of temporary failures to an error class. All other codes mean that the
@@ -61,8 +62,11 @@ func classify(err error) store.ErrorClass {
 // classifyCommit returns the error class for a failed commit. After an I/O error the outcome is unknown, because
 // SQLite may find the transaction complete in its log after a restart.
 func classifyCommit(err error) store.ErrorClass {
-	if code := resultCode(err); code == codeIO || code == 0 {
+	switch resultCode(err) {
+	case codeIO, 0:
 		return store.MaybeApplied
+	case codeConstraint: // A deferred foreign key concerns only the message that has violated it.
+		return store.NotApplied
 	}
 	return classify(err)
 }
