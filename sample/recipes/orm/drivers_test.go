@@ -55,7 +55,7 @@ func onEveryDriver(t *testing.T, test func(*testing.T, *database)) {
 }
 
 func (d *database) openMySQL(t *testing.T) {
-	dsn := "root@tcp(" + testserver.SharedSQL(t) + ")/dedup?multiStatements=true"
+	dsn := "root@tcp(" + testserver.Shared(t, "DEDUP_TEST_MARIADB") + ")/dedup?multiStatements=true"
 	if d.driver == "mysql-sharded" { // With short lock timeouts, the store begins its transactions in another way.
 		dsn += "&innodb_lock_wait_timeout=1&lock_wait_timeout=1"
 	}
