@@ -126,7 +126,6 @@ type Topic struct {
 
 	SameKeyAs   []string `yaml:"same_key_as,omitempty"` // see key.Topic
 	Fingerprint string   `yaml:"fingerprint,omitempty"` // a key expression; empty: none
-	BatchTx     bool     `yaml:"batch_tx,omitempty"`    // see key.Topic
 
 	Policy `yaml:",inline"`
 }

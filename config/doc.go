@@ -206,7 +206,6 @@
 //	                                            dead_letter makes it a dead letter
 //	topics[].fingerprint        none            what duplicates must share besides the key, such as json:order.amount;
 //	                                            not with java_compatible
-//	topics[].batch_tx           false           true: a transaction handler runs a whole batch in one transaction
 //	topics[].lease              as in defaults  see defaults.lease
 //	topics[].max_consume_time   as in defaults  see defaults.max_consume_time
 //	topics[].retention          as in defaults  see defaults.retention

@@ -102,9 +102,6 @@ func around(key, value string) map[string]any {
 		s["store.type"] = "sqlite"
 	case section[0] == "store" && len(section) > 2:
 		s["store.type"] = section[1]
-	case key == "topics[].batch_tx":
-		s["store.type"] = "sqlite"
-		s["rocketmq.consume_message_batch_max_size"] = 32
 	case key == "kafka.sasl.mechanism" && value != "none":
 		s["kafka.sasl.username"] = "u"
 		s["kafka.sasl.password"] = "p"
@@ -180,22 +177,6 @@ func TestAWaitCanBeTurnedOff(t *testing.T) {
 			if own != 0 || inherited != 2*time.Second {
 				t.Errorf("%s: got busy_wait %v and %v, want 0 and 2s", off, own, inherited)
 			}
-		}
-	}
-}
-
-func TestBatchTxNeedsBatches(t *testing.T) {
-	for key, change := range map[string]func(*config.Config){
-		"rocketmq.consume_message_batch_max_size": func(*config.Config) {},
-		"rocketmq.orderly":                        func(c *config.Config) { c.RocketMQ.Orderly = true },
-		"kafka.order":                             func(c *config.Config) { c.Kafka.Order = "partition" },
-	} {
-		c := load(t, nested(t, around(key, "")))
-		c.Store.Type = "sqlite"
-		c.Topics[0].BatchTx = true
-		change(&c)
-		if err := c.Validate(); !regexp.MustCompile("batch_tx: true: needs batches.*" + key).MatchString(fmt.Sprint(err)) {
-			t.Errorf("got %v, want an error that names %s", err, key)
 		}
 	}
 }

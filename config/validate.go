@@ -150,9 +150,6 @@ func (c Config) checkTopics(r *report) {
 		}
 		t.check(path, r)
 		c.checkFingerprint(path+".fingerprint", t, r)
-		if t.BatchTx {
-			c.checkBatchTx(path+".batch_tx", r)
-		}
 		if t.Name != "" && seen[t.Name] {
 			r.wrong(path+".name", shown(t.Name), "this topic is there twice")
 		}
@@ -197,22 +194,6 @@ func (c Config) checkFingerprint(field string, t Topic, r *report) {
 	}
 	if err := consumer.CheckFingerprint(f, c.Store.SharesWithJava()); err != nil {
 		r.wrong(field, shown(t.Fingerprint), "%v", err)
-	}
-}
-
-// checkBatchTx reports the settings that rule out one transaction for a batch.
-func (c Config) checkBatchTx(field string, r *report) {
-	switch {
-	case !c.Store.usesSQL():
-		r.wrong(field, "true", "needs transactions: leave it out, or use a store on MySQL, PostgreSQL or SQLite")
-	case c.UsesKafka():
-		if c.Kafka.Order == "partition" {
-			r.wrong(field, "true", "needs batches: leave it out, or set kafka.order to key or none")
-		}
-	case c.RocketMQ.Orderly:
-		r.wrong(field, "true", "needs batches: leave it out with rocketmq.orderly")
-	case c.RocketMQ.ConsumeMessageBatchMaxSize == 1:
-		r.wrong(field, "true", "needs batches: leave it out, or raise rocketmq.consume_message_batch_max_size")
 	}
 }
 

@@ -82,7 +82,6 @@ func (a *attempt) describe(d *Delivery) {
 	a.properties = d.Properties
 	a.message = d.Message
 	a.ordered = d.Ordered
-	a.observerCtx = d.observerCtx
 	a.waitTime = d.wait.total
 }
 

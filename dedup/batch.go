@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"database/sql"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -21,6 +22,11 @@ type BatchOptions struct {
 	// which one caused it. So these messages get a call of their own, maybe concurrently: redelivered
 	// ones, those that waited for their key, and those that may have crashed a process before.
 	BatchHandler func(ctx context.Context, indices []int) error
+
+	// TxBatchHandler, if set, gets the new messages among the deliveries that have a Tx, in order and in one
+	// transaction. If it fails or takes longer than Policy.Lease, that transaction is rolled back and counts as no
+	// attempt. Each message then runs alone through its Tx, as Redelivered ones always do.
+	TxBatchHandler func(ctx context.Context, tx *sql.Tx, indices []int) error
 
 	// Parallel is how many calls for a single message, transactions included, run at once. 0 means 1.
 	Parallel int

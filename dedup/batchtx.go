@@ -6,20 +6,21 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 var errSlowBatch = errors.New("dedup: the transaction of a batch took longer than Policy.Lease")
 
-// deliverTransactions delivers the messages that have a transaction handler. Those with BatchTx first try to share a
-// transaction. A message that is neither committed nor found done there loses no attempt. It then gets its own
+// deliverTransactions delivers the messages that have a transaction handler. With a TxBatchHandler they first try to
+// share a transaction. A message that is neither committed nor found done there loses no attempt. It then gets its own
 // transaction, which handles failures, busy keys and outages.
 func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
-	if !slices.ContainsFunc(indices, func(i int) bool { return b.deliveries[i].BatchTx }) {
+	if b.TxBatchHandler == nil {
 		inParallel(indices, b.Parallel, func(i int) { b.deliverOne(ctx, i) })
 		return
 	}
@@ -28,8 +29,8 @@ func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
 	for _, i := range indices {
 		d := &b.deliveries[i]
 		r := &run{index: i}
-		if d.BatchTx && !d.Redelivered && !g.breaker.IsOpen() {
-			r.tx = &transaction{handler: d.Tx}
+		if !d.Redelivered && !g.breaker.IsOpen() {
+			r.tx = new(transaction)
 			g.prepare(ctx, enclosing(ctx), d, &r.attempt)
 		}
 		if r.action.Kind == protocol.Claim && !g.answerLocally(ctx, &r.attempt) {
@@ -46,34 +47,28 @@ func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
 		}
 		sharing = leftOut
 	}
-	inParallel(append(sharing, single...), b.Parallel, func(r *run) {
-		d := b.deliveries[r.index]
-		d.observerCtx = r.observerCtx
-		b.setResult(r.index, g.Deliver(ctx, d, nil))
-	})
+	inParallel(append(sharing, single...), b.Parallel, func(r *run) { b.deliverOne(ctx, r.index) })
 }
 
-// shareTransaction runs the handlers in one transaction, and sets the results of the messages that are committed or
+// shareTransaction calls the handler in one transaction, and sets the results of the messages that are committed or
 // were done before. It returns the other runs: leftOut can share another transaction, and single need their own.
 func (b *batch) shareTransaction(ctx context.Context, runs []*run) (leftOut, single []*run) {
 	g := b.guard
 	txCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	x := &batchTx{guard: g, runs: runs, cancel: cancel, lease: store.MaxDuration}
+	x := &batchTx{guard: g, handler: b.TxBatchHandler, runs: runs, cancel: cancel, lease: store.MaxDuration}
 	for _, r := range runs {
 		x.lease = min(x.lease, b.deliveries[r.index].Policy.WithDefaults().Lease)
 	}
 	results, err := x.transact(txCtx)
 	x.end(ctx, err)
 	if err != nil {
-		if len(x.started) > 0 && ctx.Err() == nil {
-			x.logFailure(ctx, errors.Join(context.Cause(txCtx), cmp.Or(x.handlerError(err), err)))
-		}
-		return nil, x.withFailedLast()
+		x.logFailure(ctx, errors.Join(context.Cause(txCtx), err))
+		return nil, runs
 	}
 	for n, r := range runs {
 		switch {
-		case r.machine.Result.Attempt > 0: // Its handler or Verifier has run.
+		case r.machine.Result.Attempt > 0: // The handler has run for it.
 			r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now()})
 		case results[n].State == store.Done:
 			r.action, _ = r.step(protocol.Input{Kind: protocol.Claimed, Now: g.now(), ClaimResult: results[n]})
@@ -90,16 +85,17 @@ func (b *batch) shareTransaction(ctx context.Context, runs []*run) (leftOut, sin
 	return leftOut, single
 }
 
-// batchTx is one transaction that several runs share. Their handlers run one after the other.
+// batchTx is one transaction that several runs share.
 type batchTx struct {
-	guard  *Guard
-	runs   []*run
-	lease  time.Duration           // the time limit for all handlers together
-	cancel context.CancelCauseFunc // rolls the transaction back
+	guard   *Guard
+	handler func(context.Context, *sql.Tx, []int) error
+	runs    []*run
+	lease   time.Duration           // the time limit for the handler and the commit
+	cancel  context.CancelCauseFunc // rolls the transaction back
 
 	claimed time.Duration // when the store granted the claims
-	started []*run        // the runs that the store has called, in that order
-	failure error         // the error of the last started run, or nil
+	started []*run        // the runs whose keys are new; the first one keeps the functions passed to AfterTx
+	failure error         // the result of run
 }
 
 // transact calls the store. It limits the claims to ClaimTimeout, and the rest of the transaction to the lease.
@@ -111,18 +107,11 @@ func (x *batchTx) transact(ctx context.Context) ([]store.ClaimResult, error) {
 	}
 	timer := time.AfterFunc(g.options.ClaimTimeout, func() { x.cancel(nil) })
 	defer func() { timer.Stop() }()
-	results, err := g.transactor.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, n int) error {
-		if len(x.started) == 0 {
-			timer.Stop()
-			timer = time.AfterFunc(x.lease, func() { x.cancel(errSlowBatch) })
-			x.claimed = g.now()
-		}
-		x.started = append(x.started, x.runs[n])
-		if err := g.runTx(ctx, x.runs[n], tx, 1); err != nil {
-			x.failure = err
-			return errRolledBack
-		}
-		return nil
+	results, err := g.transactor.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, granted []int) error {
+		timer.Stop()
+		timer = time.AfterFunc(x.lease, func() { x.cancel(errSlowBatch) })
+		x.failure = x.run(ctx, tx, granted)
+		return x.failure
 	})
 	if err == nil && (x.failure != nil || len(results) != len(requests)) {
 		return nil, protocol.ErrNoResult
@@ -130,50 +119,51 @@ func (x *batchTx) transact(ctx context.Context) ([]store.ClaimResult, error) {
 	return results, err
 }
 
-// end tells the handlers how the transaction has ended, and cancels their contexts. err is the result of transact.
-func (x *batchTx) end(ctx context.Context, err error) {
+// run calls the handler for the runs at the given positions. It returns errRolledBack instead if one of them must not
+// start, or needs its Verifier first because the store may have lost records.
+func (x *batchTx) run(ctx context.Context, tx *sql.Tx, granted []int) error {
+	g := x.guard
+	x.claimed = g.now()
+	for _, n := range granted {
+		r := x.runs[n]
+		g.startTx(ctx, r, 1)
+		x.started = append(x.started, r)
+		if r.action.Kind != protocol.Run {
+			return errRolledBack
+		}
+	}
+	batchCtx, indices := joinRuns(txkey.With(ctx, x.started[0].key), x.started)
+	err := call(batchCtx, func(ctx context.Context) error { return x.handler(ctx, tx, indices) })
+	took := g.now() - x.claimed
 	for _, r := range x.started {
-		x.guard.runTxHooks(ctx, r, x.handlerError(err), err)
+		r.runTime = took
+	}
+	return err
+}
+
+// end calls the functions passed to AfterTx, and cancels the handler's context. It logs each key if the handler has
+// ended the transaction itself. err is the result of transact.
+func (x *batchTx) end(ctx context.Context, err error) {
+	if len(x.started) == 0 {
+		return
+	}
+	x.guard.runTxHooks(ctx, x.started[0], x.failure, err)
+	handlerEnd := txend.Find(err, x.failure)
+	for _, r := range x.started {
+		x.guard.logger.logEndedTx(ctx, r.key, handlerEnd)
 		r.ctx.cancel(nil)
 	}
 	x.guard.scheduler.remove(x.started...)
 }
 
-// handlerError returns a handler's error if the result of transact says that the store has rolled back because of it.
-func (x *batchTx) handlerError(err error) error {
-	if errors.Is(err, errRolledBack) {
-		return x.failure
-	}
-	return nil
-}
-
-// withFailedLast returns all runs, with the one that was started last at the end. That one has probably failed, and
-// should not delay the others if it hangs again.
-func (x *batchTx) withFailedLast() []*run {
-	if len(x.started) == 0 {
-		return x.runs
-	}
-	failed := x.started[len(x.started)-1]
-	others := slices.DeleteFunc(x.runs, func(r *run) bool { return r == failed })
-	return append(others, failed)
-}
-
+// logFailure warns if the handler has run in vain, or if the store refuses batches. Outages and locked keys are left to
+// the messages' own transactions, which report them.
 func (x *batchTx) logFailure(ctx context.Context, err error) {
-	x.guard.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: batchTxFailed},
-		"dedup: the transaction of a batch failed, so its messages run one by one: if this is frequent, turn BatchTx off",
-		slog.String("key", x.started[len(x.started)-1].key.String()), slog.Any("error", err))
-}
-
-// observedContext is the context of a handler that runs again after the transaction of its batch has failed. It has the
-// values, such as a span, that a RunObserver added for the first run, because a delivery is observed only once.
-type observedContext struct {
-	context.Context
-	observed context.Context // made by context.WithoutCancel
-}
-
-func (c observedContext) Value(key any) any {
-	if v := c.observed.Value(key); v != nil && key != (runKey{}) {
-		return v
+	called := len(x.started) > 0 && x.failure != errRolledBack
+	refused := store.ErrorClassOf(err) == store.NotRetryable
+	if ctx.Err() == nil && (called || refused) {
+		x.guard.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: batchTxFailed},
+			"dedup: the transaction of a batch failed, so its messages run one by one: if this is frequent, use SubscribeTx",
+			slog.String("topic", x.runs[0].key.Topic), slog.Any("error", err))
 	}
-	return c.Context.Value(key)
 }

@@ -20,14 +20,14 @@ import (
 
 // TransactBatch takes up to three requests, and leaves the others out.
 func (b *database) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	do func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	if b.begin != nil {
 		if err := b.begin(); err != nil {
 			return nil, err
 		}
 	}
 	results := make([]store.ClaimResult, len(requests))
-	var granted []store.TxRequest
+	var granted []int
 	for i, r := range requests[:min(len(requests), 3)] {
 		switch record, err := b.Get(context.WithoutCancel(ctx), r.Key); {
 		case record.Status == store.StatusDone:
@@ -35,21 +35,22 @@ func (b *database) TransactBatch(ctx context.Context, requests []store.TxRequest
 		case err == nil:
 			results[i].State = store.Busy
 		default:
-			if err := do(ctx, new(sql.Tx), i); err != nil {
-				return nil, err
-			}
 			results[i] = store.ClaimResult{State: store.Claimed, Attempt: 1}
-			granted = append(granted, r)
+			granted = append(granted, i)
 		}
 	}
-	var err error
+	err := do(ctx, new(sql.Tx), granted)
+	if err != nil {
+		return nil, err
+	}
 	if b.commit != nil {
 		err = b.commit()
 	}
 	if store.ErrorClassOf(err) == store.NotApplied {
 		return nil, err
 	}
-	for _, r := range granted {
+	for _, i := range granted {
+		r := requests[i]
 		err = errors.Join(err, single.Of(b).CompleteWith(ctx, r.Key, r.Owner, r.Retention, r.Fingerprint))
 	}
 	return results, err
@@ -83,13 +84,14 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 		"the store leaves some out": {keys: "abcdefg", trace: "ABC+++DEF+++g+", outcomes: "rrrrrrr"},
 		"a key is there twice":      {keys: "aba", trace: "AB++", outcomes: "rrs"},
 		"a key is done":             {keys: "abc", setUp: done, trace: "AC++", outcomes: "rsr"},
-		"one always fails":          {keys: "abc", shared: fail, alone: fail, trace: "AB--a+c+b-", outcomes: "rfr"},
-		"one fails only in a batch": {keys: "abc", shared: fail, trace: "AB--a+c+b+", outcomes: "rrr"},
+		"one always fails":          {keys: "abc", shared: fail, alone: fail, trace: "AB--a+b-c+", outcomes: "rfr"},
+		"one fails only in a batch": {keys: "abc", shared: fail, trace: "AB--a+b+c+", outcomes: "rrr"},
 		"Permanent does not count":  {keys: "ab", shared: returns(dedup.Permanent(errBoom)), trace: "AB--a+b+", outcomes: "rr"},
 		"nor does AlreadyDone":      {keys: "ab", shared: returns(dedup.AlreadyDone(errBoom)), trace: "AB--a+b+", outcomes: "rr"},
+		"nor does RetryAfter":       {keys: "ab", shared: returns(dedup.RetryAfter(errBoom, time.Hour)), trace: "AB--a+b+", outcomes: "rr"},
 		"one panics":                {keys: "ab", shared: func(context.Context) error { panic("out") }, trace: "AB--a+b+", outcomes: "rr"},
 		"one ends its goroutine":    {keys: "ab", shared: func(context.Context) error { runtime.Goexit(); return nil }, trace: "AB--a+b+", outcomes: "rr"},
-		"one hangs":                 {keys: "abc", shared: hang, trace: "AB--a+c+b+", outcomes: "rrr", takes: short().Lease},
+		"one hangs":                 {keys: "abc", shared: hang, trace: "AB--a+b+c+", outcomes: "rrr", takes: short().Lease},
 		"a key is done with another fingerprint": {
 			keys: "abc", trace: "AC++", outcomes: "rdr",
 			setUp: func(l *ledger, ds []dedup.Delivery) { done(l, ds); ds[1].Fingerprint = 2 },
@@ -104,10 +106,6 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 		"one is redelivered": {
 			keys: "abc", trace: "AC++b+", outcomes: "rrr",
 			setUp: func(_ *ledger, ds []dedup.Delivery) { ds[1].Redelivered = true },
-		},
-		"one has not chosen it": {
-			keys: "abc", trace: "AC++b+", outcomes: "rrr",
-			setUp: func(_ *ledger, ds []dedup.Delivery) { ds[1].BatchTx = false },
 		},
 		"one is in shadow mode": {
 			keys: "abc", trace: "AC++", outcomes: "rdr",
@@ -134,10 +132,10 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			var ds []dedup.Delivery
 			owners := map[store.Owner]bool{}
 			for id := range strings.SplitSeq(c.keys, "") {
-				ds = append(ds, dedup.Delivery{Key: key(id), Message: 1, Policy: policy, BatchTx: true, Tx: func(ctx context.Context, tx *sql.Tx) error {
+				ds = append(ds, dedup.Delivery{Key: key(id), Message: 1, Policy: policy, Tx: func(ctx context.Context, tx *sql.Tx) error {
 					owner, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) { trace += string("?+-"[end]) })
-					if at, _ := dedup.FromContext(ctx); err != nil || at.Key.ID != id || at.Attempt != 0 || owners[owner] {
-						t.Errorf("%s: got %+v and %v, want attempt 1 of %s with a new owner ID", name, at, err, id)
+					if at, _ := dedup.FromContext(ctx); err != nil || (tx == nil && (at.Key.ID != id || at.Attempt != 0 || owners[owner])) {
+						t.Errorf("%s: got %+v and %v, want the key %s with a new owner ID", name, at, err, id)
 					}
 					owners[owner] = true
 					handler := c.alone
@@ -157,7 +155,15 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 				c.setUp(l, ds)
 			}
 			began := time.Now()
-			for _, r := range l.DeliverBatch(t.Context(), ds, dedup.BatchOptions{}) {
+			together := func(ctx context.Context, tx *sql.Tx, indices []int) error {
+				for _, i := range indices {
+					if err := ds[i].Tx(ctx, tx); err != nil {
+						return err
+					}
+				}
+				return nil
+			}
+			for _, r := range l.DeliverBatch(t.Context(), ds, dedup.BatchOptions{TxBatchHandler: together}) {
 				outcomes += r.Outcome.String()[:1]
 				if r.Outcome == dedup.Failed && r.Dead() {
 					t.Errorf("%s: one delivery has used up two attempts", name)
@@ -169,6 +175,30 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			}
 		})
 	}
+}
+
+// restoredDatabase reports that it may have lost records.
+type restoredDatabase struct{ *database }
+
+func (restoredDatabase) Heartbeat(context.Context, store.Heartbeat) ([]store.HeartbeatReply, error) {
+	return []store.HeartbeatReply{{Time: time.Now(), SinceLossSuspected: time.Second}}, nil
+}
+
+func TestAfterALossNoBatchRunsBeforeItsVerifier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, err := dedup.New(restoredDatabase{newLedger(t).db}, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		watch(t, g)
+		time.Sleep(2 * time.Second)
+		d := dedup.Delivery{Tx: func(context.Context, *sql.Tx) error { return nil }}
+		d.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
+		o := dedup.BatchOptions{TxBatchHandler: func(context.Context, *sql.Tx, []int) error { return nil }}
+		for _, r := range g.DeliverBatch(t.Context(), []dedup.Delivery{ofKey("a", d), ofKey("b", d)}, o) {
+			want(t, r, dedup.Skipped, nil)
+		}
+	})
 }
 
 // spanCounter counts the spans that a tracer would leave open.
@@ -185,7 +215,7 @@ func (s *spanCounter) Observe(ctx context.Context, _ dedup.Event) {
 	}
 }
 
-func TestAHandlerThatRunsAgainAfterItsBatchKeepsItsSpan(t *testing.T) {
+func TestAFailedBatchIsLoggedAndLeavesNoSpanOpen(t *testing.T) {
 	t.Parallel()
 	spans := new(spanCounter)
 	var log strings.Builder
@@ -193,18 +223,15 @@ func TestAHandlerThatRunsAgainAfterItsBatchKeepsItsSpan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := func(ctx context.Context, tx *sql.Tx) error {
+	handler := func(ctx context.Context, _ *sql.Tx) error {
 		_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) {})
 		if err != nil || context.Cause(ctx) != nil || ctx.Value(spans) == nil {
 			t.Errorf("got %v, cause %v and span %v, want a running context with a span", err, context.Cause(ctx), ctx.Value(spans))
 		}
-		if tx != nil {
-			return errBoom
-		}
 		return nil
 	}
-	ds := []dedup.Delivery{{Key: key("a"), Tx: handler, BatchTx: true}, {Key: key("b"), Tx: handler, BatchTx: true}}
-	g.DeliverBatch(t.Context(), ds, dedup.BatchOptions{})
+	ds := []dedup.Delivery{{Key: key("a"), Tx: handler}, {Key: key("b"), Tx: handler}}
+	g.DeliverBatch(t.Context(), ds, dedup.BatchOptions{TxBatchHandler: func(context.Context, *sql.Tx, []int) error { return errBoom }})
 	if spans.open != 0 || strings.Count(log.String(), errBoom.Error()) != 1 {
 		t.Errorf("got %d open spans and the log %q, want none and one line about the failure", spans.open, log.String())
 	}

@@ -145,18 +145,12 @@ type Delivery struct {
 	// and the handler passed to Deliver or DeliverBatch is not called.
 	Tx func(context.Context, *sql.Tx) error
 
-	// BatchTx lets [Guard.DeliverBatch] run Tx in one transaction with the other deliveries that set it, one after the
-	// other. If one fails, or all together take longer than Policy.Lease, that transaction is rolled back and counts as
-	// no attempt. Each message then runs in its own transaction, as Redelivered ones always do.
-	BatchTx bool
-
 	// Err, if set, says why the message cannot run, for example because it has no key. The delivery is
 	// deferred with this error, counted and logged; the store is not called. It may come from [RetryAfter].
 	Err error
 
-	wait        keyWait
-	observerCtx context.Context // from a RunObserver, if the handler has run in a failed transaction of its batch
-	early       *earlyClaim     // set by DeliverAndClaimNext
+	wait  keyWait
+	early *earlyClaim // set by DeliverAndClaimNext
 }
 
 // Do runs fn unless k is done or another consumer is running it. It returns when fn has returned and its

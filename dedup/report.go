@@ -91,12 +91,9 @@ func (rp *reporter) observeRun(r *run) context.Context {
 	if rp.runObserver == nil {
 		return ctx
 	}
-	if r.observerCtx != nil {
-		return observedContext{ctx, context.WithoutCancel(r.observerCtx)}
-	}
 	rp.callObserver(ctx, func() {
 		e := Event{Key: r.key, Redelivered: r.redelivered, Fallback: r.fallback, properties: r.properties}
-		if derived := rp.runObserver.ObserveRun(ctx, e); derived != nil && (derived != ctx || r.tx != nil) {
+		if derived := rp.runObserver.ObserveRun(ctx, e); derived != nil && derived != ctx {
 			ctx = derived
 			r.observerCtx = derived
 		}

@@ -50,17 +50,24 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 	}
 }
 
-// callBatchHandler calls the batch handler for the runs, with a context that ends when any of their claims does.
+// callBatchHandler calls the batch handler for the runs, and passes its result to each of them.
 func (b *batch) callBatchHandler(ctx context.Context, runs []*run) {
-	batchCtx := runContext{parent: ctx, runs: runs}
-	indices := make([]int, len(runs))
+	batchCtx, indices := joinRuns(ctx, runs)
 	defer batchCtx.cancel(nil)
-	for n, r := range runs {
-		indices[n] = r.index
-		r.ctx.propagateTo(&batchCtx)
-	}
-	err := call(&batchCtx, func(ctx context.Context) error { return b.BatchHandler(ctx, indices) })
+	err := call(batchCtx, func(ctx context.Context) error { return b.BatchHandler(ctx, indices) })
 	for _, r := range runs {
 		b.guard.handlerReturned(r, err, len(runs) > 1)
 	}
+}
+
+// joinRuns returns the arguments of a handler for several runs: a context that is cancelled with any of theirs, and
+// their positions in the batch.
+func joinRuns(ctx context.Context, runs []*run) (*runContext, []int) {
+	batchCtx := &runContext{parent: ctx, runs: runs}
+	indices := make([]int, len(runs))
+	for n, r := range runs {
+		indices[n] = r.index
+		r.ctx.propagateTo(batchCtx)
+	}
+	return batchCtx, indices
 }

@@ -23,8 +23,7 @@ var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mys
 // transaction would keep them out.
 var errShadowTx = errors.New("dedup: shadow mode has no transactions: use a handler without one, or Enforce")
 
-// errRolledBack makes the store roll back a transaction whose handler was not called, or the transaction of a batch in
-// which a handler has failed.
+// errRolledBack makes the store roll back a transaction whose handler was not called.
 var errRolledBack = errors.New("dedup: nothing to commit")
 
 // errMayBeDead rolls back the claim of an ordered message whose key was tried before. Its dead-letter record is read
@@ -152,9 +151,8 @@ func (r *run) txRequest() store.TxRequest {
 	}
 }
 
-// runTx runs the handler inside the transaction that has just claimed its key. The store commits if runTx returns
-// nil, and rolls back otherwise.
-func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
+// startTx tells a run that a transaction has claimed its key, and starts its time limit.
+func (g *Guard) startTx(ctx context.Context, r *run, number int) {
 	now := g.now()
 	r.action = r.machine.Step(protocol.Input{
 		Kind: protocol.Claimed, Now: now, Sent: now, Aborted: ctx.Err(),
@@ -163,6 +161,12 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 	})
 	r.claimTime = now - r.machine.Began
 	g.scheduler.add(ctx, r)
+}
+
+// runTx runs the handler inside the transaction that has just claimed its key. The store commits if runTx returns
+// nil, and rolls back otherwise.
+func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error {
+	g.startTx(ctx, r, number)
 	if r.action.Kind == protocol.Verify {
 		g.verify(ctx, r)
 	}
@@ -212,12 +216,14 @@ func (e TxEnd) String() string {
 //
 // Use the returned owner ID to find out later how the transaction ended: it was committed if, and
 // only if, the key's done record has this owner. A key that [AlreadyDone] completes has another owner.
+// In a handler for several messages, the owner ID is that of the first message.
 // AfterTx fails outside a handler that runs in a transaction, and after the transaction has ended.
 func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
-	r := currentRun(ctx)
-	if r == nil || r.tx == nil {
+	c := enclosing(ctx)
+	if c == nil || c.runs[0].tx == nil {
 		return store.Owner{}, errNotInTx
 	}
+	r := c.runs[0]
 	r.tx.mu.Lock()
 	defer r.tx.mu.Unlock()
 	if r.tx.ended {

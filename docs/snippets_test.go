@@ -316,15 +316,6 @@ func probes(l *listener.DedupConcurrentListener, mux *http.ServeMux) {
 	mux.Handle("/readyz", l.Probes())
 }
 
-func batchTransactions(records store.Store) {
-	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Topics:    []key.Topic{{Name: "orders", Key: key.JSON("order.no"), BatchTx: true}},
-		BatchSize: 32,
-	})
-	check(err)
-	_ = l
-}
-
 func batches(records store.Store) {
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
 		Key:       key.JSON("order.no"),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"log"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -30,6 +31,35 @@ func ExampleDedupConcurrentListener_Tx() {
 		return err // An error rolls back the order and the record, and the message comes again.
 	}
 	if err := c.Subscribe("orders", listener.Tags(), l.Tx(save)); err != nil {
+		log.Fatal(err)
+	}
+	if err := l.Run(context.Background(), c); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// SubscribeTxBatch saves the new orders of a batch with one statement and one commit.
+func ExampleDedupConcurrentListener_SubscribeTxBatch() {
+	var records store.Store // a mysqlstore whose pool uses mysqlstore.Connector
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.Keys(), BatchSize: 32})
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	if err != nil {
+		log.Fatal(err)
+	}
+	saveOrders := func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+		var numbers []any
+		for _, m := range msgs {
+			numbers = append(numbers, m.GetKeys())
+		}
+		query := "INSERT INTO orders (no) VALUES (?)" + strings.Repeat(", (?)", len(msgs)-1)
+		_, err := tx.ExecContext(ctx, query, numbers...)
+		return err // nil commits all orders and their records
+	}
+	err = l.SubscribeTxBatch(c, "orders", listener.Tags(), saveOrders)
+	if err != nil {
 		log.Fatal(err)
 	}
 	if err := l.Run(context.Background(), c); err != nil {

@@ -118,7 +118,7 @@ func (s *failingDatabase) Transact(
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
-func (*failingDatabase) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+func (*failingDatabase) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	return nil, errors.ErrUnsupported
 }
 

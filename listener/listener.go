@@ -39,6 +39,25 @@ type Handler func(context.Context, *primitive.MessageExt) error
 // yourself, and run no statement that commits, such as CREATE TABLE: it would commit the record with half of the work.
 type TxHandler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error
 
+// TxBatchHandler is a [TxHandler] for several messages in one transaction. The slice is never empty, and has only
+// messages whose keys are not done, each key once. Returning nil marks all of them as done. Write their rows together:
+//
+//	var bodies []any
+//	for _, m := range msgs {
+//		bodies = append(bodies, m.Body)
+//	}
+//	query := "INSERT INTO orders (body) VALUES (?)" + strings.Repeat(", (?)", len(msgs)-1)
+//	_, err := tx.ExecContext(ctx, query, bodies...)
+//	return err
+//
+// Do not just loop over a handler that was written for one message. Its calls would share the snapshot of the first
+// read, temporary tables, settings such as SET LOCAL, the names of savepoints, and locks; see docs/transactions.md.
+//
+// If the handler fails, the transaction is rolled back and the handler is called at once for each message alone. Only
+// those calls use an attempt, and only there do [dedup.Permanent], [dedup.AlreadyDone] and [dedup.RetryAfter] count.
+// [dedup.AfterTx] works in every call, but [dedup.FromContext] does not.
+type TxBatchHandler func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error
+
 // ErrKey is wrapped when a message does not run because it has no business key, or because its key function
 // failed or panicked.
 var ErrKey = core.ErrKey
@@ -56,6 +75,7 @@ type Listener interface {
 	NewPushConsumer(...consumer.Option) (rocketmq.PushConsumer, error)
 	Subscribe(c Subscriber, topic string, selector consumer.MessageSelector, h Handler) error
 	SubscribeTx(c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler) error
+	SubscribeTxBatch(c Subscriber, topic string, selector consumer.MessageSelector, h TxBatchHandler) error
 	Wrap(Callback) Callback
 	Each(Handler) Callback
 	Tx(TxHandler) Callback
@@ -145,7 +165,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: d.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
 		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
-		CopyFields: cloneFields, LongestDelay: o.longestDelay(),
+		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(),
 	}, s, shared)
 	if err != nil {
 		return err

@@ -131,11 +131,6 @@ func (o Options) validate(group string) error {
 			check(!o.orderly, "%s.%w", where, err)
 		}
 	}
-	if o.orderly {
-		errs = append(errs, o.shared("").RefuseBatchTx("listener", "because an orderly listener commits message by message"))
-	} else if o.BatchSize == 1 {
-		errs = append(errs, o.shared("").RefuseBatchTx("listener", "or set Options.BatchSize, for example to 32"))
-	}
 	o.eachConflict(true, func(where string, c Conflict) {
 		check(!c.Fatal, "%s.%v", where, c)
 	})
@@ -167,4 +162,15 @@ func (o Options) longestDelay() time.Duration {
 		return 0
 	}
 	return slices.Max(o.DelayLevels)
+}
+
+// noBatches returns the reason or the remedy if the listener cannot pass several messages to a handler, or else "".
+func (o Options) noBatches() string {
+	switch {
+	case o.orderly:
+		return "because an orderly listener commits message by message"
+	case o.BatchSize == 1:
+		return "or set Options.BatchSize (rocketmq.consume_message_batch_max_size), for example to 32"
+	}
+	return ""
 }

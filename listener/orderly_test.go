@@ -76,7 +76,7 @@ func (s *orderedStore) Transact(
 	return result, err
 }
 
-func (*orderedStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+func (*orderedStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	return nil, errors.ErrUnsupported
 }
 

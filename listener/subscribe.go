@@ -43,6 +43,14 @@ func (l *base) SubscribeTx(
 	return l.subscribe(c, topic, selector, l.txHandler(h))
 }
 
+// SubscribeTxBatch is SubscribeTx for a handler that saves the new messages of a batch in one transaction. It needs a
+// concurrent listener and an Options.BatchSize above 1. On MySQL, Run fails unless the pool uses mysqlstore.Connector.
+func (l *base) SubscribeTxBatch(
+	c Subscriber, topic string, selector consumer.MessageSelector, h TxBatchHandler,
+) error {
+	return l.subscribe(c, topic, selector, core.NewTxBatchHandler(h, l.copies.ForHandler))
+}
+
 func (l *base) subscribe(
 	c Subscriber, topic string, selector consumer.MessageSelector, h *handler,
 ) error {
@@ -138,8 +146,7 @@ func (l *base) Each(h Handler) Callback {
 // [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
-// Up to Options.Parallel messages of a batch run at once; each has its own outcome. With BatchTx in
-// Options.Topics they share one transaction instead.
+// Up to Options.Parallel messages of a batch run at once; each has its own outcome.
 func (l *base) Tx(h TxHandler) Callback {
 	switch {
 	case h == nil:

@@ -31,8 +31,8 @@ type Transactor interface {
 		do func(ctx context.Context, tx *sql.Tx, attempt int) error) (ClaimResult, error)
 
 	// TransactBatch is Transact for several keys in one transaction. It claims the keys that have no record, and calls
-	// do with the index of each, one at a time and in the order of the requests. Then it commits once. Two calls with
-	// common keys must not deadlock, whatever the order of their requests.
+	// do once with their indexes in rising order, unless there are none. Then it commits. Two calls with common keys
+	// must not deadlock, whatever the order of their requests.
 	//
 	// Without an error there is one result for each request:
 	//
@@ -43,12 +43,11 @@ type Transactor interface {
 	//     Pass it again. At least one request is not left out.
 	//
 	// Errors are those of Transact, and apply to all keys. A locked key may also fail the whole call with NotApplied.
-	// do is not called again after it has failed, or after the transaction has ended.
 	//
-	// If do breaks the rule and commits, the keys whose turn has not come must stay free, even if the process crashes.
-	// The error is then MaybeApplied, and does not wrap that of do.
+	// The store must keep do from committing, which would mark keys as done whose work do has not reached. A store that
+	// cannot do so returns [ErrInvalid]. A call without requests only checks that, and do may then be nil.
 	TransactBatch(ctx context.Context, requests []TxRequest,
-		do func(ctx context.Context, tx *sql.Tx, index int) error) ([]ClaimResult, error)
+		do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]ClaimResult, error)
 }
 
 // TxRequest asks a [Transactor] for one key. All fields except Fingerprint are required.

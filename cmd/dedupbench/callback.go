@@ -42,10 +42,23 @@ func newCallback(
 	if err != nil {
 		return nil, nil, err
 	}
+	if s.Candidate == batchTxName {
+		var c subscriber
+		err := l.SubscribeTxBatch(&c, cmp.Or(s.Topic, orderTopic), listener.Tags(), rows.withBatchInsert(handle))
+		return c.callback, l, err
+	}
 	if s.Transact {
 		return l.Tx(rows.withTxInsert(handle)), l, nil
 	}
 	return l.Each(handle), l, nil
+}
+
+// subscriber stands in for a push consumer, and keeps the callback that the listener subscribes with.
+type subscriber struct{ callback listener.Callback }
+
+func (s *subscriber) Subscribe(_ string, _ consumer.MessageSelector, callback listener.Callback) error {
+	s.callback = callback
+	return nil
 }
 
 // newListener returns a listener with default options, except for those that a flag sets.
@@ -55,7 +68,7 @@ func newListener(ctx context.Context, s workload, calls *roundTrips) (listener.L
 		return nil, err
 	}
 	o := listener.Options{Key: key.Keys(), BatchSize: s.Batch}
-	o.Topics = []key.Topic{{Name: cmp.Or(s.Topic, orderTopic), BatchTx: s.Candidate == batchTxName}}
+	o.Topics = []key.Topic{{Name: cmp.Or(s.Topic, orderTopic)}}
 	if s.Fingerprint {
 		o.Topics[0].Fingerprint = key.Keys()
 	}

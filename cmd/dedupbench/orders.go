@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"database/sql"
+	"strconv"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -59,4 +61,35 @@ func (o orders) withTxInsert(handle listener.Handler) listener.TxHandler {
 		}
 		return handle(ctx, m)
 	}
+}
+
+// withBatchInsert returns a handler that inserts all orders of a batch with one statement.
+func (o orders) withBatchInsert(handle listener.Handler) listener.TxBatchHandler {
+	return func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+		ids := make([]any, len(msgs))
+		for i, m := range msgs {
+			ids[i] = m.GetKeys()
+		}
+		if _, err := tx.ExecContext(ctx, o.insertRows(len(ids)), ids...); err != nil {
+			return err
+		}
+		for _, m := range msgs {
+			if err := handle(ctx, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// insertRows returns the INSERT statement for n orders.
+func (o orders) insertRows(n int) string {
+	if strings.HasSuffix(o.insert, "(?)") {
+		return o.insert + strings.Repeat(", (?)", n-1)
+	}
+	parts := []string{o.insert}
+	for i := 2; i <= n; i++ {
+		parts = append(parts, "($"+strconv.Itoa(i)+")")
+	}
+	return strings.Join(parts, ", ")
 }

@@ -229,17 +229,6 @@ func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 	}
 }
 
-func TestTheFileTurnsBatchTransactionsOn(t *testing.T) {
-	t.Parallel()
-	c := configured()
-	c.Topics = []config.Topic{{Name: "orders", BatchTx: true}, {Name: "refunds"}}
-	o, err := open.ListenerOptions(c, open.Options{})
-	must(t, err)
-	if !o.Topics[0].BatchTx || o.Topics[1].BatchTx {
-		t.Errorf("got %+v, want BatchTx only for the first topic", o.Topics)
-	}
-}
-
 func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
 	t.Parallel()
 	c := configured()

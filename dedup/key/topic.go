@@ -24,9 +24,4 @@ type Topic struct {
 	// message whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
 	// and docs/keys.md.
 	Fingerprint Func
-
-	// BatchTx runs the topic's transaction handler for all new messages of a batch in one transaction, which saves
-	// commits. Locks are then held until the batch ends. If one message fails, the transaction is rolled back and each
-	// message runs again in its own. See docs/transactions.md.
-	BatchTx bool
 }

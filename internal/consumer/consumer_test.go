@@ -361,7 +361,7 @@ func (transactor) Transact(context.Context, store.TxRequest, func(context.Contex
 	return store.ClaimResult{}, errors.ErrUnsupported
 }
 
-func (transactor) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+func (transactor) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	return nil, errors.ErrUnsupported
 }
 
@@ -423,19 +423,26 @@ func TestAFilterWithoutATransactionHandlerIsReported(t *testing.T) {
 	}
 }
 
-func TestBatchTxNeedsATransactionHandler(t *testing.T) {
+// withoutBatches is a store that refuses transactions for batches.
+type withoutBatches struct{ transactor }
+
+func (withoutBatches) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
+	return nil, store.ErrInvalid
+}
+
+func TestRunFailsIfTheStoreRefusesTheBatchesOfAHandler(t *testing.T) {
 	t.Parallel()
-	o := consumer.Options{Group: "billing", Key: key.Keys(), Topics: []key.Topic{{Name: "orders", BatchTx: true}}}
 	memory, _ := memstore.New(memstore.Options{})
-	c, err := consumer.New(broker, transactor{memory}, o)
+	c, err := consumer.New(broker, withoutBatches{transactor{memory}}, consumer.Options{Group: "billing", Key: key.Keys()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	plain := &consumer.Handler[message]{One: func(context.Context, message) error { return nil }}
-	c.AddHandler(plain)
-	for _, err := range []error{c.CheckHandler("orders", plain), c.Run(t.Context(), []string{"orders"}, func() error { return nil })} {
-		if err == nil || !strings.Contains(err.Error(), "use SubscribeTx") {
-			t.Errorf("got %v, want an error with its remedy", err)
+	h := consumer.NewTxBatchHandler(func(context.Context, *sql.Tx, []message) error { return nil }, func(m message) message { return m })
+	c.SetHandler("orders", h)
+	c.SetHandler("refunds", &consumer.Handler[message]{Tx: h.Tx})
+	for topic, want := range map[string]error{"orders": store.ErrInvalid, "refunds": nil} {
+		if err := c.Run(t.Context(), []string{topic}, func() error { return nil }); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", topic, err, want)
 		}
 	}
 }

@@ -11,11 +11,32 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// Handler is the user's function for a topic. Set Tx, or One, or both One and Batch.
+// Handler is the user's function for a topic. Set One or Tx. Batch also needs One, and TxBatch needs Tx.
 type Handler[M any] struct {
 	One   func(context.Context, M) error
 	Batch func(context.Context, ...M) error // gets the new messages of a batch in one call
 	Tx    func(context.Context, *sql.Tx, M) error
+
+	TxBatch func(context.Context, *sql.Tx, []M) error // gets the new messages of a batch in one transaction
+}
+
+// NewTxBatchHandler returns a handler that calls h with a new slice, also for a message that runs alone. clone makes
+// the user's copy of a message. The handler has no function if h is nil.
+func NewTxBatchHandler[M, Copy any](h func(context.Context, *sql.Tx, []Copy) error, clone func(M) Copy) *Handler[M] {
+	if h == nil {
+		return new(Handler[M])
+	}
+	batch := func(ctx context.Context, tx *sql.Tx, messages []M) error {
+		copies := make([]Copy, len(messages))
+		for i, m := range messages {
+			copies[i] = clone(m)
+		}
+		return h(ctx, tx, copies)
+	}
+	return &Handler[M]{
+		Tx:      func(ctx context.Context, tx *sql.Tx, m M) error { return batch(ctx, tx, []M{m}) },
+		TxBatch: batch,
+	}
 }
 
 // Route is the handler that the broker's client has chosen for a topic.
@@ -34,17 +55,15 @@ type handlers[M any] struct {
 	exact    bool // DisableFallback was called
 }
 
-var errBatchWithoutTx = errors.New("BatchTx (batch_tx) needs a transaction handler: use SubscribeTx, or leave it out")
-
 // CheckHandler returns an error if the handler is nil, or does not suit the store or the topic's settings.
 func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
 	switch {
+	case h.TxBatch != nil && c.broker.NoBatches != "":
+		return errors.New("SubscribeTxBatch needs batches: use SubscribeTx, " + c.broker.NoBatches)
 	case h.Tx != nil:
 		return c.CheckTx(topic)
 	case h.One == nil:
 		return errors.New("the handler is nil")
-	case c.ruleOf(topic).BatchTx:
-		return errBatchWithoutTx
 	}
 	return nil
 }
@@ -67,8 +86,11 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 // can have transactions.
 func (c *Consumer[M]) ExpectTx() { c.expectsTx.Store(true) }
 
-// BatchTx reports whether the messages of a topic may share a transaction.
-func (c *Consumer[M]) BatchTx(topic string) bool { return c.ruleOf(topic).BatchTx }
+// SharesTx reports whether the handler of a topic takes several messages in one transaction.
+func (c *Consumer[M]) SharesTx(topic string) bool {
+	h := c.handlers.find(topic, Route[M]{})
+	return h != nil && h.TxBatch != nil
+}
 
 // mayHaveTx reports whether the topic has a transaction handler or, if its handler is not known yet, can get one.
 func (c *Consumer[M]) mayHaveTx(topic string) bool {

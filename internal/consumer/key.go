@@ -71,7 +71,6 @@ func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *key.Topic) 
 		d.Key.Tag = strings.TrimSuffix(m.Origin+"/"+d.Key.Tag, "/")
 	}
 	d.Policy = r.Policy
-	d.BatchTx = r.BatchTx
 	d.Redelivered = m.Redelivered
 	d.Message = m.Number
 	d.Properties = m.Properties

@@ -71,18 +71,6 @@ func (o Options) Validate(listener string, s store.Store) error {
 	return errors.Join(errs...)
 }
 
-// RefuseBatchTx returns an error if a topic has BatchTx. A listener calls it if it has no batches, and says why.
-func (o Options) RefuseBatchTx(listener, reason string) error {
-	var errs []error
-	for i, t := range o.Topics {
-		if t.BatchTx {
-			errs = append(errs, fmt.Errorf("%s: Options.Topics[%d] (%s): BatchTx needs batches: leave it out, %s",
-				listener, i, t.Name, reason))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // CheckFingerprint returns an error if a topic cannot have this fingerprint function, which may be nil. withJava says
 // that the store shares its records with the Java library.
 func CheckFingerprint(f key.Func, withJava bool) error {

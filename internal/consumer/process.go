@@ -173,7 +173,7 @@ func (c *Consumer[M]) Interrupted(ctx context.Context, it *Item[M]) bool {
 
 // batchHandler returns the item's handler if that takes whole batches, and otherwise nil.
 func (it *Item[M]) batchHandler() *Handler[M] {
-	if it.handler == nil || it.handler.Batch == nil {
+	if it.handler == nil || (it.handler.Batch == nil && it.handler.TxBatch == nil) {
 		return nil
 	}
 	return it.handler
@@ -186,10 +186,15 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 	for i, it := range items {
 		(*deliveries)[i] = it.Delivery
 	}
-	if h := items[0].batchHandler(); h != nil {
-		o.BatchHandler = func(ctx context.Context, indices []int) error { return callBatch(ctx, h, items, indices) }
-	} else {
+	switch h := items[0].batchHandler(); {
+	case h == nil:
 		o.Handler = func(ctx context.Context, i int) error { return items[i].handler.One(ctx, items[i].Source) }
+	case h.TxBatch != nil:
+		o.TxBatchHandler = func(ctx context.Context, tx *sql.Tx, indices []int) error {
+			return h.TxBatch(ctx, tx, sources(items, indices))
+		}
+	default:
+		o.BatchHandler = func(ctx context.Context, indices []int) error { return callBatch(ctx, h, items, indices) }
 	}
 	for i, result := range c.Guard.DeliverBatch(ctx, *deliveries, o) {
 		items[i].Result = result
@@ -200,15 +205,21 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 // wrappers such as [dedup.Permanent], which cannot say which message they mean. The delay of [dedup.RetryAfter] is
 // kept, and applies to all the messages.
 func callBatch[M any](ctx context.Context, h *Handler[M], items []*Item[M], indices []int) error {
-	messages := make([]M, len(indices))
-	for n, i := range indices {
-		messages[n] = items[i].Source
-	}
+	messages := sources(items, indices)
 	err := h.Batch(ctx, messages...)
 	if len(messages) > 1 && (dedup.IsAlreadyDone(err) || dedup.IsNotStarted(err) || dedup.IsPermanent(err)) {
 		return dedup.RetryAfter(unmarkedError{err}, retry.RequestedDelay(err))
 	}
 	return err
+}
+
+// sources returns the messages of the items at the given indices.
+func sources[M any](items []*Item[M], indices []int) []M {
+	messages := make([]M, len(indices))
+	for n, i := range indices {
+		messages[n] = items[i].Source
+	}
+	return messages
 }
 
 // unmarkedError hides wrappers such as [dedup.Permanent] from errors.As by having no Unwrap. errors.Is still works.

@@ -58,19 +58,26 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 	if c.expectsTx.Load() && len(topics) > 0 && !slices.ContainsFunc(topics, allowsTx) {
 		return c.CheckTx(topics[0])
 	}
-	for _, topic := range topics {
-		if c.ruleOf(topic).BatchTx && !c.mayHaveTx(topic) {
-			return fmt.Errorf("topic %s: %w", topic, errBatchWithoutTx)
-		}
-	}
-	if s, ok := store.As[store.Checker](c.store); ok {
-		ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
-		defer cancel()
-		if err := s.Check(ctx); err != nil {
-			return fmt.Errorf("check the store: %w", err)
-		}
+	if err := c.checkStore(ctx, topics); err != nil {
+		return fmt.Errorf("check the store: %w", err)
 	}
 	return c.Health.CheckKeys(ctx, topics...)
+}
+
+// checkStore tests the server and, if a topic needs that, whether the store lets a batch share a transaction.
+func (c *Consumer[M]) checkStore(ctx context.Context, topics []string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
+	defer cancel()
+	if s, ok := store.As[store.Checker](c.store); ok {
+		if err := s.Check(ctx); err != nil {
+			return err
+		}
+	}
+	if s, ok := c.store.(store.Transactor); ok && slices.ContainsFunc(topics, c.SharesTx) {
+		_, err := s.TransactBatch(ctx, nil, nil)
+		return err
+	}
+	return nil
 }
 
 // warnOfUnusedFilter logs a warning if the store has a filter and no topic has a transaction handler. That is no error,

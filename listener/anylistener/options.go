@@ -73,7 +73,6 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 // validate reports every mistake at once.
 func (o Options) validate(shared consumer.Options, s store.Store) error {
 	errs := []error{shared.Validate(name, s), shared.ValidateRetries(name, o.Retries)}
-	errs = append(errs, shared.RefuseBatchTx(name, "because this listener gets one message at a time"))
 	if topic := shared.TopicWithoutKey(); topic != "" {
 		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no"), `+
 			"or to key.MessageID() to skip only redeliveries", name, topic))

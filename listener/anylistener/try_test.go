@@ -67,7 +67,7 @@ func (slowClaims) Transact(
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
-func (slowClaims) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+func (slowClaims) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	return nil, errors.ErrUnsupported
 }
 

@@ -8,12 +8,12 @@ import (
 
 // mayShareTx reports whether a record may run in one transaction with others. A retry always has its own.
 func (r *run) mayShareTx(it *item) bool {
-	return it.retries == 0 && r.consumer.BatchTx(it.record.Topic)
+	return it.retries == 0 && r.consumer.SharesTx(it.record.Topic)
 }
 
-// deliverBatchTx delivers records that share one transaction. The handlers run one at a time, also after a rollback,
-// because the records have only one worker.
-func (r *run) deliverBatchTx(ctx context.Context, items []*item) {
+// deliverTxBatch delivers records that share one transaction. After a rollback they run one at a time, because they
+// have only one worker.
+func (r *run) deliverTxBatch(ctx context.Context, items []*item) {
 	defer r.scheduler.releaseWorker()
 	batch := r.consumer.NewBatch(items)
 	defer r.consumer.Release(batch)
@@ -26,9 +26,9 @@ func (r *run) deliverBatchTx(ctx context.Context, items []*item) {
 	})
 }
 
-// takeBatchTx returns first and the next ready items that can share its transaction. They all use the worker that first
+// takeTxBatch returns first and the next ready items that can share its transaction. They all use the worker that first
 // already has. It does not wait for more.
-func (s *scheduler) takeBatchTx(first *item) []*item {
+func (s *scheduler) takeTxBatch(first *item) []*item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	items := []*item{first}

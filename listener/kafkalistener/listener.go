@@ -31,6 +31,25 @@ type Handler func(context.Context, *kgo.Record) error
 // Never commit or roll back yourself, and run no statement that commits, such as CREATE TABLE.
 type TxHandler func(context.Context, *sql.Tx, *kgo.Record) error
 
+// TxBatchHandler is a [TxHandler] for several records in one transaction. The slice is never empty, and has only
+// records whose keys are not done, each key once. Returning nil marks all of them as done. Write their rows together:
+//
+//	var bodies []any
+//	for _, m := range records {
+//		bodies = append(bodies, m.Value)
+//	}
+//	query := "INSERT INTO orders (body) VALUES (?)" + strings.Repeat(", (?)", len(records)-1)
+//	_, err := tx.ExecContext(ctx, query, bodies...)
+//	return err
+//
+// Do not just loop over a handler that was written for one record. Its calls would share the snapshot of the first
+// read, temporary tables, settings such as SET LOCAL, the names of savepoints, and locks; see docs/transactions.md.
+//
+// If the handler fails, the transaction is rolled back and the handler is called at once for each record alone. Only
+// those calls use an attempt, and only there do [dedup.Permanent], [dedup.AlreadyDone] and [dedup.RetryAfter] count.
+// [dedup.AfterTx] works in every call, but [dedup.FromContext] does not.
+type TxBatchHandler func(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error
+
 // Listener runs the handlers of one consumer group once per business key.
 type Listener struct {
 	group    string
@@ -38,7 +57,7 @@ type Listener struct {
 	consumer *consumer.Consumer[*item]
 	status   *status
 	started  atomic.Bool
-	usesTx   bool // SubscribeTx was called
+	usesTx   bool // a topic has a transaction handler
 }
 
 // New returns a listener for a consumer group. The error lists every bad option. Neither the
@@ -54,7 +73,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	l := &Listener{group: group, options: o}
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
 		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone,
+		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone, NoBatches: o.noBatches(),
 	}, s, shared)
 	if err != nil {
 		return nil, err
@@ -75,13 +94,19 @@ func (l *Listener) Subscribe(topic string, h Handler) error {
 // SubscribeTx has h run the records of topic, each in a transaction of its own. The store must
 // be a [store.Transactor], such as mysqlstore, and h must write only through tx. Anything else
 // that h does can happen again. [dedup.Guard.DoTx] tells which fields of the policy count.
-// With BatchTx in Options.Topics, up to 32 records share one transaction.
 func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 	var handler consumer.Handler[*item]
 	if h != nil {
 		handler.Tx = func(ctx context.Context, tx *sql.Tx, it *item) error { return h(ctx, tx, cloneRecord(it.record)) }
 	}
 	return l.subscribe(topic, &handler)
+}
+
+// SubscribeTxBatch is SubscribeTx for a handler that saves up to 32 waiting records in one transaction. It refuses
+// [OrderPartition]. With [OrderKey], records with the same Kafka key never share a transaction. On MySQL, Run fails
+// unless the pool uses mysqlstore.Connector.
+func (l *Listener) SubscribeTxBatch(topic string, h TxBatchHandler) error {
+	return l.subscribe(topic, consumer.NewTxBatchHandler(h, func(it *item) *kgo.Record { return cloneRecord(it.record) }))
 }
 
 func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {

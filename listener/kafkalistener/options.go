@@ -153,13 +153,18 @@ func (o Options) validate() error {
 	if o.RetryTopic == o.DeadLetterTopic {
 		refuse("Options.RetryTopic and DeadLetterTopic are both %q, want two topics", o.RetryTopic)
 	}
-	if o.Order == OrderPartition {
-		errs = append(errs, o.shared("").RefuseBatchTx("kafkalistener", "or set Options.Order to OrderKey or OrderNone"))
-	}
 	for i, t := range o.Topics {
 		if t.KeyWithoutTag {
 			refuse("Options.Topics[%d] (%s): KeyWithoutTag: leave it out, because Kafka has no tags", i, t.Name)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// noBatches returns the remedy if the listener cannot pass several records to a handler, or else "".
+func (o Options) noBatches() string {
+	if o.Order == OrderPartition {
+		return "or set Options.Order (kafka.order) to OrderKey or OrderNone"
+	}
+	return ""
 }

@@ -174,7 +174,7 @@ func (r *run) dispatch(ctx context.Context) {
 	settle := func(it *consumer.Item[*item]) { r.settle(ctx, it) }
 	for items := r.scheduler.take(limit); items != nil; items = r.scheduler.take(limit) {
 		if r.usesTx && r.mayShareTx(items[0]) {
-			go r.deliverBatchTx(ctx, r.scheduler.takeBatchTx(items[0]))
+			go r.deliverTxBatch(ctx, r.scheduler.takeTxBatch(items[0]))
 			continue
 		}
 		go func() {

@@ -40,7 +40,7 @@ func (o *fakeStore) Transact(ctx context.Context, r store.TxRequest,
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, errors.Join(do(ctx, nil, 1), o.commit)
 }
 
-func (*fakeStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+func (*fakeStore) TransactBatch(context.Context, []store.TxRequest, func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	return nil, errors.ErrUnsupported
 }
 

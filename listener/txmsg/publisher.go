@@ -1,6 +1,7 @@
 package txmsg
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -100,7 +102,23 @@ func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProd
 // has set on the incoming message. A message with a delay fails the handler before the commit, because RocketMQ
 // cannot delay a transactional message: have the next stage send it with a plain producer.
 func (p *Publisher) Wrap(producer rocketmq.TransactionProducer, h Handler) listener.TxHandler {
-	return func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+	return wrap(p, producer, h)
+}
+
+// WrapBatch is [Publisher.Wrap] for [listener.DedupConcurrentListener.SubscribeTxBatch]. The messages that h returns
+// are published if the transaction of that call is committed.
+func (p *Publisher) WrapBatch(
+	producer rocketmq.TransactionProducer,
+	h func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) ([]*primitive.Message, error),
+) listener.TxBatchHandler {
+	return wrap(p, producer, h)
+}
+
+// wrap returns a handler that runs h and sends its messages. M is a consumed message, or a slice of them.
+func wrap[M any](
+	p *Publisher, producer rocketmq.TransactionProducer, h func(context.Context, *sql.Tx, M) ([]*primitive.Message, error),
+) func(context.Context, *sql.Tx, M) error {
+	return func(ctx context.Context, tx *sql.Tx, m M) error {
 		messages, err := h(ctx, tx, m)
 		if err != nil || len(messages) == 0 {
 			return err
@@ -154,8 +172,8 @@ func (p *Publisher) send(
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}
-	running, _ := dedup.FromContext(ctx)
-	halves, err := txID{running.Key, owner}.label(messages)
+	running, _ := dedup.FromContext(ctx) // It is zero in a handler for several messages.
+	halves, err := txID{cmp.Or(running.Key, txkey.From(ctx)), owner}.label(messages)
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}

@@ -59,13 +59,16 @@ func (x *index) Transact(ctx context.Context, r store.TxRequest,
 
 // TransactBatch leaves out all requests but the first.
 func (x *index) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) (results []store.ClaimResult, err error) {
+	do func(context.Context, *sql.Tx, []int) error) (results []store.ClaimResult, err error) {
+	if len(requests) == 0 {
+		return nil, nil
+	}
 	results = make([]store.ClaimResult, len(requests))
 	if r, err := x.Get(ctx, requests[0].Key); err == nil && r.Status != store.StatusDone {
 		results[0].State = store.Busy
 		return results, nil
 	}
-	results[0], err = x.Transact(ctx, requests[0], func(ctx context.Context, tx *sql.Tx, _ int) error { return do(ctx, tx, 0) })
+	results[0], err = x.Transact(ctx, requests[0], func(ctx context.Context, tx *sql.Tx, _ int) error { return do(ctx, tx, []int{0}) })
 	return results, err
 }
 

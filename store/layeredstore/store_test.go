@@ -129,7 +129,7 @@ func TestABatchAsksADistantFilterOnce(t *testing.T) {
 		got, err := s.TransactBatch(t.Context(), []store.TxRequest{
 			{Key: newKey(), Owner: store.NewOwner(), Retention: keepTime},
 			{Key: done, Owner: store.NewOwner(), Retention: keepTime},
-		}, func(context.Context, *sql.Tx, int) error { return nil })
+		}, func(context.Context, *sql.Tx, []int) error { return nil })
 		if err != nil || got[0].State != store.Claimed || got[1].State != store.Done {
 			t.Errorf("got %v, %v, want claimed and done", got, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // Transact runs do in a transaction of the index, unless the key is known to be done. It first asks the cache. It
@@ -33,7 +34,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 
 // TransactBatch is like Transact. It asks the cache and reads the index at most once each.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	results := make([]store.ClaimResult, len(requests))
 	s.findDone(ctx, requests, results)
 	var others []store.TxRequest
@@ -44,14 +45,14 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 			indexes = append(indexes, i)
 		}
 	}
-	if len(others) == 0 {
+	if len(others) == 0 && len(requests) > 0 { // A call without requests checks the index.
 		return results, nil
 	}
 	began := time.Now()
 	ended := time.Time{}
-	answers, err := s.index.TransactBatch(ctx, others, func(ctx context.Context, tx *sql.Tx, n int) error {
+	answers, err := s.index.TransactBatch(ctx, others, func(ctx context.Context, tx *sql.Tx, granted []int) error {
 		defer func() { ended = time.Now() }()
-		return do(ctx, tx, indexes[n])
+		return do(ctx, tx, batcher.Pick(indexes, granted))
 	})
 	if err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	return results, nil
 }
 
-// cacheResult caches a key that a transaction has committed or found done. ended is when its last handler returned.
+// cacheResult caches a key that a transaction has committed or found done. ended is when its handler returned.
 func (s *Store) cacheResult(r store.TxRequest, v store.ClaimResult, began, ended time.Time) {
 	switch v.State {
 	case store.Claimed:

@@ -3,28 +3,49 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"errors"
+	"fmt"
 	"slices"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // batchTransaction is a user's transaction that also inserts the done records of several new keys. The embedded
-// transaction holds the record of the first handler, which tells whether anything has been committed.
-//
-// A handler must not be able to commit the done records of messages that have not run. A Connector therefore refuses
-// statements that could commit. Without one, the records are inserted as expired, which only locks their keys, and each
-// gets its real expiry just before its handler runs.
+// transaction holds the first of these records, which tells whether the commit has happened.
 type batchTransaction struct {
 	transaction
 	calls []call // in the order of the requests; those with the result Claimed are in the transaction
 }
 
-// transactBatch inserts the done records of the new keys, runs do for each and commits. The requests must be valid.
+// errNoConnector refuses a batch whose handler could commit the done records of messages that it has not reached.
+var errNoConnector = fmt.Errorf("mysqlstore: %w: a transaction for a batch needs mysqlstore.Connector: open the pool"+
+	" with sql.OpenDB(mysqlstore.Connector(c)) and put other driver wrappers outside it, or use SubscribeTx",
+	store.ErrInvalid)
+
+// checkConnector returns errNoConnector unless a Connector sees all statements, including prepared ones.
+func (tr *transactor) checkConnector(ctx context.Context) error {
+	tx, err := txwatch.Begin(ctx, tr.pool.db)
+	if err != nil {
+		return tr.pool.transactFailed(tr.pool.noConn(err), store.NotApplied)
+	}
+	defer tx.Rollback(ctx)
+	stmt, err := tx.SQL.PrepareContext(ctx, "SELECT 1")
+	prepared := err == nil // Some proxies have no prepared statements.
+	if prepared {
+		defer stmt.Close()
+	}
+	if !tx.Watched() || (prepared && tx.MaybeRolledBack()) {
+		return errNoConnector
+	}
+	return nil
+}
+
+// transactBatch inserts the done records of the new keys, runs do and commits. The requests must be valid.
 func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
+	if len(requests) == 0 {
+		return nil, tr.checkConnector(ctx)
+	}
 	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
 	if err != nil {
 		return nil, tr.pool.transactFailed(err, store.NotApplied)
@@ -96,102 +117,40 @@ func (tr *transactor) newKeys(calls []*call) (absent []*call) {
 	return absent
 }
 
-// expiredCopies returns copies of the calls whose new records expired so long ago that no clock can disagree.
-func expiredCopies(calls []*call) []*call {
-	const year = 365 * 24 * time.Hour
-	copies := make([]*call, len(calls))
-	for i, c := range calls {
-		expired := *c
-		expired.record.Expires = -year.Milliseconds()
-		copies[i] = &expired
-	}
-	return copies
-}
-
-// run calls do for each key of the open transaction, and commits. It checks the transaction after every handler: if one
-// has ended it or hidden a deadlock, the statements of the next ones would be committed one by one.
-func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sql.Tx, int) error) error {
+// run calls do for the keys of the open transaction, and commits.
+func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sql.Tx, []int) error) error {
 	defer x.rollback(ctx) // This does nothing after the commit.
+	var granted []int
 	for i := range x.calls {
-		c := &x.calls[i]
-		if c.claim.Result.State != store.Claimed {
-			continue
+		if x.calls[i].claim.Result.State == store.Claimed {
+			granted = append(granted, i)
 		}
-		if x.record.owner.IsZero() {
-			x.record = *c
-		}
-		err := x.beforeHandler(ctx, c)
-		if err == nil {
-			if err := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, i) }); err != nil {
-				return x.abortBatch(ctx, err)
-			}
-			err = x.afterHandler(ctx)
-		}
-		if err != nil {
-			x.rollback(ctx)
-			return x.abortBatch(ctx, x.pool.transactFailed(withoutKeys(err, c), store.NotApplied))
-		}
+	}
+	x.record = x.calls[granted[0]]
+	if err := x.limitLockWaits(ctx); err != nil {
+		return x.pool.transactFailed(err, store.NotApplied)
+	}
+	x.tx.BeginSharedHandler()
+	failure := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, granted) })
+	if err := x.checkHandler(ctx, failure); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
 	return x.commit(ctx)
 }
 
-func (x *batchTransaction) beforeHandler(ctx context.Context, c *call) error {
-	if !x.expired {
-		x.tx.BeginSharedHandler()
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
-	defer cancel()
-	q := newStatement("UPDATE " + x.table.quotedName() + " SET expire_time = " + now + " + retention_ms WHERE ")
-	x.table.addOwned(q, c)
-	if err := x.write(ctx, q, nil); err != nil {
+// limitLockWaits sets the shortest timeout for row locks that the server has, until the transaction ends: no wait on
+// MariaDB, and one second on MySQL. A batch that waits holds many locks, and InnoDB ends a deadlock by rolling back the
+// smaller transaction, which is usually that of another program.
+func (x *batchTransaction) limitLockWaits(ctx context.Context) error {
+	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, IF(VERSION() LIKE '%MariaDB%', 0, 1) FOR UPDATE"
+	var old lockTimeouts
+	short := lockTimeouts{table: 1}
+	if err := x.tx.SQL.QueryRowContext(ctx, query).Scan(&old.row, &old.table, &short.row); err != nil || old == short {
 		return err
 	}
-	_, err := x.tx.SQL.ExecContext(ctx, "SAVEPOINT dedup_batch")
+	x.tx.RestoreWith(old.setStatement())
+	_, err := x.tx.SQL.ExecContext(ctx, short.setStatement())
 	return err
-}
-
-// afterHandler verifies that the transaction is still open. Releasing our savepoint also removes those of the handler,
-// so that the next handler cannot roll back to them.
-func (x *batchTransaction) afterHandler(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return neterr.NotSent(err) // NotSent keeps the pool's idle connections open.
-	}
-	if !x.tx.MaybeRolledBack() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
-	defer cancel()
-	if !x.expired {
-		return x.checkOpen(ctx)
-	}
-	_, err := x.tx.SQL.ExecContext(ctx, "RELEASE SAVEPOINT dedup_batch")
-	if errorNumber(err) == erNoSavepoint {
-		return errRolledBack
-	}
-	return err
-}
-
-var errBatchCommitted = errors.New("a handler has committed the transaction of its batch, with Commit or with a" +
-	" statement such as TRUNCATE: remove that")
-
-// abortBatch rolls back and returns failure. If a handler may have committed the transaction itself, it returns a
-// MaybeApplied error instead, because the earlier handlers must not be told that their work is undone.
-func (x *batchTransaction) abortBatch(ctx context.Context, failure error) error {
-	x.rollback(ctx)
-	if !x.expired {
-		return failure
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
-	defer cancel()
-	committed, err := x.committed(ctx, "")
-	if committed {
-		err = errBatchCommitted
-	}
-	if err != nil {
-		return x.pool.transactFailed(err, store.MaybeApplied)
-	}
-	return failure
 }

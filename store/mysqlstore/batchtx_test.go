@@ -3,10 +3,12 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,12 +20,24 @@ import (
 
 // sellBatch sells the keys in one transaction. after is optional, and is called after each sale.
 func (b *shop) sellBatch(keys []store.Key, after func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
-	return b.s.TransactBatch(within(b.t, ample), txRequests(keys), func(ctx context.Context, tx *sql.Tx, i int) error {
+	return b.s.TransactBatch(within(b.t, ample), txRequests(keys), forEach(func(ctx context.Context, tx *sql.Tx, i int) error {
 		if err := b.sell(keys[i])(ctx, tx, 1); err != nil || after == nil {
 			return err
 		}
 		return after(ctx, tx, i)
-	})
+	}))
+}
+
+// forEach returns a handler for a batch that calls do with each index, until that fails.
+func forEach(do func(context.Context, *sql.Tx, int) error) func(context.Context, *sql.Tx, []int) error {
+	return func(ctx context.Context, tx *sql.Tx, indexes []int) error {
+		for _, i := range indexes {
+			if err := do(ctx, tx, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 func txRequests(keys []store.Key) (requests []store.TxRequest) {
@@ -36,8 +50,9 @@ func txRequests(keys []store.Key) (requests []store.TxRequest) {
 // After the batch, each key gets its own transaction, as in the engine. Goexit stands for a crash, because it leaves the
 // store no chance to repair records.
 func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "multiStatements=true")))
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "multiStatements=true")))
 		other := b.newStock()
 		executes(t, b.db, "CREATE PROCEDURE %s() BEGIN START TRANSACTION; COMMIT; END", other)
 		defer executes(t, b.db, "DROP PROCEDURE %s", other)
@@ -47,17 +62,17 @@ func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 				return err
 			}
 		}
-		for name, second := range map[string]func(context.Context, *sql.Tx) error{
-			"fails":                    func(context.Context, *sql.Tx) error { return errors.New("no stock") },
-			"hides a deadlock":         func(ctx context.Context, tx *sql.Tx) error { b.deadlock(ctx, tx, lastOnes["a text"]); return nil },
-			"rolls back":               func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() },
-			"commits":                  func(_ context.Context, tx *sql.Tx) error { return tx.Commit() },
-			"sends ROLLBACK":           sends("ROLLBACK"),
-			"sends BEGIN":              sends("BEGIN"),
-			"sends two statements":     sends("DO 1; COMMIT"),
-			"truncates":                sends("TRUNCATE " + other),
-			"calls a procedure":        sends("CALL " + other),
-			"uses a foreign savepoint": sends("ROLLBACK TO SAVEPOINT s0"),
+		for name, mistake := range map[string]func(context.Context, *sql.Tx) error{
+			"fails":                func(context.Context, *sql.Tx) error { return errors.New("no stock") },
+			"hides a deadlock":     func(ctx context.Context, tx *sql.Tx) error { b.deadlock(ctx, tx, lastOnes["a text"]); return nil },
+			"rolls back":           func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() },
+			"commits":              func(_ context.Context, tx *sql.Tx) error { return tx.Commit() },
+			"sends ROLLBACK":       sends("ROLLBACK"),
+			"sends COMMIT":         sends("COMMIT"),
+			"sends BEGIN":          sends("BEGIN"),
+			"sends two statements": sends("DO 1; COMMIT"),
+			"truncates":            sends("TRUNCATE " + other),
+			"calls a procedure":    sends("CALL " + other),
 			"truncates and crashes": func(ctx context.Context, tx *sql.Tx) error {
 				defer runtime.Goexit()
 				return sends("TRUNCATE "+other)(ctx, tx)
@@ -71,20 +86,15 @@ func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 				return err
 			},
 		} {
-			t.Log("the second handler", name)
+			t.Log("after the first sale, the handler", name)
 			keys := newKeys(4)
 			var batch backport.WaitGroup
 			batch.Go(func() {
 				_, err := b.sellBatch(keys, func(ctx context.Context, tx *sql.Tx, i int) error {
-					if i == 1 {
-						return second(ctx, tx)
+					if i == 0 {
+						return mistake(ctx, tx)
 					}
-					own := "SAVEPOINT s" + strconv.Itoa(i)
-					err := errors.Join(sends(own)(ctx, tx), sends("ROLLBACK TO "+own)(ctx, tx))
-					if i == 0 && err != nil {
-						t.Errorf("a nested transaction: %v", err)
-					}
-					return err
+					return nil
 				})
 				if err == nil {
 					t.Error("got no error")
@@ -104,17 +114,18 @@ func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 
 // database/sql rolls back in the background when a context ends. A statement that followed would be committed alone.
 func TestACancelledBatchCommitsNothing(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, longWaits)))
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, longWaits)))
 		keys := newKeys(3)
 		ctx, cancel := context.WithCancel(within(t, ample))
 		defer cancel()
-		_, err := b.s.TransactBatch(ctx, txRequests(keys), func(_ context.Context, tx *sql.Tx, i int) error {
+		_, err := b.s.TransactBatch(ctx, txRequests(keys), forEach(func(_ context.Context, tx *sql.Tx, i int) error {
 			for b.sell(keys[i])(t.Context(), tx, 1) == nil && i == 1 {
 				cancel()
 			}
 			return nil
-		})
+		}))
 		fails(t, "transact", err, store.NotApplied)
 		for _, k := range keys {
 			b.awaitEnd(k)
@@ -144,7 +155,7 @@ func TestABatchInsertsUpTo128RecordsInTheOrderOfTheirKeys(t *testing.T) {
 func TestABatchDoesNotWaitLongForALockedKey(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, connectorTo(t, address, longWaits))
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, longWaits)))
 		keys := newKeys(2)
 		_, err := b.transact(keys[1], func(context.Context, *sql.Tx, int) error {
 			_, err := b.sellBatch(keys, nil)
@@ -164,16 +175,16 @@ func TestABatchDoesNotWaitLongForALockedKey(t *testing.T) {
 func TestABatchLeavesOutTheKeysOfOtherShards(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
+		db := poolOver(t, mysqlstore.Connector(connectorTo(t, address, "")))
 		keys := newKeys(3)
 		shardOf := map[store.Key]int{keys[0]: 1, keys[1]: 0, keys[2]: 1}
 		s := newSharded(t, func(k store.Key) int { return shardOf[k] },
 			migrated(t, db, mysqlstore.Options{}), migrated(t, db, mysqlstore.Options{}))
 		var ran []int
-		results, err := s.TransactBatch(within(t, ample), txRequests(keys), func(_ context.Context, _ *sql.Tx, i int) error {
+		results, err := s.TransactBatch(within(t, ample), txRequests(keys), forEach(func(_ context.Context, _ *sql.Tx, i int) error {
 			ran = append(ran, i)
 			return nil
-		})
+		}))
 		if err != nil || !slices.Equal(ran, []int{0, 2}) || results[1].State != 0 {
 			t.Fatalf("got the runs %v, %v and %v, want the second key left out", ran, results, err)
 		}
@@ -181,28 +192,62 @@ func TestABatchLeavesOutTheKeysOfOtherShards(t *testing.T) {
 	})
 }
 
-// The context ends when a handler outlasts its lease.
-func TestAHandlerThatCommitsItsBatchAndOutlastsItsContextSellsOnce(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
-		keys := newKeys(2)
-		ctx, cancel := context.WithCancel(within(t, ample))
-		defer cancel()
-		_, err := b.s.TransactBatch(ctx, txRequests(keys), func(ctx context.Context, tx *sql.Tx, i int) error {
-			defer cancel()
-			err := b.sell(keys[i])(ctx, tx, 1)
-			_, _ = tx.ExecContext(ctx, "COMMIT") // A Connector refuses it.
-			return err
-		})
-		if err == nil {
-			t.Error("got no error")
-		}
-		for _, k := range keys {
-			b.awaitEnd(k)
-			if _, err := b.transact(k, b.sell(k)); err != nil {
-				t.Error(err)
+// Some tracing wrappers hide methods that a Connector needs: https://github.com/luna-duclos/instrumentedsql/issues/53.
+func TestABatchIsRefusedWithoutAConnector(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		c := connectorTo(t, address, "")
+		open := func(c driver.Connector) *mysqlstore.Store { return migrated(t, poolOver(t, c), mysqlstore.Options{}) }
+		for name, s := range map[string]store.Transactor{
+			"no Connector":     open(c),
+			"a wrapper inside": open(mysqlstore.Connector(plainConnector{c})),
+			"the second shard": newSharded(t, func(store.Key) int { return 1 }, open(mysqlstore.Connector(c)), open(c)),
+		} {
+			for _, keys := range [][]store.Key{nil, newKeys(2)} {
+				_, err := s.TransactBatch(within(t, ample), txRequests(keys), nil)
+				if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "mysqlstore.Connector(c)") {
+					t.Errorf("%s, %d keys: got %v, want ErrInvalid with the remedy", name, len(keys), err)
+				}
 			}
-			b.sold(k, 1)
+		}
+	})
+}
+
+func TestOnlyABatchGivesUpAtALockedRow(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "innodb_lock_wait_timeout=4000&lock_wait_timeout=321")))
+		b.through.SetMaxOpenConns(1)
+		update := "UPDATE " + b.newStock() + " SET n = n + 1"
+		holder, err := b.db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer holder.Rollback()
+		if _, err := holder.Exec(update); err != nil {
+			t.Fatal(err)
+		}
+		for name, do := range map[string]func(ctx context.Context, tx *sql.Tx, cancel func()){
+			"succeeds":     func(context.Context, *sql.Tx, func()) {},
+			"commits":      func(_ context.Context, tx *sql.Tx, _ func()) { tx.Commit() },
+			"rolls back":   func(_ context.Context, tx *sql.Tx, _ func()) { tx.Rollback() },
+			"is cancelled": func(_ context.Context, _ *sql.Tx, cancel func()) { cancel() },
+			"meets a lock": func(ctx context.Context, tx *sql.Tx, _ func()) {
+				if _, err := tx.ExecContext(ctx, update); err == nil || !strings.Contains(err.Error(), "1205") {
+					t.Errorf("got %v, want a lock wait timeout", err)
+				}
+			},
+		} {
+			ctx, cancel := context.WithCancel(within(t, ample))
+			_, err := b.s.TransactBatch(ctx, txRequests(newKeys(2)), func(ctx context.Context, tx *sql.Tx, _ []int) error {
+				do(ctx, tx, cancel)
+				return nil
+			})
+			cancel()
+			timeouts := number(t, b.through, "SELECT @@innodb_lock_wait_timeout + @@lock_wait_timeout")
+			if timeouts != 4321 || (err == nil) != (name == "succeeds") {
+				t.Errorf("the handler %s: got %v, and timeouts that add up to %d, want 4321", name, err, timeouts)
+			}
 		}
 	})
 }

@@ -53,7 +53,7 @@ func TestContractBesideTheOriginal(t *testing.T) {
 	skipUnderRace(t)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
+		db := poolOver(t, mysqlstore.Connector(connectorTo(t, address, "")))
 		s, err := mysqlstore.NewJavaCompatible(db, mysqlstore.Options{Table: table(t, db), Skew: 100 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)

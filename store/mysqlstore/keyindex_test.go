@@ -42,7 +42,7 @@ func TestContractWithASurrogatePrimaryKey(t *testing.T) {
 	extraContract(t)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
+		db := poolOver(t, mysqlstore.Connector(connectorTo(t, address, "")))
 		s := altered(t, db, addSurrogate)
 		storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(db, s)})
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
 // Sharded is one Store over several databases. A function of yours picks the database
@@ -232,8 +233,12 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 }
 
 // TransactBatch makes a transaction at the shard of the first request, and leaves out the requests of other shards.
+// Without requests it checks all shards.
 func (s *Sharded) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
+	if len(requests) == 0 {
+		return nil, s.forEachShard(func(_ int, shard *Store) error { return shard.transactor.checkConnector(ctx) })
+	}
 	var first int
 	var part []store.TxRequest
 	var indexes []int
@@ -251,8 +256,8 @@ func (s *Sharded) TransactBatch(ctx context.Context, requests []store.TxRequest,
 		}
 	}
 	var failure error // the handler's error, which is returned without a shard number
-	answers, err := s.shards[first].TransactBatch(ctx, part, func(ctx context.Context, tx *sql.Tx, n int) error {
-		failure = do(ctx, tx, indexes[n])
+	answers, err := s.shards[first].TransactBatch(ctx, part, func(ctx context.Context, tx *sql.Tx, granted []int) error {
+		failure = do(ctx, tx, batcher.Pick(indexes, granted))
 		return failure
 	})
 	if failure != nil {

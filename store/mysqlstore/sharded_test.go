@@ -61,13 +61,14 @@ func TestContractOverShards(t *testing.T) {
 	var shards []*mysqlstore.Store
 	var reach []storetest.Hooks
 	for _, address := range twoServers(t) {
-		db := newPlace(t, address).open(t, "")
-		s, err := mysqlstore.New(db, mysqlstore.Options{})
+		p := newPlace(t, address)
+		s, err := mysqlstore.Open(within(t, ample), "root@tcp("+address+")/"+p.name+"?readTimeout="+ample.String(), mysqlstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
+		t.Cleanup(func() { _ = s.Close() }) // nothing is left to lose
 		shards = append(shards, s)
-		reach = append(reach, hooks(db, s))
+		reach = append(reach, hooks(p.open(t, ""), s))
 	}
 	pick := byID(len(shards))
 	s := newSharded(t, pick, shards...)

@@ -212,10 +212,11 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // TransactBatch runs do for up to 128 new keys in one transaction. One statement inserts their records, in the order of
 // the table's key. The call fails if another transaction holds one of the keys for more than a second.
 //
-// The notes at [Store.Transact] apply. With a [Connector], a statement that could end the transaction, such as TRUNCATE
-// or CALL, is refused and fails the batch. Without one, each call of do costs three more statements.
+// The notes at [Store.Transact] apply. The pool must use a [Connector], which refuses statements that could end the
+// transaction, such as TRUNCATE or CALL. The statements of do fail at a locked row: at once on MariaDB, and after a
+// second on MySQL. The session gets its own lock timeouts back afterwards.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	for _, r := range requests {
 		if err := r.Validate(); err != nil {
 			return nil, fmt.Errorf("mysqlstore: transact: %w", err)

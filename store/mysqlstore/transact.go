@@ -126,10 +126,8 @@ func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls [
 	q := tr.table.writeStatement(calls)
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
-		q := q
-		x.expired = x.shared && x.tx.MaybeRolledBack() // At this point it means that not every statement is watched.
-		if x.expired {
-			q = tr.table.insertStatement(expiredCopies(calls))
+		if x.shared && x.tx.MaybeRolledBack() { // At this point it means that not every statement is watched.
+			return errNoConnector
 		}
 		if x.tx.waits.perStatement {
 			return x.write(ctx, newStatement(shortLockWaitsFor+q.String()), nil)

@@ -25,8 +25,7 @@ type transaction struct {
 	record call // the call that inserts the done record, or saves the steps
 	tx     userTx
 
-	shared  bool // it belongs to a batchTransaction
-	expired bool // it has inserted its records as expired; see batchTransaction
+	shared bool // it belongs to a batchTransaction
 }
 
 // errRolledBack means that the server rolled back all or part of the transaction, but the handler returned

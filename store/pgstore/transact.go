@@ -184,16 +184,17 @@ func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) boo
 	return false, false
 }
 
-// TransactBatch is like [Store.Transact] for up to 64 keys in one transaction. It calls do with the index of each
-// request whose key has no record, one at a time and in order. An error applies to all keys.
+// TransactBatch is like [Store.Transact] for up to 64 keys in one transaction. It calls do once, with the indexes of
+// the requests whose keys have no record. An error applies to all keys.
 //
 // Without an error there is one result for each request: Claimed if it was committed, Done for a duplicate, and Busy if
 // the key is locked or has another record. A locked key does not delay the others. The result is zero if the request
 // was left out, because it repeats a key or exceeds the limit; pass it again.
 //
-// If do tries to commit, the server refuses and rolls back. Otherwise keys that have not run yet would become done.
+// If do tries to commit, the server rolls back and closes the connection. The statements of do wait at most 50 ms for
+// a lock.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	b := batchTx{store: s, requests: requests, results: make([]store.ClaimResult, len(requests))}
 	for i, r := range requests {
 		if err := r.Validate(); err != nil {
@@ -210,6 +211,15 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	b.findDone(ctx)
 	return b.results, nil
 }
+
+// beginBatch prepares a transaction for the handler of a batch.
+//
+// A batch locks many rows, so it gives up long before the server would look for a deadlock, and its messages then run
+// one by one. The cursor works like that of forbidCommit, and also ends the session. Otherwise a handler that ignores
+// the error of its COMMIT would save the remaining messages outside the transaction, without their records. pg_sleep
+// makes the server end the session before it answers, so that no pool gets a dying connection back.
+const beginBatch = `SET LOCAL lock_timeout = '50ms'; DECLARE dedup_no_commit CURSOR WITH HOLD FOR
+	SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(0), current_setting('the handler must not commit')`
 
 // batchTx is one call of TransactBatch.
 type batchTx struct {
@@ -234,7 +244,7 @@ func (b *batchTx) add(i int) {
 }
 
 // transact runs and commits the new keys, if there are any.
-func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx, int) error) error {
+func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx, []int) error) error {
 	s := b.store
 	release, err := s.pool.admit(ctx)
 	if err != nil {
@@ -245,7 +255,7 @@ func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx
 		if err := s.writeDone(ctx, tx, b.rows...); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, forbidCommit)
+		_, err := tx.ExecContext(ctx, beginBatch)
 		return err
 	})
 	if isConflict(err) {
@@ -255,23 +265,19 @@ func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx
 		return readError(opTransact, err)
 	}
 	defer x.close()
-	last := -1
+	var granted []int
 	for n, i := range b.indexes {
-		if !b.rows[n].written {
-			continue
+		if b.rows[n].written {
+			granted = append(granted, i)
+			b.results[i] = store.ClaimResult{State: store.Claimed, Attempt: 1}
 		}
-		if last >= 0 {
-			if err := x.finish(ctx, nil); err != nil {
-				return commitError(err)
-			}
-		}
-		if err := x.run(ctx, func() error { return do(ctx, x.tx, i) }); err != nil {
-			return err
-		}
-		b.results[i] = store.ClaimResult{State: store.Claimed, Attempt: 1}
-		last = i
 	}
-	return s.confirm(ctx, b.requests[last], x.commit(ctx, x.allowCommit))
+	failure := x.run(ctx, func() error { return do(ctx, x.tx, granted) })
+	if failure != nil {
+		return txend.Join(failure, uncommittedEnd(x.finish(ctx, nil)))
+	}
+	err = x.commit(ctx, x.allowCommit)
+	return txend.Join(s.confirm(ctx, b.requests[granted[0]], err), uncommittedEnd(err))
 }
 
 // findDone reads the keys that were skipped, and changes the result from Busy to Done for the duplicates. It ignores a

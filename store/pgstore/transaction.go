@@ -165,7 +165,7 @@ func (x *transaction) finish(ctx context.Context, next func() error) error {
 func (x *transaction) isSurelyOpen() (open bool) {
 	if c := x.pgx.PgConn; c != nil {
 		_ = x.conn.Raw(func(any) error { // Raw takes the connection's lock. It fails if the connection is closed.
-			open = !c.IsBusy() && c.TxStatus() == 'T' && c.ParameterStatus(marker) == "on"
+			open = !c.IsClosed() && !c.IsBusy() && c.TxStatus() == 'T' && c.ParameterStatus(marker) == "on"
 			return nil
 		})
 	}

@@ -1,10 +1,10 @@
 package sqlitestore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -46,7 +46,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // TransactBatch runs do for all new keys in one transaction. The notes at [Store.Transact] apply: other calls that
 // write wait for the whole batch.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(ctx context.Context, tx *sql.Tx, index int) error) ([]store.ClaimResult, error) {
+	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	for _, r := range requests {
 		if err := wrapInvalid("transact", r.Validate()); err != nil {
 			return nil, err
@@ -58,59 +58,33 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	}
 	defer tx.close()
 	results := make([]store.ClaimResult, len(requests))
-	var first *transaction // Its record tells whether anything has been committed.
+	var granted []int
+	var claims []*transaction // claims[n] belongs to requests[granted[n]]
 	for i, r := range requests {
 		x := &transaction{s, tx, r.Key.Bounded(), r.Owner}
-		results[i], err = x.claim(ctx, true)
-		if err != nil {
-			return nil, err
-		}
-		if results[i].State != store.Claimed {
+		if slices.ContainsFunc(claims, func(earlier *transaction) bool { return earlier.key == x.key }) {
 			continue
 		}
-		first = cmp.Or(first, x)
-		if err := x.runShared(ctx, r, func() error { return do(ctx, tx.Tx, i) }); err != nil {
-			return nil, first.abortBatch(ctx, err)
+		if results[i], err = x.claim(ctx, true); err != nil {
+			return nil, err
+		}
+		if results[i].State == store.Claimed {
+			granted = append(granted, i)
+			claims = append(claims, x)
 		}
 	}
-	if first == nil {
+	if len(granted) == 0 {
 		return results, nil
 	}
-	return results, first.commit(ctx)
-}
-
-// runShared runs one handler of a batch and completes its record. A savepoint shows whether the handler has ended the
-// transaction, after which the statements of the next handlers would be committed one by one.
-func (x *transaction) runShared(ctx context.Context, r store.TxRequest, handler func() error) error {
-	if _, err := x.tx.ExecContext(ctx, "SAVEPOINT dedup_batch"); err != nil {
-		return storeError("transact", classify(err), err)
+	if err := tx.run(ctx, "transact", func() error { return do(ctx, tx.Tx, granted) }); err != nil {
+		return nil, err
 	}
-	if err := handler(); err != nil {
-		return err
+	for n, x := range claims {
+		if err := x.complete(ctx, requests[granted[n]]); err != nil {
+			return nil, err
+		}
 	}
-	if err := x.complete(ctx, r); err != nil {
-		return err
-	}
-	if _, err := x.tx.ExecContext(ctx, "RELEASE dedup_batch"); err != nil {
-		return storeError("transact", classify(err), err)
-	}
-	return nil
-}
-
-var errBatchCommitted = errors.New("a handler has committed the transaction of its batch: remove its Commit")
-
-// abortBatch rolls back and returns failure. If a handler may have committed the transaction itself, it returns a
-// MaybeApplied error instead, because the earlier handlers must not be told that their work is undone.
-func (x *transaction) abortBatch(ctx context.Context, failure error) error {
-	_ = x.tx.Rollback() // It fails if the transaction has ended, and the record then tells how.
-	committed, err := x.committed(ctx)
-	if committed {
-		err = errBatchCommitted
-	}
-	if err != nil {
-		return storeError("transact", store.MaybeApplied, err)
-	}
-	return failure
+	return results, claims[0].commit(ctx)
 }
 
 // transaction is a transaction that has both the user's statements and the record of one key.

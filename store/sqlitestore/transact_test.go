@@ -192,3 +192,47 @@ func TestAHandlerThatCommitsAndFailsLeavesNoDoneRecord(t *testing.T) {
 		t.Errorf("the next delivery: got %v, %v, want a key that is not done", got.State, err)
 	}
 }
+
+// The handler ignores all errors. Afterwards each key gets its own transaction, as in the engine.
+func TestAHandlerThatEndsItsBatchAfterTheFirstSaleSellsEachKeyOnce(t *testing.T) {
+	t.Parallel()
+	b := newShop(t)
+	const slow = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n LIMIT 5000000) INSERT INTO sale SELECT i FROM n WHERE i = 0"
+	for name, end := range map[string]func(tx *sql.Tx, cancel func()){
+		"Commit":    func(tx *sql.Tx, _ func()) { tx.Commit() },
+		"Rollback":  func(tx *sql.Tx, _ func()) { tx.Rollback() },
+		"COMMIT":    func(tx *sql.Tx, _ func()) { tx.Exec("COMMIT") },
+		"ROLLBACK":  func(tx *sql.Tx, _ func()) { tx.Exec("ROLLBACK") },
+		"cancel":    func(_ *sql.Tx, cancel func()) { cancel() },
+		"open rows": func(tx *sql.Tx, _ func()) { tx.Query("SELECT * FROM sale") }, //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+		"timeout": func(tx *sql.Tx, _ func()) {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+			defer cancel()
+			tx.ExecContext(ctx, slow)
+		},
+	} {
+		t.Log(name)
+		var requests []store.TxRequest
+		for _, id := range []string{"1", "2", "3"} {
+			k := store.Key{Application: "billing", Topic: "orders", ID: name + id}
+			requests = append(requests, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour})
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		b.s.TransactBatch(ctx, requests, func(_ context.Context, tx *sql.Tx, indexes []int) error {
+			for _, i := range indexes {
+				b.sell(requests[i].Key)(t.Context(), tx, 1)
+				if i == 0 {
+					end(tx, cancel)
+				}
+			}
+			return nil
+		})
+		cancel()
+		for _, r := range requests {
+			if v, err := b.transact(r.Key, b.sell(r.Key)); err != nil || v.State == store.Busy {
+				t.Errorf("got %v, %v, want the key free or done", v.State, err)
+			}
+			b.sold(r.Key, 1)
+		}
+	}
+}

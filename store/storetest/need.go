@@ -1,6 +1,11 @@
 package storetest
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+import (
+	"context"
+	"errors"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
 
 // need is a bit set of the optional interfaces and hooks that a case requires.
 type need uint16
@@ -11,6 +16,7 @@ const (
 	needMonitor
 	needInspector
 	needTransactor
+	needBatches
 	needStepTransactor
 	needSweeper
 	needCorrupt
@@ -21,7 +27,7 @@ const (
 )
 
 // missing returns the name of the first required interface or hook that the store or harness lacks, or "".
-func (n need) missing(s store.Store, h Harness) string {
+func (n need) missing(ctx context.Context, s store.Store, h Harness) string {
 	_, monitors := s.(store.Monitor)
 	_, inspects := s.(store.Inspector)
 	_, transacts := s.(store.Transactor)
@@ -37,6 +43,7 @@ func (n need) missing(s store.Store, h Harness) string {
 		{needFingerprints, !h.NoFingerprints, "fingerprints"},
 		{needInspector, inspects, "store.Inspector"},
 		{needTransactor, transacts, "store.Transactor"},
+		{needBatches, n&needBatches != 0 && allowsBatches(ctx, s), "transactions for batches"},
 		{needStepTransactor, transactsSteps, "store.StepTransactor"},
 		{needSweeper, sweeps, "store.Sweeper"},
 		{needCorrupt, h.Corrupt != nil, "Corrupt hook"},
@@ -50,4 +57,14 @@ func (n need) missing(s store.Store, h Harness) string {
 		}
 	}
 	return ""
+}
+
+// allowsBatches reports whether s is a Transactor that does not refuse batches.
+func allowsBatches(ctx context.Context, s store.Store) bool {
+	transactor, ok := s.(store.Transactor)
+	if !ok {
+		return false
+	}
+	_, err := transactor.TransactBatch(ctx, nil, nil)
+	return !errors.Is(err, store.ErrInvalid)
 }

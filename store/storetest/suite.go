@@ -134,7 +134,7 @@ func (c Case) check(t *testing.T, h Harness) error {
 	if s == nil {
 		return fmt.Errorf("Harness.New returned nil")
 	}
-	if missing := c.needs.missing(s, h); missing != "" {
+	if missing := c.needs.missing(t.Context(), s, h); missing != "" {
 		return fmt.Errorf("%w: the store or its harness has no %s", errors.ErrUnsupported, missing)
 	}
 	x, cancel := newTester(t, h, s)

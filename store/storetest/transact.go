@@ -120,7 +120,7 @@ var transactCases = []Case{{
 }, {
 	Name:  "the transaction of a batch runs only the new keys, and makes them done",
 	Why:   "a message would be booked twice, or a dead letter would run",
-	needs: needTransactor,
+	needs: needBatches,
 	run: func(x *tester) {
 		held := x.key("held")
 		x.wantClaimed(x.request(held, store.NewOwner()))
@@ -140,7 +140,7 @@ var transactCases = []Case{{
 }, {
 	Name:  "a failure rolls back the transaction of a batch for all its keys",
 	Why:   "a message whose data is rolled back would count as done",
-	needs: needTransactor,
+	needs: needBatches,
 	run: func(x *tester) {
 		keys := []store.Key{x.key("a"), x.key("b"), x.key("c")}
 		results := []error{nil, errors.New("no stock"), nil}
@@ -155,9 +155,9 @@ var transactCases = []Case{{
 		}
 	},
 }, {
-	Name:  "a function that ends the transaction of its batch does not harm the other keys",
-	Why:   "a message, or what it publishes, would be lost because of another message's handler",
-	needs: needTransactor,
+	Name:  "a function cannot commit the records of its batch",
+	Why:   "the messages that the function has not reached would be lost",
+	needs: needBatches,
 	run: func(x *tester) {
 		for _, statement := range []string{"COMMIT", "ROLLBACK"} {
 			x.endBatch(statement, "succeeds", func() error { return nil })
@@ -168,7 +168,7 @@ var transactCases = []Case{{
 }, {
 	Name:  "concurrent batches with common keys commit each key once",
 	Why:   "two consumers would book the same orders during a rebalance",
-	needs: needTransactor,
+	needs: needBatches,
 	run: func(x *tester) {
 		var keys []store.Key
 		for i := range 8 {
@@ -191,39 +191,32 @@ var transactCases = []Case{{
 	},
 }}
 
-// endBatch makes a batch whose second function executes a statement that ends the transaction, and then calls next.
+// endBatch makes a batch whose function executes a statement that ends the transaction, and then calls next.
 func (x *tester) endBatch(statement, name string, next func() error) {
 	name = "sends " + statement + " and " + name
 	requests := make([]store.TxRequest, 6)
 	for i := range requests {
 		requests[i] = store.TxRequest{Key: x.key(name + strconv.Itoa(i)), Owner: store.NewOwner(), Retention: long}
 	}
-	var ran []int
-	var ended bool
-	do := func(ctx context.Context, tx *sql.Tx, i int) error {
-		ran = append(ran, i)
-		if len(ran) != 2 {
-			return nil
-		}
+	do := func(ctx context.Context, tx *sql.Tx, _ []int) error {
 		if tx != nil { // A fake store may have no transaction.
-			_, err := tx.ExecContext(ctx, statement)
-			ended = err == nil
+			_, _ = tx.ExecContext(ctx, statement) // The store may refuse it.
 		}
 		return next()
 	}
-	var err error
+	committed := false
 	var call backport.WaitGroup
-	call.Go(func() { _, err = x.store.(store.Transactor).TransactBatch(x.ctx, requests, do) })
+	call.Go(func() {
+		_, err := x.store.(store.Transactor).TransactBatch(x.ctx, requests, do)
+		committed = err == nil
+	})
 	call.Wait()
-	if ended && len(ran) > 2 {
-		x.failf("a function %s: the next one ran without a transaction", name)
+	if committed {
+		x.wantTransact(requests[0].Key, store.Done)
+		return
 	}
-	storeErr, ok := backport.AsType[*store.Error](err)
-	rolledBack := err != nil && (!ok || storeErr.Class != store.MaybeApplied)
-	for i, r := range requests {
-		if rolledBack || !slices.Contains(ran, i) {
-			x.wantAttempt(x.request(r.Key, store.NewOwner()), 1)
-		}
+	for _, r := range requests {
+		x.wantAttempt(x.request(r.Key, store.NewOwner()), 1)
 	}
 }
 
@@ -242,9 +235,17 @@ func (x *tester) transactBatch(keys []store.Key, do func(index int) error) ([]st
 		if len(requests) == 0 {
 			break
 		}
-		handler := func(_ context.Context, _ *sql.Tx, n int) error {
-			ran = append(ran, n)
-			return do(indexes[n])
+		handler := func(_ context.Context, _ *sql.Tx, granted []int) error {
+			if ran != nil || len(granted) == 0 {
+				return errors.New("the function was called twice, or without a key")
+			}
+			ran = granted
+			for _, n := range granted {
+				if err := do(indexes[n]); err != nil {
+					return err
+				}
+			}
+			return nil
 		}
 		results, err := x.store.(store.Transactor).TransactBatch(x.ctx, requests, handler)
 		if err != nil {
@@ -257,7 +258,7 @@ func (x *tester) transactBatch(keys []store.Key, do func(index int) error) ([]st
 			}
 		}
 		if !slices.Equal(ran, claimed) {
-			return states, errors.New("the function did not run once for each claimed key, in the order of the requests")
+			return states, errors.New("the function did not get exactly the claimed keys, in the order of the requests")
 		}
 	}
 	return states, nil

@@ -21,31 +21,34 @@ func (s *reference) Transact(ctx context.Context, r store.TxRequest,
 }
 
 func (s *reference) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
+	do func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
 	results := make([]store.ClaimResult, len(requests))
-	var written []*record
-	for i, r := range requests {
-		err := s.on(ctx, r.Key, r.Validate(), func(rec *record) (err error) {
-			if rec.state != "" && know(rec) == 0 {
-				results[i].State = store.Busy
-				return nil
+	if len(requests) == 0 {
+		return nil, nil
+	}
+	r := requests[0] // The others are left out.
+	return results, s.on(ctx, r.Key, r.Validate(), func(rec *record) (err error) {
+		if rec.state != "" && know(rec) == 0 {
+			results[0].State = store.Busy
+			return nil
+		}
+		before := *rec
+		failed := false
+		defer func() {
+			if failed && s.noBatchRollback {
+				_, _ = transact(s, rec, r, func(int) error { return nil })
+			} else if failed {
+				*rec = before
 			}
-			results[i], err = s.transact(s, rec, r, func(int) error {
-				written = append(written, rec)
-				return do(ctx, nil, i)
-			})
-			if err != nil && !s.noBatchRollback {
-				for _, rec := range written {
-					*rec = record{}
-				}
-			}
+		}()
+		results[0], err = s.transact(s, rec, r, func(int) error {
+			failed = true // It stays true if do ends its goroutine.
+			err := do(ctx, nil, []int{0})
+			failed = err != nil
 			return err
 		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return results, nil
+		return err
+	})
 }
 
 // transact keeps the mutex, as a database locks the row.
@@ -87,11 +90,11 @@ var wrongTransacts = []wrong{{
 		"concurrent batches with common keys commit each key once",
 	},
 }, {
-	mistake: "rolls back only the failing key of a batch",
+	mistake: "keeps the records of a failed batch",
 	change:  func(s *reference) { s.noBatchRollback = true },
 	caught: []string{
 		"a failure rolls back the transaction of a batch for all its keys",
-		"a function that ends the transaction of its batch does not harm the other keys",
+		"a function cannot commit the records of its batch",
 	},
 }, {
 	mistake: "wraps the error of the user's function",

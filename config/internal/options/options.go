@@ -37,7 +37,7 @@ func Shared(
 		policy.Verifier = verifiers[t.Name]
 		o.Topics = append(o.Topics, key.Topic{
 			Name: t.Name, Key: f, MissingKey: missing, Policy: policy, KeyWithoutTag: t.KeyWithoutTag, SameKeyAs: t.SameKeyAs,
-			Fingerprint: fingerprint, BatchTx: t.BatchTx,
+			Fingerprint: fingerprint,
 		})
 	}
 	for topic := range verifiers {

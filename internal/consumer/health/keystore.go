@@ -271,7 +271,7 @@ func (s keyTransactor) Transact(
 }
 
 func (s keyTransactor) TransactBatch(
-	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, []int) error,
 ) ([]store.ClaimResult, error) {
 	for _, r := range requests {
 		if err := s.admit(ctx, r.Key.Topic); err != nil {

@@ -160,21 +160,26 @@ func (c *batchConsumer) deliverUntilAcknowledged(batch orderBatch) error {
 	return errors.New("a batch is not acknowledged after 100 deliveries")
 }
 
+// callbackKeeper stands in for a push consumer, and keeps the callback that the listener subscribes with.
+type callbackKeeper struct{ callback listener.Callback }
+
+func (c *callbackKeeper) Subscribe(_ string, _ consumer.MessageSelector, callback listener.Callback) error {
+	c.callback = callback
+	return nil
+}
+
 // consumeBatches is the process of a batchConsumer.
 func (p deployment) consumeBatches() error {
 	connector, err := mysql.MySQLDriver{}.OpenConnector("root@tcp(" + p.MySQL + ")/dedup?interpolateParams=true")
 	if err != nil {
 		return err
 	}
-	if rand.IntN(2) == 0 {
-		connector = mysqlstore.Connector(connector)
-	}
-	records, err := mysqlstore.New(sql.OpenDB(connector), mysqlstore.Options{Table: p.Table + "_r"})
+	records, err := mysqlstore.New(sql.OpenDB(mysqlstore.Connector(connector)), mysqlstore.Options{Table: p.Table + "_r"})
 	if err != nil {
 		return err
 	}
 	l, err := listener.NewDedupConcurrentListener("shop", records, listener.Options{
-		Topics: []key.Topic{{Name: "orders", Key: key.Keys(), BatchTx: true}}, BatchSize: 32, Parallel: 2, Guard: noLog,
+		Topics: []key.Topic{{Name: "orders", Key: key.Keys()}}, BatchSize: 32, Parallel: 2, Guard: noLog,
 	})
 	if err != nil {
 		return err
@@ -182,19 +187,26 @@ func (p deployment) consumeBatches() error {
 	s := &shop{orders: p.Table + "_o", stock: p.Table + "_s"}
 	var batch orderBatch
 	var saved atomic.Int64
-	var previous atomic.Pointer[sql.Tx]
-	callback := l.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
-		shared := previous.Swap(tx) == tx
+	var c callbackKeeper
+	err = l.SubscribeTxBatch(&c, "orders", listener.Tags(), func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+		for _, m := range msgs {
+			if err := s.order(ctx, tx, m); err != nil {
+				return err
+			}
+			if m.MsgId == batch.Fails && batch.Retries == 0 {
+				return errors.New("not yet")
+			}
+		}
 		_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
-			if shared && end == dedup.TxCommitted {
-				saved.Add(1)
+			if end == dedup.TxCommitted {
+				saved.Add(int64(len(msgs) - 1))
 			}
 		})
-		if m.MsgId == batch.Fails && batch.Retries == 0 {
-			err = errors.New("not yet")
-		}
-		return errors.Join(s.order(ctx, tx, m), err)
+		return err
 	})
+	if err != nil {
+		return err
+	}
 	in := json.NewDecoder(os.Stdin)
 	out := json.NewEncoder(os.Stdout)
 	var reply batchReply
@@ -208,7 +220,7 @@ func (p deployment) consumeBatches() error {
 			m.ReconsumeTimes = batch.Retries
 			messages = append(messages, m)
 		}
-		result, err := callback(context.Background(), messages...)
+		result, err := c.callback(context.Background(), messages...)
 		reply = batchReply{err == nil && result == consumer.ConsumeSuccess, saved.Swap(0)}
 	}
 }

@@ -113,8 +113,24 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 		if !tier.Race { // its Shutdown races with its own answer to a broker that asks
 			c.t.Cleanup(func() { _ = p.Shutdown() }) // all is sent
 		}
+		if c.options.BatchSize > 1 {
+			return m.SubscribeTxBatch(m.client, c.Topic, consumer.MessageSelector{}, out.WrapBatch(p, forEachMessage(h)))
+		}
 		return m.SubscribeTx(m.client, c.Topic, consumer.MessageSelector{}, out.Wrap(p, h))
 	})
+}
+
+func forEachMessage(h txmsg.Handler) func(context.Context, *sql.Tx, []*primitive.MessageExt) ([]*primitive.Message, error) {
+	return func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) (all []*primitive.Message, _ error) {
+		for _, m := range msgs {
+			next, err := h(ctx, tx, m)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, next...)
+		}
+		return all, nil
+	}
 }
 
 // recordingListener notes what the listener of a producer says.
@@ -264,14 +280,14 @@ func (b txFaultStore) Transact(ctx context.Context, r store.TxRequest,
 }
 
 func (b txFaultStore) TransactBatch(ctx context.Context, requests []store.TxRequest,
-	do func(context.Context, *sql.Tx, int) error) ([]store.ClaimResult, error) {
-	results, err := b.Store.(store.Transactor).TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, i int) error {
-		if err := do(ctx, tx, i); err != nil || i < len(requests)-1 {
+	do func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
+	results, err := b.Store.(store.Transactor).TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, granted []int) error {
+		if err := do(ctx, tx, granted); err != nil {
 			return err
 		}
 		return b.before()
 	})
-	if err == nil {
+	if err == nil && len(requests) > 0 {
 		err = b.after()
 	}
 	return results, err

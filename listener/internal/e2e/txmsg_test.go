@@ -11,7 +11,6 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -146,7 +145,7 @@ func TestTxMsgOfABatchIsPublishedOnce(t *testing.T) {
 			}
 		}
 		c.records = batchFaultStore{txFaultStore{c.records, losesFirstReply(), losesFirstReply()}}
-		c.options = listener.Options{Topics: []key.Topic{{Name: c.Topic, BatchTx: true}}, BatchSize: 3}
+		c.options = listener.Options{BatchSize: 3}
 		var all []string
 		for i := range 36 {
 			all = append(all, fmt.Sprintf("A-%02d", i))

@@ -25,3 +25,12 @@ func Filter[C any](calls []C, keep func(C) bool) []C {
 	}
 	return kept
 }
+
+// Pick returns the items at the given indexes.
+func Pick[T any](items []T, indexes []int) []T {
+	picked := make([]T, len(indexes))
+	for n, i := range indexes {
+		picked[n] = items[i]
+	}
+	return picked
+}

@@ -136,6 +136,8 @@ func (b *rocketMQ) subscribe(l listener.Listener, c rocketmq.PushConsumer, topic
 		return consumer.ConsumeSuccess, nil
 	}
 	switch {
+	case b.s.is("handler", "batch transaction"):
+		return l.SubscribeTxBatch(c, topic, listener.Tags(), forEach(handle))
 	case b.s.inTx():
 		return l.SubscribeTx(c, topic, listener.Tags(), handle)
 	case b.s.is("handler", "batch"):
@@ -230,6 +232,9 @@ func (b *kafka) subscribe(l *kafkalistener.Listener, topic string) error {
 			clear(r.Headers)
 			clear(r.Value)
 		})
+	}
+	if b.s.is("handler", "batch transaction") {
+		return l.SubscribeTxBatch(topic, forEach(handle))
 	}
 	if b.s.inTx() {
 		return l.SubscribeTx(topic, handle)

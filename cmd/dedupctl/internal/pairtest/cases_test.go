@@ -33,7 +33,7 @@ var dimensions = map[string][]string{
 	"client hook": {"none", "passes", "fails once"},
 	"BatchSize":   {"1", "8"},
 	"topics":      {"one", "two", "one is added", "one is dropped"},
-	"handler":     {"single", "batch", "transaction", "BatchTx", "Step", "StepOnce", "StepTx", "undecodable Step"},
+	"handler":     {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
 	"Mode":        {"enforce", "shadow"},
 	"OnStoreDown": {"wait", "retry", "run"},
 	"BufferMB":    {"default", "1"},
@@ -104,7 +104,7 @@ func (c testCase) is(dimension string, values ...string) bool {
 
 func (c testCase) orderly() bool  { return c.is("listener", "orderly", "orderly with defaults") }
 func (c testCase) rocketMQ() bool { return c.orderly() || c.is("listener", "concurrent") }
-func (c testCase) inTx() bool     { return c.is("handler", "transaction", "BatchTx") }
+func (c testCase) inTx() bool     { return c.is("handler", "transaction", "batch transaction") }
 func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
 func (c testCase) sql() bool      { return c.is("store", "MySQL", "PostgreSQL", "SQLite") || c.layered() }
 func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }

@@ -32,11 +32,11 @@ var refusals = []struct {
 		func(c testCase) bool { return c.inTx() && c.is("OnStoreDown", "run") },
 	},
 	{
-		"`batch_tx`, and a batch size of 1, the orderly listener, Kafka's order by partition or `anylistener`",
-		"`batch_tx`，搭配批大小 1、顺序监听器、Kafka 的分区顺序或 `anylistener`",
-		"BatchTx needs batches: leave it out",
+		"`SubscribeTxBatch`, and a batch size of 1, the orderly listener or Kafka's order by partition",
+		"`SubscribeTxBatch`，搭配批大小 1、顺序监听器或 Kafka 的分区顺序",
+		"SubscribeTxBatch needs batches: use SubscribeTx",
 		func(c testCase) bool {
-			return c.is("handler", "BatchTx") && !c.batches() && !c.is("listener", "Kafka by key", "Kafka unordered")
+			return c.is("handler", "batch transaction") && !c.batches() && (c.rocketMQ() || c.is("listener", "Kafka by partition"))
 		},
 	},
 	{

@@ -200,7 +200,7 @@ func (s *scenario) checkOthers(end ending) {
 
 func (s *scenario) checkEffects(end ending) {
 	got := s.count(stepCalls)
-	if s.sql() && s.is("handler", "transaction", "BatchTx", "StepTx") {
+	if s.sql() && s.is("handler", "transaction", "batch transaction", "StepTx") {
 		must(s.t, s.db.QueryRow("SELECT COUNT(*) FROM effects WHERE consumer_group = '"+s.group+"'").Scan(&got))
 	}
 	if s.inTx() && s.count(commits) < got {

@@ -157,9 +157,9 @@ func (s failingTransactor) Transact(
 type inBatchTx struct{}
 
 func (s failingTransactor) TransactBatch(
-	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, []int) error,
 ) ([]store.ClaimResult, error) {
-	if s.down() {
+	if len(requests) > 0 && s.down() {
 		return nil, errOutage
 	}
 	return s.transactor.TransactBatch(context.WithValue(ctx, inBatchTx{}, true), requests, do)

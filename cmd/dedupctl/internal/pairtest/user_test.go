@@ -34,7 +34,7 @@ var (
 )
 
 func (s *scenario) topic(name string) key.Topic {
-	t := key.Topic{Name: name, Key: s.customKey, BatchTx: s.is("handler", "BatchTx")}
+	t := key.Topic{Name: name, Key: s.customKey}
 	t.MissingKey, _ = key.ParseMissing(s.testCase["MissingKey"]) // The values are the valid names.
 	t.Policy.OnStoreDown = storeDownActions[s.testCase["OnStoreDown"]]
 	if s.is("Key", "JSON") {
@@ -173,6 +173,19 @@ func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change fun
 		return errFailure
 	}
 	return nil
+}
+
+// forEach returns a handler for a batch that calls handle for each message, until that fails.
+func forEach[M any](handle func(context.Context, *sql.Tx, M) error) func(context.Context, *sql.Tx, []M) error {
+	return func(ctx context.Context, tx *sql.Tx, messages []M) error {
+		defer clear(messages) // The slice belongs to the handler.
+		for _, m := range messages {
+			if err := handle(ctx, tx, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 // recordRun records a run, and reports whether it is the message's first. A run in the transaction of a batch counts

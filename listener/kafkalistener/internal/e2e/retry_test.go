@@ -88,16 +88,17 @@ func (s *transacting) Transact(
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
 }
 
-// TransactBatch passes a transaction that is not nil, so that handlers can recognize a batch.
 func (s *transacting) TransactBatch(
-	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, int) error,
+	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, []int) error,
 ) ([]store.ClaimResult, error) {
-	for i := range requests {
-		if err := do(ctx, new(sql.Tx), i); err != nil {
-			return nil, err
-		}
+	if len(requests) == 0 {
+		return nil, nil
 	}
-	return slices.Repeat([]store.ClaimResult{{State: store.Claimed, Attempt: 1}}, len(requests)), nil
+	var all []int
+	for i := range requests {
+		all = append(all, i)
+	}
+	return slices.Repeat([]store.ClaimResult{{State: store.Claimed, Attempt: 1}}, len(requests)), do(ctx, nil, all)
 }
 
 func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
@@ -107,30 +108,33 @@ func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store
 	return s.Monitor.GetMetadata(ctx, boards)
 }
 
-// The first letter of a record is its Kafka key. Capital letters stand for runs in the transaction of a batch.
+// The first letter of a record is its Kafka key.
 func TestABatchTransactionTakesOneWorkerAndKeepsTheOrderOfKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
 		l, err := kafkalistener.New(r.group, &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}, kafkalistener.Options{
-			Topics:   []key.Topic{{Name: r.orders, Key: body, BatchTx: true}},
+			Topics:   []key.Topic{{Name: r.orders, Key: body}},
 			Parallel: 1, Retries: []time.Duration{10 * time.Second}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		})
 		r.must(err)
-		r.must(l.SubscribeTx(r.orders, func(_ context.Context, tx *sql.Tx, m *kgo.Record) error {
+		r.must(l.SubscribeTxBatch(r.orders, func(_ context.Context, _ *sql.Tx, records []*kgo.Record) error {
 			time.Sleep(time.Second)
-			id := string(m.Value)
-			if tx != nil {
-				id = strings.ToUpper(id)
+			var ids []string
+			for _, m := range records {
+				ids = append(ids, string(m.Value))
 			}
-			ran.add(id)
-			return map[string]error{"b1": errTry}[string(m.Value)]
+			ran.add(strings.Join(ids, "+"))
+			if slices.Contains(ids, "b1") {
+				return errTry
+			}
+			return nil
 		}))
 		r.send("a1", "a2", "b1", "b2", "c1", "c2")
 		c := runInBackground(func(ctx context.Context) error { return l.Run(ctx, r.kafka...) })
 		time.Sleep(time.Minute)
 		r.must(c.Stop())
-		if got, want := strings.Join(ran.all(), " "), "A1 B1 a1 c1 b1 A2 C2 b1 b2"; got != want || r.lag() != 0 {
+		if got, want := strings.Join(ran.all(), " "), "a1+b1+c1 a1 b1 c1 a2+c2 b1 b2"; got != want || r.lag() != 0 {
 			t.Errorf("got %s and a lag of %d, want %s and none", got, r.lag(), want)
 		}
 	})

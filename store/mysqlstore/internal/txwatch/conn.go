@@ -55,7 +55,7 @@ type watchedConn struct {
 	fullConn
 	mayRollBack      func(error) bool
 	state            *Tx  // the open transaction of Begin, or nil
-	txLeftOpen       bool // a transaction could not be ended, so the connection must not be reused
+	txLeftOpen       bool // a transaction could not be ended or cleaned up, so the connection must not be reused
 	hasUnwatchedStmt bool // the connection has a prepared statement whose errors are not seen
 }
 
@@ -88,7 +88,7 @@ func (c *watchedConn) checkStatement(query string) error {
 	if err := c.checkUsable(); err != nil || c.state == nil {
 		return err
 	}
-	if h := c.state.shared.Load(); h != nil && !h.allows(query) {
+	if c.state.shared.Load() && !leavesTxOpen(query) {
 		c.state.failed.Store(true)
 		c.state.aborted.Store(true)
 		return errMayEndTx
@@ -220,6 +220,7 @@ func (t watchedTx) Commit() error {
 func (t watchedTx) Rollback() error { return t.end("ROLLBACK", t.Tx.Rollback) }
 
 func (t watchedTx) end(statement string, otherwise func() error) error {
+	defer t.restoreSession()
 	t.conn.state = nil
 	t.state.done.Store(true)
 	ctx := t.state.endCtx.Load()

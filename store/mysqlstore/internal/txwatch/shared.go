@@ -2,49 +2,37 @@ package txwatch
 
 import (
 	"errors"
-	"slices"
 	"strings"
 )
 
 var errMayEndTx = errors.New("mysqlstore: this statement could end the transaction that a batch shares:" +
-	" use single SELECT, INSERT, UPDATE and DELETE statements, or turn BatchTx off")
+	" use single SELECT, INSERT, UPDATE and DELETE statements, or use SubscribeTx")
 
-// sharedHandler is one of several handlers that share a transaction.
-type sharedHandler struct {
-	savepoints []string // the names that this handler has set
+// BeginSharedHandler announces a handler for several messages. A watched connection then refuses any statement that
+// could end the transaction, and treats the transaction as aborted.
+func (t *Tx) BeginSharedHandler() { t.shared.Store(true) }
+
+// RestoreWith makes a watched connection execute a statement after the transaction, to undo a change to its session.
+// If that is not possible, the connection is not used again.
+func (t *Tx) RestoreWith(statement string) { t.restore.Store(&statement) }
+
+// restoreSession executes the statement of [Tx.RestoreWith], if there is one.
+func (t watchedTx) restoreSession() {
+	statement := t.state.restore.Load()
+	if statement == nil || t.conn.txLeftOpen {
+		return
+	}
+	t.conn.txLeftOpen = true
+	if ctx := t.state.endCtx.Load(); ctx != nil {
+		_, err := t.conn.fullConn.ExecContext(*ctx, *statement, nil)
+		t.conn.txLeftOpen = err != nil
+	}
 }
 
-// BeginSharedHandler announces the next of several handlers that share the transaction. A watched connection then
-// refuses any statement that could commit or undo the work of the others, and treats the transaction as aborted.
-func (t *Tx) BeginSharedHandler() { t.shared.Store(new(sharedHandler)) }
-
-// allows reports whether a statement is known to leave the transaction open and the work of earlier handlers in place.
-// The server lets no trigger or stored function commit, but a stored procedure can.
-func (h *sharedHandler) allows(query string) bool {
-	query = strings.TrimRight(skipComments(query), ";"+spaces)
-	if strings.Contains(query, ";") { // A second statement may follow.
-		return false
-	}
-	verb := query
-	if end := strings.IndexAny(query, "(*/`"+spaces); end >= 0 {
-		verb = query[:end]
-	}
-	rest := strings.TrimLeft(query[len(verb):], spaces)
-	switch strings.ToUpper(verb) {
-	case "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "DO", "SHOW", "RELEASE":
-		return true
-	case "SET":
-		variable := strings.HasPrefix(rest, "@") || strings.HasPrefix(strings.ToUpper(rest), "SESSION ")
-		return variable && !containsFold(rest, "autocommit") && !containsFold(rest, "password")
-	case "SAVEPOINT":
-		h.savepoints = append(h.savepoints, rest)
-		return true
-	case "ROLLBACK":
-		return slices.ContainsFunc(h.savepoints, func(name string) bool {
-			return strings.EqualFold(rest, "TO "+name) || strings.EqualFold(rest, "TO SAVEPOINT "+name)
-		})
-	}
-	return false
+// leavesTxOpen reports whether a statement is known to leave the transaction open.
+func leavesTxOpen(query string) bool {
+	e := effectOf(query)
+	return e == keepsOpen || e == usesSavepoint
 }
 
 const spaces = " \t\r\n"

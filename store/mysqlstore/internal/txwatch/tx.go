@@ -31,8 +31,9 @@ type Tx struct {
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
 
-	shared atomic.Pointer[sharedHandler]   // nil unless several handlers share the transaction
-	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
+	shared  atomic.Bool                     // several messages share the transaction
+	restore atomic.Pointer[string]          // the statement of RestoreWith, or nil
+	endCtx  atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
 }
 
 // txKey is the context key under which Begin passes the Tx through database/sql to the connection.

@@ -277,21 +277,18 @@ func TestASharedTransactionRefusesStatementsThatCouldEndIt(t *testing.T) {
 		nil: {
 			"select*from t", "(SELECT 1) UNION (SELECT 2)", "-- name: Sell :exec\nINSERT INTO t VALUES (1);\n",
 			"/* a; b */ # c\n\tUpdate`t` SET n = 1", "SET @n = 1", "set session sql_mode = ''",
-			"ROLLBACK TO mine", "rollback to savepoint MINE", "RELEASE SAVEPOINT mine",
+			"SAVEPOINT mine", "ROLLBACK TO mine", "rollback to savepoint MINE", "RELEASE SAVEPOINT mine",
 		},
 		errMayEndTx: {
 			"", "COMMIT", "ROLLBACK", "BEGIN", "TRUNCATE t", "LOCK TABLES t WRITE", "CALL p()", "EXECUTE s",
 			"SELECT 1; COMMIT", "/*! CREATE TABLE t */ SELECT 1", "/*M! CREATE TABLE t */ SELECT 1",
 			"/*/ SELECT */ COMMIT", "-- SELECT\nCOMMIT", "SET @@AUTOCOMMIT = 1", "SET @n = 1, PASSWORD = ''",
-			"SET STATEMENT sql_mode = '' FOR TRUNCATE t", "ROLLBACK TO earlier", "ROLLBACK -- TO mine",
+			"SET STATEMENT sql_mode = '' FOR TRUNCATE t", "ROLLBACK AND CHAIN", "ROLLBACK -- TO mine",
 		},
 	} {
 		for _, query := range queries {
 			inEveryWay(t, query, func(t *testing.T, c *fakeConn, tx *Tx, send func() error) {
-				for _, name := range []string{"earlier", "mine"} {
-					tx.BeginSharedHandler()
-					wantError(t, errorOf(tx.SQL.ExecContext(t.Context(), "SAVEPOINT "+name)), nil)
-				}
+				tx.BeginSharedHandler()
 				err := send()
 				if sent := slices.Contains(c.calls, query); !errors.Is(err, want) || sent != (want == nil) {
 					t.Errorf("%q: got %v and the calls %q, want %v", query, err, c.calls, want)

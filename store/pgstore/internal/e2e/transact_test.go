@@ -66,15 +66,14 @@ func txRequest(c store.Claim) store.TxRequest {
 	return store.TxRequest{Key: c.Key, Owner: c.Owner, Retention: time.Hour}
 }
 
-// run calls the handler in one of txKinds. In a batch, it is the first of two.
+// run calls the handler in one of txKinds. A batch has a second key.
 func (b *inbox) run(ctx context.Context, kind string, c store.Claim, do txHandler) (err error) {
 	switch kind {
 	case "inbox":
 		_, err = b.Transact(ctx, txRequest(c), func(ctx context.Context, tx *sql.Tx, _ int) error { return do(ctx, tx) })
 	case "batch":
 		requests := []store.TxRequest{txRequest(c), txRequest(newClaims(1)[0])}
-		handlers := []txHandler{do, b.script("SELECT")}
-		_, err = b.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, i int) error { return handlers[i](ctx, tx) })
+		_, err = b.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, _ []int) error { return do(ctx, tx) })
 	default:
 		wantClaims(b.t, b.Store, []store.Claim{c}, store.Claimed)
 		err = b.TransactStep(ctx, c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
@@ -140,7 +139,7 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 			"order!, RESET ALL":          {refused, committed, committed},
 			"order!, Commit()":           {ownCommit, refused, refused},
 			"order!, COMMIT":             {ownCommit, refused, invalid},
-			"order!, Commit(), fail":     {warned, failed, told},
+			"order!, Commit(), fail":     {warned, told, told},
 			"order!, COMMIT, fail":       {warned, failed, told},
 			"ROLLBACK AND CHAIN, order!": {refused, refused, invalid},
 
@@ -153,6 +152,38 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 					current_setting('idle_in_transaction_session_timeout'), (SELECT name FROM pg_cursors WHERE is_holdable))`
 				if got := Value[string](t, db, session); got != "off0" {
 					t.Errorf("%s: %s: got the session %q, want off0", kind, script, got)
+				}
+			}
+		}
+	})
+}
+
+func TestABatchSavesNothingAfterARefusedCommit(t *testing.T) {
+	t.Parallel()
+	Each(t, Routes, func(t *testing.T, r Route) {
+		b := newInbox(t, r.Open(t))
+		for _, script := range []string{"order!, Commit(), order!", "order!, COMMIT, order!", "order!, END, BEGIN, order!, END"} {
+			b.want(refused, "batch", script, b.script(script))
+			b.want(committed, "inbox", "after "+script, b.script("order!"))
+		}
+	})
+}
+
+// A timeout must not stay on a pooled connection, as it did in https://github.com/hatchet-dev/hatchet/issues/3898.
+func TestOnlyABatchGivesUpAtALock(t *testing.T) {
+	t.Parallel()
+	Each(t, Routes, func(t *testing.T, r Route) {
+		db := r.Open(t)
+		db.SetMaxOpenConns(1)
+		b := newInbox(t, db)
+		for _, result := range []error{nil, errNoStock} {
+			for _, kind := range []string{"batch", "inbox"} {
+				var got string
+				b.run(t.Context(), kind, newClaims(1)[0], func(ctx context.Context, tx *sql.Tx) error {
+					return errors.Join(result, tx.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&got))
+				})
+				if want := map[string]string{"batch": "50ms", "inbox": "0"}[kind]; got != want {
+					t.Errorf("%s: got the lock timeout %q, want %s", kind, got, want)
 				}
 			}
 		}
@@ -252,7 +283,7 @@ func TestAUsersLockDelaysOnlyItsKeyAndBatchesAreLimited(t *testing.T) {
 		requests = append(requests, txRequest(c))
 	}
 	nothing := func(context.Context, *sql.Tx, int) error { return nil }
-	results, err := b.TransactBatch(t.Context(), requests, nothing)
+	results, err := b.TransactBatch(t.Context(), requests, func(context.Context, *sql.Tx, []int) error { return nil })
 	got := map[store.State]int{}
 	for _, r := range results {
 		got[r.State]++

@@ -18,6 +18,7 @@ import (
 type PgConn interface {
 	TxStatus() byte
 	IsBusy() bool
+	IsClosed() bool
 	ParameterStatus(name string) string
 	Conn() net.Conn
 	Close(ctx context.Context) error

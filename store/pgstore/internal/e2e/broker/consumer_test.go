@@ -43,7 +43,7 @@ type settings struct {
 	Topic      string // also the group
 	Driver     string // a name for sql.Open, or "pgxstore"
 	DSN        string
-	BatchTx    bool
+	Batches    bool
 }
 
 // report is a line that a consumer writes to its standard output.
@@ -100,10 +100,10 @@ func consume(text string) error {
 		return err
 	}
 	o := listener.Options{
-		Topics: []key.Topic{{Name: s.Topic, Key: key.Keys(), BatchTx: s.BatchTx}},
+		Topics: []key.Topic{{Name: s.Topic, Key: key.Keys()}},
 		Guard:  dedup.Options{Observer: dedup.ObserverFunc(observe)},
 	}
-	if s.BatchTx {
+	if s.Batches {
 		o.BatchSize = 32
 	}
 	l, err := listener.NewDedupConcurrentListener(s.Topic, records, o)
@@ -115,7 +115,12 @@ func consume(text string) error {
 	if err != nil {
 		return err
 	}
-	if err := l.SubscribeTx(c, s.Topic, consumer.MessageSelector{}, s.handle); err != nil {
+	if s.Batches {
+		err = l.SubscribeTxBatch(c, s.Topic, consumer.MessageSelector{}, s.handleBatch)
+	} else {
+		err = l.SubscribeTx(c, s.Topic, consumer.MessageSelector{}, s.handle)
+	}
+	if err != nil {
 		return err
 	}
 	return l.Run(ctx, c)
@@ -136,6 +141,15 @@ func (s settings) open(ctx context.Context) (*pgstore.Store, error) {
 	db.SetMaxOpenConns(8)
 	db.SetMaxIdleConns(8)
 	return pgstore.New(db, pgstore.Options{})
+}
+
+func (s settings) handleBatch(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+	for _, m := range msgs {
+		if err := s.handle(ctx, tx, m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s settings) handle(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
