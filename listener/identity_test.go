@@ -4,12 +4,14 @@ package listener_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -122,5 +124,25 @@ func TestACallbackOnAConsumerWithoutOurOptionsIsWarnedOfOnce(t *testing.T) {
 	consumeFor(t, "billing", cb, orders("2")...)
 	if strings.Count(lines.String(), "can skip messages") != 1 {
 		t.Errorf("got %q, want one warning", lines.String())
+	}
+}
+
+func TestAnUnwrappedCallbackBesideBatchesIsWarnedOf(t *testing.T) {
+	for _, wrapped := range []bool{false, true} {
+		var lines bytes.Buffer
+		r := newFixture(t, listener.Options{BatchSize: 8, Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))}})
+		c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+		refunds := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+			return consumer.ConsumeSuccess, nil
+		}
+		if wrapped {
+			refunds = r.Wrap(refunds)
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		err := errors.Join(r.Subscribe(c, "orders", listener.Tags(), r.handler()), c.Subscribe("refunds", listener.Tags(), refunds), r.Run(ended, c))
+		if err != nil || strings.Contains(lines.String(), "more topics") == wrapped {
+			t.Errorf("wrapped: %v: got %v and the log %q", wrapped, err, lines.String())
+		}
 	}
 }

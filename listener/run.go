@@ -74,6 +74,11 @@ func (l *base) Run(ctx context.Context, c rocketmq.PushConsumer) error {
 	if len(topics) == 0 {
 		return errors.New("listener: run: subscribe to a topic first")
 	}
+	if l.options.BatchSize > 1 && len(topics) > l.core.HandlerCount() {
+		l.core.Log.Warn("dedup: the consumer has more topics than the listener has handlers, and a callback that is not "+
+			"wrapped would acknowledge retries of other topics: call the listener's Subscribe or Wrap for each topic",
+			"consumerGroup", l.group)
+	}
 	l.reportSelectors(c)
 	return l.core.Run(ctx, slices.Sorted(maps.Keys(topics)), func() error {
 		if err := managed.Start(ctx, c, topics); err != nil {

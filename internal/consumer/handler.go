@@ -130,6 +130,13 @@ func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	}
 }
 
+// HandlerCount returns how often AddHandler was called.
+func (c *Consumer[M]) HandlerCount() int {
+	c.handlers.mu.RLock()
+	defer c.handlers.mu.RUnlock()
+	return c.handlers.added
+}
+
 // DisableFallback limits every handler to the topics that were passed to SetHandler with it.
 func (c *Consumer[M]) DisableFallback() {
 	c.handlers.mu.Lock()
