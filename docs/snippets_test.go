@@ -43,7 +43,7 @@ import (
 
 // They are compiled and never run.
 var _ = []any{
-	topics, wrap, configured, configuredTx, keys, afterPrefix, tags, batchTransactions,
+	topics, wrap, configured, configuredTx, keys, afterPrefix, tags,
 	afterTx, inTransaction, connector, layers, routed, filtered, numeric, shared, indexed, chain, verify, onRedis,
 	besideV8, onMySQL, onPostgres, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
