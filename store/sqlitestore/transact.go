@@ -116,16 +116,13 @@ func (x *transaction) claim(ctx context.Context, newOnly bool) (store.ClaimResul
 	return c.Result, nil
 }
 
-// errRolledBack means that SQLite rolled the transaction back after an error, but the handler returned nil.
-var errRolledBack = errors.New("SQLite has rolled the transaction back after an error that the handler" +
-	" did not return, and has committed any later statement on its own: return the errors of your statements")
+var errRecordChanged = errors.New("the handler has changed the record of its key: write only to your own tables")
 
-// complete marks the record as done. It fails if the claim written earlier in this transaction is gone, which means
-// that SQLite has rolled the transaction back, including the handler's writes.
+// complete marks the record as done.
 func (x *transaction) complete(ctx context.Context, r store.TxRequest) error {
 	row, found, err := x.read(ctx)
 	if err == nil && (!found || row.Status != rule.Consuming || row.Owner != x.owner) {
-		return storeError("transact", store.NotApplied, errRolledBack)
+		return storeError("transact", store.NotApplied, errRecordChanged)
 	}
 	if err == nil {
 		end := store.Settlement{Owner: x.owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint}

@@ -119,6 +119,9 @@ func TestNoUseOfATransactionLosesOrRepeatsAnOrderInSilence(t *testing.T) {
 			}
 			t.Run("handler/"+s.actions, func(t *testing.T) { newOrder(t, d).testHandler(s.actions, s.want) })
 			t.Run("step/"+s.actions, func(t *testing.T) { newOrder(t, d).testStep(s.actions, s.want) })
+			if d.driver != "mysql" && d.driver != "mysql-sharded" { // A batch needs a Connector.
+				t.Run("batch/"+s.actions, func(t *testing.T) { newOrder(t, d).testBatch(s.actions, s.want) })
+			}
 		}
 	})
 }
@@ -196,6 +199,37 @@ func (o *order) testStep(actions string, want effect) {
 	gaveUp := strings.HasSuffix(actions, "already done") || (want >= refused && errors.Is(err, dedup.ErrStepResultLost))
 	if got := o.rows(); got > 1 || (got == 0 && !gaveUp) {
 		o.t.Errorf("got %d rows after %v and a retry, want 1", got, err)
+	}
+}
+
+// testBatch runs the actions for the first of two messages that share a transaction. All other calls are correct.
+func (o *order) testBatch(actions string, want effect) {
+	orders := []*order{o, newOrder(o.t, o.database)}
+	var deliveries []dedup.Delivery
+	for _, each := range orders {
+		insert := func(ctx context.Context, tx *sql.Tx) error { return each.handle(ctx, tx, "insert", nil) }
+		deliveries = append(deliveries, dedup.Delivery{Key: each.key, Tx: insert})
+	}
+	ctx, cancel := context.WithCancel(o.t.Context())
+	defer cancel()
+	var end dedup.TxEnd
+	shared := func(ctx context.Context, tx *sql.Tx, _ []int) error {
+		must(dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }))
+		return errors.Join(o.handle(ctx, tx, actions, cancel), deliveries[1].Tx(ctx, tx))
+	}
+	o.guard.DeliverBatch(ctx, deliveries, dedup.BatchOptions{TxBatchHandler: shared})
+	onlyAlone := strings.Contains(actions, "CALL") || strings.Contains(actions, "TEMPORARY")
+	if want == works && !onlyAlone && end != dedup.TxCommitted {
+		o.t.Errorf("AfterTx got %q, want a commit", end)
+	}
+	for i, each := range orders {
+		o.retry(func(string) (dedup.Outcome, error) {
+			return o.guard.DoTx(o.t.Context(), each.key, dedup.Policy{}, deliveries[i].Tx)
+		})
+		warned := end == dedup.TxUnknown && strings.Contains(o.log.String(), each.key.ID)
+		if got := each.rows(); got == 0 || (got > 1 && !warned) {
+			o.t.Errorf("message %d: got %d rows, AfterTx %q and the log %q", i, got, end, &o.log)
+		}
 	}
 }
 
