@@ -119,7 +119,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		end := txend.Find(err, failure)
 		g.logger.logEndedTx(ctx, r.key, end)
 		g.runTxHooks(ctx, r, failure, err)
-		if end == txend.ErrCommitted {
+		if end == txend.ErrCommitted { // The key is done, so a redelivery would only be skipped.
 			err = nil
 		}
 	}
@@ -240,6 +240,7 @@ func (g *Guard) runTxHooks(ctx context.Context, r *run, handlerErr, storeErr err
 	case own == txend.ErrCommitted:
 		end = TxCommitted
 	case own == txend.ErrUnknown:
+		end = TxUnknown
 	case handlerErr != nil:
 		end = TxRolledBack
 	case storeErr == nil:

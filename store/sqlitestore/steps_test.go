@@ -121,6 +121,7 @@ func TestTheDataOfAnEarlierOwnerAreRolledBack(t *testing.T) {
 }
 
 // SQLite leaves a transaction open when a deferred foreign key fails its commit.
+// See https://github.com/mattn/go-sqlite3/issues/364.
 func TestAStepWhoseCommitIsRefusedGivesTheWriteLockBack(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)
@@ -132,8 +133,8 @@ func TestAStepWhoseCommitIsRefusedGivesTheWriteLockBack(t *testing.T) {
 		_, err := tx.Exec(`INSERT INTO bill VALUES (7)`)
 		return err
 	})
-	if err == nil || store.ErrorClassOf(err) != store.NotRetryable {
-		t.Errorf("got %v, want an error that is not retryable", err)
+	if err == nil || store.ErrorClassOf(err) != store.NotApplied {
+		t.Errorf("got %v, want an error that is not applied", err)
 	}
 	b.sold(c.Key, 0)
 	b.hasSteps(c, "")

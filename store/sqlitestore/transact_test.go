@@ -25,7 +25,7 @@ type shop struct {
 
 func newShop(t *testing.T) *shop {
 	t.Helper()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db")+"?_pragma=foreign_keys(1)")
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,22 +106,6 @@ func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 	b.sold(k, 0)
 	b.answers(k, store.Claimed)
 	b.sold(k, 1)
-}
-
-// See https://github.com/mattn/go-sqlite3/issues/364.
-func TestACommitThatADeferredForeignKeyRefusesIsARollback(t *testing.T) {
-	t.Parallel()
-	b := newShop(t)
-	k := request("1").Key
-	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
-		_, err := tx.ExecContext(ctx, `CREATE TABLE part (id INTEGER PRIMARY KEY,
-			parent REFERENCES part DEFERRABLE INITIALLY DEFERRED); INSERT INTO part VALUES (1, 2)`)
-		return err
-	})
-	if store.ErrorClassOf(err) != store.NotApplied {
-		t.Errorf("got %v, want an error that says that nothing has changed", err)
-	}
-	b.answers(k, store.Claimed)
 }
 
 func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
