@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -103,6 +104,9 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 			"the commit of a step arrives":    {step, true},
 			"the commit at a shard arrives":   {sharded, true},
 		} {
+			if !tell && strings.Contains(name, "batch") { // A batch needs a Connector.
+				continue
+			}
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				network := &slowCommit{arrives: c.arrives}
