@@ -44,12 +44,16 @@ func (x *index) Transact(ctx context.Context, r store.TxRequest,
 	if err != nil || v.State != store.Claimed {
 		return v, err
 	}
-	if err := do(ctx, nil, v.Attempt); err != nil {
-		if undo := one.Release(ctx, r.Key, r.Owner, false); undo != nil {
-			return v, undo
+	succeeded := false
+	defer func() { // This also runs if do ends its goroutine.
+		if !succeeded {
+			_ = one.Release(ctx, r.Key, r.Owner, false) // After a failure the key stays busy, which the test notices.
 		}
+	}()
+	if err := do(ctx, nil, v.Attempt); err != nil {
 		return v, err
 	}
+	succeeded = true
 	ends := []store.Settlement{{
 		Key: r.Key, Owner: r.Owner, End: store.Complete, Retention: r.Retention, Fingerprint: r.Fingerprint,
 	}}

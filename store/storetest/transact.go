@@ -215,8 +215,8 @@ func (x *tester) endBatch(statement, name string, next func() error) {
 		x.wantTransact(requests[0].Key, store.Done)
 		return
 	}
-	for _, r := range requests {
-		x.wantAttempt(x.request(r.Key, store.NewOwner()), 1)
+	for _, r := range requests { // If the connection was closed, the server frees the locks a moment later.
+		x.wantClaimedAfter(store.Busy, x.request(r.Key, store.NewOwner()))
 	}
 }
 

@@ -27,8 +27,8 @@ import (
 
 const ordersPerSend = 4
 
-// shop has a topic with a steady flow of orders, a private server behind a proxy, and two consumers. With pgx both use
-// batch transactions, and with the other drivers one does.
+// shop has a topic with a steady flow of orders, a private server behind a proxy, and two consumers. One of them uses
+// batch transactions.
 type shop struct {
 	t          *testing.T
 	topic      string
@@ -64,7 +64,7 @@ func newShop(t *testing.T, driver string) *shop {
 	s.must(err)
 	s.must(records.Migrate(t.Context()))
 	s.must(rmqadmin.CreateTopic(t.Context(), s.topic, 2, nameServers, rmqadmin.Options{}))
-	for _, batches := range []bool{driver == "pgx", true} {
+	for _, batches := range []bool{false, true} {
 		s.consumers = append(s.consumers, s.startConsumer(settings{
 			NameServer: nameServers[0], Topic: s.topic, Driver: driver, DSN: testserver.PostgresDSN(s.proxy.Addr()), Batches: batches,
 		}))
