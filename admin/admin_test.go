@@ -132,7 +132,7 @@ func (s *shop) apply(c admin.Change, entries []admin.Entry) (all error) {
 var (
 	errBug     = dedup.WithClass("bug", errors.New("secret"))
 	everything admin.Selection
-	replay     = admin.Change{Action: admin.Replay}
+	replay     = admin.Change{Action: admin.Replay, Force: true}
 )
 
 func TestMessagesAreMergedAndBounded(t *testing.T) {
@@ -258,17 +258,25 @@ func TestAMessageThatUsedUpItsAttemptsGetsThemBack(t *testing.T) {
 	}
 }
 
-func TestAKeyThatWasFinishedSinceItsSelectionIsLeftAlone(t *testing.T) {
-	for _, action := range []admin.Action{admin.Forget, admin.Replay} {
-		inShop(t, func(s *shop) {
-			s.deliver("1", 1, dedup.Permanent(errBug))
-			dead := s.selected(everything)
-			s.deliver("1", 2, nil)
-			if err := s.apply(admin.Change{Action: action}, dead); !errors.Is(err, admin.ErrChanged) || s.deliver("1", 1, nil) != dedup.Skipped {
-				s.Errorf("%s: got %v, want the key to stay done", action, err)
-			}
-		})
-	}
+func TestAForcedReplayOfAnUnfinishedKeyRepeatsNoDoneKeyBesideIt(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deliver("1", 1, nil)
+		s.deliver("2", 2, dedup.Permanent(errBug))
+		if err := s.apply(replay, s.selected(everything)); err != nil || !slices.Equal(s.sent, []uint64{2}) {
+			s.Errorf("got %v and the messages %v, want only the dead one", err, s.sent)
+		}
+	})
+}
+
+func TestChangesInShadowModeSayThatARetryStillRuns(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Mode: dedup.Shadow}}, returns(errBug))
+		s.deliver("1", 1, errBug)
+		s.wantChange(admin.Change{Action: admin.Replay}, admin.Retrying, "shadow mode")
+		if r := s.results(s.Context(), markDone)[0]; !strings.Contains(r.Warning, "shadow mode") {
+			s.Errorf("got %+v, want a warning", r)
+		}
+	})
 }
 
 func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
@@ -277,7 +285,7 @@ func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
 		_, broken := io.Pipe()
 		broken.Close()
 		s.Admin, _ = admin.New(s.records, admin.Options{Audit: slog.New(slog.NewTextHandler(broken, nil))})
-		err := s.apply(admin.Change{Action: admin.Forget}, s.selected(everything))
+		err := s.apply(forget, s.selected(everything))
 		if got := s.deliver("1", 1, nil); !errors.Is(err, io.ErrClosedPipe) || got != dedup.Skipped {
 			s.Errorf("got %v and %v, want an error and a key that is still done", err, got)
 		}
@@ -360,7 +368,7 @@ func TestAForgottenKeyCountsAsCachedForTheLongestRetention(t *testing.T) {
 			}
 			retention = time.Second
 		}
-		forgot := s.apply(admin.Change{Action: admin.Forget}, s.selected(everything))
+		forgot := s.apply(forget, s.selected(everything))
 		time.Sleep(10 * time.Second)
 		if e, err := s.Get(s.Context(), key("1")); err != nil || e.Cached != admin.CachedInMemory {
 			s.Errorf("got %+v, %v after the forget returned %v, want a key that is cached in memory", e, err, forgot)
@@ -463,7 +471,7 @@ func TestAReplayStopsWhenNoneOfAThousandMessagesRuns(t *testing.T) {
 		for i := range uint64(1001) {
 			s.deliver(fmt.Sprint(i), i+1, nil)
 		}
-		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second}, s.selected(everything))
+		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second, Force: true}, s.selected(everything))
 		if done := s.selected(admin.Selection{Status: admin.Done}); err == nil || len(done) != 1 {
 			s.Errorf("got %d done keys and %.100v, want the last key to stay done", len(done), err)
 		}

@@ -57,7 +57,7 @@ type AuditReport struct {
 	Unaccounted int `json:"unaccounted"` // the group has passed it, and nothing shows that it was ever delivered
 
 	Reasons map[string]int `json:"reasons,omitempty"` // CannotTell by reason
-	Unseen  []string       `json:"unseen,omitempty"`  // a sentence for each source that could not be read
+	Unseen  []string       `json:"unseen,omitempty"`  // a sentence for each unread source, or gap before Since
 	Ranges  []Range        `json:"-"`                 // the offsets that were to be checked
 }
 
@@ -97,6 +97,8 @@ func (r *AuditReport) count(status, reason string) {
 
 // Audit reads the consumer's topics and finds out what has become of each message. It needs Options.Application and
 // Options.Broker, and changes nothing in the store or on the broker. docs/audit.md has the rules.
+//
+// An unaccounted message may have been handled without this library, as after a rollback; see [Change].NeverRan.
 //
 // A part of the broker that cannot be read is named in the report's Unseen. After an error, such as a store that is
 // down, the report has only the messages that were decided until then.
@@ -186,7 +188,7 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 			t.incomplete = true
 			continue
 		}
-		t.queues[q.Name] = &auditedQueue{Queue: q, topic: t, oldUntil: from}
+		t.queues[q.Name] = &auditedQueue{Queue: q, topic: t, from: from, firstDone: q.End}
 		t.unread += q.End - from
 		t.compacted = t.compacted || q.Compacted
 		au.report.Ranges = append(au.report.Ranges, Range{Queue: q, From: from, To: q.End})
@@ -195,7 +197,9 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 
 func (au *auditor) run(ctx context.Context) error {
 	recheck := time.Now().Add(cmp.Or(au.options.Recheck, settings.AuditRecheck))
-	steps := []func(context.Context) error{au.loadHistory, au.noteOmissions, au.loadOpenLetters, au.firstPass, au.check}
+	steps := []func(context.Context) error{
+		au.loadHistory, au.noteOmissions, au.loadOpenLetters, au.firstPass, au.checkEarlier, au.check,
+	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -210,6 +214,7 @@ func (au *auditor) run(ctx context.Context) error {
 	}
 	for _, it := range au.undecided {
 		au.decide(it, auditUnaccounted, "")
+		au.noteEarlierGap(it)
 	}
 	return nil
 }
@@ -382,7 +387,7 @@ func (au *auditor) keep(it auditItem) {
 		au.decide(&it, auditCannotTell, "too many messages have no done record: repeat the audit after the replay")
 	case status == "":
 		au.undecided = append(au.undecided, &it)
-	case au.explained == maxExplained:
+	case au.explained == maxExplained, it.beforeRange():
 		au.decide(&it, status, reason)
 	default:
 		au.explained++
@@ -391,6 +396,12 @@ func (au *auditor) keep(it auditItem) {
 }
 
 func (au *auditor) decide(it *auditItem, status, reason string) {
+	if status == auditDone {
+		it.queue.firstDone = min(it.queue.firstDone, it.offset)
+	}
+	if it.beforeRange() {
+		return
+	}
 	au.report.count(status, reason)
 	if au.options.Each == nil {
 		return

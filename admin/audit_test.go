@@ -352,7 +352,7 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 			g.complete(g.send("A"), 1)
 			e, err := g.admin().Get(g.t.Context(), g.Messages[0].Key)
 			g.must(err)
-			forget := admin.Change{Action: admin.Forget, Who: "ann", Reason: "test"}
+			forget := admin.Change{Action: admin.Forget, Who: "ann", Reason: "test", Force: true}
 			g.must(g.admin().Apply(g.t.Context(), forget, []admin.Entry{e}, func(r admin.Result) { g.must(r.Err) }))
 		}},
 	} {
@@ -391,6 +391,45 @@ func TestAnAuditNamesWhatItCouldNotRead(t *testing.T) {
 			stage(g)
 			if got, _ := g.audit(); len(got.Unseen) != 1 || !strings.Contains(got.Unseen[0], want) {
 				t.Errorf("got %q, want one sentence with %q", got.Unseen, want)
+			}
+		})
+	}
+}
+
+func TestAnAuditSaysThatAGapMayBeginEarlier(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, within string // a letter for each message: done, skipped, or a transaction marker
+		age            time.Duration
+		want           bool
+	}{
+		"the gap crosses the start":          {"dss", "ssd", 7 * time.Hour, true},
+		"its later part has been replayed":   {"dss", "ddd", 7 * time.Hour, true},
+		"a duplicate is at the start":        {"ssd", "s", 7 * time.Hour, true},
+		"a marker is at the start":           {"sm", "d", 7 * time.Hour, true},
+		"earlier records would have expired": {"ss", "sd", 30 * time.Hour, true},
+		"the gap begins at the start":        {"dd", "ss", 7 * time.Hour, false},
+		"the gap begins after the start":     {"dd", "ds", 30 * time.Hour, false},
+		"there is no earlier message":        {"", "ss", 7 * time.Hour, false},
+		"there is no gap":                    {"dd", "dd", 30 * time.Hour, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newAuditedGroup(t)
+			for i, kind := range c.before + c.within {
+				if i == len(c.before) {
+					g.consumeFor(c.age)
+				}
+				m := g.send(fmt.Sprint(i))
+				switch kind {
+				case 'd':
+					g.complete(m, 1)
+				case 'm':
+					g.aborted = m.Number
+				}
+			}
+			got, _ := g.audit()
+			says := strings.Contains(fmt.Sprint(got.Unseen), "may begin earlier")
+			if says != c.want || got.Done+got.Unaccounted != len(c.within) || got.CannotTell > 0 {
+				t.Errorf("%s: got %+v, want %d messages and a warning: %t", name, got, len(c.within), c.want)
 			}
 		})
 	}

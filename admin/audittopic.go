@@ -36,8 +36,10 @@ type auditedQueue struct {
 	Queue
 	topic *auditedTopic
 
-	// oldUntil is the offset at which the old messages end. A message is old if it is from before the audit's range, or
-	// if its record may have expired or been lost.
+	from      int64 // the offset at which the audit's range begins
+	firstDone int64 // the lowest offset of a done message that was read, or End
+
+	// oldUntil is the offset after the last message whose record may have expired or been lost.
 	oldUntil int64
 }
 

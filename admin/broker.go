@@ -56,7 +56,7 @@ func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyC
 	for i := range changes {
 		s := &changes[i]
 		topic := changes[i].Entry.Key.Topic
-		if s.Err != nil && s.message == nil { // if a message was found, choosing it with its ID would not help either
+		if s.message == nil { // if a message was found, choosing it with its ID would not help either
 			continue
 		}
 		if _, asked := refusals[topic]; !asked {

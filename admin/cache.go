@@ -29,7 +29,7 @@ const (
 // NextDelivery completes the sentence "The next delivery …" like [Status.NextDelivery]. It is "" for the zero Cached.
 func (c Cached) NextDelivery() string {
 	return map[Cached]string{
-		CachedDone:        "will be skipped, because the cache still calls the key done: forget or replay it again",
+		CachedDone:        "will be skipped, because the cache still calls the key done: forget or replay it by force",
 		CachedUnreachable: "may be skipped: the key is not done, but the cache does not answer",
 		CachedInMemory:    "may be skipped until the consumers are restarted, or store.layered.retention is over",
 	}[c]
@@ -39,7 +39,7 @@ var (
 	errLacksLayer = errors.New("the consumers have a cache in Redis that would go on skipping it: " +
 		"run dedupctl with their store.layered and store.redis")
 	errInMemory = errors.New("the consumers keep done keys in memory and would skip it: " +
-		"forget the key, restart the consumers, then replay it by its whole key")
+		"forget the key by force, restart the consumers, then replay it by its whole key")
 	errStillCached = errors.New("its record is removed, but running consumers can still skip it: " +
 		"restart them, or wait for store.layered.retention")
 )

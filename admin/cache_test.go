@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	forget   = admin.Change{Action: admin.Forget}
+	forget   = admin.Change{Action: admin.Forget, Force: true}
 	markDone = admin.Change{Action: admin.MarkDone}
 	inRedis  = store.Cache{Retention: time.Minute}
 	inMemory = store.Cache{Retention: time.Minute, Memory: "a"}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -35,16 +36,16 @@ const sameStepKey = "The business key and StepKey stay the same, so a service th
 // Effect tells the person who confirms the action what it does. It is "" for an unknown action.
 func (a Action) Effect() string {
 	return map[Action]string{
-		Forget: "The records are removed. The next delivery runs, even if the work was done. Finished steps run again. " +
-			sameStepKey,
+		Forget: "The records are removed, those of done keys only by force. The next delivery runs, even if the work was " +
+			"done. Finished steps run again. " + sameStepKey,
 		Release: "The next delivery can run at once. A handler that is still running is cancelled, but may overlap " +
 			"with it. Finished steps are kept and do not run again.",
 		MarkDone: "The keys count as done. Their duplicates are skipped, even if the work never happened. " +
 			"Saved steps are removed, and the remaining steps do not run.",
-		Replay: "The messages are sent to this consumer group again and run, even if the work was done. " +
+		Replay: "The messages are sent to this consumer group again. A done key runs again only by force. " +
 			"A retrying or dead key resumes after its finished steps; any other key runs all its steps again. " + sameStepKey,
-		Dismiss: "The dead letters leave the list without a run. Their keys and saved steps stay as they are, and the " +
-			"messages stay in the dead-letter queue.",
+		Dismiss: "The dead letters leave the list without a run. Their saved steps are kept, and the messages stay in " +
+			"the dead-letter queue. A new message with the same key still runs.",
 	}[a]
 }
 
@@ -56,11 +57,20 @@ type Change struct {
 	DryRun bool   // only check, and look for the messages of a Replay; Who and Reason may be empty
 
 	Rate      int           // keys a second; 0 means 100
-	Retention time.Duration // MarkDone: for how long; 0 means 24 hours
+	Retention time.Duration // MarkDone: for how long; 0 means the longest of 24 hours and Options.Retentions
 	MessageID string        // Replay: send this message, not the one that the record names
 	Depth     int           // Replay: see Search; 0 means 100,000
 	Wait      time.Duration // Replay: how long to wait for the runs; 0 means 45 seconds, below zero not at all
-	Force     bool          // Replay: also send the messages that would be refused with ErrNeedsForce
+
+	// Force accepts the risks that are otherwise refused with [ErrNeedsForce], such as forgetting a done key. It also
+	// lets a Replay run done keys again, but only if all the entries are done keys.
+	Force bool
+
+	// NeverRan confirms that the messages of a Replay were not handled by a consumer without this library. The messages
+	// from an audit need it, even with Force. It never repeats a done key.
+	NeverRan bool
+
+	repeatsDone bool // set by replayAll
 }
 
 // Validate reports a field that is missing or out of bounds. Its errors wrap [store.ErrInvalid].
@@ -90,6 +100,8 @@ func (a *Admin) Actions(s Status) []Action {
 	})
 }
 
+var errAlreadyDone = errors.New("it is already done")
+
 func refusal(action Action, s Status) error {
 	switch {
 	case action == Release && s != Running:
@@ -97,7 +109,7 @@ func refusal(action Action, s Status) error {
 	case action != Release && s == Running:
 		return errors.New("a consumer is running it: wait until it has finished, or release it first")
 	case action == MarkDone && s == Done:
-		return errors.New("it is done already")
+		return errAlreadyDone
 	}
 	return nil
 }
@@ -107,8 +119,8 @@ type Result struct {
 	Entry     Entry  // as it was before the change, with its steps
 	MessageID string // Replay: the message that was found
 	Changed   bool   // the action was carried out; for a Replay, the message was sent
-	Skipped   bool   // Replay of an entry with a Message: it was not sent, because its key is done
-	Warning   string // Replay: why the run of a done or forgotten key may succeed without an effect
+	Skipped   bool   // Replay: the message was not sent, because its key is already done
+	Warning   string // why the change may succeed without an effect
 
 	// Err is nil if the change has its effect, or would be made without DryRun. A Replay has its effect when
 	// the key is done again.
@@ -131,6 +143,12 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	if err := c.Validate(); err != nil {
 		return err
 	}
+	if c.Action == MarkDone && c.Retention == 0 {
+		c.Retention = settings.ChangeRetention
+		for _, retention := range a.options.Retentions {
+			c.Retention = max(c.Retention, retention)
+		}
+	}
 	waiting := ctx // a failure must not end the wait for messages that were already sent
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -144,8 +162,11 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		}
 		onResult(r)
 	}
-	if c.Action == Replay {
+	switch c.Action {
+	case Replay:
 		return a.replayAll(ctx, waiting, c, entries, finish)
+	case Dismiss:
+		return a.dismissAll(ctx, c, entries, finish)
 	}
 	for part := range slices.Chunk(entries, pageSize) {
 		changes, err := a.plan(ctx, c, part)
@@ -166,11 +187,13 @@ type keyChange struct {
 	caches   foreignCaches
 	mayBlock bool // MarkDone: an ordered queue may be waiting for the key
 
+	letter     *letter                  // Replay, Dismiss: nil unless the message is a known dead letter
+	allLetters map[inventory.ID]*letter // Dismiss
+
 	// The following fields are used only by Replay.
 	message *Message
 	sent    time.Time // zero until the message is sent
 	runs    int       // how many runs of the key had failed before the replay
-	letter  *letter   // nil unless the message is a known dead letter
 
 	orderGroup string // see Message.orderGroup
 	sequence   int64  // see Message.Sequence
@@ -197,12 +220,15 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 		s := &changes[i]
 		s.caches = a.caches.foreign(nodes, e.Key.Application)
 		switch {
-		case c.Action == Dismiss && (e.Message == nil || e.Message.letter == ""):
-			s.Err = errNotOpen
-		case e.Message == nil:
-			s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
-		case c.Action != Replay && c.Action != Dismiss:
+		case e.Message != nil && c.Action != Replay:
 			s.Err = errors.New("this action needs a key, not a message")
+		case e.Message != nil: // Its record is checked when the message has been found.
+		case c.Action == Replay && e.Status == Done && !c.repeatsDone:
+			s.Skipped = true
+		case c.Action == Forget && (e.Status == Done || e.Cached == CachedDone) && !c.Force:
+			s.Err = needsForce(errAlreadyDone.Error() + runsAgain)
+		default:
+			s.Err = cmp.Or(refusal(c.Action, e.Status), s.caches.refusal(c.Action, e))
 		}
 	}
 	if c.Action == MarkDone {
@@ -229,7 +255,7 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	for i := range changes {
 		s := &changes[i]
 		mayConflict := s.message != nil && s.message.Fingerprint != 0
-		needsRecord := c.Action != Dismiss && (s.Entry.Status != Done || mayConflict) // a done key has no steps
+		needsRecord := s.Entry.Status != Done || mayConflict // a done key has no steps
 		if s.Err == nil && c.DryRun && needsRecord {
 			if ctx.Err() != nil {
 				break
@@ -248,6 +274,9 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 		begun.Go(func() {
 			defer func() { <-slots }()
 			s.Err = a.writer.write(context.WithoutCancel(ctx), c, s)
+			if c.Action == Replay && errors.Is(s.Err, ErrChanged) {
+				a.writer.skipIfDone(ctx, s)
+			}
 			if s.sent.IsZero() && !s.awaitsQueue() {
 				finish(s.Result)
 			}

@@ -20,10 +20,10 @@ func (m *Message) conflictsWith(r store.Record) bool {
 
 // conflictError refuses the replay of a conflicting message. The replay would replace the record of another message,
 // or continue its steps, and the operator may not know that.
-func conflictError(m *Message) error {
+func conflictError(messageID string) error {
 	return fmt.Errorf("message %s has another fingerprint than the message that ran: if it is wrong, dismiss it; "+
 		"if it is right, undo the earlier work, send a message with a new business key, and dismiss this one; "+
-		"to replay another message, use --message-id", printable(m.ID, ""))
+		"to replay another message, use --message-id", printable(messageID, ""))
 }
 
 // markConflicts sets Conflict in each message that has another fingerprint than the record of its key.

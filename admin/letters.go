@@ -110,6 +110,13 @@ func (l *letter) name() string {
 
 func (l *letter) messageID() string { return printable(cmp.Or(l.queued.ID, l.MessageID, l.name()), "") }
 
+// reread returns a copy of the letter with its present state.
+func (l *letter) reread(ctx context.Context, s store.Store) (*letter, error) {
+	entries := []inventory.Entry{l.Entry}
+	err := inventory.FillStates(ctx, s, entries)
+	return &letter{Entry: entries[0], recorded: l.recorded, queued: l.queued}, err
+}
+
 // entry returns the letter as it is listed. queueRead says that the whole dead-letter queue was read.
 func (l *letter) entry(queueRead bool) Entry {
 	m := &MessageRef{
@@ -138,6 +145,7 @@ func (l *letter) entry(queueRead bool) Entry {
 type letterSet struct {
 	byID               map[inventory.ID]*letter
 	byKey              map[store.Key]keyLetters // without the resolved ones
+	failing            map[store.Key]bool       // the keys of the open messages, whether dead or retrying
 	errStore, errQueue error
 }
 
@@ -184,11 +192,15 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 		return letterSet{}, err
 	}
 	set := letterSet{byID: map[inventory.ID]*letter{}, byKey: map[store.Key]keyLetters{}, errQueue: errQueue}
+	set.failing = map[store.Key]bool{}
 	if list.MissingDead > 0 {
 		set.errStore = fmt.Errorf("the store's list lacks up to %d dead letters, so they are shown only while the "+
 			"dead-letter queue has them", list.MissingDead)
 	}
 	for _, e := range list.Entries {
+		if e.State == inventory.Open {
+			set.failing[e.Key.Bounded()] = true
+		}
 		m, inQueue := queued[e.ID()]
 		if inQueue || e.Dead() {
 			l := &letter{Entry: e, recorded: e.Dead(), queued: m}

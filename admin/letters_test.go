@@ -102,6 +102,7 @@ func (f *letterFixture) list() admin.DeadLetters {
 // apply returns the errors of all results.
 func (f *letterFixture) apply(action admin.Action, force bool, entries ...admin.Entry) (all error) {
 	c := admin.Change{Action: action, Who: "ann", Reason: "test", Force: force}
+	c.NeverRan = slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Message != nil })
 	f.check(f.admin.Apply(f.Context(), c, entries, func(r admin.Result) { all = errors.Join(all, r.Err) }))
 	return all
 }
@@ -195,7 +196,7 @@ func TestKeysOfAnOrderedConsumerAreReplayedInOrderAcrossPages(t *testing.T) {
 			entries = append(entries, admin.Entry{Key: m.Key, Status: admin.Absent})
 		}
 		slices.Reverse(entries)
-		f.check(f.apply(admin.Replay, false, entries...))
+		f.check(f.apply(admin.Replay, true, entries...))
 		if len(f.sent) != len(entries) || !slices.IsSorted(f.sent) {
 			t.Errorf("got %v, want all in their original order", f.sent)
 		}
@@ -259,10 +260,11 @@ func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
 			f.watch(time.Time{})
 			return atOffsetZero(m)
 		}},
-		"the key of a conflict": {"not the dead letter m2", func(f *letterFixture) admin.Entry {
-			m := f.add("A", admin.Message{Fingerprint: 1}, nil)
-			f.complete(m, 1)
-			f.add("A", admin.Message{Dead: true, Fingerprint: 2}, &inventory.Entry{Conflict: true, Fingerprint: 2})
+		"its transaction was rolled back": {"", func(f *letterFixture) admin.Entry {
+			m := f.add("A", admin.Message{}, nil)
+			w := inventory.NewWriter(f.store)
+			w.AddRetrying(inventory.Entry{Key: m.Key, Number: m.Number}, time.Hour)
+			f.check(w.Update(f.Context()))
 			return f.get(m)
 		}},
 		"a later message": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {

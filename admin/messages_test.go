@@ -58,7 +58,7 @@ func (s *shop) useBroker(b admin.Broker, topics ...string) {
 	s.Admin, _ = admin.New(s.records, admin.Options{Application: "billing", Topics: topics, Broker: b})
 }
 
-var dryReplay = admin.Change{Action: admin.Replay, DryRun: true}
+var dryReplay = admin.Change{Action: admin.Replay, Force: true, DryRun: true}
 
 func TestMessagesAndReplaysNeedABroker(t *testing.T) {
 	inShop(t, func(s *shop) {
@@ -79,7 +79,7 @@ func TestTheBrokerIsToldWhatToSearch(t *testing.T) {
 			s.useBroker(b, "orders", "refunds")
 			_, err := s.Messages(s.Context(), store.Key{Topic: "refunds", Tag: "eu", ID: "1"}, depth)
 			s.check(err)
-			s.wantChange(admin.Change{Action: admin.Replay, Depth: depth, MessageID: "m"}, admin.Done,
+			s.wantChange(admin.Change{Action: admin.Replay, Force: true, Depth: depth, MessageID: "m"}, admin.Done,
 				fmt.Sprintf("among the latest %d of", wantDepth))
 			s.useBroker(b, "refunds")
 			s.wantChange(replay, admin.Done, admin.ErrOtherConsumer.Error())
@@ -165,7 +165,7 @@ func TestAReplayChoosesItsMessage(t *testing.T) {
 				b.messages = append(b.messages, m)
 			}
 			s.useBroker(b)
-			r := s.results(s.Context(), admin.Change{Action: admin.Replay, DryRun: true, MessageID: c.id})[0]
+			r := s.results(s.Context(), admin.Change{Action: admin.Replay, Force: true, DryRun: true, MessageID: c.id})[0]
 			if r.MessageID != c.want || !errors.Is(r.Err, c.wantErr) || b.read != c.read {
 				s.Errorf("got %s, %v after %d messages, want %+v", r.MessageID, r.Err, b.read, c)
 			}

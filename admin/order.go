@@ -77,7 +77,7 @@ func nextRound(changes []keyChange) (now, later []keyChange) {
 		} else {
 			now = append(now, s)
 		}
-		if s.message != nil && s.Err == nil {
+		if (s.message != nil || s.letter != nil) && s.Entry.Key.ID != "" && s.Err == nil {
 			keys[s.Entry.Key] = true
 		}
 		groups[s.orderGroup] = s.orderGroup != ""

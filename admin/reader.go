@@ -42,6 +42,9 @@ func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) 
 	return r, err
 }
 
+// canRead reports whether the store can have a record under k. The key of a dead letter may be empty or shortened.
+func (rd reader) canRead(k store.Key) bool { return k.Validate() == nil && !rd.cannotLocate(k) }
+
 // cannotLocate reports whether a part of k is a digest, although the store needs the whole key.
 func (rd reader) cannotLocate(k store.Key) bool {
 	_, hashed := k.Bounded().Unbounded()

@@ -22,6 +22,8 @@ var (
 // replayAll sends the messages of the entries in rounds, and waits for the runs after each round. It sends until ctx
 // ends, and waits until waiting ends.
 func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entry, finish func(Result)) error {
+	// A selection with unfinished keys is meant to finish them, even if one of them needs Force.
+	c.repeatsDone = c.Force && !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status != Done })
 	entries, err := a.finder.sortForReplay(ctx, c, entries)
 	if err != nil {
 		return err
@@ -63,7 +65,7 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 	var byKey, byPosition, byNumber []*keyChange
 	for i := range changes {
 		switch s := &changes[i]; {
-		case s.Err != nil:
+		case s.Err != nil, s.Skipped:
 		case len(mf.topics) > 0 && !slices.Contains(mf.topics, s.Entry.Key.Topic):
 			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
 		case s.Entry.Message == nil:

@@ -13,9 +13,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrNeedsForce is wrapped when a Replay could repeat work unexpectedly, or overtake an earlier dead letter of a
-// consumer that keeps order. See Change.Force.
-var ErrNeedsForce = errors.New("check what has happened; to send it anyway, use --force")
+// ErrNeedsForce is wrapped when a Replay or a Forget could repeat work, or when a Replay would overtake an earlier dead
+// letter of a consumer that keeps order. See Change.Force.
+var ErrNeedsForce = errors.New("check what has happened; to do it anyway, use --force")
+
+const mayHaveRun = "a consumer without this library may have handled it, as after a rollback"
+
+var errUnconfirmed = errors.New(mayHaveRun + ": check your own database, then use --never-ran (Change.NeverRan)")
 
 const runsAgain = "; the whole handler would run again with every step, also a StepOnce such as a payment"
 
@@ -68,48 +72,69 @@ func (rc *replayChecker) load(ctx context.Context, k store.Key) (err error) {
 	return err
 }
 
-// checkDone refuses a done key that has a conflict among the dead letters, because the operator probably means that
-// message and not the one that has run. It returns only errors of the store.
+// checkDone checks a done key that is to be skipped. It refuses the key if it has a conflict among the dead letters,
+// because the operator probably means that message. It returns only errors of the store.
 func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
-	if rc.change.Force || rc.change.MessageID != "" || s.message.Fingerprint == 0 {
+	if !s.Skipped {
 		return nil
 	}
-	err := rc.load(ctx, s.Entry.Key)
-	if l := rc.letters.byKey[s.Entry.Key.Bounded()].open; l != nil && l.Number != s.message.Number {
-		s.Err = needsForce("this would repeat the message that has run, not the dead letter " + l.messageID())
+	if err := rc.load(ctx, s.Entry.Key); err != nil {
+		return err
 	}
+	now, err := rc.admin.reader.record(ctx, s.Entry.Key)
+	switch l := rc.letters.byKey[s.Entry.Key.Bounded()].open; {
+	case now.Status != store.StatusDone:
+		s.Err = ErrChanged
+	case l != nil:
+		s.Err = fmt.Errorf("%w; %w", errAlreadyDone, conflictError(l.messageID()))
+	}
+	s.Skipped = s.Err == nil
 	return err
 }
 
 // checkUnfinished checks a named message, or a key that was not done when it was selected. It returns only errors of
 // the store.
-func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) error {
+func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) (err error) {
 	if err := rc.load(ctx, s.Entry.Key); err != nil {
 		return err
 	}
-	s.letter = rc.letters.byID[inventory.IDOf(s.message.Key, s.message.Number)]
-	var risks []string
-	if _, hasLetters := rc.letters.byKey[s.Entry.Key.Bounded()]; hasLetters || s.letter != nil || s.Entry.Message != nil {
-		now, err := rc.admin.get(ctx, s.Entry.Key)
-		if err != nil {
+	if l := rc.letters.byID[inventory.IDOf(s.message.Key, s.message.Number)]; l != nil {
+		if s.letter, err = l.reread(ctx, rc.admin.store); err != nil {
 			return err
 		}
-		if s.Entry.Message != nil {
-			now.Message = s.Entry.Message
-			s.Entry = now
-			s.checkNamed(rc.change.Force)
-		}
-		if why := rc.whyMayRepeat(s, now); why != "" {
-			risks = append(risks, why+runsAgain)
-		}
+	}
+	now, err := rc.admin.get(ctx, s.Entry.Key)
+	if err != nil {
+		return err
+	}
+	if s.Entry.Message != nil {
+		now.Message = s.Entry.Message
+		s.Entry = now
+		s.checkNamed(rc.change)
+	} else {
+		s.Skipped = now.Status == Done && !s.message.conflictsWith(now.Record)
+	}
+	if risks := rc.risks(s, now); s.Err == nil && !s.Skipped && !rc.change.Force && len(risks) > 0 {
+		s.Err = needsForce(risks...)
+	}
+	return nil
+}
+
+// risks returns the reasons for which the replay of an unfinished key needs Change.Force.
+func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
+	if why := rc.whyMayRepeat(s, now); why != "" {
+		risks = append(risks, why+runsAgain)
+	}
+	if s.letter != nil && s.letter.State == inventory.Dismissed {
+		risks = append(risks, "an operator has dismissed it")
+	}
+	if now.Shadow && now.Status == Retrying {
+		risks = append(risks, "consumers are in shadow mode, so both the replay and a waiting retry would run")
 	}
 	if l := rc.leftOut.before(s); l != nil {
 		risks = append(risks, "the consumer keeps order, so first replay or dismiss the earlier dead letter "+l.messageID())
 	}
-	if s.Err == nil && !s.Skipped && !rc.change.Force && len(risks) > 0 {
-		s.Err = needsForce(risks...)
-	}
-	return nil
+	return risks
 }
 
 // needsForce returns an error that names all risks, because Change.Force accepts them all.
@@ -119,16 +144,18 @@ func needsForce(risks ...string) error {
 
 // checkNamed checks the replay of an entry with a Message against the current record of its key. It skips the message
 // if the key is done, and sets an error if the message must not run.
-func (s *keyChange) checkNamed(force bool) {
+func (s *keyChange) checkNamed(c Change) {
 	r := s.Entry.Record
 	differs := s.letter != nil && s.letter.Conflict && s.message.Fingerprint != r.Fingerprint
 	otherKey := s.letter != nil && s.letter.Key.ID != "" && s.letter.Key.Bounded() != s.message.Key.Bounded()
 	switch {
-	case otherKey && !force:
+	case s.Entry.Message.letter == "" && !c.NeverRan && !c.DryRun:
+		s.Err = errUnconfirmed
+	case otherKey && !c.Force:
 		s.Err = needsForce("check the key setting, because its consumer ran it with another key, " +
 			s.letter.Key.String() + runsAgain)
 	case s.Entry.Status == Done && (differs || s.message.conflictsWith(r)):
-		s.Err = conflictError(s.message)
+		s.Err = conflictError(s.message.ID)
 	case s.Entry.Status == Done:
 		s.Skipped = true
 	case s.letter != nil && s.letter.State != inventory.Open:
@@ -154,7 +181,11 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 	forgotten := strings.HasPrefix(now.Operator, string(Forget))
 	// Only consumers that use Watch close a letter when its key is done, and not if it has another fingerprint.
 	neverDone := l.tracks(s.message) && !coverage.Since.IsZero() && l.Fingerprint == 0
+	// A failed transaction leaves no record, but its message is listed.
+	failed := rc.letters.failing[now.Key.Bounded()] || (l != nil && l.State != inventory.Resolved)
 	switch {
+	case now.Cached == CachedDone:
+		return "the cache calls it done"
 	case r.Steps != "":
 	case ofKey.hadSteps:
 		return "its saved steps are gone"
@@ -169,6 +200,8 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 		return "it conflicts with a message that has run, and whose record is gone"
 	case !neverDone && time.Since(s.message.Sent) > s.message.Policy.WithDefaults().Retention:
 		return "it is older than the retention, so its key may have been done and have expired"
+	case s.Entry.Message == nil && !failed && !forgotten && !rc.change.NeverRan:
+		return mayHaveRun
 	}
 	return ""
 }

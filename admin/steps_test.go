@@ -58,11 +58,11 @@ func TestAConflictIsShownAndOutlastsEveryChangeButForget(t *testing.T) {
 		change  admin.Change
 		want    string // in the error
 	}{
-		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, MessageID: "m2"}, "new business key"},
-		"its dry run":                       {nil, admin.Change{Action: admin.Replay, MessageID: "m2", DryRun: true}, "new business key"},
-		"replay of a conflict with steps":   {dedup.Permanent(errBug), admin.Change{Action: admin.Replay, MessageID: "m2"}, "--message-id"},
+		"replay of the conflict":            {nil, admin.Change{Action: admin.Replay, Force: true, MessageID: "m2"}, "new business key"},
+		"its dry run":                       {nil, admin.Change{Action: admin.Replay, Force: true, MessageID: "m2", DryRun: true}, "new business key"},
+		"replay of a conflict with steps":   {dedup.Permanent(errBug), admin.Change{Action: admin.Replay, Force: true, MessageID: "m2"}, "--message-id"},
 		"replay of the dead letter":         {dedup.Permanent(errBug), replay, "made dead again"},
-		"a replay that is taken back":       {nil, admin.Change{Action: admin.Replay, MessageID: "m1"}, "made done again"},
+		"a replay that is taken back":       {nil, admin.Change{Action: admin.Replay, Force: true, MessageID: "m1"}, "made done again"},
 		"mark-done of a key that has steps": {errBug, admin.Change{Action: admin.MarkDone}, "<nil>"},
 	} {
 		inShop(t, func(s *shop) {
@@ -105,7 +105,7 @@ func TestStepsAreKeptByEveryChangeButForget(t *testing.T) {
 			o := &order{shop: s}
 			o.run(c.message, returns(c.failure))
 			s.down = c.broker
-			err := s.apply(admin.Change{Action: c.action}, s.selected(everything))
+			err := s.apply(admin.Change{Force: true, Action: c.action}, s.selected(everything))
 			if e, _ := s.Get(s.Context(), key("1")); e.Record.ExpiresIn < c.life {
 				s.Errorf("%s: the steps expire in %v, want at least %v", name, e.Record.ExpiresIn, c.life)
 			}
@@ -135,7 +135,7 @@ func TestAReplayThatWouldLoseStepsIsRefused(t *testing.T) {
 	inShop(t, func(s *shop) {
 		(&order{shop: s}).run(0, returns(dedup.Permanent(errBug)))
 		for _, dryRun := range []bool{true, false} {
-			err := s.apply(admin.Change{Action: admin.Replay, DryRun: dryRun}, s.selected(everything))
+			err := s.apply(admin.Change{Action: admin.Replay, Force: true, DryRun: dryRun}, s.selected(everything))
 			if e, _ := s.Get(s.Context(), key("1")); err == nil || !strings.Contains(err.Error(), "lose its steps") || len(e.Steps()) != 1 {
 				s.Errorf("dry run %v: got %v and the steps %v, want a refusal", dryRun, err, e.Steps())
 			}

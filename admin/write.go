@@ -9,7 +9,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
@@ -39,15 +41,14 @@ type writer struct {
 func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if c.Action == Dismiss { // It leaves the key alone, and there may be no key.
-		return w.actWithAudit(ctx, c, s)
-	}
 	e := s.Entry
-	unlock, err := w.lock(ctx, e.Key)
-	if err != nil {
-		return err
+	if w.reader.canRead(e.Key) {
+		unlock, err := w.lock(ctx, e.Key)
+		if err != nil && (c.Action != Dismiss || !errors.Is(err, store.ErrInvalid)) {
+			return err
+		}
+		defer unlock()
 	}
-	defer unlock()
 	if err := w.reread(ctx, c, s); err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
 		}
 	}
-	if err := w.actWithAudit(ctx, c, s); err != nil {
+	if err := w.actWithAudit(ctx, c, s); err != nil || c.Action == Dismiss {
 		return err
 	}
 	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
@@ -72,6 +73,8 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 		return ErrNotRun // waitForRuns replaces this result
 	case c.Action == Forget && s.inMemoryCache():
 		return errStillCached
+	case c.Action == MarkDone && e.Shadow:
+		s.Warning = "Consumers are in shadow mode, so retries and duplicates of a done key still run."
 	}
 	return nil
 }
@@ -106,8 +109,12 @@ func writeAudit(ctx context.Context, audit *slog.Logger) error {
 }
 
 // reread reads a key's record again to get its steps, because the entries of a list have none. It returns an error if
-// the record has changed since it was selected, or if a replay would lose its steps or send a conflicting message.
+// the record has changed since it was selected, or if a replay would lose its steps or send a conflicting message
+// or one that has just been dismissed.
 func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
+	if c.Action == Dismiss {
+		return w.checkDismissal(ctx, s)
+	}
 	now, err := w.reader.record(ctx, s.Entry.Key)
 	switch {
 	case err != nil:
@@ -118,13 +125,29 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 	s.Entry.Record.Steps = now.Steps
 	s.Entry.Record.Fingerprint = now.Fingerprint
 	if c.Action == Replay && s.message.conflictsWith(now) {
-		return conflictError(s.message)
+		return conflictError(s.message.ID)
 	}
 	if c.Action == Replay && now.Steps != "" && refusesAllClaims(now) {
 		return errors.New("a replay would lose its steps, because its record is corrupt or names no message: finish " +
 			"the work by hand and use mark-done, or forget the key to run all steps again")
 	}
-	return nil
+	if s.letter == nil || s.letter.State != inventory.Open {
+		return nil
+	}
+	l, err := s.letter.reread(ctx, w.store)
+	if l.State == inventory.Dismissed {
+		return errNotOpen
+	}
+	return err
+}
+
+// skipIfDone changes the result of a replay from ErrChanged to Skipped if a retry or a duplicate was quicker.
+func (w writer) skipIfDone(ctx context.Context, s *keyChange) {
+	now, _ := w.reader.record(ctx, s.Entry.Key) // After an error, the result stays ErrChanged.
+	if s.Entry.Status != Done && now.Status == store.StatusDone && !s.message.conflictsWith(now) {
+		s.Err = nil
+		s.Skipped = true
+	}
 }
 
 // refusesAllClaims reports whether a record must be removed before any message can run its key.
@@ -160,14 +183,62 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 		}
 		return one.Release(ctx, k, owner, true) // counts as a run, so a Verifier is asked before the next
 	case MarkDone:
-		retention := cmp.Or(c.Retention, settings.ChangeRetention)
-		return one.CompleteWith(ctx, k, store.NewOwner().For(owner.Message()), retention, fingerprintOf(s.Entry.Record))
+		return w.markDone(ctx, s.Entry, c.Retention)
 	case Dismiss:
-		return inventory.SetState(ctx, w.monitor, inventory.Dismissed, c.Who+": "+c.Reason, s.Entry.Message.letter)
+		return w.dismiss(ctx, c, s)
 	case Forget:
 		return w.forget(ctx, s)
 	}
 	return w.replay(ctx, s)
+}
+
+func (w writer) markDone(ctx context.Context, e Entry, retention time.Duration) error {
+	message := e.Record.Owner.Message()
+	complete := func(owner store.Owner) error {
+		return single.Of(w.store).CompleteWith(ctx, e.Key, owner.For(message), retention, fingerprintOf(e.Record))
+	}
+	switch {
+	case refusesAllClaims(e.Record):
+		return complete(store.NewOwner())
+	case e.Record.Status == store.StatusDead: // Only a different message may claim a dead key.
+		return w.whileClaimed(ctx, e, message+1, complete)
+	}
+	return w.whileClaimed(ctx, e, message, complete)
+}
+
+// remove deletes the record of an entry from the database. An unfinished key is claimed and left to expire, because
+// Inspector.Forget would also delete a success that has just happened, or whose transaction is still open.
+func (w writer) remove(ctx context.Context, e Entry) error {
+	switch {
+	case e.Status == Absent:
+		if now, err := w.reader.record(ctx, e.Key); err != nil || now.Status != 0 {
+			return cmp.Or(err, ErrChanged)
+		}
+		return store.ErrNoRecord
+	case refusesAllClaims(e.Record):
+		return forget(ctx, w.caches.database(), e.Key)
+	}
+	defer sleep.For(ctx, 2*limits.MinDuration) // The record must have expired before the change is reported.
+	return w.whileClaimed(ctx, e, e.Record.Owner.Message()+1, func(owner store.Owner) error {
+		return single.Of(w.caches.database()).DeadLetter(ctx, e.Key, owner, limits.MinDuration)
+	})
+}
+
+// whileClaimed claims a key for a message, and calls settle to end that claim. It returns ErrChanged if a consumer has
+// started or finished the key since the entry was read.
+func (w writer) whileClaimed(ctx context.Context, e Entry, message uint64, settle func(store.Owner) error) error {
+	owner := keepTxMark(e, store.NewOwner().For(message))
+	if _, err := w.claim(ctx, e, owner); err != nil {
+		return err
+	}
+	switch err := settle(owner); {
+	case errors.Is(err, store.ErrNotOwner):
+		return ErrChanged
+	case err != nil:
+		_ = single.Of(w.caches.database()).Release(ctx, e.Key, owner, false) // If this fails too, the lease expires.
+		return w.restore(ctx, e, err)
+	}
+	return nil
 }
 
 // inMemoryCache reports whether a running consumer's in-memory cache may hold the key as done.
@@ -186,7 +257,7 @@ func (w writer) forget(ctx context.Context, s *keyChange) error {
 	if err := w.resetRuns(ctx, e.Key, e.Record.Owner.Message()); err != nil {
 		return err
 	}
-	errIndex := forget(ctx, w.caches.database(), e.Key)
+	errIndex := w.remove(ctx, e)
 	if errIndex != nil && !errors.Is(errIndex, store.ErrNoRecord) {
 		return errIndex
 	}
@@ -214,6 +285,11 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 	if err := w.caches.evict(ctx, s.Entry); err != nil && !errors.Is(err, store.ErrNoRecord) {
 		return w.restore(ctx, s.Entry, err)
 	}
+	if s.letter != nil {
+		if err := inventory.SetReplayed(ctx, w.monitor, s.letter.ID()); err != nil {
+			return w.restore(ctx, s.Entry, err)
+		}
+	}
 	began := time.Now()
 	if err := s.message.Send(ctx); err != nil {
 		return w.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
@@ -225,7 +301,7 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 	return nil
 }
 
-// restore sets a key back to done or dead after a forget or replay failed half way, so that the operator can repeat
+// restore sets a key back to done or dead after a change has failed half way, so that the operator can repeat
 // the command. It returns cause with that advice added.
 func (w writer) restore(ctx context.Context, e Entry, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lease-callTimeout)
@@ -300,18 +376,32 @@ func (w writer) reopen(ctx context.Context, s *keyChange) (err error) {
 // returns how many runs of the key have failed. The record keeps its steps and its count of attempts, and does not
 // expire sooner than it would have.
 func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
-	one := single.Of(w.caches.database())
-	k := e.Key
-	if e.Record.Owner.IsTx() {
-		t = t.AsTx()
+	t = keepTxMark(e, t)
+	runs, err := w.claim(ctx, e, t)
+	if err != nil {
+		return 0, err
 	}
+	return runs, single.Of(w.caches.database()).Release(ctx, e.Key, t, false)
+}
+
+// claim returns how many runs of the key have failed, or ErrChanged if the claim is refused.
+func (w writer) claim(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
+	one := single.Of(w.caches.database())
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
-	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: lease, AttemptRetention: retention})
+	v, err := one.Claim(ctx, store.Claim{Key: e.Key, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {
 	case err != nil:
 		return 0, err
 	case v.State != store.Claimed:
 		return 0, ErrChanged
 	}
-	return v.Runs, one.Release(ctx, k, t, false)
+	return v.Runs, nil
+}
+
+// keepTxMark returns t with the mark of a transaction handler if the entry's record has that mark.
+func keepTxMark(e Entry, t store.Owner) store.Owner {
+	if e.Record.Owner.IsTx() {
+		return t.AsTx()
+	}
+	return t
 }

@@ -50,7 +50,7 @@ func TestAFailedChangeTellsWhatBecameOfTheKey(t *testing.T) {
 		{forget, admin.Done, "get", errDown, "down"},
 		{forget, admin.Done, "forget bookkeeping", errDown, "down"},
 		{forget, admin.Done, "forget key", errDown, "down"},
-		{markDone, admin.Dead, "complete key", errDown, "down"},
+		{markDone, admin.Dead, "complete key", errDown, "made dead again: repeat the command"},
 		{replay, admin.Done, "forget bookkeeping", errDown, "down"},
 		{replay, admin.Done, "forget key", errDown, "made done again: repeat the command"},
 		{replay, admin.Done, "forget key", store.ErrInFlight, "look at it again"},
@@ -143,8 +143,9 @@ func TestANewOwnerOrANewStatusAloneStopsAChange(t *testing.T) {
 }
 
 func TestAReleaseCountsAsARunAndMarkDoneKeepsTheMessage(t *testing.T) {
-	for retention, want := range map[time.Duration]time.Duration{0: day, time.Hour: time.Hour} {
+	for retention, want := range map[time.Duration]time.Duration{0: 3 * day, time.Hour: time.Hour} {
 		inShop(t, func(s *shop) {
+			s.Admin, _ = admin.New(s.records, admin.Options{Retentions: map[string]time.Duration{"orders": 3 * day}})
 			s.claim()
 			s.wantChange(admin.Change{Action: admin.Release}, admin.Retrying, "")
 			if got := s.entry().Record.Runs; got != 1 {
@@ -189,7 +190,7 @@ func TestAReplayLeavesTheKeyRetryingAndWarnsIfItWasDone(t *testing.T) {
 	for status, runs := range map[admin.Status]int{admin.Done: 0, admin.Retrying: 1, admin.Dead: 0} {
 		inShop(t, func(s *shop) {
 			s.reach(status)
-			r := s.results(s.Context(), admin.Change{Action: admin.Replay, Wait: -1})[0]
+			r := s.results(s.Context(), admin.Change{Action: admin.Replay, Wait: -1, Force: true})[0]
 			if !r.Changed || r.MessageID != "m1" || r.Err != admin.ErrNotRun || (r.Warning != "") != (status == admin.Done) {
 				s.Errorf("%s: got %+v, want m1 to be sent, with a warning only for a done key", status, r)
 			}
@@ -262,7 +263,7 @@ func TestAReplayDoesNotWaitForASilentStoreOncePerKey(t *testing.T) {
 			}
 			return ctx.Err()
 		}})
-		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second}, s.selected(everything))
+		err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Second, Force: true}, s.selected(everything))
 		if took := time.Since(began); !strings.Contains(fmt.Sprint(err), "as far as is known") || took > time.Minute {
 			s.Errorf("got %v after %v, want an unknown result within a minute", err, took)
 		}
@@ -275,8 +276,8 @@ func TestAReplayGoesOnWhenOneOfAThousandMessagesHasRun(t *testing.T) {
 		"it is rolled back": func(s *shop) { s.saveMetadata(report.MetaError, "bug") },
 	} {
 		inQuietShop(t, name, func(s *shop) {
-			s.deliver("1", 1, nil)
-			s.deliver("2", 2, nil)
+			s.deliver("1", 1, errBug)
+			s.deliver("2", 2, errBug)
 			refused := slices.Repeat([]admin.Entry{{Key: key("3"), Status: admin.Running}}, 999)
 			time.AfterFunc(time.Second, func() { run(s) })
 			entries := slices.Concat(refused, s.selected(everything))

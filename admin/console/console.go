@@ -31,7 +31,7 @@ type Options struct {
 	// Configuration is shown as it is. The String of a config.Config has no secrets.
 	Configuration string
 
-	// Retention is how long a key stays done after "Mark as done" on the page; 0 means 24 hours.
+	// Retention is how long a key stays done after "Mark as done" on the page; for 0, see admin.Change.Retention.
 	Retention time.Duration
 
 	// ShowBodies lets every visitor ask for the body of a message and the results of steps. Set it only if the page is

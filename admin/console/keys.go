@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -58,6 +59,8 @@ var (
 type change struct {
 	Action      admin.Action
 	Count, Made int
+	Skipped     int // how many of Made were not replayed, because they were already done
+	Warning     string
 	Refused     int            // how many of Count are in a status that does not allow the action
 	Seen        string         // a digest of the records that the visitor confirms
 	Failed      []admin.Result // at most maxShown
@@ -130,6 +133,10 @@ func (c *console) change(ctx context.Context, v *view) error {
 		if r.Err == nil || errors.Is(r.Err, admin.ErrStillBlocked) { // The key has changed even if its queue still waits.
 			v.Change.Made++
 		}
+		if r.Skipped {
+			v.Change.Skipped++
+		}
+		v.Change.Warning = cmp.Or(v.Change.Warning, r.Warning)
 		if r.Err != nil && len(v.Change.Failed) < maxShown {
 			v.Change.Failed = append(v.Change.Failed, r)
 		}

@@ -23,6 +23,10 @@ var auditStatuses = []string{
 	"done", "pending", "retrying", "dead", "dismissed", "filtered", "cannot_tell", "unaccounted", "all",
 }
 
+// unaccountedDoubt names what an audit cannot see.
+const unaccountedDoubt = "unaccounted messages may have run without leaving a record, as after a rollback to a " +
+	"release without this library: check in your own database that they never ran"
+
 // auditFlags holds the flags of dedupctl audit.
 type auditFlags struct {
 	admin.AuditOptions
@@ -90,7 +94,11 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		found.Unseen = append(found.Unseen, "the audit has stopped early: "+err.Error())
 	}
-	return errors.Join(errPrint, o.printSummary(op, found), auditVerdict(found))
+	errSummary := o.printSummary(op, found)
+	if found.Unaccounted > 0 {
+		op.warn(errors.New(unaccountedDoubt))
+	}
+	return errors.Join(errPrint, errSummary, auditVerdict(found))
 }
 
 func (op *operator) printAudited(m admin.AuditedMessage) error {
@@ -136,7 +144,7 @@ func (o *auditFlags) printSummary(op *operator, found admin.AuditReport) error {
 			fmt.Fprintf(w, "  %d: %s\n", found.Reasons[reason], reason)
 		}
 		if found.Unaccounted > 0 {
-			fmt.Fprintf(w, "To run the unaccounted messages, repeat this with -o json >FILE, "+
+			fmt.Fprintf(w, "If the unaccounted messages never ran, repeat this with -o json >FILE, "+
 				"then: dedupctl replay -c %s --from FILE --reason WHY\n", shellQuote(op.file))
 		}
 	})

@@ -46,12 +46,16 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	switch action {
 	case admin.MarkDone:
 		f.DurationVar(&o.Retention, "retention", 0, "how long the key stays done (default: the longest in the file, or 24h)")
+	case admin.Forget:
+		f.BoolVar(&o.Force, "force", false, "also forget done keys, so that their duplicates run again")
 	case admin.Dismiss:
 		c.Use = "dismiss [MESSAGE-ID|ID]"
 		c.Long = short + ". Name a message or a business ID, or select dead letters by flags.\n" + action.Effect()
 	case admin.Replay:
 		f.StringVar(&o.from, "from", "", "send the unaccounted messages in `FILE`, from audit -o json; - for standard input")
-		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat all their steps, or overtake a dead letter")
+		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat work or overtake a dead letter; "+
+			"run done keys again if only such keys are selected")
+		f.BoolVar(&o.NeverRan, "never-ran", false, "confirm that your own database shows no run of the messages of --from")
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")
@@ -97,7 +101,7 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 		told++
 		sum.count(r)
 		warning = cmp.Or(warning, r.Warning)
-		if r.Err != nil || o.DryRun || op.format == "json" {
+		if r.Err != nil || r.Skipped || o.DryRun || op.format == "json" {
 			bar.clear()
 			o.printResult(op, r)
 		}
@@ -174,7 +178,11 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 		Error     string       `json:"error,omitempty"`
 		Steps     []admin.Step `json:"steps,omitempty"`
 	}{Key: r.Entry.Key.String(), Was: r.Entry.Status, Changed: r.Changed, MessageID: r.MessageID, Steps: r.Entry.Steps()}
+	var remark string
 	switch {
+	case r.Skipped:
+		line.Run = "already done"
+		remark = "(already done, so it is not sent)"
 	case errors.Is(r.Err, admin.ErrNotRun):
 		line.Run = "not yet"
 	case errors.Is(r.Err, admin.ErrRunFailed):
@@ -184,12 +192,13 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 	}
 	if r.Err != nil {
 		line.Error = r.Err.Error()
+		remark = line.Error
 	}
 	_ = op.print(line, func(w io.Writer) { // a closed output is no reason to stop half way
 		if r.Entry.Message != nil {
-			fmt.Fprintln(w, nameOf(r.Entry), line.Was, line.Error)
+			fmt.Fprintln(w, nameOf(r.Entry), line.Was, remark)
 		} else {
-			fmt.Fprintln(w, line.Key, line.Was, cmp.Or(line.Error, line.MessageID))
+			fmt.Fprintln(w, line.Key, line.Was, cmp.Or(remark, line.MessageID))
 		}
 		printSteps(w, r.Entry)
 	})
@@ -239,10 +248,11 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 		}
 	}
 	add(n.withSteps, "with steps, "+map[admin.Action]string{
-		admin.Replay: "resumed after the finished ones", admin.Release: "which are kept",
+		admin.Replay:  "resumed after the finished ones",
+		admin.Release: "which are kept", admin.Dismiss: "which are kept",
 		admin.MarkDone: "which are removed", admin.Forget: "which will run again",
 	}[o.Action])
-	add(n.skipped, "of them not sent, because the key was done already")
+	add(n.skipped, "of them not sent, because the key is already done")
 	add(n.failed, "failed")
 	add(n.notRun, admin.ErrNotRun.Error())
 	add(n.stillBlocked, "done, but the queue may still be blocked")

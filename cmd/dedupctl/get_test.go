@@ -150,7 +150,7 @@ func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
 	s.produce(t, "K", "--tag", "paid", "--count", "9") // more than one for each queue
 	s.says(t, 4, "get K --depth 1", "may have more records")
 	s.says(t, 1, "replay K --depth 1 --dry-run", "give the whole key")
-	s.says(t, 0, "forget -y --reason=r K", "1 of 1")
+	s.says(t, 0, "forget --force -y --reason=r K", "1 of 1")
 }
 
 func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
@@ -167,7 +167,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 			markAsDone(t, records, id)
 			stdout, stderr := once(t, 0, append([]string{"get", "-c", s.file}, args...)...)
 			matches(t, stdout+stderr, "will be skipped", "not listed: the file names no broker")
-			once(t, 0, append([]string{"forget", "-y", "--reason=r", "-c", s.file}, args...)...)
+			once(t, 0, append([]string{"forget", "--force", "-y", "--reason=r", "-c", s.file}, args...)...)
 			once(t, 1, append([]string{"get", "-c", s.file}, args...)...)
 		}
 		claim := store.Claim{
@@ -203,7 +203,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 			"--allow-changes", "--password-file", file(t, "a-long-password")).address(t)}
 		page := v.text(http.Get(v.site + "find?q=" + claim.Key.ID))
 		matches(t, page, "cannot list or replay messages")
-		v.confirm(v.click(page, "action=forget"), "1 of 1 changed")
+		v.confirm(v.click(page, "action=forget")+byForce, "1 of 1 changed")
 		matches(t, v.text(http.Get(v.site+"find?q=A1")), `(?s)may have expired.*(72 h by default|t <b[^>]*>60 min)`)
 		matches(t, v.text(http.Get(v.site+"find?q=g:t::A1&lang=zh")), `(?s)可能已经过期.*(默认 72 小时|t <b[^>]*>60 分钟)`)
 	}

@@ -111,7 +111,7 @@ func TestAnIncidentIsSolvedWithTheToolAlone(t *testing.T) {
 	s.troubles(t)
 	s.answers(t, "get --id A42", "will be skipped", fmt.Sprintf(`owner: .*/%d\n`, consumer.Process.Pid))
 	s.ctl(t, 2, "replay", "--id", "A42", "--reason", "not confirmed")
-	s.ctl(t, 0, "replay", "--id", "A42", "--reason", "ticket 981", "-y")
+	s.ctl(t, 0, "replay", "--id", "A42", "--reason", "ticket 981", "-y", "--force")
 	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--dry-run")
 	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--reason", "fixed", "-y", "--audit", s.dir+"/audit")
 	s.ctl(t, 0, "mark-done", "--id", "poison", "--reason", "refunded by hand", "-y")
@@ -140,7 +140,9 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	v.confirm(v.click(overview, `action=replay&error=exit`), "200 of 200 done")
 	v.confirm(v.click(overview, `action=mark-done&error=signal`), "1 of 1 changed")
 	v.confirm(v.click(v.click(overview, `hangs`), `action=release`), "1 of 1 changed")
-	v.confirm(v.click(v.text(http.Get(v.site+"find?q=A42")), `action=replay`), "1 of 1 done")
+	again := v.click(v.text(http.Get(v.site+"find?q=A42")), `action=replay`)
+	v.confirm(again, "1 of them not sent, because the key is already done")
+	v.confirm(again+byForce, "1 of 1 done")
 	s.solved(t)
 	shows(t, v.overview, "No dead letter is open", `<b>[67]\d % full</b>`) // the filter has grown by itself
 	if got := v.text(http.Get(strings.Replace(v.site, "a-long", "wrong", 1))); !strings.HasPrefix(got, "Enter your name") {
@@ -207,3 +209,6 @@ func (v visitor) confirm(page, want string) {
 		v.Fatalf("got\n%s\nwant %s", got, want)
 	}
 }
+
+// byForce makes confirm choose "Force" if it is appended to the page.
+const byForce = `"hidden" name="force" value="1"`

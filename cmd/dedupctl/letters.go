@@ -123,6 +123,9 @@ func (o *changeFlags) selectFromFile(
 	if len(entries) == 0 {
 		return nil, nil, errors.New("--from lists no unaccounted message")
 	}
+	if !o.NeverRan && !o.DryRun {
+		return nil, nil, usageError("nothing was sent: " + unaccountedDoubt + ", then add --never-ran")
+	}
 	a, err := op.admin(ctx)
 	return a, entries, err
 }

@@ -122,9 +122,44 @@ func TestADeadLetterWithoutItsStepsIsReplayedOnlyByForce(t *testing.T) {
 		for _, selection := range []string{"K", "--status dead", s.topic + ":" + s.topic + "::K"} {
 			s.says(t, 1, "replay -y --reason=r "+selection, "its saved steps are gone")
 		}
-		s.says(t, 0, replayK+" --force", "forced=true")
+		s.says(t, 0, replayK, "forced=true")
 		if got := len(s.read("paid")); got != 2 {
 			t.Errorf("got %d payments, want the first and the forced one", got)
 		}
 	})
+}
+
+func TestADeadLetterCannotBeDismissedWhileItsReplayIsRetried(t *testing.T) {
+	t.Parallel()
+	for name, ordered := range map[string]bool{"concurrent": false, "ordered": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onEveryBroker(t, func(t *testing.T, s fixture) {
+				w := &world{fixture: s, t: t}
+				w.edit("kafka: {", "kafka: {order: none, ")
+				if ordered {
+					w.keepOrder()
+				}
+				s.consume(t, `test -e replayed || exit 65; test $DEDUP_KEY != K && echo $DEDUP_KEY >>charged`)
+				s.produce(t, "K")
+				s.produce(t, "L")
+				s.awaitLetters(t, 2)
+				s.write(t, "replayed", "")
+				s.says(t, 1, replayK, "will be retried")
+				s.says(t, 1, "dismiss K -y --reason=r", "may still run")
+				if ordered {
+					id := w.await("stuck --blocked-for 1ms", `\n  message (\S+) `)[1]
+					s.says(t, 0, "dead-letter -y --reason=r "+id, "is a dead letter")
+					s.says(t, 0, "dismiss K -y --reason=r", "1 of 1 changed")
+				} else {
+					w.await("mark-done K -y --reason=r", "1 of 1 changed") // It is refused during an attempt.
+				}
+				s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done")
+				s.says(t, 0, "stuck", "No dead letter is open")
+				if got := s.read("charged"); got != "L\n" {
+					t.Errorf("got the charges %q, want only L", got)
+				}
+			})
+		})
+	}
 }

@@ -159,8 +159,8 @@ func printMessages(w io.Writer, list messageList) {
 	case *list.OpenLetters == 0:
 		fmt.Fprintln(w, "\nThese dead letters need no replay: they were dismissed, or their key was done since.")
 	default:
-		fmt.Fprintf(w, "\nThis order has open dead letters: %d. They get no more retries, whatever the status of the key "+
-			"is: see dedupctl stuck.\n", *list.OpenLetters)
+		fmt.Fprintf(w, "\nThis order has open dead letters: %d. They get no more retries without a replay, whatever the "+
+			"status of the key is: see dedupctl stuck.\n", *list.OpenLetters)
 	}
 	switch {
 	case !list.Complete:

@@ -71,13 +71,14 @@ func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 				s.produce(t, "K", "--count", "3", "--body", `{"no":"x-{key}"}`+strings.Repeat(" ", 5000))
 				s.answers(t, "stats --records", `done: +2\n`, `dead: +1\n`)
 				s.write(t, "fixed", "")
-				s.ctl(t, 0, "replay", "--topic", s.topic, "--reason", "all again", "-y")
+				s.says(t, 0, "replay -y --reason=r --force --status done", "2 of 2 done")
+				s.says(t, 0, "replay -y --reason=r --force --topic "+s.topic, "3 of 3 done; 2 of them not sent")
 				s.answers(t, "stats --records", `done: +3\n`, `retrying: +0\n`)
 				s.answers(t, "doctor", `ok +group: \S+ has 1 members`, `ok +subscriptions`)
 
-				first := strings.Fields(s.ctl(t, 0, "replay", "--status", "done", "--dry-run"))
-				s.ctl(t, 0, "replay", first[0], "--message-id", first[2], "--depth", "1", "--dry-run")
-				s.ctl(t, 1, "replay", first[0], "--message-id", "0@99", "--dry-run")
+				first := strings.Fields(s.ctl(t, 0, "replay", "--force", "--status", "done", "--dry-run"))
+				s.ctl(t, 0, "replay", "--force", first[0], "--message-id", first[2], "--depth", "1", "--dry-run")
+				s.ctl(t, 1, "replay", "--force", first[0], "--message-id", "0@99", "--dry-run")
 				wait.Until(t, "the other group has its three", func() bool { return len(s.read("other")) >= 3 })
 				if got := strings.Join(sortedLines(s.read("got")), " "); got != "x-K-1 x-K-1 x-K-2 x-K-2 x-K-3" || len(s.read("other")) != 3 {
 					t.Errorf("got %s, and %d in the other group", got, len(s.read("other")))
@@ -156,7 +157,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
-			"get --id A1": 0, "ls": 0, "stuck": 4, "stats": 0, "stats --records": 0, "forget g:t::A1 -y --reason r": 1,
+			"get --id A1": 0, "ls": 0, "stuck": 4, "stats": 0, "stats --records": 0, "forget g:t::A1 --force -y --reason r": 1,
 		} {
 			call(t, env, append(strings.Fields(line), "-c", f)...).exits(t, code)
 		}

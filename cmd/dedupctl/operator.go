@@ -44,8 +44,8 @@ const (
 	errNoApplication usageError = "--application is missing: the file names no group or has mistakes, " +
 		"and others may share the store"
 	errNoBroker usageError = "replay needs the broker, and the file names none: " + addBroker + ". If the consumer " +
-		"uses another client, replay cannot reach it: publish the message again; if its key is done, run dedupctl " +
-		"forget first"
+		"uses another client, replay cannot reach it: publish the message again; a done key is then skipped, " +
+		"unless you forget it first"
 )
 
 const addBroker = "add rocketmq.name_servers or kafka.brokers, and the topics with their keys"

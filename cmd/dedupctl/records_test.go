@@ -123,7 +123,7 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 		{"stats --records", "only those of the last 30 seconds", 4},
 		{"get A1 --topic t --timeout 0", "give the whole key", 4},
 		{"get g:t:paid:A1 --timeout 0", "will be skipped", 0},
-		{"forget -y --reason=test g:t:paid:A1", "was=done", 0},
+		{"forget --force -y --reason=test g:t:paid:A1", "was=done", 0},
 		{"get g:t:paid:A1 --timeout 0", "no record", 4},
 	} {
 		stdout, stderr := once(t, step.code, append(strings.Fields(step.command), "-c", f)...)
@@ -173,7 +173,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	}
 	name := k.String()
 	says(1, "no record", "get", "-config", f, name)
-	says(1, "no record", "forget", "-y", "--reason=test", "-config", f, name)
+	says(1, "no record", "forget", "--force", "-y", "--reason=test", "-config", f, name)
 
 	owner := store.NewOwner()
 	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour})
@@ -182,7 +182,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	}
 	says(0, "running", "get", name, "-config", f)
 	says(0, "ends 20", "get", name, "-config", f)
-	says(1, "release it first", "forget", "-y", "--reason=test", name, "-config", f)
+	says(1, "release it first", "forget", "--force", "-y", "--reason=test", name, "-config", f)
 
 	if _, err := one.Complete(t.Context(), k, owner, time.Hour); err != nil {
 		t.Fatal(err)
@@ -197,7 +197,7 @@ func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 		r.ExpiresIn < 3000 || r.ExpiresIn > 3600 {
 		t.Errorf("got %q, %v, want a done record that is kept for an hour", stdout, err)
 	}
-	says(0, "was=done", "forget", "-y", "--reason=test", name, "-config", f)
+	says(0, "was=done", "forget", "--force", "-y", "--reason=test", name, "-config", f)
 	v, err = one.Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed || v.Attempt != 1 {
 		t.Errorf("got %+v, %v, want the key to begin anew", v, err)
@@ -216,7 +216,7 @@ func TestARecordThatOnlyTheCacheHasIsForgotten(t *testing.T) {
 	if err := s.(*layeredstore.Store).Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	once(t, 0, "forget", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
+	once(t, 0, "forget", "--force", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
 	for _, want := range []store.State{store.Done, store.Claimed} {
 		v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 		if err != nil || v.State != want {
@@ -224,7 +224,7 @@ func TestARecordThatOnlyTheCacheHasIsForgotten(t *testing.T) {
 		}
 		if want == store.Done {
 			fixture{file: f}.says(t, 0, "get --application g --topic t --id "+k.ID, "will be skipped")
-			fixture{file: f}.says(t, 0, "forget -y --reason=test --application g --topic t --id "+k.ID, "1 of 1 changed")
+			fixture{file: f}.says(t, 0, "forget --force -y --reason=test --application g --topic t --id "+k.ID, "1 of 1 changed")
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 		t.Fatal(err)
 	}
 	once(t, 0, "get", "-config", f, k.String())
-	if _, stderr := once(t, 1, "forget", "-y", "--reason=test", "-config", f, k.String()); !strings.Contains(stderr, "restart them") {
+	if _, stderr := once(t, 1, "forget", "--force", "-y", "--reason=test", "-config", f, k.String()); !strings.Contains(stderr, "restart them") {
 		t.Errorf("got %q, want what else to do", stderr)
 	}
 	fixture{file: f}.says(t, 0, "get "+k.String(), "may be skipped")
@@ -261,7 +261,7 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 		{"type: memory", "g:t::%", 2, "three colons"},
 		{"type: memory", "", 2, "KEY is missing"},
 	} {
-		for _, verb := range []string{"get", "forget --dry-run"} {
+		for _, verb := range []string{"get", "forget --force --dry-run"} {
 			args := append(strings.Fields(verb), "-config", file(t, "store: {"+row.section+"}\n"))
 			if row.key != "" {
 				args = append(args, row.key)
@@ -293,7 +293,7 @@ func TestARecordEditedByHandIsToldOfAndForgotten(t *testing.T) {
 	if stdout, _ := once(t, 0, "get", "-config", s.file, k.String()); !strings.Contains(stdout, "corrupt") {
 		t.Errorf("got %q, want it to say that the record is corrupt", stdout)
 	}
-	once(t, 0, "forget", "-y", "--reason=test", "-config", s.file, k.String())
+	once(t, 0, "forget", "--force", "-y", "--reason=test", "-config", s.file, k.String())
 	wait.Until(t, "the message runs", func() bool { return s.read("ran") != "" })
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)

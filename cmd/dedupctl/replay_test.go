@@ -50,8 +50,8 @@ func (s fixture) withLayers(t *testing.T, recent string) fixture {
 }
 
 const (
-	replayK = "replay --id K -y --reason=r"
-	forgetK = "forget --id K -y --reason=r"
+	replayK = "replay --id K -y --reason=r --force"
+	forgetK = "forget --id K -y --reason=r --force"
 )
 
 func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
@@ -69,6 +69,11 @@ func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 		}
 		s.write(t, "fixed", "")
 		s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done")
+		s.says(t, 0, "replay K -y --reason=r", "already done")
+		s.says(t, 1, "forget K -y --reason=r", "--force")
+		if got := len(s.read("runs")); got != 5 {
+			t.Errorf("got %d runs, want none after the fifth has succeeded", got)
+		}
 
 		s.write(t, "slow", "")
 		s.says(t, 1, replayK+" --wait 0", "sent, not yet run")
@@ -87,7 +92,7 @@ func TestAReplayIsRefusedWithoutAConsumer(t *testing.T) {
 		consumer.signal(t, syscall.SIGTERM)
 		consumer.exits(t, 0)
 		s.answers(t, "doctor", "has 0 members")
-		s.says(t, 1, "replay --id K --dry-run", "start a consumer")
+		s.says(t, 1, "replay --id K --force --dry-run", "start a consumer")
 		s.says(t, 1, replayK, "start a consumer")
 		s.says(t, 0, "get --id K", "will be skipped")
 	})
@@ -190,7 +195,7 @@ func TestAChangeOnLayersCanBeRepeatedWhenRedisIsBack(t *testing.T) {
 		address := testserver.Shared(t, "DEDUP_TEST_REDIS")
 		redis := testserver.NewProxy(t, address)
 		tool := s.variant(t, "tool.yaml", address, redis.Addr())
-		for runs, change := range []string{"replay --status done -y --reason=r", forgetK} {
+		for runs, change := range []string{"replay --status done --force -y --reason=r", forgetK} {
 			redis.Refuse(true)
 			tool.says(t, 1, change, "repeat the command")
 			tool.says(t, 0, "get --id K", "will be skipped")
@@ -266,6 +271,7 @@ func TestAReplayResumesBehindTheFinishedSteps(t *testing.T) {
 					"forget: 1 of 1 would be changed; 1 with steps, which will run again\n"+admin.Forget.Effect())
 				s.write(t, "fixed", "")
 				s.says(t, 1, "replay --status dead -y --reason=r", "1 of 2 done; 1 with steps, resumed") // not the conflict
+				s.says(t, 1, "replay K -y --reason=r", "already done")
 				if got := s.read("runs"); got != "lock\npay\nship L-42\x1b\n" {
 					t.Errorf("got %q, want each step once, and the first one's result in the last", got)
 				}

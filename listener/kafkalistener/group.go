@@ -71,7 +71,7 @@ func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, 
 		return false, fmt.Errorf("no member of %s subscribes to %s: start a consumer that does", name, topic)
 	}
 	return true, fmt.Errorf("no member of %s reads %s: check kafka.retry_topic; if the consumers use another client, "+
-		"forget the key and publish the record again", name, retry)
+		"publish the record again", name, retry)
 }
 
 // groupDescription describes a consumer group with either group protocol.

@@ -45,7 +45,7 @@ func (b *Broker) checkMembers(ctx context.Context, master, topic string) error {
 	}
 	if members.ConsumeType == "CONSUME_ACTIVELY" {
 		return fmt.Errorf("%w: the members of %s are pull consumers, which do not read its retry topic: "+
-			"forget the key, and send the message again", errors.ErrUnsupported, group)
+			"send the message again", errors.ErrUnsupported, group)
 	}
 	if _, subscribed := members.SubscriptionTable[topic]; !subscribed && len(members.SubscriptionTable) > 0 {
 		return fmt.Errorf("no member of %s subscribes to %s: start a consumer that does", group, topic)

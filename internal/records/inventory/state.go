@@ -29,6 +29,18 @@ type Note struct {
 	State  State
 	Reason string
 	At     time.Time // when the state was saved; zero if it is not saved
+
+	Replayed time.Time // when an open message was replayed; zero if it has failed since, or after a day
+}
+
+// replayed is the saved form of Open with Note.Replayed.
+const replayed State = "replayed"
+
+// SetReplayed makes a message open, and saves that it is replayed now.
+func SetReplayed(ctx context.Context, m store.Monitor, id ID) error {
+	note := noteOf(id, replayed, "")
+	note.Retention = day
+	return put(ctx, m, []store.Metadata{note})
 }
 
 // SetState saves the state of messages. It holds until they fail again. The reason is cut after 1,000 characters.
@@ -71,16 +83,21 @@ func readNotes(ctx context.Context, m store.Monitor, entries []Entry) error {
 	for i := range entries {
 		groups[i] = noteGroup(entries[i].ID())
 	}
+	asked := time.Now()
 	items, err := get(ctx, m, groups...)
 	notes := map[string]Note{}
 	for _, item := range items {
 		state, reason, _ := strings.Cut(item.Text, " ")
-		notes[item.Group] = Note{State: State(state), Reason: reason, At: time.Now().Add(-item.Age)}
+		notes[item.Group] = Note{State: State(state), Reason: reason, At: asked.Add(-item.Age)}
 	}
 	for i := range entries {
-		entries[i].Note = Note{State: Open}
-		if note := notes[groups[i]]; note.State == Resolved || note.State == Dismissed {
+		switch note := notes[groups[i]]; note.State {
+		case Resolved, Dismissed:
 			entries[i].Note = note
+		case replayed:
+			entries[i].Note = Note{State: Open, Replayed: note.At}
+		default:
+			entries[i].Note = Note{State: Open}
 		}
 	}
 	return err

@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,6 +29,8 @@ func auditAfterReset(f *Fixture) {
 	distance := max(total/1000, 5)
 	f.Commit(int64(before + distance))
 	skipped := f.SendOrders("skipped", distance)
+	afterGap := time.Now().Add(time.Millisecond) // Brokers count in milliseconds.
+	time.Sleep(time.Until(afterGap))
 	f.SendOrders("after", total-before-len(skipped))
 	f.Consume()
 	if d, ok := f.Driver.(interface{ AllowAudits() }); ok { // Without members, the rights of a consumer were enough.
@@ -36,7 +39,12 @@ func auditAfterReset(f *Fixture) {
 	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
 	entries := f.awaitAudit(total-len(skipped), skipped...)
 
-	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "offset reset", Wait: waitTimeout}
+	late, err := f.auditor().Audit(f.Context(), admin.AuditOptions{Since: afterGap, Recheck: time.Millisecond})
+	if err != nil || len(late.Unseen) != 1 || !strings.Contains(late.Unseen[0], "may begin earlier") {
+		f.Errorf("an audit that begins too late: got %+v, %v; want that the gap may begin earlier", late, err)
+	}
+
+	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "offset reset", Wait: waitTimeout, NeverRan: true}
 	f.Must(f.admin().Apply(f.Context(), replay, entries, func(r admin.Result) {
 		if r.Err != nil {
 			f.Error(r.Err)
@@ -46,10 +54,8 @@ func auditAfterReset(f *Fixture) {
 	f.awaitAudit(total)
 }
 
-// awaitAudit repeats an audit until no message is pending. It wants that many done messages and exactly these
-// unaccounted keys, and returns their entries for a replay.
-func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.Entry) {
-	f.Helper()
+// auditor returns an Admin with the application that the consumers report, which an audit needs.
+func (f *Fixture) auditor() *admin.Admin {
 	monitor, _ := store.As[store.Monitor](f.Store)
 	reports, err := report.Read(f.Context(), monitor)
 	f.Must(err)
@@ -57,6 +63,14 @@ func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.E
 		Application: reports[0].Application, Topics: []string{f.Driver.Name(Orders)}, Broker: f.Operator(f.Store, f.Options),
 	})
 	f.Must(err)
+	return a
+}
+
+// awaitAudit repeats an audit until no message is pending. It wants that many done messages and exactly these
+// unaccounted keys, and returns their entries for a replay.
+func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.Entry) {
+	f.Helper()
+	a := f.auditor()
 	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour), Recheck: time.Millisecond}
 	o.Each = func(m admin.AuditedMessage) {
 		if m.Status == "unaccounted" {
@@ -69,6 +83,7 @@ func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.E
 	var got admin.AuditReport
 	f.Await("an audit without pending messages", func() bool {
 		entries = nil
+		var err error
 		got, err = a.Audit(f.Context(), o)
 		f.Must(err)
 		return got.Pending == 0

@@ -179,6 +179,7 @@ func replayConflict(f *Fixture, id string) {
 			f.Fatalf("before %s: got the status %s, want %s", action, e.Status, status)
 		}
 		c := admin.Change{Action: action, Who: "test", Reason: "refunded", MessageID: messages[0].ID, Wait: waitTimeout}
+		c.Force = status == admin.Done
 		f.Must(a.Apply(f.Context(), c, []admin.Entry{e}, func(r admin.Result) { failed = r.Err }))
 		return failed
 	}

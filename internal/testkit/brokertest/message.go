@@ -126,6 +126,7 @@ func (f *Fixture) Replay(id string) {
 		f.Fatalf("got %d records of %s, want 1", len(entries), id)
 	}
 	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "the handler is fixed", Wait: waitTimeout}
+	replay.Force = entries[0].Status == admin.Done
 	var failed error
 	err = a.Apply(f.Context(), replay, entries, func(r admin.Result) { failed = r.Err })
 	if !errors.Is(failed, admin.ErrRunFailed) {
