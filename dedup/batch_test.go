@@ -110,7 +110,7 @@ func TestAVerifierOfABatchKnowsItsClaim(t *testing.T) {
 		return dedup.NotHappened, err
 	}
 	b = newFixture(t, nil)
-	ds := batchOf(t, b, short(), verify, "a", "b")
+	ds := batchOf(t, b, realTime(), verify, "a", "b")
 	results := deliverTogether(t.Context(), b, ds, func(context.Context, []int) error {
 		dedup.FromContext(leaked) // a Verifier's context may outlive it
 		return nil

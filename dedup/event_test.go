@@ -140,7 +140,7 @@ func TestTheLogNamesTheCommandThatLetsAKeyRunAgain(t *testing.T) {
 func TestTheLogTellsWhereAMessageCameFrom(t *testing.T) {
 	var out bytes.Buffer
 	g := guardWith(t, dedup.Options{Logger: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))})
-	d := dedup.Delivery{Key: key("1"), Redelivered: true, Fallback: true, Policy: short()}
+	d := dedup.Delivery{Key: key("1"), Redelivered: true, Fallback: true, Policy: realTime()}
 	want(t, g.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 	for _, part := range []string{
 		"key=orders:created:eu:1", "redelivered=true", "fallback_key=true", "claim_time=", "run_time=", "settle_time=",

@@ -42,7 +42,7 @@ func TestAFencingTokenIsFetchedOnceForAllWhoAsk(t *testing.T) {
 	b, f := newFlaky(t)
 	f.Delay = 20 * time.Millisecond
 	f.Next(storetest.FencingToken, storetest.Slow)
-	r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, func(ctx context.Context) error {
+	r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: realTime()}, func(ctx context.Context) error {
 		var all sync.WaitGroup
 		numbers := make(chan int64, 10)
 		for range cap(numbers) {

@@ -266,8 +266,8 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newFixture(t, nil)
-			first := payment("10", short())
-			second := payment("99", short())
+			first := payment("10", realTime())
+			second := payment("99", realTime())
 			change(&second)
 			b.Deliver(t.Context(), first, saveAStepAndFail)
 			r := b.Deliver(t.Context(), second, mustNotRun(t))
@@ -290,13 +290,13 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testing.T) {
 	for message, outcome := range map[uint64]dedup.Outcome{7: dedup.Ran, 0: dedup.Deferred} { // 0 names no message
 		b := newFixture(t, nil)
-		before := payment("10", short())
-		after := payment("10/CNY", short())
+		before := payment("10", realTime())
+		after := payment("10/CNY", realTime())
 		before.Message = message
 		after.Message = message
 		b.Deliver(t.Context(), before, saveAStepAndFail)
-		b.Deliver(t.Context(), payment("10", short()), fail) // The record now names a duplicate, and the steps do not.
-		want(t, b.Deliver(t.Context(), payment("99/CNY", short()), mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+		b.Deliver(t.Context(), payment("10", realTime()), fail) // The record now names a duplicate, and the steps do not.
+		want(t, b.Deliver(t.Context(), payment("99/CNY", realTime()), mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
 		r := b.Deliver(t.Context(), after, func(ctx context.Context) error {
 			_, err := dedup.Step(ctx, "charge", func(ctx context.Context) (int, error) { return 0, mustNotRun(t)(ctx) })
 			return err
@@ -328,16 +328,16 @@ func TestNothingRunsWhileTheFingerprintOfStepsIsUnknown(t *testing.T) {
 
 func TestAKeyWhoseOnlyStepDidNotStartAcceptsACorrection(t *testing.T) {
 	b := newFixture(t, nil)
-	b.Deliver(t.Context(), payment("10", short()), func(ctx context.Context) error {
+	b.Deliver(t.Context(), payment("10", realTime()), func(ctx context.Context) error {
 		_, err := dedup.StepOnce(ctx, "charge", func(context.Context) (int, error) { return 0, dedup.NotStarted(errBoom) })
 		return err
 	})
-	want(t, b.Deliver(t.Context(), payment("99", short()), succeed), dedup.Ran, nil)
+	want(t, b.Deliver(t.Context(), payment("99", realTime()), succeed), dedup.Ran, nil)
 }
 
 func TestAVerifierCanReportAConflict(t *testing.T) {
 	b := newFixture(t, nil)
-	p := short()
+	p := realTime()
 	p.Verifier = func(ctx context.Context, _ store.Key) (dedup.Verdict, error) {
 		if running, _ := dedup.FromContext(ctx); running.Fingerprint != dedup.FingerprintOf("10") {
 			return dedup.Unknown, dedup.ErrConflict
@@ -378,7 +378,7 @@ func (withJava) SharesWithJava() bool { return true }
 
 func TestAFingerprintIsRefusedWithJava(t *testing.T) {
 	b := newFixture(t, func(s store.Store) store.Store { return new(storetest.Faults).Wrap(withJava{s}) })
-	want(t, b.Deliver(t.Context(), payment("10", short()), mustNotRun(t)), dedup.Deferred, store.ErrInvalid)
+	want(t, b.Deliver(t.Context(), payment("10", realTime()), mustNotRun(t)), dedup.Deferred, store.ErrInvalid)
 }
 
 // unfinishedStates has the ways in which a message with the given handler leaves its key unfinished.

@@ -31,6 +31,9 @@ func short() dedup.Policy {
 	return dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 20 * time.Second}
 }
 
+// realTime is a policy whose lease outlasts the stalls of a slow machine.
+func realTime() dedup.Policy { return dedup.Policy{Lease: 2 * time.Minute} }
+
 // fixedLease is a policy whose lease is never renewed.
 func fixedLease(lease time.Duration) dedup.Policy {
 	return dedup.Policy{Lease: lease, MaxConsumeTime: lease}

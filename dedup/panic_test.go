@@ -29,9 +29,9 @@ func guardWith(t *testing.T, o dedup.Options) *dedup.Guard {
 // deliverBothWays delivers a message alone and two as a batch.
 func deliverBothWays(t *testing.T, g *dedup.Guard, want dedup.Outcome) {
 	t.Helper()
-	ds := []dedup.Delivery{{Key: key("1"), Policy: short()}, {Key: key("2"), Policy: short()}}
+	ds := []dedup.Delivery{{Key: key("1"), Policy: realTime()}, {Key: key("2"), Policy: realTime()}}
 	results := deliverTogether(t.Context(), g, ds, func(context.Context, []int) error { return nil })
-	results = append(results, g.Deliver(t.Context(), dedup.Delivery{Key: key("3"), Policy: short()}, succeed))
+	results = append(results, g.Deliver(t.Context(), dedup.Delivery{Key: key("3"), Policy: realTime()}, succeed))
 	for i, r := range results {
 		if r.Outcome != want {
 			t.Errorf("%d: got %v, %v; want %v", i, r.Outcome, r.Err, want)
@@ -60,7 +60,7 @@ func TestALogHandlerThatPanicsChangesNoOutcome(t *testing.T) {
 		Logger:   slog.New(panicking{}),
 		Observer: dedup.ObserverFunc(func(context.Context, dedup.Event) { told++; panic("boom") }),
 	})
-	d := dedup.Delivery{Key: key("1"), Policy: short()}
+	d := dedup.Delivery{Key: key("1"), Policy: realTime()}
 	want(t, g.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 	want(t, g.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
 	if told != 2 {
@@ -75,7 +75,7 @@ func TestAnObserverThatEndsItsGoroutineHoldsUpNoBatch(t *testing.T) {
 	})
 	ds := make([]dedup.Delivery, 100)
 	for i := range ds {
-		ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: short()}
+		ds[i] = dedup.Delivery{Key: key(strconv.Itoa(i)), Policy: realTime()}
 	}
 	outcomes := map[dedup.Outcome]int{}
 	for _, r := range deliverTogether(t.Context(), g, ds, func(context.Context, []int) error { return nil }) {

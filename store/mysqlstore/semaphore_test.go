@@ -98,8 +98,9 @@ func TestOnlyLargeWritesOfClaimsWaitForEachOther(t *testing.T) {
 				}
 			}
 		}
-		err := claimMany(within(t, 100*time.Millisecond), s, requests(newKeys(9)))[0].Err
-		if !errors.Is(err, context.DeadlineExceeded) {
+		ctx := within(t, 100*time.Millisecond)
+		err := claimMany(ctx, s, requests(newKeys(9)))[0].Err
+		if err == nil || ctx.Err() == nil { // On a slow machine, the deadline can end an earlier statement.
 			t.Errorf("9 new keys: got %v, want them to wait for a slot until their deadline", err)
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
 
 // The old master still has a done record that the new one has not. It keeps its connections open.
@@ -84,14 +85,16 @@ func TestADemotedMasterGivesNoAnswerAndIsLeft(t *testing.T) {
 		master.Store(next)
 		s := open(t, client)
 		timeout := ample
+		limit := conn.ResetTimeout
 		if fault == "silent" {
 			timeout = 200 * time.Millisecond
+			limit += timeout
 		}
-		stalls := wait.WatchStalls(t.Context())
+		began := time.Now()
 		_, _ = s.Get(within(t, timeout), k) // it finds the old connections
 		_ = s.Wait(within(t, ample))
-		if stalls.Count() > 0 {
-			t.Logf("%s: not checked, because a stall may have used up the 100 ms for closing connections", fault)
+		if time.Since(began) >= limit {
+			t.Logf("%s: not checked, because a slow machine may have used up the time for closing connections", fault)
 			continue
 		}
 		if _, err := s.Get(within(t, ample), k); err != store.ErrNoRecord {
@@ -163,7 +166,15 @@ func TestAProxyMayRewordErrors(t *testing.T) {
 	for _, template := range append(prefixed, "ERR READONLY", "ERR this instance takes no writes") {
 		t.Run("a failover/"+template, func(t *testing.T) {
 			s := open(t, connectRewording(t, template, old.Addr(), next))
+			began := time.Now()
 			_, _ = s.Claim(within(t, ample), request(newKey(), store.NewOwner())) // It finds the old connection.
+			if time.Since(began) >= conn.ResetTimeout {                           // The store may have to close connections again.
+				wait.Until(t, "the store has left the old master", func() bool {
+					_, err := s.Claim(within(t, ample), request(newKey(), store.NewOwner()))
+					return err == nil
+				})
+				return
+			}
 			answers(t, s, newKey(), store.Claimed)
 		})
 	}

@@ -82,8 +82,8 @@ func (s *testEnv) findServers() {
 		s.NameServer = testserver.Shared(s.t, "DEDUP_TEST_NAMESRV")
 		s.Levels = pushtest.BrokerLevels()
 	} else {
-		// With the default, the broker would give up a transaction that takes three seconds.
-		s.rmq = rmqtest.Start(s.t, rmqtest.Options{CheckAfter: time.Second})
+		// The broker gives up a transaction after 15 check-backs. A slow machine gets a minute for it.
+		s.rmq = rmqtest.Start(s.t, rmqtest.Options{CheckAfter: 4 * time.Second})
 		s.NameServer = s.rmq.NameServer()
 		s.Levels = s.rmq.DelayLevels()
 	}

@@ -148,13 +148,16 @@ func (c *Client) CloseIdleConns(name string, err error) {
 	}
 }
 
+// ResetTimeout is the longest time that a call spends on closing idle connections.
+const ResetTimeout = 100 * time.Millisecond
+
 // ResetConns closes the idle connections to the server of the named key after err, at most once a second.
 func (c *Client) ResetConns(name string, err error) {
 	if !c.resets.Allow(IsServerError(err)) {
 		return
 	}
 	// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), ResetTimeout)
 	defer cancel()
 	_ = c.Await(ctx, func() { c.failIdleConns(ctx, name) }) // After the timeout, the other connections stay open.
 }
