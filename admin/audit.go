@@ -57,7 +57,7 @@ type AuditReport struct {
 	Unaccounted int `json:"unaccounted"` // the group has passed it, and nothing shows that it was ever delivered
 
 	Reasons map[string]int `json:"reasons,omitempty"` // CannotTell by reason
-	Unseen  []string       `json:"unseen,omitempty"`  // a sentence for each unread source, or gap before Since
+	Unseen  []string       `json:"unseen,omitempty"`  // says what was not read, and if a gap may begin earlier
 	Ranges  []Range        `json:"-"`                 // the offsets that were to be checked
 }
 

@@ -11,7 +11,7 @@ import (
 const lookBack = 100
 
 // checkEarlier passes the last messages before the audit's ranges to triage. They are neither counted nor listed. They
-// show a gap that begins earlier, even after its part within the ranges has been replayed.
+// show whether the unaccounted messages begin earlier, even after those within the ranges have been replayed.
 func (au *auditor) checkEarlier(ctx context.Context) error {
 	var ranges []Range
 	for _, r := range au.report.Ranges {
@@ -22,7 +22,7 @@ func (au *auditor) checkEarlier(ctx context.Context) error {
 	var items []auditItem
 	au.readRanges(ctx, ranges, func(m Message) bool {
 		t := au.topics[m.Topic]
-		t.unread++ // Messages that compaction has removed before the range do not matter.
+		t.unread++ // This undoes the decrement in observe, because the message is outside the range.
 		items = append(items, t.observe(&m))
 		return true
 	})

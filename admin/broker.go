@@ -56,7 +56,7 @@ func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyC
 	for i := range changes {
 		s := &changes[i]
 		topic := changes[i].Entry.Key.Topic
-		if s.message == nil { // if a message was found, choosing it with its ID would not help either
+		if s.message == nil { // If another message was found, a refusal replaces the advice to use --message-id.
 			continue
 		}
 		if _, asked := refusals[topic]; !asked {

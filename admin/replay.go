@@ -22,7 +22,7 @@ var (
 // replayAll sends the messages of the entries in rounds, and waits for the runs after each round. It sends until ctx
 // ends, and waits until waiting ends.
 func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entry, finish func(Result)) error {
-	// A selection with unfinished keys is meant to finish them, even if one of them needs Force.
+	// If unfinished keys are selected too, Force may be meant only for them, so the done keys are not repeated.
 	c.repeatsDone = c.Force && !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status != Done })
 	entries, err := a.finder.sortForReplay(ctx, c, entries)
 	if err != nil {

@@ -156,8 +156,8 @@ func (x *batchTx) end(ctx context.Context, err error) {
 	x.guard.scheduler.remove(x.started...)
 }
 
-// logFailure warns if the handler has run in vain, or if the store refuses batches. Outages and locked keys are left to
-// the messages' own transactions, which report them.
+// logFailure warns if the transaction has failed after the handler was called, or if the store refuses batches. The
+// messages' own transactions report outages and locked keys.
 func (x *batchTx) logFailure(ctx context.Context, err error) {
 	called := len(x.started) > 0 && x.failure != errRolledBack
 	refused := store.ErrorClassOf(err) == store.NotRetryable

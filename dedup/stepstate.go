@@ -178,7 +178,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	var step steps.Step
 	var stepErr error
 	var panicked *PanicError
-	defer func() { // A panic waits until here, because the step may have committed with a deferred call.
+	defer func() { // The panic is raised again only after the store has checked whether the step has committed.
 		if panicked != nil {
 			panic(panicked)
 		}

@@ -190,7 +190,8 @@ func (g *Guard) runTx(ctx context.Context, r *run, tx *sql.Tx, number int) error
 
 var errNotInTx = errors.New("dedup: the context belongs to no running transaction")
 
-// TxEnd is how the transaction of a handler ended. The zero TxEnd is TxUnknown.
+// TxEnd is how the transaction of a handler ended. The zero TxEnd is TxUnknown. If the handler has ended the
+// transaction itself, TxCommitted and TxUnknown can both mean that only a part of its changes is saved.
 type TxEnd uint8
 
 // The ends of a transaction.

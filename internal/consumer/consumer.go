@@ -50,8 +50,8 @@ type Broker[M any] struct {
 	// so that it is recognized when it is delivered again.
 	OneTry bool
 
-	// NoBatches is empty if the listener can pass several messages to a handler. Otherwise it is the reason or the
-	// remedy, and ends the error that refuses a [Handler].TxBatch.
+	// NoBatches is empty if the listener can pass several messages to a handler. Otherwise a [Handler].TxBatch is
+	// refused, and this text is appended to the error to say why, or what to change.
 	NoBatches string
 
 	// KeyAlias is optional. It maps the names of key settings that give equal keys on this broker to one name.

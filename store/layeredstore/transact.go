@@ -45,7 +45,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 			indexes = append(indexes, i)
 		}
 	}
-	if len(others) == 0 && len(requests) > 0 { // A call without requests checks the index.
+	if len(others) == 0 && len(requests) > 0 { // A call without requests asks whether s.index allows batches.
 		return results, nil
 	}
 	began := time.Now()

@@ -126,7 +126,7 @@ func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls [
 	q := tr.table.writeStatement(calls)
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
-		if x.shared && x.tx.MaybeRolledBack() { // At this point it means that not every statement is watched.
+		if x.shared && x.tx.MaybeRolledBack() { // This early, it means that no Connector sees all statements.
 			return errNoConnector
 		}
 		if x.tx.waits.perStatement {

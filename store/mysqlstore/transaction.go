@@ -89,7 +89,7 @@ func (x *transaction) serverRolledBack(ctx context.Context, failure error) bool 
 // the error of the check after the handler. If blameless is true, the server's rollback explains a missing savepoint.
 func (x *transaction) handlerEnd(ctx context.Context, cause error, blameless bool) error {
 	maybeCommitted := x.tx.MaybeCommitted()
-	if maybeCommitted && x.record.op != opSaveSteps { // Steps are saved last, so their record shows nothing.
+	if maybeCommitted && x.record.op != opSaveSteps { // A step's own commit would not show in the record.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
 		defer cancel()
 		mine, err := x.committed(ctx, "")

@@ -36,6 +36,8 @@ const (
 // reply to COMMIT is lost, Transact spends up to five seconds, even after ctx has ended, on reading the record. The
 // error has the class [store.MaybeApplied] if the outcome is still unknown then.
 //
+// If do ends the transaction, the error says so. A commit by do marks the key as done, even if do then fails.
+//
 // With pgx, a new key takes three round trips besides those of do. Other drivers need one more statement, which checks
 // that do has not ended the transaction.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,

@@ -79,7 +79,7 @@ func (t *userTx) forbidCommits(driverConn any) error {
 }
 
 // run calls a handler. It returns nil if the handler has succeeded and the transaction is still open, which a savepoint
-// shows. A handler is not blamed if SQLite has rolled back because of an error, and the handler has then failed.
+// shows. If SQLite itself has rolled back and the handler has then failed, run returns only the handler's error.
 func (t *userTx) run(ctx context.Context, op string, handler func() error) error {
 	if _, err := t.ExecContext(ctx, `SAVEPOINT dedup_handler`); err != nil {
 		return storeError(op, classify(err), err)

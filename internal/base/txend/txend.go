@@ -4,7 +4,7 @@ package txend
 
 import "errors"
 
-// These errors say what the database has afterwards.
+// These errors say what is saved after a handler has ended its transaction.
 var (
 	ErrRolledBack = errors.New("the handler has ended its transaction, and nothing is saved")
 	ErrCommitted  = errors.New("the handler has committed its transaction, which has marked the key as done")

@@ -27,7 +27,7 @@ var errNak = errors.New("the handler has called Nak or Term")
 
 // JetStream reads from a consumer that [DeclareJetStream] has returned.
 //
-// Another subject means other work: "orders.created" and "orders.paid" of one order both run.
+// Messages with different subjects are not duplicates: "orders.created" and "orders.paid" of one order both run.
 type JetStream struct {
 	Client   jetstream.JetStream
 	Listener *anylistener.Listener
@@ -94,7 +94,7 @@ func (j JetStream) charge(ctx context.Context, msg jetstream.Msg) error {
 	return cmp.Or(err, m.err)
 }
 
-// handlerMsg keeps a handler's own answers from the server. If the first one is Nak or Term, the run has failed, so
+// handlerMsg intercepts a handler's own Ack, Nak and Term. If the first call is Nak or Term, the run has failed, so
 // that a rejected order is not recorded as done.
 type handlerMsg struct {
 	jetstream.Msg
@@ -196,7 +196,7 @@ func MoveBackJetStream(ctx context.Context, js jetstream.JetStream, group string
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return nil
 		}
-		if err != nil || oldest.Sequence > dead.CachedInfo().State.LastSeq { // A later one may have failed again.
+		if err != nil || oldest.Sequence > dead.CachedInfo().State.LastSeq { // Stop at dead letters newer than this call.
 			return err
 		}
 		subject := strings.TrimPrefix(oldest.Subject, deadPrefix(group))

@@ -34,8 +34,8 @@ var errRejected = errors.New("the handler has called Nack or Reject")
 
 // RabbitMQ consumes a classic queue or a quorum queue. It needs RabbitMQ 3.10 or newer.
 //
-// Another routing key means other work, and so does another exchange or Type: "created" and "paid" of one order both
-// run. If your messages are duplicates in spite of that, set KeyWithoutTag for the queue in the listener's Topics.
+// Messages that differ in routing key, exchange or Type are not duplicates: "created" and "paid" of one order both
+// run. If your duplicates can differ in these, set KeyWithoutTag for the queue in the listener's Topics.
 type RabbitMQ struct {
 	Queue    string
 	Listener *anylistener.Listener
@@ -154,8 +154,8 @@ func (r RabbitMQ) forward(ctx context.Context, ch *amqp.Channel, to string, m am
 	}
 }
 
-// handlerAcknowledger keeps a handler's own answers from the broker. If the first one is Nack or Reject, the run has
-// failed, so that a rejected order is not recorded as done.
+// handlerAcknowledger intercepts a handler's own Ack, Nack and Reject. If the first call is Nack or Reject, the run
+// has failed, so that a rejected order is not recorded as done.
 type handlerAcknowledger struct {
 	first sync.Once
 	err   error
@@ -321,7 +321,7 @@ func textHeaders(headers amqp.Table) map[string]string {
 	texts := make(map[string]string, len(headers))
 	for name, value := range headers {
 		switch value := value.(type) {
-		case nil: // As a text, it would give all such messages the same key.
+		case nil: // The text "<nil>" would give all such messages the same key.
 		case []byte:
 			texts[name] = string(value)
 		default:

@@ -33,8 +33,8 @@ func GORM(ctx context.Context, g *gorm.DB, tx *sql.Tx) *gorm.DB {
 
 type gormTx struct{ *sql.Tx }
 
-// Commit rolls back, so that the message fails. Inside a transaction GORM's Begin fails, and its result then skips all
-// statements but Commit. That would commit the record without the order.
+// Commit rolls back, so that the message fails. Inside a transaction GORM's Begin fails, and returns a session that
+// skips all statements but still calls Commit. A real commit would save the record without the order.
 func (t *gormTx) Commit() error {
 	return errors.Join(errors.New("use Transaction instead of Begin and Commit"), t.Rollback())
 }

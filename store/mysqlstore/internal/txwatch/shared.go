@@ -8,8 +8,8 @@ import (
 var errMayEndTx = errors.New("mysqlstore: this statement could end the transaction that a batch shares:" +
 	" use single SELECT, INSERT, UPDATE and DELETE statements, or use SubscribeTx")
 
-// BeginSharedHandler announces a handler for several messages. A watched connection then refuses any statement that
-// could end the transaction, and treats the transaction as aborted.
+// BeginSharedHandler marks the transaction as shared by several messages. A watched connection then refuses any
+// statement that could end the transaction. After such a refusal, it treats the transaction as aborted.
 func (t *Tx) BeginSharedHandler() { t.shared.Store(true) }
 
 // RestoreWith makes a watched connection execute a statement after the transaction, to undo a change to its session.

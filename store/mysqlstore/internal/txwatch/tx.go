@@ -72,8 +72,8 @@ const (
 )
 
 // Guard prepares the transaction for a handler. A watched connection then refuses statements that end the transaction,
-// and sets a savepoint before the first one that might. Guard sets it at once if the connection cannot see every
-// statement, or if alwaysCheck is true.
+// and sets a savepoint before the first one that might end it. Guard sets the savepoint at once if the connection
+// cannot see every statement, or if alwaysCheck is true.
 func (t *Tx) Guard(ctx context.Context, alwaysCheck bool) (err error) {
 	if alwaysCheck || t.MaybeRolledBack() {
 		_, err = t.SQL.ExecContext(ctx, setSavepoint)
