@@ -12,31 +12,41 @@ const (
 	ends
 )
 
-// effectOf classifies a statement by its first word. The server lets no trigger or stored function commit, but a stored
-// procedure can. See https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html.
+// effectOf classifies the text of a query, which may have several statements.
 func effectOf(query string) effect {
-	verb, rest := cutWord(strings.TrimRight(query, ";"+spaces))
-	if strings.Contains(rest, ";") { // A second statement may follow.
+	query = strings.TrimRight(skipComments(query), ";"+spaces)
+	first := effectOfFirst(query)
+	if first != ends && strings.Contains(query, ";") { // A second statement may follow.
 		return mayEnd
 	}
+	return first
+}
+
+// effectOfFirst classifies a statement by its first words. The server lets no trigger or stored function commit, but a
+// stored procedure can. See https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html.
+func effectOfFirst(query string) effect {
+	verb, rest := cutWord(query)
 	switch {
 	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "DO", "SHOW"):
 		return keepsOpen
 	case isAny(verb, "SAVEPOINT", "RELEASE"):
 		return usesSavepoint
-	case isAny(verb, "COMMIT", "START", "ALTER", "RENAME", "TRUNCATE", "LOCK"):
+	case isAny(verb, "COMMIT", "START", "ALTER", "RENAME", "TRUNCATE", "LOCK"),
+		isAny(verb, "OPTIMIZE", "REPAIR", "CHECK", "FLUSH", "GRANT", "REVOKE"):
 		return ends
 	}
 	second, rest := cutWord(rest)
-	if isAny(second, "WORK") {
+	for isAny(second, "WORK", "OR", "REPLACE", "LOCAL", "NO_WRITE_TO_BINLOG") {
 		second, rest = cutWord(rest)
 	}
 	switch {
 	case isAny(verb, "ROLLBACK") && isAny(second, "TO"):
 		return usesSavepoint
-	case isAny(verb, "ROLLBACK", "BEGIN") && second == "" && rest == "":
+	case isAny(verb, "ROLLBACK", "BEGIN") && second == "" && (rest == "" || rest[0] == ';'):
 		return ends
-	case isAny(verb, "CREATE", "DROP") && isAny(second, "TABLE", "INDEX", "UNIQUE", "VIEW"):
+	case isAny(verb, "CREATE", "DROP") && !isAny(second, "TEMPORARY", "PREPARE", ""):
+		return ends
+	case isAny(verb, "ANALYZE") && isAny(second, "TABLE", "TABLES"):
 		return ends
 	case isAny(verb, "SET") && (strings.HasPrefix(second, "@") || isAny(second, "SESSION")):
 		if !containsFold(query, "autocommit") && !containsFold(query, "password") {
@@ -49,7 +59,7 @@ func effectOf(query string) effect {
 // cutWord returns the first word of SQL text, and the text after that word.
 func cutWord(text string) (word, rest string) {
 	text = skipComments(text)
-	if end := strings.IndexAny(text, "(*/`"+spaces); end >= 0 {
+	if end := strings.IndexAny(text, "(*/`;"+spaces); end >= 0 {
 		return text[:end], text[end:]
 	}
 	return text, ""
