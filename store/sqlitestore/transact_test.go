@@ -5,12 +5,16 @@ package sqlitestore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"modernc.org/sqlite"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -217,6 +221,54 @@ func TestAHandlerThatEndsItsBatchAfterTheFirstSaleSellsEachKeyOnce(t *testing.T)
 				t.Errorf("got %v, %v, want the key free or done", v.State, err)
 			}
 			b.sold(r.Key, 1)
+		}
+	}
+}
+
+// wrappingDriver wraps the connections of SQLite's driver, as tracing libraries do.
+type wrappingDriver func(driver.Conn) driver.Conn
+
+func (wrap wrappingDriver) Open(name string) (driver.Conn, error) {
+	conn, err := new(sqlite.Driver).Open(name)
+	return wrap(conn), err
+}
+
+type (
+	hiddenConn    = driver.Conn
+	opaqueConn    struct{ hiddenConn }
+	embeddingConn struct{ driver.Conn }
+	rawConn       struct{ hiddenConn }
+)
+
+func (c rawConn) Raw() driver.Conn { return c.hiddenConn }
+
+func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		wrap wrappingDriver
+		want error
+	}{
+		"it embeds the connection": {func(c driver.Conn) driver.Conn { return &embeddingConn{c} }, txend.ErrRolledBack},
+		"it has a method Raw":      {func(c driver.Conn) driver.Conn { return rawConn{c} }, txend.ErrRolledBack},
+		"it hides the connection":  {func(c driver.Conn) driver.Conn { return opaqueConn{c} }, store.ErrInvalid},
+	} {
+		file := filepath.Join(t.TempDir(), "shop.db")
+		sql.Register(file, c.wrap)
+		db, _ := sql.Open(file, file) // The driver is registered.
+		t.Cleanup(func() { db.Close() })
+		s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close() })
+		k := store.Key{Application: "shop", Topic: "orders", ID: "A1"}
+		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
+		_, err = s.Transact(t.Context(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			_, err := tx.ExecContext(ctx, "COMMIT")
+			return err
+		})
+		if _, errGet := s.Get(t.Context(), k); !errors.Is(err, c.want) || !errors.Is(errGet, store.ErrNoRecord) {
+			t.Errorf("%s: got %v and then %v, want %v and no record", name, err, errGet, c.want)
 		}
 	}
 }

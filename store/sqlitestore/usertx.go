@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync/atomic"
 
 	"modernc.org/sqlite"
@@ -27,7 +28,8 @@ type userTx struct {
 }
 
 var errNoCommitHook = fmt.Errorf("%w: the driver of db cannot stop a handler's commit: for transactions, open db"+
-	` with the driver "sqlite" of modernc.org/sqlite, and with no wrapper but otelsql`, store.ErrInvalid)
+	` with the driver "sqlite" of modernc.org/sqlite; a wrapper must embed driver.Conn or have a method Raw`,
+	store.ErrInvalid)
 
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
 // the lock, a transaction that first reads could not write after another connection's commit.
@@ -75,7 +77,22 @@ func (t *userTx) forbidCommits(driverConn any) error {
 	case interface{ Raw() driver.Conn }:
 		return t.forbidCommits(c.Raw())
 	}
+	if inner := connField(driverConn); inner != nil {
+		return t.forbidCommits(inner)
+	}
 	return errNoCommitHook
+}
+
+// connField returns the field Conn of a struct, or nil. A wrapper has that field if it embeds driver.Conn.
+func connField(wrapper any) any {
+	v := reflect.Indirect(reflect.ValueOf(wrapper))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	if field := v.FieldByName("Conn"); field.IsValid() {
+		return field.Interface()
+	}
+	return nil
 }
 
 // run calls a handler. It returns nil if the handler has succeeded and the transaction is still open, which a savepoint
