@@ -103,7 +103,8 @@ func (l *base) checkSubscription(c Subscriber, topic string, s consumer.MessageS
 func (l *base) warnOfSkips() {
 	l.warnedOfSkips.Do(func() {
 		l.core.Log.Warn("dedup: without the listener's ConsumerOptions the client can skip messages in silence when a "+
-			"topic grows or is trimmed: pass them to rocketmq.NewPushConsumer", "consumerGroup", l.group)
+			"topic gets more queues or loses unread messages: pass them to rocketmq.NewPushConsumer",
+			"consumerGroup", l.group)
 	})
 }
 

@@ -8,8 +8,8 @@ import "errors"
 var (
 	ErrRolledBack = errors.New("the handler has ended its transaction, and nothing is saved")
 	ErrCommitted  = errors.New("the handler has committed its transaction, which has marked the key as done")
-	ErrUnknown    = errors.New("the transaction has ended inside the handler, so its changes may be saved without" +
-		" the record")
+	ErrUnknown    = errors.New("the transaction has ended inside the handler, so its changes may have been saved" +
+		" without the record")
 )
 
 // Find returns the error of this package that a store has added to a handler's result, or nil. It ignores one in the

@@ -111,7 +111,7 @@ func TestAStartWithoutTheRecordsOfATopicIsLogged(t *testing.T) {
 	protected := r.ProtectKeys(s, func(string) health.KeySetting { return health.KeySetting{Name: "keys"} })
 	protected.Claim(t.Context(), []store.Claim{{Key: store.Key{Topic: "orders"}}})
 	err = r.CheckKeys(t.Context(), "orders", "refunds")
-	if got := log.String(); err != nil || strings.Count(got, "no records") != 1 || !strings.Contains(got, "topic=refunds") {
+	if got := log.String(); err != nil || strings.Count(got, "is new") != 1 || !strings.Contains(got, "topic=refunds") {
 		t.Errorf("got %v and the log %q, want one line about refunds", err, got)
 	}
 }

@@ -99,8 +99,8 @@ func (r *Reporter) checkKeys(ctx context.Context, topics []string) error {
 		errs = append(errs, cmp.Or(k.compareWith(saved), k.compareWith(cached)))
 		known := slices.ContainsFunc(saved, func(m store.Metadata) bool { return m.Group == k.metadataGroup })
 		if err == nil && !known && !store.SharesWithJava(s) { // Java consumers save no key setting.
-			r.log.InfoContext(ctx, "dedup: the store has no records of this topic, so every key is new; if you expected "+
-				"some, check the store's address, prefix or table, and the group", "consumerGroup", r.group, "topic", k.topic)
+			r.log.InfoContext(ctx, "dedup: this topic is new to the store; if you expected records of done keys, "+
+				"check the store's address, prefix or table, and the group", "consumerGroup", r.group, "topic", k.topic)
 		}
 	}
 	return errors.Join(errs...)
