@@ -89,6 +89,7 @@ func TestABrowserChangesTheSelectedRowsOnly(t *testing.T) {
 	b.Click("[value=forget]")
 	shows("#refused", "其中 1 个")
 	b.Type("[name=reason]", "测试数据")
+	b.Run(`document.querySelector('[name=force]').value = '1'`) // Two of the keys are done.
 	b.Click("main .main")
 	shows(".next[role=status]", "已修改 5 个，共 6 个")
 	shows(".error", "正在消费中")
