@@ -96,16 +96,19 @@ func (a *Admin) Retentions(topic string) map[string]time.Duration {
 	return known
 }
 
-// Get returns the entry of k; its Status is Absent if there is no record. A key of another application
-// than Options.Application is [store.ErrInvalid].
+// Get returns the entry of k; its Status is Absent if it has no record and waits for no retry. A key of another
+// application than Options.Application is [store.ErrInvalid].
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	e, err := a.get(ctx, k)
-	entries := []Entry{e}
-	a.reader.countFromFirstFailure(ctx, entries)
-	return entries[0], err
+	if err != nil || (e.Status != Absent && e.Status != Retrying) {
+		return e, err
+	}
+	messages, _, err := a.reader.retrying(ctx)
+	retriesOf(messages).addTo(&e)
+	return e, err
 }
 
-// get is Get for use in loops. It does not read the inventory, so a retrying key has the age of its last failure.
+// get is Get for use in loops. It does not read the inventory, so the status and the age are those of the record.
 func (a *Admin) get(ctx context.Context, k store.Key) (Entry, error) {
 	entries, err := a.getAll(ctx, []store.Key{k})
 	if err != nil {

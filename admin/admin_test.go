@@ -400,7 +400,7 @@ func TestReplayNeverGuessesAmongTheMessagesOfAKey(t *testing.T) {
 		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, admin.ErrNoMessage) || !strings.Contains(err.Error(), "m3") {
 			s.Errorf("got %v, want to be told of the other message", err)
 		}
-		err := s.apply(admin.Change{Action: admin.Replay, MessageID: "m3"}, s.selected(everything))
+		err := s.apply(admin.Change{Action: admin.Replay, MessageID: "m3", NeverRan: true}, s.selected(everything))
 		if err != nil || fmt.Sprint(s.sent) != "[2 3]" {
 			s.Errorf("got %v, %v, want the message that ran, then the one that was named", s.sent, err)
 		}
@@ -457,7 +457,7 @@ func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.deliver("1", 1, errBug)
 			time.AfterFunc(5*time.Second, func() { c.consume(s) })
-			err := s.apply(admin.Change{Action: admin.Replay, Wait: time.Minute}, s.selected(everything))
+			err := s.apply(admin.Change{Action: admin.Replay, NeverRan: true, Wait: time.Minute}, s.selected(everything))
 			if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.text) {
 				s.Errorf("%s: got %v, want %v with %q", name, err, c.want, c.text)
 			}

@@ -398,13 +398,16 @@ func TestAnAuditNamesWhatItCouldNotRead(t *testing.T) {
 
 func TestAnAuditSaysThatAGapMayBeginEarlier(t *testing.T) {
 	for name, c := range map[string]struct {
-		before, within string // a letter for each message: done, skipped, or a transaction marker
+		before, within string // a letter for each message: done, skipped, filtered, or a transaction marker
 		age            time.Duration
 		want           bool
 	}{
 		"the gap crosses the start":          {"dss", "ssd", 7 * time.Hour, true},
 		"its later part has been replayed":   {"dss", "ddd", 7 * time.Hour, true},
 		"a duplicate is at the start":        {"ssd", "s", 7 * time.Hour, true},
+		"filtered messages are at the start": {"ds" + strings.Repeat("f", 450), "d", 7 * time.Hour, true},
+		"filtered messages hide no gap":      {"dd" + strings.Repeat("f", 450), "s", 7 * time.Hour, false},
+		"an older gap has ended":             {"s" + strings.Repeat("d", 100), "d", 7 * time.Hour, false},
 		"a marker is at the start":           {"sm", "d", 7 * time.Hour, true},
 		"earlier records would have expired": {"ss", "sd", 30 * time.Hour, true},
 		"the gap begins at the start":        {"dd", "ss", 7 * time.Hour, false},
@@ -414,6 +417,8 @@ func TestAnAuditSaysThatAGapMayBeginEarlier(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newAuditedGroup(t)
+			g.settings.Tags = []string{"paid"}
+			g.consumeFor(time.Hour)
 			for i, kind := range c.before + c.within {
 				if i == len(c.before) {
 					g.consumeFor(c.age)
@@ -422,6 +427,8 @@ func TestAnAuditSaysThatAGapMayBeginEarlier(t *testing.T) {
 				switch kind {
 				case 'd':
 					g.complete(m, 1)
+				case 'f':
+					m.Tag = "other"
 				case 'm':
 					g.aborted = m.Number
 				}

@@ -6,32 +6,56 @@ import (
 	"slices"
 )
 
-// lookBack is how many offsets of each queue an audit checks before its range. One is not enough, because it may be a
-// transaction marker, a filtered message or a duplicate.
-const lookBack = 100
+const (
+	// lookBack is how many subscribed messages of each queue an audit checks at least before its range. One is not
+	// enough, because it may be a duplicate.
+	lookBack = 100
+	// maxLookBackStep is how many offsets of each queue are read at a time to find them.
+	maxLookBackStep = 5000
+)
 
 // checkEarlier passes the last messages before the audit's ranges to triage. They are neither counted nor listed. They
-// show whether the unaccounted messages begin earlier, even after those within the ranges have been replayed.
+// show whether the unaccounted messages begin earlier, even after those within the ranges have been replayed. It reads
+// past filtered messages and transaction markers, but stops at messages whose records may be gone.
 func (au *auditor) checkEarlier(ctx context.Context) error {
-	var ranges []Range
-	for _, r := range au.report.Ranges {
-		if r.From > r.Queue.Oldest {
-			ranges = append(ranges, Range{Queue: r.Queue, From: max(r.From-lookBack, r.Queue.Oldest), To: r.From})
+	ranges := slices.Clone(au.report.Ranges)
+	found := map[*auditedQueue]int{}
+	for step := int64(lookBack); len(ranges) > 0; step = min(2*step, maxLookBackStep) {
+		ranges = slices.DeleteFunc(ranges, func(r Range) bool {
+			q := au.topics[r.Queue.Topic].queues[r.Queue.Name]
+			return found[q] >= lookBack || r.From <= max(q.Oldest, q.oldUntil)
+		})
+		for i, r := range ranges {
+			ranges[i] = Range{Queue: r.Queue, From: max(r.From-step, r.Queue.Oldest), To: r.From}
 		}
-	}
-	var items []auditItem
-	au.readRanges(ctx, ranges, func(m Message) bool {
-		t := au.topics[m.Topic]
-		t.unread++ // This undoes the decrement in observe, because the message is outside the range.
-		items = append(items, t.observe(&m))
-		return true
-	})
-	for batch := range slices.Chunk(items, auditBatch) {
-		if err := au.finishLookUp(au.startLookUp(ctx, batch)); err != nil {
-			return err
+		items, complete := au.readSubscribed(ctx, ranges)
+		for i := range items {
+			found[items[i].queue]++
+		}
+		for batch := range slices.Chunk(items, auditBatch) {
+			if err := au.finishLookUp(au.startLookUp(ctx, batch)); err != nil {
+				return err
+			}
+		}
+		if !complete {
+			break
 		}
 	}
 	return nil
+}
+
+// readSubscribed reads ranges that precede those of the audit, and returns the messages that were not filtered.
+func (au *auditor) readSubscribed(ctx context.Context, ranges []Range) (items []auditItem, complete bool) {
+	complete = au.readRanges(ctx, ranges, func(m Message) bool {
+		t := au.topics[m.Topic]
+		t.unread++ // This undoes the decrement in observe, because the message is outside the range.
+		it := t.observe(&m)
+		if status, _ := t.explain(&it); status != auditFiltered {
+			items = append(items, it)
+		}
+		return true
+	})
+	return items, complete
 }
 
 // noteEarlierGap warns if an unaccounted message is from before the audit's range, or if no done message separates it

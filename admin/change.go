@@ -13,7 +13,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -66,8 +65,9 @@ type Change struct {
 	// lets a Replay run done keys again, but only if all the entries are done keys.
 	Force bool
 
-	// NeverRan confirms that the messages of a Replay were not handled by a consumer without this library. The messages
-	// from an audit need it, even with Force. It never repeats a done key.
+	// NeverRan confirms that the messages of a Replay were not handled by a consumer without this library. A key
+	// that is being retried or has no record needs it or Force. The messages from an audit need it even with Force. It
+	// never repeats a done key.
 	NeverRan bool
 
 	repeatsDone bool // set by replayAll
@@ -187,8 +187,8 @@ type keyChange struct {
 	caches   foreignCaches
 	mayBlock bool // MarkDone: an ordered queue may be waiting for the key
 
-	letter     *letter                  // Replay, Dismiss: nil unless the message is a known dead letter
-	allLetters map[inventory.ID]*letter // Dismiss
+	letter     *letter    // Replay, Dismiss: nil unless the message is a known dead letter
+	allLetters *letterSet // Dismiss
 
 	// The following fields are used only by Replay.
 	message *Message

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -31,7 +33,7 @@ func (a *Admin) dismissAll(ctx context.Context, c Change, entries []Entry, finis
 			continue
 		}
 		s.letter = letters.byID[e.Message.letter]
-		s.allLetters = letters.byID
+		s.allLetters = &letters
 	}
 	for part := range slices.Chunk(changes, pageSize) {
 		for round := range rounds(part) {
@@ -59,20 +61,17 @@ func (w writer) checkDismissal(ctx context.Context, s *keyChange) error {
 	if err != nil {
 		return err
 	}
-	r := s.Entry.Record
-	status := entryOf(s.Entry.Key, r, nil).Status
-	own := r.Owner.Message() == l.Number
-	sameWork := own || !l.Conflict
-	last := s.allLetters[inventory.IDOf(s.Entry.Key, r.Owner.Message())] // nil unless the record names a dead letter
-	retried := status == Retrying && (last == nil || last.diedBefore(asked.Add(-r.Age())))
+	e := entryOf(s.Entry.Key, s.Entry.Record, nil)
+	sameWork := e.Record.Owner.Message() == l.Number || !l.Conflict
+	since := asked.Add(-settings.MaxRetryAfter) // The broker delays no delivery for longer.
 	switch {
 	case l.State == inventory.Resolved:
 		return errAlreadyDone
 	case l.State != inventory.Open:
 		return errNotOpen
-	case status == Done, status == Dead && own:
+	case e.Status == Done:
 		return nil
-	case sameWork && (status == Running || retried), l.awaitsDelivery():
+	case sameWork && (e.Status == Running || s.allLetters.isRetried(e, asked, since)), l.isReplayed(e, since):
 		return errMayStillRun
 	}
 	return nil
@@ -82,6 +81,11 @@ func (w writer) checkDismissal(ctx context.Context, s *keyChange) error {
 // message, because the broker may hold a second delivery that no record shows.
 func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 	e := entryOf(s.Entry.Key, s.Entry.Record, nil)
+	if e.Status != Done && e.Status != Corrupt && !s.letter.Conflict && w.reader.canRead(e.Key) {
+		if err := w.checkNoTransaction(ctx, e.Key); err != nil {
+			return err
+		}
+	}
 	if r := e.Record; r.Status == store.StatusRetrying && s.letter.Number != 0 && r.Owner.Message() == s.letter.Number {
 		err := w.whileClaimed(ctx, e, s.letter.Number, func(owner store.Owner) error {
 			return single.Of(w.caches.database()).DeadLetter(ctx, e.Key, owner, max(r.ExpiresIn, limits.MinDuration))
@@ -93,15 +97,25 @@ func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 	return inventory.SetState(ctx, w.monitor, inventory.Dismissed, c.Who+": "+c.Reason, s.letter.ID())
 }
 
-// diedBefore reports whether the message last became a dead letter before t. It is false for a letter that only the
-// broker knows, because a replay would have listed that letter in the store.
-func (l *letter) diedBefore(t time.Time) bool {
-	return l.recorded && l.Died.Before(t) && l.queued.Stored.Before(t)
-}
-
-// awaitsDelivery reports whether the message was replayed or has failed since it last became a dead letter, and so
-// recently that the broker may still deliver it.
-func (l *letter) awaitsDelivery() bool {
-	pending := func(t time.Time) bool { return l.diedBefore(t) && time.Since(t) < settings.MaxRetryAfter }
-	return pending(l.Replayed) || pending(l.LastFailed)
+// checkNoTransaction returns an error if a handler's transaction holds the key or has just finished it. A read does not
+// show an open transaction, so it claims the key in a transaction of its own, which it rolls back.
+func (w writer) checkNoTransaction(ctx context.Context, k store.Key) error {
+	transactor, ok := store.As[store.Transactor](w.caches.database())
+	if !ok {
+		return nil
+	}
+	errRollBack := errors.New("the key is free")
+	r := store.TxRequest{Key: k, Owner: store.NewOwner().For(math.MaxUint64), Retention: limits.MinDuration}
+	v, err := transactor.Transact(ctx, r, func(context.Context, *sql.Tx, int) error { return errRollBack })
+	switch {
+	case errors.Is(err, errRollBack), errors.Is(err, store.ErrInvalid): // No handler can run a key that is refused.
+		return nil
+	case err != nil:
+		return err
+	case v.State == store.Busy:
+		return errMayStillRun
+	case v.State == store.Done:
+		return ErrChanged
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -48,7 +49,7 @@ func (s Status) NextDelivery() string {
 type Entry struct {
 	Key    store.Key
 	Status Status
-	Record store.Record // zero if Absent
+	Record store.Record // zero if Absent, and if Retrying after a failed transaction
 	Cached Cached       // lists have only CachedInMemory
 	Shadow bool         // consumers last handled the topic in shadow mode
 
@@ -104,6 +105,9 @@ func (e *Entry) setSince(t time.Time) {
 	e.Since = report.Local(t)
 	e.Age = max(time.Since(t), 0)
 }
+
+// forgotten reports whether the last change by an operator was a Forget.
+func (e *Entry) forgotten() bool { return strings.HasPrefix(e.Operator, string(Forget)) }
 
 // fromNow returns the time after d, or the zero time if d is 0, which stores use for an unknown duration.
 func fromNow(d time.Duration) time.Time {

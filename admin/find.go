@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/inventory"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -19,7 +20,8 @@ const (
 
 // Find returns the entries with a business key, in the order of their keys; topic may be "". It looks the key up with
 // each topic and tag that consumers have reported, so its cost does not grow with the store. A key without a record is
-// also returned if a cache may still hold it as done. Ask [Admin.Coverage] what an empty result proves.
+// also returned if it is retrying, if a cache may still hold it as done, or if it has an open dead letter and another
+// key is found. Ask [Admin.Coverage] what an empty result proves.
 //
 // If the consumers do not report their tags, Find takes them from the first 2,000 records. If it finds nothing in a
 // store that has more or cannot be listed, the error wraps [errors.ErrUnsupported]: try [Admin.FindByMessages] then.
@@ -36,8 +38,15 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
+	open, err := a.reader.openMessages(ctx, Selection{Topic: topic, ID: id})
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range open {
+		scopes = append(scopes, report.ScopeOf(m.Key))
+	}
 	keys := keysOf(scopes, id)
-	found, err := a.getKnown(ctx, keys)
+	found, err := a.getKnown(ctx, keys, open)
 	if err != nil || (reported && slices.ContainsFunc(found, hasRecord)) {
 		return found, err
 	}
@@ -55,7 +64,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	case err != nil:
 		return nil, err
 	}
-	found, err = a.getKnown(ctx, append(keys, sampled...))
+	found, err = a.getKnown(ctx, append(keys, sampled...), open)
 	const why = "the consumers have not reported all their tags, so give the whole key"
 	switch {
 	case err != nil || reported:
@@ -94,8 +103,16 @@ func (a *Admin) reportsAllScopes(ctx context.Context) (bool, error) {
 	return len(scopes) < report.MaxScopes, err
 }
 
-// getKnown returns the entries of those keys that have a record or may be in a cache, sorted and each once.
-func (a *Admin) getKnown(ctx context.Context, keys []store.Key) ([]Entry, error) {
+// openMessages returns the retrying messages and the open dead letters that the inventory lists for s.Topic and s.ID.
+func (rd reader) openMessages(ctx context.Context, s Selection) ([]inventory.Entry, error) {
+	list, err := inventory.Read(ctx, rd.store, rd.application)
+	return slices.DeleteFunc(list.Entries, func(m inventory.Entry) bool {
+		return m.State != inventory.Open || !s.matches(&Entry{Key: m.Key})
+	}), err
+}
+
+// getKnown returns those entries of the keys that Find describes, sorted and each once.
+func (a *Admin) getKnown(ctx context.Context, keys []store.Key, open []inventory.Entry) ([]Entry, error) {
 	slices.SortFunc(keys, func(a, b store.Key) int { return cmp.Compare(a.String(), b.String()) })
 	keys = slices.CompactFunc(slices.Clone(keys), func(a, b store.Key) bool { return a.String() == b.String() })
 	var all []Entry
@@ -106,9 +123,16 @@ func (a *Admin) getKnown(ctx context.Context, keys []store.Key) ([]Entry, error)
 		}
 		all = append(all, entries...)
 	}
-	a.reader.countFromFirstFailure(ctx, all)
+	retrying := retriesOf(open)
+	for i := range all {
+		retrying.addTo(&all[i])
+	}
 	anyRecord := slices.ContainsFunc(all, hasRecord) // If so, an unreachable cache is no reason to list other tags.
 	return slices.DeleteFunc(all, func(e Entry) bool {
+		ofKey := func(m inventory.Entry) bool { return m.Key.String() == e.Key.String() }
+		if anyRecord && slices.ContainsFunc(open, ofKey) {
+			return false // Otherwise the done keys of an order would look like the whole order.
+		}
 		return !hasRecord(e) && (e.Cached == "" || (anyRecord && e.Cached == CachedUnreachable))
 	}), nil
 }

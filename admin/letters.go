@@ -117,6 +117,22 @@ func (l *letter) reread(ctx context.Context, s store.Store) (*letter, error) {
 	return &letter{Entry: entries[0], recorded: l.recorded, queued: l.queued}, err
 }
 
+// diedBefore reports whether the message last became a dead letter before t. It is false for a letter that only the
+// broker knows, because a replay would have listed that letter in the store.
+func (l *letter) diedBefore(t time.Time) bool {
+	return l.recorded && l.Died.Before(t) && l.queued.Stored.Before(t)
+}
+
+// isReplayed reports whether the message was replayed or has failed after since, and has not become a dead letter
+// again. e is the entry of its key.
+func (l *letter) isReplayed(e Entry, since time.Time) bool {
+	if e.Status == Dead && e.Record.Owner.Message() == l.Number {
+		return false
+	}
+	pending := func(t time.Time) bool { return l.diedBefore(t) && t.After(since) }
+	return pending(l.Replayed) || pending(l.LastFailed)
+}
+
 // entry returns the letter as it is listed. queueRead says that the whole dead-letter queue was read.
 func (l *letter) entry(queueRead bool) Entry {
 	m := &MessageRef{
@@ -145,7 +161,7 @@ func (l *letter) entry(queueRead bool) Entry {
 type letterSet struct {
 	byID               map[inventory.ID]*letter
 	byKey              map[store.Key]keyLetters // without the resolved ones
-	failing            map[store.Key]bool       // the keys of the open messages, whether dead or retrying
+	retrying           map[store.Key]time.Time  // the last failure of the open messages that are not dead letters
 	errStore, errQueue error
 }
 
@@ -156,6 +172,15 @@ func (set letterSet) add(l *letter) {
 		ofKey.add(l)
 		set.byKey[l.Key.Bounded()] = ofKey
 	}
+}
+
+// isRetried reports whether a message with the key of e was left to the broker for a retry, and has not become a dead
+// letter since. The record of e was read at the time asked. A failed transaction leaves the record as it was, so the
+// failures that the inventory lists after since count too.
+func (set letterSet) isRetried(e Entry, asked, since time.Time) bool {
+	last := set.byID[inventory.IDOf(e.Key, e.Record.Owner.Message())] // nil unless the record names a dead letter
+	byRecord := e.Status == Retrying && (last == nil || last.diedBefore(asked.Add(-e.Record.Age())))
+	return byRecord || set.retrying[e.Key.Bounded()].After(since)
 }
 
 // keyLetters sums up the dead letters of one key, which share its steps.
@@ -192,20 +217,19 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 		return letterSet{}, err
 	}
 	set := letterSet{byID: map[inventory.ID]*letter{}, byKey: map[store.Key]keyLetters{}, errQueue: errQueue}
-	set.failing = map[store.Key]bool{}
+	set.retrying = map[store.Key]time.Time{}
 	if list.MissingDead > 0 {
 		set.errStore = fmt.Errorf("the store's list lacks up to %d dead letters, so they are shown only while the "+
 			"dead-letter queue has them", list.MissingDead)
 	}
 	for _, e := range list.Entries {
-		if e.State == inventory.Open {
-			set.failing[e.Key.Bounded()] = true
-		}
 		m, inQueue := queued[e.ID()]
 		if inQueue || e.Dead() {
 			l := &letter{Entry: e, recorded: e.Dead(), queued: m}
 			l.Died = cmp.Or(e.Died, m.Stored)
 			set.add(l)
+		} else if k := e.Key.Bounded(); e.State == inventory.Open && k.ID != "" && e.LastFailed.After(set.retrying[k]) {
+			set.retrying[k] = e.LastFailed
 		}
 	}
 	var unlisted []inventory.Entry

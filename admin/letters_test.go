@@ -260,13 +260,6 @@ func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
 			f.watch(time.Time{})
 			return atOffsetZero(m)
 		}},
-		"its transaction was rolled back": {"", func(f *letterFixture) admin.Entry {
-			m := f.add("A", admin.Message{}, nil)
-			w := inventory.NewWriter(f.store)
-			w.AddRetrying(inventory.Entry{Key: m.Key, Number: m.Number}, time.Hour)
-			f.check(w.Update(f.Context()))
-			return f.get(m)
-		}},
 		"a later message": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {
 			f.add("created", ordered, &inventory.Entry{})
 			time.Sleep(time.Second)
@@ -342,6 +335,27 @@ func TestADeadLetterStaysOpenIfAConflictingMessageOvertakesItsReplay(t *testing.
 		}
 		if err := f.apply(admin.Replay, false, f.list().Open...); !errors.Is(err, admin.ErrRunFailed) || len(f.list().Open) != 1 {
 			t.Errorf("got %v and %+v, want a failed run and the letter", err, f.list())
+		}
+	})
+}
+
+func TestABusinessIDIncludesItsUnfinishedKeysWithoutARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLetterFixture(t)
+		m := f.add("A", admin.Message{}, nil)
+		f.complete(m, 0)
+		w := inventory.NewWriter(f.store)
+		m.Key.Tag = "paid"
+		w.AddRetrying(inventory.Entry{Key: m.Key, Number: 2}, time.Hour)
+		m.Key.Tag = "shipped"
+		w.AddDead(inventory.Entry{Key: m.Key, Number: 3})
+		f.check(w.Update(f.Context()))
+		found, err := f.admin.Find(f.Context(), "", "A")
+		if err != nil || len(found) != 3 || found[1].Status != admin.Retrying {
+			t.Fatalf("got %+v and %v, want the done key, the retrying key and that of the dead letter", found, err)
+		}
+		if err := f.apply(admin.Replay, true, found...); len(f.sent) > 0 {
+			t.Errorf("got %v and the runs %v, want no run of the done key", err, f.sent)
 		}
 	})
 }

@@ -79,38 +79,82 @@ func (rd reader) walk(ctx context.Context, s Selection, visit func(Entry) bool) 
 	return rd.scan(ctx, s, visit, stored...)
 }
 
-// scan pages through the records with the given statuses, and calls visit for each match until it returns false.
+// scan pages through the records with the given statuses, and calls visit for each match until it returns false. The
+// retrying keys without a record come last.
 func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
 	reports, err := rd.reports(ctx)
 	if err != nil {
 		return err
 	}
-	firstFailures := sync.OnceValues(func() (map[string]time.Time, error) { return rd.firstFailures(ctx) })
+	retrying := sync.OnceValues(func() (retries, error) {
+		messages, _, err := rd.retrying(ctx)
+		return retriesOf(messages), err
+	})
 	nodes := report.Latest(reports)
 	shadow := shadowTopics(reports)
-	for after := ""; len(stored) > 0; {
-		q := store.Query{Application: rd.application, Status: stored[0], After: after, Limit: pageSize}
-		entries, next, err := rd.page(ctx, q, s, nodes, firstFailures)
-		if err != nil {
-			return err
-		}
+	visitAll := func(entries []Entry) bool {
 		for _, e := range entries {
 			e.Shadow = shadow[topicOf(e.Key)]
 			if (s.Error == "" || s.Error == e.Error) && !visit(e) {
-				return nil
+				return false
 			}
+		}
+		return true
+	}
+	for after := ""; len(stored) > 0; {
+		q := store.Query{Application: rd.application, Status: stored[0], After: after, Limit: pageSize}
+		entries, next, err := rd.page(ctx, q, s, nodes, retrying)
+		if err != nil || !visitAll(entries) {
+			return err
 		}
 		after = next
 		if next == "" {
 			stored = stored[1:]
 		}
 	}
+	if s.Status != "" && s.Status != Retrying {
+		return nil
+	}
+	left, err := retrying()
+	if err != nil {
+		return err
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(left)), pageSize) {
+		entries, err := rd.withoutRecord(ctx, left, names, s)
+		if err != nil || !visitAll(entries) {
+			return err
+		}
+	}
 	return nil
 }
 
+// withoutRecord returns the entries of those named keys that are selected and retrying, and have no record.
+func (rd reader) withoutRecord(ctx context.Context, all retries, names []string, s Selection) ([]Entry, error) {
+	var entries []Entry
+	for _, name := range names {
+		k := all[name].Key
+		if !rd.canRead(k) {
+			continue
+		}
+		switch r, err := rd.record(ctx, k); {
+		case errors.Is(err, store.ErrInvalid): // No command can change a key that the store refuses.
+		case err != nil:
+			return nil, err
+		case r.Status == 0:
+			entries = append(entries, Entry{Key: k, Status: Absent})
+		}
+	}
+	err := rd.annotate(ctx, entries, nil, func(*Entry) bool { return true })
+	for i := range entries {
+		all.addTo(&entries[i])
+	}
+	return slices.DeleteFunc(entries, func(e Entry) bool { return e.Status == Absent || !s.matches(&e) }), err
+}
+
+// page returns the selected entries of one page of records. It removes the retrying keys that it reads from retrying.
 func (rd reader) page(
 	ctx context.Context, q store.Query, s Selection, nodes map[string]*report.Report,
-	firstFailures func() (map[string]time.Time, error),
+	retrying func() (retries, error),
 ) (entries []Entry, next string, _ error) {
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -121,13 +165,12 @@ func (rd reader) page(
 	for _, r := range page.Records {
 		e := entryOf(r.Locator(), r, nodes)
 		if e.Status == Retrying {
-			times, err := firstFailures()
+			left, err := retrying()
 			if err != nil {
 				return nil, "", err
 			}
-			if first, known := times[e.Key.String()]; known {
-				e.setSince(first)
-			}
+			left.addTo(&e)
+			delete(left, e.Key.String())
 		}
 		if !isInternal(r.Key) && s.matches(&e) {
 			entries = append(entries, e)

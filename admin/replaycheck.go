@@ -17,7 +17,7 @@ import (
 // letter of a consumer that keeps order. See Change.Force.
 var ErrNeedsForce = errors.New("check what has happened; to do it anyway, use --force")
 
-const mayHaveRun = "a consumer without this library may have handled it, as after a rollback"
+const mayHaveRun = "a consumer without this library may have handled it, such as an older release of your service"
 
 var errUnconfirmed = errors.New(mayHaveRun + ": check your own database, then use --never-ran (Change.NeverRan)")
 
@@ -103,6 +103,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) (err
 			return err
 		}
 	}
+	asked := time.Now()
 	now, err := rc.admin.get(ctx, s.Entry.Key)
 	if err != nil {
 		return err
@@ -114,10 +115,31 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) (err
 	} else {
 		s.Skipped = now.Status == Done && !s.message.conflictsWith(now.Record)
 	}
-	if risks := rc.risks(s, now); s.Err == nil && !s.Skipped && !rc.change.Force && len(risks) > 0 {
+	if s.Err != nil || s.Skipped || rc.change.Force {
+		return nil
+	}
+	unconfirmed := !rc.change.NeverRan && rc.mayHaveRunElsewhere(s, now, asked)
+	switch risks := rc.risks(s, now); {
+	case len(risks) > 0 && unconfirmed:
+		s.Err = needsForce(append(risks, mayHaveRun)...)
+	case len(risks) > 0:
 		s.Err = needsForce(risks...)
+	case unconfirmed:
+		s.Err = errUnconfirmed
 	}
 	return nil
+}
+
+// mayHaveRunElsewhere reports whether the key had a delivery whose end the store does not know. A consumer without this
+// library may have finished that delivery. The entry now was read at the time asked.
+func (rc *replayChecker) mayHaveRunElsewhere(s *keyChange, now Entry, asked time.Time) bool {
+	switch {
+	case rc.letters.isRetried(now, asked, time.Time{}):
+		return true
+	case s.letter != nil && s.letter.State != inventory.Resolved:
+		return s.letter.isReplayed(now, time.Time{})
+	}
+	return s.Entry.Message == nil && now.Status == Absent && !now.forgotten()
 }
 
 // risks returns the reasons for which the replay of an unfinished key needs Change.Force.
@@ -178,11 +200,8 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 	if l == nil && !coverage.Complete && coverage.Since.After(lost) { // An emptied store has no letter either.
 		lost = coverage.Since
 	}
-	forgotten := strings.HasPrefix(now.Operator, string(Forget))
 	// Only consumers that use Watch close a letter when its key is done, and not if it has another fingerprint.
 	neverDone := l.tracks(s.message) && !coverage.Since.IsZero() && l.Fingerprint == 0
-	// A failed transaction leaves no record, but its message is listed.
-	failed := rc.letters.failing[now.Key.Bounded()] || (l != nil && l.State != inventory.Resolved)
 	switch {
 	case now.Cached == CachedDone:
 		return "the cache calls it done"
@@ -196,12 +215,10 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 		return "its record may be lost, like all from before " + report.FormatTime(lost)
 	case ofKey.stepsUnknown:
 		return "its key has no record, and the store cannot tell whether it had steps"
-	case l != nil && l.Conflict && l.Fingerprint != 0 && !forgotten:
+	case l != nil && l.Conflict && l.Fingerprint != 0 && !now.forgotten():
 		return "it conflicts with a message that has run, and whose record is gone"
 	case !neverDone && time.Since(s.message.Sent) > s.message.Policy.WithDefaults().Retention:
 		return "it is older than the retention, so its key may have been done and have expired"
-	case s.Entry.Message == nil && !failed && !forgotten && !rc.change.NeverRan:
-		return mayHaveRun
 	}
 	return ""
 }

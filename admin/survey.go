@@ -68,6 +68,9 @@ func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) 
 	c := Census{Records: map[Status]int{}}
 	n := 0
 	err := a.reader.walk(ctx, Selection{}, func(e Entry) bool {
+		if e.Record.Status == 0 {
+			return true
+		}
 		r := sizing.Record{Key: e.Key}
 		c.Records[e.Status]++
 		c.MemoryBytes += int64(r.Redis()[0].Bytes)

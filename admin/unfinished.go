@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -178,26 +177,36 @@ func (rd reader) retryingIfQuick(ctx context.Context) []inventory.Entry {
 	return messages
 }
 
-// countFromFirstFailure lets the age of each retrying entry begin at its key's first failure, if that is known.
-func (rd reader) countFromFirstFailure(ctx context.Context, entries []Entry) {
-	messages := sync.OnceValue(func() []inventory.Entry { return rd.retryingIfQuick(ctx) })
-	for i, e := range entries {
-		if e.Status != Retrying {
-			continue
-		}
-		name := e.Key.String()
-		if at := slices.IndexFunc(messages(), func(m inventory.Entry) bool { return m.Key.String() == name }); at >= 0 {
-			entries[i].setSince(messages()[at].FirstFailed)
+// retries has one inventory entry for each key that waits for a retry, by the name of the key.
+type retries map[string]inventory.Entry
+
+// retriesOf sums up open messages, which must be in the order of their first failures. It leaves out dead letters.
+func retriesOf(messages []inventory.Entry) retries {
+	all := retries{}
+	for _, m := range messages {
+		earlier := all[m.Key.String()]
+		if m.Key.ID != "" && !m.Dead() && !m.LastFailed.Before(earlier.LastFailed) {
+			m.FirstFailed = cmp.Or(earlier.FirstFailed, m.FirstFailed)
+			all[m.Key.String()] = m
 		}
 	}
+	return all
 }
 
-// firstFailures returns when each retrying key has first failed, by its name.
-func (rd reader) firstFailures(ctx context.Context) (map[string]time.Time, error) {
-	times := map[string]time.Time{}
-	messages, _, err := rd.retrying(ctx)
-	for _, m := range slices.Backward(messages) {
-		times[m.Key.String()] = m.FirstFailed
+// addTo lets the age of a retrying entry begin at its first failure. A failed transaction leaves no record, so addTo
+// also makes an absent key retrying, unless an operator has forgotten it since.
+func (all retries) addTo(e *Entry) {
+	m, listed := all[e.Key.String()]
+	if !listed {
+		return
 	}
-	return times, err
+	if e.Status == Absent && (!e.forgotten() || e.OperatorAt.Before(report.Local(m.LastFailed))) {
+		e.Status = Retrying
+		e.Owner = m.Process
+		e.Error = m.Error
+		e.ErrorText = m.ErrorText
+	}
+	if e.Status == Retrying {
+		e.setSince(m.FirstFailed)
+	}
 }

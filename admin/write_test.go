@@ -243,7 +243,7 @@ func TestAReplayWaitsNoLongerThanItMust(t *testing.T) {
 			defer cancel()
 			time.AfterFunc(100*ms, func() { c.after100ms(s) })
 			began := time.Now()
-			got := s.results(ctx, admin.Change{Action: admin.Replay, Wait: c.wait, Rate: 1e6})
+			got := s.results(ctx, admin.Change{Action: admin.Replay, NeverRan: true, Wait: c.wait, Rate: 1e6})
 			if took := time.Since(began).Round(ms); len(got) != 1 || !errors.Is(got[0].Err, c.want) || took != c.took {
 				s.Errorf("got %+v after %v, want one result with %v after %v", got, took, c.want, c.took)
 			}
@@ -281,7 +281,7 @@ func TestAReplayGoesOnWhenOneOfAThousandMessagesHasRun(t *testing.T) {
 			refused := slices.Repeat([]admin.Entry{{Key: key("3"), Status: admin.Running}}, 999)
 			time.AfterFunc(time.Second, func() { run(s) })
 			entries := slices.Concat(refused, s.selected(everything))
-			c := admin.Change{Action: admin.Replay, Who: "ann", Reason: "fixed"}
+			c := admin.Change{Action: admin.Replay, Who: "ann", Reason: "fixed", NeverRan: true}
 			if err := s.Apply(s.Context(), c, entries, func(admin.Result) {}); err != nil || len(s.sent) != 2 {
 				s.Errorf("got %v and messages %v, want both to be sent", err, s.sent)
 			}

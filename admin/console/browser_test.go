@@ -133,6 +133,7 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 			}
 			apply("[aria-label=m1]", "replay", "", want.refused)
 			shows(".error", want.why)
+			apply("[aria-label=m1]", "replay", "never-ran", want.refused)
 			apply("[aria-label=m1]", "replay", "1", want.done)
 			apply("#all", "dismiss", "", want.dismissed)
 			b.Open(address + "?lang=" + language)

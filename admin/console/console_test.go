@@ -440,8 +440,8 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*4 {
-			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters and keys, "+
+		if time.Sleep(time.Hour); s.scans.Load() != 5*5 {
+			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters, keys and retries, "+
 				"and none after the visitors have left", s.scans.Load())
 		}
 	})

@@ -55,7 +55,7 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 		f.StringVar(&o.from, "from", "", "send the unaccounted messages in `FILE`, from audit -o json; - for standard input")
 		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat work or overtake a dead letter; "+
 			"run done keys again if only such keys are selected")
-		f.BoolVar(&o.NeverRan, "never-ran", false, "confirm that your own database shows no run of the messages of --from")
+		f.BoolVar(&o.NeverRan, "never-ran", false, "confirm that your own database shows no run of these messages")
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")

@@ -76,7 +76,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 			entries[i] = e.WithResults()
 		}
 	}
-	if len(entries) == 0 || (entries[0].Status == admin.Absent && entries[0].Cached == "") {
+	if !slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent || e.Cached != "" }) {
 		return g.showWithoutRecord(ctx, op, a, k)
 	}
 	if err := op.printRecords(entries); err != nil {

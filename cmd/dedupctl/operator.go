@@ -45,7 +45,7 @@ const (
 		"and others may share the store"
 	errNoBroker usageError = "replay needs the broker, and the file names none: " + addBroker + ". If the consumer " +
 		"uses another client, replay cannot reach it: publish the message again; a done key is then skipped, " +
-		"unless you forget it first"
+		"unless you first use forget --force"
 )
 
 const addBroker = "add rocketmq.name_servers or kafka.brokers, and the topics with their keys"

@@ -44,45 +44,50 @@ var changingCommands = []struct {
 	{"mark-done", (*stagedOrder).byKey, admin.Change{Action: admin.MarkDone}, admin.Done},
 	{"forget", (*stagedOrder).byKey, admin.Change{Action: admin.Forget}, admin.Absent},
 	{"forget --force", (*stagedOrder).byKey, admin.Change{Action: admin.Forget, Force: true}, admin.Absent},
+	{"replay ID --never-ran", (*stagedOrder).byID, admin.Change{Action: admin.Replay, NeverRan: true}, admin.Retrying},
 }
 
 // keyStates has a row for each history of an order; stagedOrder.happen explains the events. Those after a slash happen
 // between the command's look and its change. A cell is the command's answer, which is ok, no or "already done",
-// followed by the number of charges once the handler is fixed and all waiting deliveries have run.
+// followed by the number of charges once the handler is fixed and all waiting deliveries have run. The cells are the
+// same for a handler in a transaction.
 const keyStates = `
-events                         | replay force  dead   from   never  dismiss release mark  forget force
-                               | no0    ok1    no0    no0    ok1    no0     no0     ok0   no0    no0
-run-elsewhere                  | no1    ok2    no1    no1    ok2    no1     no1     ok1   no1    no1
-start                          | no1    no1    no1    no1    no1    no1     ok1     no1   no1    no1
-fail                           | ok1    ok1    no1    no1    ok1    no1     no1     ok0   ok1    ok1
-succeed                        | done1  ok2    no1    no1    done1  no1     no1     no1   no1    ok1
-succeed expire                 | no1    ok2    no1    no1    no1    no1     no1     ok1   no1    no1
-succeed forget                 | ok2    ok2    no1    no1    ok2    no1     no1     ok1   no1    no1
-succeed conflict               | no1    ok2    no1    no1    done1  ok1     no1     no1   no1    ok1
-reject                         | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0
-exhaust                        | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0
-fail give-up                   | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0
-fail replay exhaust            | ok1    ok1    ok1    no1    ok1    ok0     no1     ok0   ok1    ok1
-reject dismiss                 | no0    ok1    no0    no0    no0    no0     no0     ok0   ok0    ok0
-reject mark-done               | done0  ok1    no0    no0    done0  no0     no0     no0   no0    ok0
-reject replay                  | ok1    ok1    ok1    no1    ok1    no1     no1     ok0   ok1    ok1
-reject replay start            | no1    no1    no1    no1    no1    no1     ok1     no1   no1    no1
-reject replay fail             | ok1    ok1    ok1    no1    ok1    no1     no1     ok0   ok1    ok1
-reject replay forget           | ok1    ok1    ok1    no1    ok1    no1     no1     ok0   no1    no1
-reject replay exhaust          | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0
-reject replay fail give-up     | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0
-reject resend fail             | ok1    ok1    ok1    no1    ok1    no1     no1     ok0   ok1    ok1
-/ start                        | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1
-/ succeed                      | done1  done1  no1    no1    done1  no1     no1     no1   no1    no1
-start / finish                 | no1    no1    no1    no1    done1  no1     no1     no1   no1    no1
-fail / start                   | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1
-fail / succeed                 | done1  done1  no1    no1    done1  no1     no1     no1   no1    no1
-reject / resend succeed        | done1  done1  done1  no1    done1  no1     no1     no1   no1    no1
-exhaust / start                | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1
-exhaust / succeed              | done1  done1  done1  no1    done1  no1     no1     no1   no1    no1
-reject / replay                | no1    no1    ok1    no1    ok1    no1     no1     no1   no1    no1
-reject / dismiss               | no0    ok1    no0    no0    no0    no0     no0     ok0   ok0    ok0
-succeed / forget               | no1    no1    no1    no1    ok2    no1     no1     no1   no1    no1`
+events                           | replay force  dead   from   never  dismiss release mark  forget force by-id
+                                 | no0    ok1    no0    no0    ok1    no0     no0     ok0   no0    no0   no0
+run-elsewhere                    | no1    ok2    no1    no1    ok2    no1     no1     ok1   no1    no1   no1
+start                            | no1    no1    no1    no1    no1    no1     ok1     no1   no1    no1   no1
+fail                             | no1    ok1    no1    no1    ok1    no1     no1     ok0   ok1    ok1   ok1
+fail run-elsewhere               | no1    ok2    no1    no1    ok2    no1     no1     ok1   ok1    ok1   ok2
+succeed                          | done1  ok2    no1    no1    done1  no1     no1     no1   no1    ok1   done1
+succeed expire                   | no1    ok2    no1    no1    no1    no1     no1     ok1   no1    no1   no1
+succeed forget                   | ok2    ok2    no1    no1    ok2    no1     no1     ok1   no1    no1   no1
+succeed conflict                 | no1    ok2    no1    no1    done1  ok1     no1     no1   no1    ok1   no1
+reject                           | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0   ok1
+exhaust                          | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0   ok1
+fail give-up                     | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0   ok1
+fail replay exhaust              | ok1    ok1    ok1    no1    ok1    ok0     no1     ok0   ok1    ok1   ok1
+reject dismiss                   | no0    ok1    no0    no0    no0    no0     no0     ok0   ok0    ok0   no0
+reject mark-done                 | done0  ok1    no0    no0    done0  no0     no0     no0   no0    ok0   done0
+reject replay                    | no1    ok1    no1    no1    ok1    no1     no1     ok0   ok1    ok1   ok1
+reject replay run-elsewhere      | no1    ok2    no1    no1    ok2    no1     no1     ok1   ok1    ok1   ok2
+reject replay start              | no1    no1    no1    no1    no1    no1     ok1     no1   no1    no1   no1
+reject replay fail               | no1    ok1    no1    no1    ok1    no1     no1     ok0   ok1    ok1   ok1
+reject replay forget             | no1    ok1    no1    no1    ok1    no1     no1     ok0   no1    no1   no1
+reject replay exhaust            | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0   ok1
+reject replay fail give-up       | ok1    ok1    ok1    no0    ok1    ok0     no0     ok0   ok0    ok0   ok1
+reject resend fail               | no1    ok1    no1    no1    ok1    no1     no1     ok0   ok1    ok1   ok1
+reject resend fail run-elsewhere | no1    ok2    no1    no1    ok2    no1     no1     ok1   ok1    ok1   ok2
+/ start                          | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1   no1
+/ succeed                        | done1  done1  no1    no1    done1  no1     no1     no1   no1    no1   no1
+start / finish                   | no1    no1    no1    no1    done1  no1     no1     no1   no1    no1   no1
+fail / start                     | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1   no1
+fail / succeed                   | done1  done1  no1    no1    done1  no1     no1     no1   no1    no1   done1
+reject / resend succeed          | done1  done1  done1  no1    done1  no1     no1     no1   no1    no1   done1
+exhaust / start                  | no1    no1    no1    no1    no1    no1     no1     no1   no1    no1   no1
+exhaust / succeed                | done1  done1  done1  no1    done1  no1     no1     no1   no1    no1   done1
+reject / replay                  | no1    no1    no1    no1    ok1    no1     no1     no1   no1    no1   no1
+reject / dismiss                 | no0    ok1    no0    no0    no0    no0     no0     ok0   ok0    ok0   no0
+succeed / forget                 | no1    no1    no1    no1    ok2    no1     no1     no1   no1    no1   no1`
 
 func TestEveryChangingCommandInEveryState(t *testing.T) {
 	t.Parallel()
@@ -92,7 +97,12 @@ func TestEveryChangingCommandInEveryState(t *testing.T) {
 			records := open(t)
 			var columns sync.WaitGroup // Unlike t.Parallel, this overlaps the pauses of a layered store on few cores.
 			for column, command := range changingCommands {
-				columns.Go(func() { t.Run(command.name, func(t *testing.T) { testColumn(t, records, column) }) })
+				columns.Go(func() {
+					t.Run(command.name, func(t *testing.T) { testColumn(t, records, column, false) })
+					if _, ok := records.(store.Transactor); ok {
+						t.Run(command.name+" with Tx", func(t *testing.T) { testColumn(t, records, column, true) })
+					}
+				})
 			}
 			columns.Wait()
 			testOpenTransaction(t, records)
@@ -100,18 +110,30 @@ func TestEveryChangingCommandInEveryState(t *testing.T) {
 	}
 }
 
-func testColumn(t *testing.T, records store.Store, column int) {
+func testColumn(t *testing.T, records store.Store, column int, inTx bool) {
 	_, inMemory := records.(*memstore.Store)
 	allRows := inMemory || tier.Current() == tier.Long
+	someRows := []string{"fail / succeed", "fail replay exhaust", "reject replay"}
+	if inTx {
+		someRows = []string{"fail run-elsewhere", "reject resend fail"}
+	}
 	for _, row := range strings.Split(keyStates, "\n")[2:] {
 		events, cells, _ := strings.Cut(row, "|")
 		events = strings.TrimSpace(events)
-		if !allRows && !slices.Contains([]string{"fail / succeed", "fail replay exhaust", "reject replay"}, events) {
+		if !allRows && !slices.Contains(someRows, events) {
 			continue
+		}
+		// testOpenTransaction has the running transactions. If the broker gives up a message without a record, its
+		// replay needs --force, because nothing shows whether it had steps.
+		if inTx && (strings.Contains(events, "start") || events == "fail give-up") {
+			continue
+		}
+		if inMemory { // Every look-up reads the inventory's index, which grows with each order.
+			records = everyStore()["memory"](t)
 		}
 		want := strings.Fields(cells)[column]
 		t.Run(cmp.Or(events, "never delivered"), func(t *testing.T) {
-			if got, err := newStagedOrder(t, records).try(column, events, false); got != want {
+			if got, err := newStagedOrder(t, records, inTx).try(column, events, false); got != want {
 				t.Errorf("got %s and %v, want %s", got, err, want)
 			}
 			_, meanwhile, _ := strings.Cut(events, "/ ")
@@ -121,7 +143,7 @@ func testColumn(t *testing.T, records store.Store, column int) {
 			if changingCommands[column].name == "dismiss" && strings.HasPrefix(meanwhile, "resend") {
 				return // A new message at that moment counts as sent after the dismissal.
 			}
-			got, err := newStagedOrder(t, records).try(column, events, true)
+			got, err := newStagedOrder(t, records, inTx).try(column, events, true)
 			if got != want && got != strings.Replace(want, "done", "no", 1) { // It may be refused before that moment.
 				t.Errorf("with the events just before the write: got %s and %v, want %s", got, err, want)
 			}
@@ -129,22 +151,27 @@ func testColumn(t *testing.T, records store.Store, column int) {
 	}
 }
 
-// testOpenTransaction applies commands during the transaction of a retry, which the record does not show yet.
+// testOpenTransaction applies commands during the transaction of a retry or a duplicate, which no record shows yet.
 func testOpenTransaction(t *testing.T, records store.Store) {
-	for _, action := range []admin.Action{admin.Replay, admin.MarkDone, admin.Forget} {
-		o := newStagedOrder(t, records)
+	for _, action := range []admin.Action{admin.Replay, admin.MarkDone, admin.Forget, admin.Dismiss} {
+		o := newStagedOrder(t, records, true)
 		if !o.guard.Transacts() {
 			return
 		}
 		o.happen("fail")
 		entries := o.byKey()
+		if action == admin.Dismiss {
+			o.happen("reject resend")
+			entries = o.byLetter()
+		}
 		result := make(chan admin.Result)
-		_, err := o.guard.DoTx(t.Context(), o.key, dedup.Policy{}, func(context.Context, *sql.Tx) error {
+		d := dedup.Delivery{Key: o.key, Message: o.latest.Number}
+		d.Tx = func(context.Context, *sql.Tx) error {
 			go func() { result <- o.apply(admin.Change{Action: action, Force: true}, entries) }()
 			time.Sleep(500 * time.Millisecond) // The command now waits for the row, unless the machine is slow.
 			return nil
-		})
-		if err != nil {
+		}
+		if err := o.guard.Deliver(t.Context(), d, nil).Err; err != nil {
 			t.Fatal(err)
 		}
 		if r := <-result; r.Changed || o.byKey()[0].Status != admin.Done {
@@ -197,6 +224,7 @@ type stagedOrder struct {
 	guard   *dedup.Guard
 	broker  fakebroker.Broker
 	admin   *admin.Admin
+	inTx    bool // the handler runs in a transaction
 
 	latest  admin.Message   // the events concern this message
 	waiting []admin.Message // retries and replays
@@ -205,8 +233,8 @@ type stagedOrder struct {
 	onAudit func() // called at an audit line, which is the last thing before a write
 }
 
-func newStagedOrder(t *testing.T, records store.Store) *stagedOrder {
-	o := &stagedOrder{T: t, records: records, onAudit: func() {}}
+func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
+	o := &stagedOrder{T: t, records: records, inTx: inTx, onAudit: func() {}}
 	o.key = store.Key{Application: store.NewOwner().String()[:16], Topic: "orders", ID: "A42"}
 	var err error
 	o.guard, err = dedup.New(records, dedup.Options{
@@ -277,6 +305,7 @@ func (o *stagedOrder) happen(events string) {
 		time.Sleep(2 * time.Millisecond) // Stores count in milliseconds.
 		switch event {
 		case "run-elsewhere": // A release without the library handles the message.
+			o.next()
 			o.charges++
 		case "start":
 			o.running = store.NewOwner().For(o.next().Number)
@@ -290,8 +319,10 @@ func (o *stagedOrder) happen(events string) {
 		case "succeed":
 			o.deliver(o.next(), nil)
 		case "fail":
+			o.report() // A guard lists no failure before its first report.
 			o.deliver(o.next(), errDown)
 			o.waiting = append(o.waiting, o.latest)
+			o.report()
 		case "reject":
 			o.deliverLast(dedup.Permanent(errDown))
 		case "exhaust": // The last retry fails.
@@ -341,12 +372,28 @@ func (o *stagedOrder) next() admin.Message {
 func (o *stagedOrder) deliver(m admin.Message, failure error) (dedup.Delivery, dedup.Result) {
 	d := dedup.Delivery{Key: o.key, Message: m.Number, MessageID: m.ID, Fingerprint: m.Fingerprint}
 	d.Policy = dedup.Policy{Lease: 10 * wait.Limit, MaxConsumeTime: 10 * wait.Limit}
-	return d, o.guard.Deliver(o.Context(), d, func(context.Context) error {
+	handler := func(context.Context) error {
 		if failure == nil {
 			o.charges++
 		}
 		return failure
-	})
+	}
+	if o.inTx {
+		d.Policy.MaxAttempts = 20 // Only with a limit does a permanent error block the key.
+		d.Tx = func(ctx context.Context, _ *sql.Tx) error { return handler(ctx) }
+	}
+	return d, o.guard.Deliver(o.Context(), d, handler)
+}
+
+// report lists the failed messages in the store, as a consumer does every second and when it stops. Only a
+// transaction handler needs that, because its failures leave no record.
+func (o *stagedOrder) report() {
+	if !o.inTx {
+		return
+	}
+	stopped, stop := context.WithCancel(o.Context())
+	stop()
+	o.check(o.guard.Watch(stopped, o.key.Application))
 }
 
 func (o *stagedOrder) deliverLast(failure error) {
@@ -365,6 +412,20 @@ func (o *stagedOrder) byKey() []admin.Entry {
 	e, err := o.admin.Get(o.Context(), o.key)
 	o.check(err)
 	return []admin.Entry{e}
+}
+
+// byID also checks that the list of retrying keys agrees.
+func (o *stagedOrder) byID() []admin.Entry {
+	found, err := o.admin.Find(o.Context(), o.key.Topic, o.key.ID)
+	if !errors.Is(err, errors.ErrUnsupported) { // Some stores cannot prove that an ID has no record.
+		o.check(err)
+	}
+	if len(found) == 1 && found[0].Status == admin.Retrying {
+		if listed, _, err := o.admin.Select(o.Context(), admin.Selection{Status: admin.Retrying}); len(listed) != 1 {
+			o.Errorf("got the retrying keys %+v and %v, want one", listed, err)
+		}
+	}
+	return found
 }
 
 func (o *stagedOrder) byLetter() []admin.Entry {
