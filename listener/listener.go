@@ -178,7 +178,8 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	}
 	if isMessageID(o.Key) || slices.ContainsFunc(o.Topics, func(t key.Topic) bool { return isMessageID(t.Key) }) {
 		l.core.Log.Warn("dedup: Key is the message ID: set a business key if a Java producer sends batches: up to "+
-			"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped", "consumerGroup", group)
+			"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped",
+			"consumerGroup", group)
 	}
 	if push.IsOldClient() {
 		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+
