@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -150,7 +152,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 		_, err := tx.ExecContext(ctx, "COMMIT")
 		return err
 	})
-	if err != nil {
+	if !errors.Is(err, txend.ErrCommitted) {
 		t.Errorf("a handler that sends COMMIT: got %v, want its record found on the primary", err)
 	}
 
