@@ -96,8 +96,11 @@ func TestEveryChangingCommandInEveryState(t *testing.T) {
 			t.Parallel()
 			records := open(t)
 			var columns sync.WaitGroup // Unlike t.Parallel, this overlaps the pauses of a layered store on few cores.
+			slots := make(chan struct{}, tier.Pick(2, 2, len(changingCommands)))
 			for column, command := range changingCommands {
+				slots <- struct{}{}
 				columns.Go(func() {
+					defer func() { <-slots }()
 					t.Run(command.name, func(t *testing.T) { testColumn(t, records, column, false) })
 					if _, ok := records.(store.Transactor); ok {
 						t.Run(command.name+" with Tx", func(t *testing.T) { testColumn(t, records, column, true) })
@@ -185,7 +188,8 @@ func everyStore() map[string]func(*testing.T) store.Store {
 	sqlite := func(t *testing.T) string { return "sqlite: {file: '" + t.TempDir() + "/records.db'}" }
 	mysql := func(t *testing.T) string {
 		address := testserver.SharedSQL(t)
-		return "type: mysql, mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " +
+		return "type: mysql, mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, " +
+			"read_timeout: 2m, table: " +
 			newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	}
 	from := func(lowest tier.Tier, section func(*testing.T) string) func(*testing.T) store.Store {

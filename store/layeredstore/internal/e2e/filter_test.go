@@ -26,6 +26,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -147,7 +148,7 @@ func (s *shop) startConsumer() (f keyFilter, stop func()) {
 	must(s, err)
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
 		Key: key.Keys(), DelayLevels: s.broker.DelayLevels(), MaxReconsumeTimes: 100,
-		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), ClaimTimeout: wait.Limit},
 	})
 	must(s, err)
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{s.broker.NameServer()},
