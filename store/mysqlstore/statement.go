@@ -164,5 +164,5 @@ func (p *preparedStatements) refused(err error) bool {
 // statements. Error 1047 (unknown command) does not count if it comes from a Galera node that is not ready.
 func isPrepareRefused(err error) bool {
 	n := errorNumber(err)
-	return n == 1295 || n == erManyPrepared || (n == 1047 && !strings.Contains(err.Error(), "WSREP"))
+	return n == erCannotPrepare || n == erManyPrepared || (n == 1047 && !strings.Contains(err.Error(), "WSREP"))
 }

@@ -52,7 +52,8 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		return v, nil
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	if err := x.tx.Guard(ctx, false); err != nil {
+	// If the server or a proxy refuses the savepoint, checkHandler looks for the record instead.
+	if err := x.tx.Guard(ctx, false); err != nil && !isUnsupported(err) {
 		x.rollback(ctx)
 		return store.ClaimResult{}, tr.pool.transactFailed(err, store.NotApplied)
 	}

@@ -77,7 +77,7 @@ const (
 func (t *Tx) Guard(ctx context.Context, alwaysCheck bool) (err error) {
 	if alwaysCheck || t.MaybeRolledBack() {
 		_, err = t.SQL.ExecContext(ctx, setSavepoint)
-		t.hasSavepoint.Store(true)
+		t.hasSavepoint.Store(err == nil)
 	}
 	t.guarded.Store(true)
 	return err
