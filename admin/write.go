@@ -384,7 +384,8 @@ func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (ru
 	return runs, single.Of(w.caches.database()).Release(ctx, e.Key, t, false)
 }
 
-// claim returns how many runs of the key have failed, or ErrChanged if the claim is refused.
+// claim claims the key of an entry for the owner t. It returns how many runs of the key have failed, or ErrChanged if
+// the store refuses the claim.
 func (w writer) claim(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
 	one := single.Of(w.caches.database())
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)

@@ -23,7 +23,7 @@ var auditStatuses = []string{
 	"done", "pending", "retrying", "dead", "dismissed", "filtered", "cannot_tell", "unaccounted", "all",
 }
 
-// unaccountedDoubt names what an audit cannot see.
+// unaccountedDoubt warns the operator that a message without a record may still have been handled.
 const unaccountedDoubt = "unaccounted messages may have run without leaving a record, as after a rollback to a " +
 	"release without this library: check in your own database that they never ran"
 
