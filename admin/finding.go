@@ -114,7 +114,7 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 		"read the errors in the consumers' log"},
 	{"orphaned", "handlers", "%.0f ignore their cancelled context", "they can overlap with the next run of their key",
 		"restart the consumer, and give each call of the handler a timeout"},
-	{"blocked_queues", "queues", "%.0f wait for the broker to accept a retry or a dead letter", "they are blocked",
+	{"send_refused_queues", "queues", "%.0f wait for the broker to accept a retry or a dead letter", "they are blocked",
 		"search the consumers' log for 'could not be sent'"},
 	{"broker_problems", "consumers", "%.0f problems with the broker", "they cannot get some or all of their messages",
 		"read the errors in the consumers' log"},

@@ -58,7 +58,6 @@ type RocketMQ struct {
 // Store is where records are kept.
 type Store struct {
 	Type          string   `yaml:"type"`            // redis, mysql, postgres, sqlite, layered or memory
-	Watch         bool     `yaml:"watch"`           // detect lost records, and save the counts for dedupctl
 	SaveErrorText bool     `yaml:"save_error_text"` // save the text of errors for dedupctl; it may hold customer data
 	Layered       Layered  `yaml:"layered"`         // a cache in front of a database
 	Redis         Redis    `yaml:"redis"`
@@ -158,7 +157,6 @@ func Default() Config {
 		},
 		Store: Store{
 			Type:    "redis",
-			Watch:   true,
 			Layered: Layered{Index: "mysql", Recent: "redis", Retention: settings.CacheRetention, Filter: "none"},
 			Redis: Redis{
 				DialTimeout: 5 * time.Second,

@@ -90,7 +90,6 @@
 //	kafka.sasl.password_file  none             file that holds the password
 //
 //	store.type             redis  redis, mysql, postgres, sqlite, layered or memory
-//	store.watch            true   detect lost records (not with sqlite), and save counts for dedupctl
 //	store.save_error_text  false  save the text of errors for dedupctl; it may hold customer data
 //
 //	store.layered.index        mysql  mysql, postgres or sqlite: the database that holds the records

@@ -35,7 +35,7 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := config.Store{
-		Type: "mysql", Watch: true, Redis: config.Default().Store.Redis, Postgres: config.Default().Store.Postgres,
+		Type: "mysql", Redis: config.Default().Store.Redis, Postgres: config.Default().Store.Postgres,
 		Layered: config.Layered{Index: "sqlite", Recent: "memory", Retention: 5 * time.Minute, Filter: "none"},
 		MySQL: config.MySQL{
 			Address: "db-2:3307", Database: "shop", Username: "u", Password: "hunter2",

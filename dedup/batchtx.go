@@ -98,14 +98,14 @@ type batchTx struct {
 	failure error         // the result of run
 }
 
-// transact calls the store. It limits the claims to ClaimTimeout, and the rest of the transaction to the lease.
+// transact calls the store. It limits the claims to claimTimeout, and the rest of the transaction to the lease.
 func (x *batchTx) transact(ctx context.Context) ([]store.ClaimResult, error) {
 	g := x.guard
 	requests := make([]store.TxRequest, len(x.runs))
 	for n, r := range x.runs {
 		requests[n] = r.txRequest()
 	}
-	timer := time.AfterFunc(g.options.ClaimTimeout, func() { x.cancel(nil) })
+	timer := time.AfterFunc(g.options.claimTimeout, func() { x.cancel(nil) })
 	defer func() { timer.Stop() }()
 	results, err := g.transactor.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, granted []int) error {
 		timer.Stop()

@@ -27,13 +27,13 @@ var deadLetterOwner = store.Owner{1}
 //
 // It also marks the key as dead, for Policy.Retention or until the key is claimed again. Saved steps last at least 14
 // days. The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if
-// the message never claimed it or was a conflict, or if it is done or has another owner by now. MarkDead takes up to
-// [Options].ClaimTimeout, and only logs a failure.
+// the message never claimed it or was a conflict, or if it is done or has another owner by now. MarkDead tries as long
+// as a claim does, and only logs a failure.
 func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	if r.Outcome.Finished() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.claimTimeout)
 	defer cancel()
 	record, err := g.writeDead(ctx, &d, &r)
 	if err != nil {
@@ -49,7 +49,7 @@ func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 	if r.Outcome.Finished() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.ClaimTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.options.claimTimeout)
 	defer cancel()
 	record, err := g.writeDead(ctx, &d, &r)
 	if err == nil {

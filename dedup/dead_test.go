@@ -48,7 +48,7 @@ func newScripted() *scripted {
 	db := &database{Store: must(memstore.New(memstore.Options{}))}
 	s := &scripted{Store: db, Inspector: db, Transactor: db, db: db, faults: map[storeCall]func(context.Context) error{}}
 	s.guard = must(dedup.New(s, dedup.Options{
-		CallTimeout: time.Second, ClaimTimeout: 3 * time.Second, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
+		CallTimeout: time.Second, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 	}))
 	return s
 }

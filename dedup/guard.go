@@ -89,7 +89,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 	g.reporter = newReporter(s, &o, g.logger, g.waiters)
 	g.openDead.Store(-1)
 	g.limiter = &attemptLimiter{
-		clock: g.clock, store: s, deadlines: g.deadlines, countTimeout: max(o.ClaimTimeout, o.CallTimeout),
+		clock: g.clock, store: s, deadlines: g.deadlines, countTimeout: o.claimTimeout,
 		owners: g.owners, deadLetters: g.deadLetters, draining: draining,
 	}
 	inspector, _ := store.As[store.Inspector](s)

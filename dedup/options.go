@@ -18,20 +18,22 @@ type Options struct {
 	Logger   *slog.Logger   // nil means slog.Default()
 	Gaugers  []store.Gauger // optional: your sweeper and reconciler, for their numbers in metrics and tools
 
-	CallTimeout  time.Duration // time limit of one store call; default 1 s
-	ClaimTimeout time.Duration // how long to retry a claim before Policy.OnStoreDown decides; default 3 s
+	// CallTimeout is the time limit of one store call; default 1 s. A claim is tried for twice as long, and at least
+	// for 3 s, before Policy.OnStoreDown decides.
+	CallTimeout time.Duration
 
 	// SaveErrorText saves the first 200 characters of errors in the store, for dedupctl and the live page. It is off by
 	// default, because the text may contain customer data. The class of an error is always saved; see [WithClass].
 	SaveErrorText bool
 
-	maxPendingWrites int // the length of the write-back queue at which no more handlers start; only tests set it
+	claimTimeout     time.Duration // derived from CallTimeout
+	maxPendingWrites int           // no handler starts while the write-back queue is this long; only tests set it
 }
 
 func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.CallTimeout = cmp.Or(o.CallTimeout, settings.CallTimeout)
-	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, settings.ClaimTimeout)
+	o.claimTimeout = settings.ClaimTimeoutFor(o.CallTimeout)
 	o.maxPendingWrites = cmp.Or(o.maxPendingWrites, settings.MaxPendingWrites)
 	return o
 }
@@ -40,18 +42,9 @@ func (o Options) withDefaults() Options {
 func (o Options) Validate() error {
 	o = o.withDefaults()
 	var errs []error
-	bad := func(field string, value any, format string, args ...any) {
-		errs = append(errs, fmt.Errorf("dedup: Options.%w", settings.Invalid(field, value, format, args...)))
-	}
-	for _, f := range []struct {
-		name string
-		got  time.Duration
-	}{
-		{"CallTimeout", o.CallTimeout}, {"ClaimTimeout", o.ClaimTimeout},
-	} {
-		if f.got < time.Millisecond || f.got > store.MaxDuration {
-			bad(f.name, f.got, "want 1ms to %v (0 takes the default)", store.MaxDuration)
-		}
+	if o.CallTimeout < time.Millisecond || o.CallTimeout > store.MaxDuration {
+		invalid := settings.Invalid("CallTimeout", o.CallTimeout, "want 1ms to %v (0 takes the default)", store.MaxDuration)
+		errs = append(errs, fmt.Errorf("dedup: Options.%w", invalid))
 	}
 	if slices.Contains(o.Gaugers, nil) {
 		errs = append(errs, errors.New("dedup: Options.Gaugers has a nil element: leave it out"))

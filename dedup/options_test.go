@@ -27,11 +27,9 @@ func TestNewReportsEveryBadOption(t *testing.T) {
 			t.Errorf("%#v was accepted as a store", none)
 		}
 	}
-	_, err = dedup.New(mem, dedup.Options{CallTimeout: -1, ClaimTimeout: time.Microsecond})
-	for _, field := range []string{"CallTimeout", "ClaimTimeout"} {
-		if err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("got %v, want it to name %s", err, field)
-		}
+	_, err = dedup.New(mem, dedup.Options{CallTimeout: -1})
+	if err == nil || !strings.Contains(err.Error(), "CallTimeout") {
+		t.Errorf("got %v, want it to name CallTimeout", err)
 	}
 }
 
@@ -41,14 +39,12 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = dedup.New(mem, dedup.Options{CallTimeout: forever, ClaimTimeout: forever})
-	for _, field := range []string{"CallTimeout", "ClaimTimeout"} {
-		if err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("got %v, want it to name %s", err, field)
-		}
+	_, err = dedup.New(mem, dedup.Options{CallTimeout: forever})
+	if err == nil || !strings.Contains(err.Error(), "CallTimeout") {
+		t.Errorf("got %v, want it to name CallTimeout", err)
 	}
 	const least = time.Millisecond
-	if _, err = dedup.New(mem, dedup.Options{CallTimeout: least, ClaimTimeout: least}); err != nil {
+	if _, err = dedup.New(mem, dedup.Options{CallTimeout: least}); err != nil {
 		t.Errorf("timeouts of a millisecond: got %v", err)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -56,7 +52,7 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 		f := &storetest.Faults{}
 		b := newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 		g, err := dedup.New(f.Wrap(b.store), dedup.Options{
-			CallTimeout: most, ClaimTimeout: most,
+			CallTimeout: most,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -197,7 +197,7 @@ func (p *Policy) valid() bool {
 func (p *Policy) config(o *Options, inTx bool) protocol.Config {
 	c := protocol.Config{
 		Lease: p.Lease, MaxConsumeTime: p.MaxConsumeTime, AttemptRetention: p.AttemptRetention, Retention: p.Retention,
-		ClaimTimeout: o.ClaimTimeout, SettleTimeout: settings.SettleTimeout, RecordWait: p.StoreWait,
+		ClaimTimeout: o.claimTimeout, SettleTimeout: settings.SettleTimeout, RecordWait: p.StoreWait,
 		MaxAttempts: p.MaxAttempts, HasVerifier: p.Verifier != nil, InTx: inTx, SkipConflicts: p.OnConflict == SkipConflict,
 	}
 	switch p.OnStoreDown {

@@ -656,7 +656,7 @@ func TestAShutdownSavesTheRunningStepAndStartsNoOther(t *testing.T) {
 				return o.ok(ctx, dedup.Step[any], "b")
 			})
 			if took := time.Since(began); took > 3*time.Second {
-				o.t.Errorf("the shutdown waited %v, want ClaimTimeout at most", took)
+				o.t.Errorf("the shutdown waited %v, want the claim timeout at most", took)
 			}
 			time.Sleep(outage)
 			o.run(func(ctx context.Context) error { return o.ok(ctx, dedup.Step[any], "a", "b") })

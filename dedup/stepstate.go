@@ -312,7 +312,7 @@ func (s *stepState) load(ctx context.Context) {
 }
 
 // retry repeats a store call for up to StoreWait, even past the lease: the store accepts the call until another
-// consumer has taken the key over. Once the context of the delivery has ended, it tries for at most ClaimTimeout. If
+// consumer has taken the key over. Once the context of the delivery has ended, it tries for at most claimTimeout. If
 // the call does not succeed, retry sets s.failure.
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
 	g := s.run.guard

@@ -82,14 +82,14 @@ func (g *Guard) tryTx(ctx context.Context, a *attempt, handler func(context.Cont
 }
 
 // transact makes one transaction: it claims the key and, if the claim is granted, runs the handler and commits. The
-// claim may have to wait for a row lock, so the time until the handler starts is limited to ClaimTimeout.
+// claim may have to wait for a row lock, so the time until the handler starts is limited to claimTimeout.
 func (g *Guard) transact(ctx context.Context, r *run) {
 	if g.answerLocally(ctx, &r.attempt) {
 		return
 	}
 	txCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	claimTimer := time.AfterFunc(g.options.ClaimTimeout, cancel)
+	claimTimer := time.AfterFunc(g.options.claimTimeout, cancel)
 	defer claimTimer.Stop()
 	granted := false
 	failure := error(nil)

@@ -51,10 +51,8 @@ type Options struct {
 	Parallel     int             // how many messages of one batch run at once; 0: 16
 	LastWait     time.Duration   // how long a message on its last retry waits for its key; 0: 100 seconds
 	DrainTimeout time.Duration   // how long Run waits for handlers when it ends; 0: 30 seconds
-
-	NoWatch bool          // Run detects no lost records and saves no counts for dedupctl
-	NoSweep bool          // Run deletes no expired records from a database
-	Sweep   sweep.Options // how Run deletes them
+	NoSweep      bool            // Run deletes no expired records from a database
+	Sweep        sweep.Options   // how Run deletes them
 
 	// Decompress is optional. It returns the plain body of a message that a Java producer has compressed with
 	// the codec "lz4" (frame format) or "zstd"; the client itself knows only zlib. Without it, or after an
@@ -72,7 +70,7 @@ func (o Options) shared(group string) core.Options {
 	return core.Options{
 		Group: group, Application: o.Application, Namespace: o.Namespace,
 		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
-		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
 

@@ -50,7 +50,7 @@ func (l *base) ConsumerOptions(nameServers []string, more ...consumer.Option) []
 //
 // Run checks the store and the key settings, creates the group's retry topic, stores the offsets of a first start,
 // and starts c. While it runs, it detects lost records, saves the counts for dedupctl, and deletes expired records;
-// see Options.NoWatch and Options.NoSweep. At the end it calls [DedupConcurrentListener.Shutdown] with
+// see Options.NoSweep. At the end it calls [DedupConcurrentListener.Shutdown] with
 // Options.DrainTimeout, and returns that error.
 //
 // Run returns an error at once if the store cannot be used, if a topic, the group or a right is missing, or if

@@ -27,13 +27,13 @@ groups:
           summary: An offset was out of range, and messages may be lost
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupoffsetreset
 
-      - alert: DedupQueueBlocked
-        expr: sum by (consumer_group) (dedup_blocked_queues) > 0
+      - alert: DedupSendRefused
+        expr: sum by (consumer_group) (dedup_send_refused_queues) > 0
         for: 3m
         labels: {severity: critical}
         annotations:
           summary: The broker refuses a retry or a dead letter, and a queue waits
-          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupqueueblocked
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/monitoring.md#dedupsendrefused
 
       - alert: DedupOrderedQueueStalled
         expr: max by (consumer_group) (dedup_queue_blocked_seconds) > 300

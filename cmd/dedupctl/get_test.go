@@ -186,7 +186,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		s.says(t, 0, "ls", claim.Key.ID)
 		s.says(t, 0, "stats", "consumers: 0")
 		s.says(t, 4, "doctor", "no broker")
-		guard, err := dedup.New(records, dedup.Options{CallTimeout: wait.Limit, ClaimTimeout: wait.Limit})
+		guard, err := dedup.New(records, dedup.Options{CallTimeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

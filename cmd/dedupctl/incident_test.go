@@ -134,7 +134,7 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0", "--allow-changes",
 		"--password-file", s.write(t, "password", "a-long-password\n"))
 	v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
-	shows(t, v.overview, `8\d % full; a larger one`)
+	shows(t, v.overview, `8\d % full`)
 	s.troubles(t)
 	overview := shows(t, v.overview, "200 × exit status 65", "1 × signal", "hangs")
 	v.confirm(v.click(overview, `action=replay&error=exit`), "200 of 200 done")

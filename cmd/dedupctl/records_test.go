@@ -137,7 +137,7 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 
 func showsDeadLetters(t *testing.T, f string, s store.Store) {
 	g, err := dedup.New(s, dedup.Options{
-		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit,
+		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit,
 	})
 	if err != nil {
 		t.Fatal(err)

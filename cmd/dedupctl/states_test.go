@@ -242,7 +242,7 @@ func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
 	o.key = store.Key{Application: store.NewOwner().String()[:16], Topic: "orders", ID: "A42"}
 	var err error
 	o.guard, err = dedup.New(records, dedup.Options{
-		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit,
+		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit,
 	})
 	o.check(err)
 	o.admin, err = admin.New(records, admin.Options{

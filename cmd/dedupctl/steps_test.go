@@ -34,7 +34,7 @@ func newStepConsumer(t *testing.T, values ...string) *stepConsumer {
 	s.policy.Lease = wait.Limit
 	records, _ := memstore.New(memstore.Options{})
 	s.guard, _ = dedup.New(records, dedup.Options{
-		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit,
+		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit,
 	})
 	var err error
 	if s.steps, err = parseSteps(values); err != nil {

@@ -154,7 +154,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 	c.Store.Layered.Recent = "memory"
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
-	l, err := open.Listener(c, s, open.Options{Guard: dedup.Options{CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}})
+	l, err := open.Listener(c, s, open.Options{Guard: dedup.Options{CallTimeout: wait.Limit}})
 	must(t, err)
 	var runs int
 	callbacks := subscriptions{}

@@ -44,7 +44,7 @@ func listenerOptions(c config.Config, o Options) (listener.Options, error) {
 	m := c.RocketMQ
 	out := listener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
-		DrainTimeout: shared.DrainTimeout, NoWatch: shared.NoWatch, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
+		DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Namespace:         m.Namespace,
 		MaxReconsumeTimes: int32(m.MaxReconsumeTimes),
 		ConsumeTimeout:    m.ConsumeTimeout,

@@ -63,7 +63,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 	k := c.Kafka
 	out := kafkalistener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
-		DrainTimeout: shared.DrainTimeout, NoWatch: shared.NoWatch, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
+		DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Parallel: k.Parallel, Window: k.Window, BufferMB: k.BufferMB, Retries: k.Retries,
 		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic,
 	}

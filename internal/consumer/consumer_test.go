@@ -213,9 +213,9 @@ func TestAMessageWithoutAKeyOrAHandler(t *testing.T) {
 	}
 }
 
-func TestRunWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
+func TestRunAlwaysWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
 	t.Parallel()
-	for _, o := range []consumer.Options{{}, {NoWatch: true}, {NoSweep: true}} {
+	for _, o := range []consumer.Options{{}, {NoSweep: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t, o)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -231,8 +231,8 @@ func TestRunWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			counted := len(reports) == 1 && reports[0].Topics["orders"].Prevented == 1
-			if swept := f.db.sweeps.Load() > 0; counted == o.NoWatch || swept == o.NoSweep {
-				t.Errorf("NoWatch=%v, NoSweep=%v: got the reports %+v and swept=%v", o.NoWatch, o.NoSweep, reports, swept)
+			if swept := f.db.sweeps.Load() > 0; !counted || swept == o.NoSweep {
+				t.Errorf("NoSweep=%v: got the reports %+v and swept=%v", o.NoSweep, reports, swept)
 			}
 		})
 	}
@@ -240,12 +240,12 @@ func TestRunWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
 
 func TestTheCheckOfASlowStoreMayTakeAsLongAsAClaim(t *testing.T) {
 	t.Parallel()
-	for own, want := range map[time.Duration]time.Duration{0: 10 * time.Second, time.Minute: time.Minute} {
+	for own, want := range map[time.Duration]time.Duration{0: 10 * time.Second, time.Minute: 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFixture(t, consumer.Options{Guard: dedup.Options{ClaimTimeout: own}})
+			f := newFixture(t, consumer.Options{Guard: dedup.Options{CallTimeout: own}})
 			err := f.Run(t.Context(), nil, func() error { return nil })
 			if got := time.Duration(f.db.timeout.Load()); err != nil || got != want {
-				t.Errorf("ClaimTimeout %v: got %v, %v, want %v", own, got, err, want)
+				t.Errorf("CallTimeout %v: got %v, %v, want %v", own, got, err, want)
 			}
 		})
 	}

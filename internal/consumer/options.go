@@ -26,7 +26,6 @@ type Options struct {
 	Policy     dedup.Policy
 
 	DrainTimeout time.Duration
-	NoWatch      bool
 	NoSweep      bool
 	Sweep        sweep.Options
 
@@ -139,7 +138,6 @@ func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	// would take that wait for an outage.
 	if db, ok := store.As[store.LockWaiter](s); ok {
 		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, db.LockTimeout()+time.Second)
-		o.Guard.ClaimTimeout = cmp.Or(o.Guard.ClaimTimeout, 2*o.Guard.CallTimeout)
 	}
 	return o
 }

@@ -8,13 +8,14 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // storeTimeout returns the time limit for a series of store calls, such as the check when a consumer starts. It is 10
 // seconds, unless the user allows a slow store more than that for one claim.
 func (c *Consumer[M]) storeTimeout() time.Duration {
-	return max(10*time.Second, c.Options.Guard.ClaimTimeout)
+	return max(10*time.Second, settings.ClaimTimeoutFor(c.Options.Guard.CallTimeout))
 }
 
 // Run checks the store and the key settings of the topics, and then calls consume. That function must receive
@@ -37,12 +38,10 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	var tasks backport.WaitGroup
 	defer tasks.Wait()
 	defer stop()
-	if !c.Options.NoWatch {
-		if w := c.newHeadWatcher(); w != nil {
-			w.readRequests(ctx) // A dead-letter request from before a restart must apply to the first delivery.
-		}
-		tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
+	if w := c.newHeadWatcher(); w != nil {
+		w.readRequests(ctx) // A dead-letter request from before a restart must apply to the first delivery.
 	}
+	tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
 	if c.sweeper != nil {
 		tasks.Go(func() { _ = c.sweeper.Run(background) }) // It fails only if it is running already.
 	}

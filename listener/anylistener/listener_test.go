@@ -323,8 +323,8 @@ func TestHandle(t *testing.T) {
 				case 1:
 					return (*dedup.PanicError)(nil)
 				case 2:
-					if !slices.ContainsFunc(f.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 }) {
-						f.Error("blocked_queues is not 1")
+					if !slices.ContainsFunc(f.Gauges(), func(g store.Gauge) bool { return g.Name == "send_refused_queues" && g.Value == 1 }) {
+						f.Error("send_refused_queues is not 1")
 					}
 					panic(errTry)
 				case 3:

@@ -43,10 +43,8 @@ type Options struct {
 	Policy     dedup.Policy // for all other topics; its BusyWait is 1 s if it is 0
 
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: 30 seconds
-
-	NoWatch bool          // Run detects no lost records and saves no counts for dedupctl
-	NoSweep bool          // Run deletes no expired records from a database
-	Sweep   sweep.Options // how Run deletes them
+	NoSweep      bool          // Run deletes no expired records from a database
+	Sweep        sweep.Options // how Run deletes them
 
 	// Guard holds the observer, the logger and the timeouts.
 	Guard dedup.Options
@@ -57,7 +55,7 @@ func (o Options) shared(group string) consumer.Options {
 	return consumer.Options{
 		Group: group, Application: o.Application,
 		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
-		DrainTimeout: o.DrainTimeout, NoWatch: o.NoWatch, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
 

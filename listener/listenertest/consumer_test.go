@@ -54,7 +54,6 @@ func listening(t *testing.T, o listener.Options, h listener.Handler) (*listenert
 	}
 	o.Guard = dedup.Options{Observer: listenertest.Observer(), Logger: slog.New(slog.DiscardHandler)}
 	o.Guard.CallTimeout = wait.Limit
-	o.Guard.ClaimTimeout = wait.Limit
 	l, err := listener.NewDedupConcurrentListener("billing", records, o)
 	if err != nil {
 		t.Fatal(err)

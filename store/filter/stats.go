@@ -35,7 +35,6 @@ func (s ManagerStats) Gauges() []store.Gauge {
 		{Name: "filter_keys", Help: "Keys in the filter.", Value: float64(s.Keys)},
 		{Name: "filter_bytes", Help: "Memory of the filter; 0 if it is not in use.", Value: float64(s.Bytes)},
 		{Name: "filter_fill_ratio", Help: "Keys in the filter, as a share of those it was made for.", Value: s.Fill},
-		{Name: "filter_rebuild_ratio", Help: "How much of a larger filter is built.", Value: s.Rebuild},
 	}
 }
 

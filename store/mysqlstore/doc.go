@@ -38,7 +38,7 @@
 // claim was lost, the claim is repeated, and the server recognizes its owner ID. After a
 // deadlock the statement is repeated. Errors never contain a key or a password.
 //
-// If your transactions lock a record's row for long, set CallTimeout and ClaimTimeout
+// If your transactions lock a record's row for long, set CallTimeout
 // of the guard to 5 s; otherwise it takes the lock for an outage. A claim of such a row
 // is Busy after a second, in a batch after twice that time; MySQL 5.6
 // checks it once a second only. Other keys do not wait for the lock; docs/stores.md names

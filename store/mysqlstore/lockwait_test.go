@@ -354,7 +354,7 @@ func TestAGapLockIsNotReportedAsABusyKey(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b := newShop(t, address, connectorTo(t, address, ""))
-		g, err := dedup.New(b.s, dedup.Options{CallTimeout: ample, ClaimTimeout: ample})
+		g, err := dedup.New(b.s, dedup.Options{CallTimeout: ample})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ import (
 
 // deliver runs a handler through a guard over the shop's store.
 func (b *shop) deliver(k store.Key, handler func(context.Context) error) error {
-	g, err := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample, ClaimTimeout: ample})
+	g, err := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample})
 	if err != nil {
 		return err
 	}
@@ -372,7 +372,7 @@ func TestInShadowModeAStepTxCommitsEachSuccess(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
-		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample, ClaimTimeout: ample})
+		g, _ := dedup.New(b.s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample})
 		for _, failure := range []error{errors.New("no stock"), nil, nil} {
 			_, err := g.Do(t.Context(), k, dedup.Policy{Mode: dedup.Shadow, Lease: 5 * ample}, func(ctx context.Context) error {
 				_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {

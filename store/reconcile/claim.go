@@ -124,7 +124,7 @@ func (c *claim) releaseAndRetry(ctx context.Context) error {
 		return nil
 	}
 	n := c.known.historyOf(c.seen, c.options.lease())
-	if n.retries >= c.options.RetryAgain {
+	if n.retries >= maxRetries {
 		c.reportUnresolved(ctx, c.seen, &c.stats.GivenUp, fmt.Errorf("the work is not done after %d retries", n.retries))
 		return nil
 	}

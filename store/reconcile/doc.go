@@ -19,7 +19,7 @@
 // Only one reconciler handles an overdue claim, however many are running. This does not
 // count as an attempt. If the work is not done, Retry is called at least once: after a
 // crash or an error the claim becomes overdue again. So Retry may send a message more
-// than once, up to Options.RetryAgain times per reconciler. Consume these messages with
+// than once, up to three times per reconciler. Consume these messages with
 // deduplication.
 //
 // Set the consumers' AttemptRetention well above Options.Overdue plus the time between passes, because an expired

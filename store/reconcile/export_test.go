@@ -8,9 +8,8 @@ func (r *Reconciler) Remembered() int { return len(r.known.young) + len(r.known.
 
 // The bounds of Options.
 const (
-	MaxEvery      = maxEvery
-	MaxTimeout    = maxTimeout
-	MaxRetryAgain = maxRetryAgain
+	MaxEvery   = maxEvery
+	MaxTimeout = maxTimeout
 )
 
 // WithPages returns options with this number of records in a page and in a pass. 0 takes the default.

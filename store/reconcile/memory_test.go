@@ -19,16 +19,16 @@ func TestOnlyTheLatestKeysAreRemembered(t *testing.T) {
 			abandon(t, s, id)
 			w.answer(id, store.NotHappened)
 		}
-		r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1}.WithPages(1, 100))
+		r := reconciler(t, s, w, reconcile.Options{}.WithPages(1, 100))
 		r.Remember(10)
-		for range 2 {
+		for range 4 {
 			time.Sleep(time.Hour)
 			if got := passed(t, r); got.Retried != 100 || r.Remembered() > 20 {
 				t.Errorf("got %+v and %d notes, want 100 retries and at most 20 notes", got, r.Remembered())
 			}
 		}
 		r.Remember(100)
-		for _, want := range []int64{100, 0, 0} {
+		for _, want := range []int64{100, 100, 100, 0, 0} {
 			time.Sleep(time.Hour)
 			if got := passed(t, r); got.Retried != want || got.GivenUp != 100-want || r.Remembered() != 100 {
 				t.Errorf("got %+v and %d notes, want %d retries and 100 notes", got, r.Remembered(), want)

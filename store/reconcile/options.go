@@ -14,10 +14,12 @@ import (
 
 // The bounds of [Options].
 const (
-	maxEvery      = 24 * time.Hour
-	maxTimeout    = 20 * time.Minute
-	maxRetryAgain = 1_000_000
+	maxEvery   = 24 * time.Hour
+	maxTimeout = 20 * time.Minute
 )
+
+// maxRetries is how often Options.Retry may succeed for one key whose work does not get done.
+const maxRetries = 3
 
 // Options tell a [Reconciler] what to look for and how often. Verifier and Retry are required; other fields
 // that are zero take their defaults.
@@ -29,6 +31,9 @@ type Options struct {
 	// Retry gets the work for a key done, for example by sending its message again. A
 	// consumer can claim the key by then. After an error or a panic the key becomes
 	// overdue again later.
+	//
+	// If the work is still not done after three successful calls, the key is only logged, and still completed if
+	// Verifier finds the work done. Each process keeps that count in memory, for at least the latest 50,000 keys.
 	Retry func(ctx context.Context, k store.Key) error
 
 	// Application limits the reconciler to the records of one application, normally a
@@ -54,11 +59,6 @@ type Options struct {
 	// the Retention of the consumers.
 	Retention time.Duration
 
-	// RetryAgain limits how often Retry succeeds for one key whose work still does not get done, 1 to 1,000,000;
-	// default 3. After that, the key is only logged, and still completed if Verifier finds the work done. Each
-	// process keeps the count in memory, for at least the latest 50,000 keys.
-	RetryAgain int
-
 	// Logger gets a line for each key that stays unresolved, first as a warning and then
 	// at debug level, for each pass that found overdue claims, and for each new failure.
 	// nil means slog.Default().
@@ -76,7 +76,6 @@ func (o Options) withDefaults() Options {
 	o.pageSize = cmp.Or(o.pageSize, 100)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
-	o.RetryAgain = cmp.Or(o.RetryAgain, 3)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
@@ -106,9 +105,6 @@ func (o Options) validate() error {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %v, want %v to %v (0 takes the default)", f.name, f.got, f.low, f.high)
 		}
-	}
-	if o.RetryAgain < 1 || o.RetryAgain > maxRetryAgain {
-		bad("RetryAgain is %d, want 1 to %d (0 takes the default)", o.RetryAgain, maxRetryAgain)
 	}
 	return errors.Join(errs...)
 }

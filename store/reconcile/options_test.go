@@ -13,7 +13,7 @@ import (
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
 	bad := reconcile.Options{
-		Overdue: -1, Every: -1, Timeout: -1, Retention: -1, RetryAgain: -1,
+		Overdue: -1, Every: -1, Timeout: -1, Retention: -1,
 	}
 	r, err := reconcile.New(nil, bad)
 	if err == nil || r != nil {
@@ -23,7 +23,7 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 		"the store is nil, want", "Options.Verifier is nil, want", "Options.Retry is nil, want",
 		"Options.Overdue is -1ns, want 1ms to", "Options.Every is -1ns, want 1ms to 24h0m0s",
 		"Options.Timeout is -1ns, want 1ms to 20m0s",
-		"Options.Retention is -1ns, want 1ms to", "Options.RetryAgain is -1, want 1 to 1000000",
+		"Options.Retention is -1ns, want 1ms to",
 	} {
 		if strings.Count(err.Error(), want) != 1 {
 			t.Errorf("got %v, want it to say %q", err, want)
@@ -60,7 +60,6 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 		complete(reconcile.Options{Timeout: time.Millisecond - 1}),
 		complete(reconcile.Options{Timeout: reconcile.MaxTimeout + 1}),
 		complete(reconcile.Options{Retention: time.Millisecond - 1}), complete(reconcile.Options{Retention: store.MaxDuration + 1}),
-		complete(reconcile.Options{RetryAgain: reconcile.MaxRetryAgain + 1}),
 	} {
 		if r, err := reconcile.New(memory(t), o); err == nil || r != nil || strings.Count(err.Error(), "Options.") != 1 {
 			t.Errorf("%+v: got %v, want one complaint", o, err)
@@ -69,10 +68,9 @@ func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	for _, o := range []reconcile.Options{
 		{},
 		{Overdue: time.Millisecond, Every: time.Millisecond,
-			Timeout: time.Millisecond, Retention: time.Millisecond, RetryAgain: 1},
+			Timeout: time.Millisecond, Retention: time.Millisecond},
 		{Overdue: store.MaxDuration, Every: reconcile.MaxEvery,
-			Timeout: reconcile.MaxTimeout, Retention: store.MaxDuration,
-			RetryAgain: reconcile.MaxRetryAgain},
+			Timeout: reconcile.MaxTimeout, Retention: store.MaxDuration},
 	} {
 		if _, err := reconcile.New(memory(t), complete(o)); err != nil {
 			t.Errorf("%+v: got %v, want it accepted", o, err)

@@ -40,7 +40,7 @@ type Stats struct {
 	Found     int64 // overdue claims, which are counted again below
 	Completed int64 // the work was done
 	Retried   int64 // the work was not done, and Retry succeeded
-	GivenUp   int64 // the work was not done, and Retry had already succeeded RetryAgain times
+	GivenUp   int64 // the work was not done, and Retry had already succeeded three times
 	Unknown   int64 // the Verifier could not tell, or the key was too long to be stored
 	Skipped   int64 // another process handled the key, or its work had never begun
 	Failed    int64 // the store or Retry failed; the claim will be found again

@@ -212,7 +212,7 @@ func TestRetryIsNotCalledForOneKeyForEver(t *testing.T) {
 		s := memory(t)
 		w := newWorld()
 		w.answer("A1", store.NotHappened)
-		r := reconciler(t, s, w, reconcile.Options{RetryAgain: 2})
+		r := reconciler(t, s, w, reconcile.Options{})
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
 		for range 5 {
@@ -220,8 +220,8 @@ func TestRetryIsNotCalledForOneKeyForEver(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 		total := r.Stats()
-		if _, retried := w.count("A1"); retried != 2 || total.Retried != 2 || total.GivenUp != 3 || total.Passes != 5 {
-			t.Errorf("got %d retries and %+v, want 2 and then 3 times given up", retried, total)
+		if _, retried := w.count("A1"); retried != 3 || total.Retried != 3 || total.GivenUp != 2 || total.Passes != 5 {
+			t.Errorf("got %d retries and %+v, want 3 and then twice given up", retried, total)
 		}
 	})
 }
@@ -250,9 +250,9 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 				s := memory(t)
 				w := newWorld()
 				w.answer("A1", store.NotHappened)
-				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1, Retention: time.Hour})
+				r := reconciler(t, s, w, reconcile.Options{Retention: time.Hour})
 				abandon(t, s, "A1")
-				for _, want := range []reconcile.Stats{{Retried: 1}, {GivenUp: 1}} {
+				for _, want := range []reconcile.Stats{{Retried: 1}, {Retried: 1}, {Retried: 1}, {GivenUp: 1}} {
 					time.Sleep(time.Hour)
 					if got := passed(t, r); got.Retried != want.Retried || got.GivenUp != want.GivenUp {
 						t.Errorf("got %+v, want %+v", got, want)
@@ -292,7 +292,7 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 				w := newWorld()
 				w.answer("A1", store.NotHappened)
 				w.retry = retry
-				r := reconciler(t, s, w, reconcile.Options{RetryAgain: 1})
+				r := reconciler(t, s, w, reconcile.Options{})
 				abandon(t, s, "A1")
 				time.Sleep(time.Hour)
 				for range 3 {

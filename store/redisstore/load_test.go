@@ -40,9 +40,7 @@ func newLoad(t *testing.T, client redis.UniversalClient, keys []store.Key) *load
 	t.Helper()
 	l := &load{keys: keys, runs: make([]atomic.Int32, len(keys)), marks: map[int64]chan struct{}{}}
 	l.promiseLog = promiseLog{Store: open(t, client).Store, grants: map[store.Key][]grant{}, ends: map[store.Key][]end{}}
-	guard, err := dedup.New(&l.promiseLog, dedup.Options{
-		ClaimTimeout: 2 * ample, Logger: slog.New(slog.DiscardHandler),
-	})
+	guard, err := dedup.New(&l.promiseLog, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

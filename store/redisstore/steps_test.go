@@ -192,7 +192,7 @@ func TestThreeStepsTakeFiveRoundTrips(t *testing.T) {
 	if err := s.Check(within(t, ample)); err != nil { // sends every script
 		t.Fatal(err)
 	}
-	guard, err := dedup.New(s.Store, dedup.Options{ClaimTimeout: ample})
+	guard, err := dedup.New(s.Store, dedup.Options{CallTimeout: ample})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func Example_stepTx() {
 	check(err)
 	guard, err := dedup.New(records, dedup.Options{
 		Logger:      slog.New(slog.DiscardHandler),
-		CallTimeout: time.Minute, ClaimTimeout: time.Minute, // for a slow test machine
+		CallTimeout: time.Minute, // for a slow test machine
 	})
 	check(err)
 

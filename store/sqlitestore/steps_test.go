@@ -50,7 +50,7 @@ func (b *shop) hasSteps(c store.Claim, want store.Steps) {
 // guard returns a guard whose calls to the store do not time out on a slow machine.
 func (b *shop) guard() *dedup.Guard {
 	b.t.Helper()
-	o := dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}
+	o := dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit}
 	g, err := dedup.New(b.s, o)
 	if err != nil {
 		b.t.Fatal(err)

@@ -134,7 +134,7 @@ func (l *Loop) step(ctx context.Context, size int) (store.SweepResult, error) {
 		l.pass.add(result)
 	}
 	if err == nil && result.Next == "" {
-		l.pass = l.pass.next(l.options)
+		l.pass = l.pass.next()
 		l.stats.Passes++
 	}
 	return result, err

@@ -27,9 +27,9 @@ func largeSimulation(t *testing.T) {
 
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
-	_, err := sweep.New(nil, sweep.Options{Batch: -1, Every: -1})
+	_, err := sweep.New(nil, sweep.Options{Batch: -1})
 	for _, want := range []string{
-		"the store is nil", "Options.Batch is -1, want 1 to 10000", "Options.Every is -1ns, want 1ms to 24h0m0s",
+		"the store is nil", "Options.Batch is -1, want 1 to 10000",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to say %q", err, want)
@@ -39,17 +39,12 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 
 func TestNewRefusesWhatIsJustOutOfBounds(t *testing.T) {
 	t.Parallel()
-	for _, o := range []sweep.Options{
-		{Batch: settings.MaxSweepBatch + 1}, {Every: time.Millisecond - 1}, {Every: settings.MaxSweepEvery + 1},
-	} {
+	for _, o := range []sweep.Options{{Batch: -1}, {Batch: settings.MaxSweepBatch + 1}} {
 		if l, err := sweep.New(&table{}, o); err == nil || l != nil || strings.Count(err.Error(), "Options.") != 1 {
 			t.Errorf("%+v: got %v, want one complaint", o, err)
 		}
 	}
-	for _, o := range []sweep.Options{
-		{}, {Batch: 1, Every: time.Millisecond},
-		{Batch: settings.MaxSweepBatch, Every: settings.MaxSweepEvery},
-	} {
+	for _, o := range []sweep.Options{{}, {Batch: 1}, {Batch: settings.MaxSweepBatch}} {
 		if _, err := sweep.New(&table{}, o); err != nil {
 			t.Errorf("%+v: got %v, want it accepted", o, err)
 		}

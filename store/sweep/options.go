@@ -2,10 +2,8 @@ package sweep
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
@@ -17,10 +15,6 @@ type Options struct {
 	// times as many records are examined in a second.
 	Batch int
 
-	// Every is the shortest time that is planned for a pass through all records, 1 ms to 24 h; default 10 s. For a
-	// large store, the loop plans longer passes by itself.
-	Every time.Duration
-
 	// Logger gets a line when sweeping fails with a new error, when it works again, and when it falls 15 minutes
 	// behind. nil means slog.Default().
 	Logger *slog.Logger
@@ -28,21 +22,13 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.Batch = cmp.Or(o.Batch, settings.SweepBatch)
-	o.Every = cmp.Or(o.Every, settings.SweepEvery)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 
 func (o Options) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("sweep: Options."+format+" (0 takes the default)", args...))
-	}
 	if o.Batch < 1 || o.Batch > settings.MaxSweepBatch {
-		bad("Batch is %d, want 1 to %d", o.Batch, settings.MaxSweepBatch)
+		return fmt.Errorf("sweep: Options.Batch is %d, want 1 to %d (0 takes the default)", o.Batch, settings.MaxSweepBatch)
 	}
-	if o.Every < time.Millisecond || o.Every > settings.MaxSweepEvery {
-		bad("Every is %v, want 1ms to %v", o.Every, settings.MaxSweepEvery)
-	}
-	return errors.Join(errs...)
+	return nil
 }

@@ -12,6 +12,9 @@ const (
 	// in the store, and cost more reads.
 	passesPerRetention = 7
 
+	// shortestPass is the shortest time that is planned for a pass through all records.
+	shortestPass = 10 * time.Second
+
 	// slowestPace is the longest time that a pass plans for one record. It keeps the loop reading while nothing
 	// expires, so that the loop notices when records begin to expire.
 	slowestPace = time.Millisecond
@@ -73,7 +76,7 @@ func (p *pass) due(o Options) time.Time {
 		return p.began
 	}
 	progress := min(1, (p.Done.cost()+float64(o.Batch))/p.Last.cost())
-	return p.began.Add(time.Duration(progress * float64(max(p.Period, o.Every))))
+	return p.began.Add(time.Duration(progress * float64(max(p.Period, shortestPass))))
 }
 
 // lag returns how far the pass is behind its schedule, less an allowance. A pass may be late by its whole period,
@@ -109,15 +112,15 @@ func (p *pass) shortestStep(r store.SweepResult) time.Duration {
 
 // next plans the pass that follows this one. Added records count like removed ones, because they show the rate of a
 // store that is still filling.
-func (p *pass) next(o Options) pass {
+func (p *pass) next() pass {
 	took := time.Since(p.began)
 	kept := float64(p.Done.kept())
 	period := float64(max(took, time.Minute)) // One pass is not enough to measure a rate.
 	if p.Period > 0 {
-		length := float64(max(took, p.Period, o.Every))
+		length := float64(max(took, p.Period, shortestPass))
 		// A pass removes more after a long pass than after a short one, so use the mean of the last two.
 		removalRate := float64(max((p.Done.Removed+p.Last.Removed)/2, 1)) / length
-		growthRate := float64(p.Done.Examined-p.Last.kept()) / float64(max(took, o.Every))
+		growthRate := float64(p.Done.Examined-p.Last.kept()) / float64(max(took, shortestPass))
 		period = kept / passesPerRetention / max(removalRate, growthRate)
 		period = min(period, max(maxSlowdown*length, float64(time.Minute)))
 	}

@@ -43,11 +43,17 @@ const (
 	MaxRetryAfter    = 2 * time.Hour // the longest of RocketMQDelayLevels
 	StoreWait        = 100 * time.Second
 	CallTimeout      = time.Second
-	ClaimTimeout     = 3 * time.Second
+	ClaimTimeout     = 3 * time.Second  // the shortest; see ClaimTimeoutFor
 	SettleTimeout    = 30 * time.Second // how long to retry recording a failure, or a success with RunUnprotected
 
 	MinLease = 10 * time.Millisecond // with a shorter lease a busy machine would lose claims
 )
+
+// ClaimTimeoutFor returns how long a claim is tried before the store counts as down. The time is enough to repeat a
+// call that has timed out.
+func ClaimTimeoutFor(callTimeout time.Duration) time.Duration {
+	return max(ClaimTimeout, 2*callTimeout)
+}
 
 // Defaults of the stores.
 const (
@@ -66,11 +72,8 @@ const ReservedConns = 2
 
 // Defaults and bounds of the sweeper.
 const (
-	SweepBatch = 5000
-	SweepEvery = 10 * time.Second
-
+	SweepBatch    = 5000
 	MaxSweepBatch = 10_000
-	MaxSweepEvery = 24 * time.Hour
 
 	// SweepLagAlarm is the lag at which the log, dedupctl doctor and the alert DedupSweeperBehind warn.
 	SweepLagAlarm = 15 * time.Minute

@@ -82,7 +82,6 @@ type Reporter struct {
 	mu        sync.Mutex       // guards the fields below
 	queued    []store.Metadata // metadata that waits to be saved; the next holder of saving writes all of it
 	resets    int64
-	offsets   int64
 	lastReset time.Time
 	blocked   map[string]int // the number of messages whose retry cannot be sent, by queue
 	problems  []dedup.Finding
@@ -110,7 +109,6 @@ func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resets++
-	r.offsets += reset.Offsets()
 	r.lastReset = time.Now()
 }
 
@@ -154,13 +152,12 @@ func (r *Reporter) Gauges() []store.Gauge {
 	defer r.mu.Unlock()
 	return []store.Gauge{
 		{Name: "offset_resets_total", Help: "Offsets that were out of range.", Value: float64(r.resets)},
-		{Name: "offset_reset_distance_total", Help: "How far those offsets were moved.", Value: float64(r.offsets)},
 		{
 			Name: "offset_reset_timestamp_seconds", Help: "Unix time of the latest offset reset, or 0.",
 			Value: float64(max(r.lastReset.Unix(), 0)),
 		},
 		{
-			Name: "blocked_queues", Help: "Queues or partitions whose retry or dead letter the broker refuses.",
+			Name: "send_refused_queues", Help: "Queues or partitions whose retry or dead letter the broker refuses.",
 			Value: float64(len(r.blocked)),
 		},
 		{

@@ -58,7 +58,7 @@ func TestTheAlertsAboutBrokersUseGaugesThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	gauges := health.NewReporter("billing", "billing", nil, slog.Default()).Gauges()
-	names := regexp.MustCompile(`dedup_((offset_reset|blocked_queues|broker_problems)\w*)`).FindAllSubmatch(alerts, -1)
+	names := regexp.MustCompile(`dedup_((offset_reset|send_refused_queues|broker_problems)\w*)`).FindAllSubmatch(alerts, -1)
 	if len(names) != 3 {
 		t.Errorf("got %d such alerts, want 3", len(names))
 	}

@@ -93,7 +93,7 @@ func survives(f *Fixture, m Message) {
 	f.AwaitRuns(1, f.SendOrders("behind", 5)...)
 	wantUnchanged(f, f.AwaitDeadLetter(id), m)
 	f.AwaitRuns(1+f.Options.Retries, id)
-	f.AwaitGauge(c, "blocked_queues", 0)
+	f.AwaitGauge(c, "send_refused_queues", 0)
 	fixed.Store(true)
 	f.Replay(id)
 	f.AwaitRuns(2+f.Options.Retries, id)

@@ -273,7 +273,6 @@ func (f *Fixture) WantReset(c Consumer, t Topic, cause report.ResetCause, offset
 	}
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
-	f.AwaitGauge(c, "offset_reset_distance_total", float64(offsets))
 	f.wantFinding(f.admin().Examine(f.Context(), time.Minute), diag.Warning,
 		f.Driver.Name(t), string(cause), fmt.Sprintf("by %d,", offsets))
 }

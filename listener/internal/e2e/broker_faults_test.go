@@ -147,7 +147,7 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 				return c.failure
 			})
 			wait.Until(t, "the queue is blocked", func() bool {
-				return slices.ContainsFunc(m.Gauges(), func(g store.Gauge) bool { return g.Name == "blocked_queues" && g.Value == 1 })
+				return slices.ContainsFunc(m.Gauges(), func(g store.Gauge) bool { return g.Name == "send_refused_queues" && g.Value == 1 })
 			})
 			if got := runs.Load(); got != 1 {
 				t.Errorf("got %d runs while the broker refused, want 1", got)

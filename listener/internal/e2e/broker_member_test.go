@@ -47,7 +47,6 @@ func newMember(
 	}
 	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
 	o.Namespace = p.Namespace
-	o.NoWatch = true
 	o.NoSweep = true
 	o.Guard.Logger = slog.New(slog.DiscardHandler)
 	l, err := listener.NewDedupConcurrentListener(p.Group, records, o)
@@ -93,7 +92,6 @@ func newMember(
 
 // withLongTimeouts fills in the timeouts and the lease that a test has not chosen.
 func withLongTimeouts(o listener.Options) listener.Options {
-	o.Guard.ClaimTimeout = cmp.Or(o.Guard.ClaimTimeout, wait.Limit)
 	if o.Policy.Lease == 0 {
 		o.Policy.Lease = 90 * time.Second // It must be less than the default LastWait.
 		// The takeover of an expired claim can wait for two call timeouts, so this one is well below wait.Limit.

@@ -11,7 +11,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -57,7 +56,6 @@ func TestBrokerAnOutageOfTheStoreLosesNothing(t *testing.T) {
 					s := newFaultEnv(t, on, 4)
 					lose, mend := outage(s)
 					o := listener.Options{Policy: dedup.Policy{OnStoreDown: policy}, MaxReconsumeTimes: 2}
-					o.Guard.ClaimTimeout = s.scaled(settings.ClaimTimeout)
 					a := s.join(o, taking(50*time.Millisecond))
 					b := s.join(o, taking(50*time.Millisecond))
 					f := s.startFlow("order", 20*time.Millisecond)
@@ -131,7 +129,6 @@ func TestBrokerLostRepliesOfTheStoreCostNoRun(t *testing.T) {
 		proxy := testserver.NewProxy(t, s.needRedis())
 		s.keepRecordsIn(proxy.Addr())
 		var o listener.Options
-		o.Guard.ClaimTimeout = 30 * time.Second // a reply may be lost again and again
 		s.join(o, func(ctx context.Context, m *primitive.MessageExt) error {
 			switch rand.IntN(8) { // about every tenth reply
 			case 0:

@@ -52,5 +52,5 @@ func newFixture(t *testing.T, s store.Store, o listener.Options) *fixture {
 
 // longTimeouts returns the options of a guard without a log, whose store calls outlast the stalls of a slow machine.
 func longTimeouts() dedup.Options {
-	return dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit, ClaimTimeout: wait.Limit}
+	return dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit}
 }

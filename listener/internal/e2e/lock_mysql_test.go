@@ -25,7 +25,6 @@ func TestMySQLALockedRecordIsBusyAndNoOutage(t *testing.T) {
 	}
 	o := listener.Options{BatchSize: 32}
 	o.Guard.CallTimeout = 5 * time.Second
-	o.Guard.ClaimTimeout = 5 * time.Second
 	r := newFixture(t, records, o)
 	cb := r.Each(r.counted("", succeed))
 	want(t, cb, success, 0, orders("locked")...)

@@ -160,7 +160,7 @@ func TestAFailedInterceptorBlocksAnOrderlyQueue(t *testing.T) {
 		wantEqual(t, "the result", reply.ConsumeResult, consumer.SuspendCurrentQueueAMoment)
 		wantEqual(t, "the pause", queue.SuspendCurrentQueueTimeMillis, 1000)
 		wantEqual(t, "the retries", msgs[0].ReconsumeTimes, -1)
-		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "blocked_queues"), 1)
+		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "send_refused_queues"), 1)
 		m.wantLog(t, "blocks its queue")
 	})
 }

@@ -117,9 +117,9 @@ func TestARetryThatIsRefusedAgainBlocksItsQueueForAWhile(t *testing.T) {
 			m.wantLog(t, "topic="+retryTopic)
 		}
 		advance(14 * time.Second)
-		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "blocked_queues"), 2)
+		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "send_refused_queues"), 2)
 		advance(time.Second)
-		wantEqual(t, "blocked queues later", gauge(m.brokers.Health, "blocked_queues"), 0)
+		wantEqual(t, "blocked queues later", gauge(m.brokers.Health, "send_refused_queues"), 0)
 	})
 }
 

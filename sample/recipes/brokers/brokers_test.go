@@ -261,7 +261,7 @@ func (j journal) consume(ctx context.Context, d driver, records store.Store, wor
 		Policy:  dedup.Policy{Lease: lease, StoreWait: time.Second},
 		Guard: dedup.Options{
 			Observer: j, Logger: slog.New(slog.DiscardHandler),
-			CallTimeout: 7 * time.Second, ClaimTimeout: 7 * time.Second, // A claim whose reply is late may use up an attempt.
+			CallTimeout: 7 * time.Second, // A claim whose reply is late may use up an attempt.
 		},
 	})
 	if err != nil {

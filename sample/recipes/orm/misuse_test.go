@@ -146,8 +146,8 @@ func newOrder(t *testing.T, d *database) *order {
 	o := &order{database: d, t: t, key: store.Key{Application: "shop", Topic: "orders", ID: store.NewOwner().String()}}
 	o.level.Set(slog.LevelError)
 	o.guard = must(dedup.New(d.records, dedup.Options{
-		Logger:       slog.New(slog.NewTextHandler(&o.log, &slog.HandlerOptions{Level: &o.level})),
-		ClaimTimeout: wait.Limit, CallTimeout: wait.Limit,
+		Logger:      slog.New(slog.NewTextHandler(&o.log, &slog.HandlerOptions{Level: &o.level})),
+		CallTimeout: wait.Limit,
 	}))
 	return o
 }

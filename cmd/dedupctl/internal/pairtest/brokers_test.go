@@ -71,7 +71,7 @@ func (b *rocketMQ) send(messages ...message) {
 }
 
 func (b *rocketMQ) listener(topics []string) (listener.Listener, error) {
-	o := listener.Options{DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoWatch: true, NoSweep: true}
+	o := listener.Options{DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoSweep: true}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 	}
@@ -205,7 +205,7 @@ var kafkaOrders = map[string]kafkalistener.Order{
 
 func (b *kafka) consume(ctx context.Context, topics []string) error {
 	o := kafkalistener.Options{
-		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoWatch: true, NoSweep: true,
+		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
 	}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
@@ -271,7 +271,7 @@ func (b *anyClient) send(messages ...message) {
 }
 
 func (b *anyClient) consume(ctx context.Context, topics []string) error {
-	o := anylistener.Options{DeadLetter: b.deadLetter, Retries: retryPauses, Guard: b.s.guard(), NoWatch: true, NoSweep: true}
+	o := anylistener.Options{DeadLetter: b.deadLetter, Retries: retryPauses, Guard: b.s.guard(), NoSweep: true}
 	if b.s.is("listener", "one try") {
 		o.OneTry = true
 		o.DeadLetter = nil

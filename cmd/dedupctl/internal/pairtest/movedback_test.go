@@ -21,8 +21,8 @@ import (
 func testMovedBack(t *testing.T, b backend, inTx bool) {
 	var down atomic.Bool
 	l, err := anylistener.New("g"+store.NewOwner().String(), withOutage(b.records, down.Load), anylistener.Options{
-		OneTry: true, Key: key.Keys(), Retries: []time.Duration{0, 0}, NoWatch: true, NoSweep: true,
-		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute, ClaimTimeout: time.Minute},
+		OneTry: true, Key: key.Keys(), Retries: []time.Duration{0, 0}, NoSweep: true,
+		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute},
 	})
 	must(t, err)
 	var runCount, stepCount, afterTxCount int

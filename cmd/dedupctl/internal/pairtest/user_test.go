@@ -62,15 +62,15 @@ func (s *scenario) topic(name string) key.Topic {
 }
 
 // guard returns options with long timeouts, so that a busy machine does not look like a store outage. A case with an
-// outage keeps the default ClaimTimeout, because on_store_down applies only after that timeout.
+// outage keeps the shortest claim timeout, because on_store_down applies only after that timeout.
 func (s *scenario) guard() dedup.Options {
 	o := dedup.Options{
 		Logger:   slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Observer: dedup.ObserverFunc(s.observe), CallTimeout: 10 * time.Second, ClaimTimeout: 20 * time.Second,
+		Observer: dedup.ObserverFunc(s.observe), CallTimeout: 10 * time.Second,
 		SaveErrorText: s.is("error text", "saved"),
 	}
 	if s.is("outage", "yes") {
-		o.ClaimTimeout = settings.ClaimTimeout
+		o.CallTimeout = settings.ClaimTimeout / 2
 	}
 	return o
 }

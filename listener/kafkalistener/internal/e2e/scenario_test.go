@@ -248,7 +248,7 @@ func refusedDeadLetter(f *brokertest.Fixture, d *driver) {
 	d.createWith(deadLetters, 1, map[string]*string{"max.message.bytes": new("1000")})
 	c := f.Consume()
 	f.Send(orders, randomOrder("dead large", 2000), brokertest.Order("dead small"))
-	f.AwaitGauge(c, "blocked_queues", 1)
+	f.AwaitGauge(c, "send_refused_queues", 1)
 	f.AwaitLog("level=ERROR", "could not be sent", "MESSAGE_TOO_LARGE")
 	f.AwaitDeadLetter("dead small")
 	f.AwaitRuns(1, f.SendOrders("behind", 5)...)
@@ -259,7 +259,7 @@ func refusedDeadLetter(f *brokertest.Fixture, d *driver) {
 		[]kadm.AlterConfig{{Name: "max.message.bytes", Value: new("10000")}}, d.Name(deadLetters))
 	d.must(err, raised[0].Err)
 	f.AwaitDeadLetter("dead large")
-	f.AwaitGauge(c, "blocked_queues", 0)
+	f.AwaitGauge(c, "send_refused_queues", 0)
 	f.AwaitRuns(1, "dead large", "dead small")
 }
 

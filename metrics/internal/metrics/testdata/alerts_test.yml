@@ -23,7 +23,7 @@ tests:
       - {series: 'dedup_conflicts_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_losses_total{consumer_group="billing"}', values: 0+0x60}
       - {series: 'dedup_offset_reset_timestamp_seconds{consumer_group="billing"}', values: 0+0x60}
-      - {series: 'dedup_blocked_queues{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
+      - {series: 'dedup_send_refused_queues{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
       - {series: 'dedup_queue_blocked_seconds{consumer_group="billing"}', values: 0+60x4 0+0x55}
       - {series: 'dedup_broker_problems{consumer_group="billing"}', values: 0+0x9 1 0+0x50}
       - {series: 'dedup_orphaned{consumer_group="billing"}', values: 0+0x60}
@@ -158,9 +158,9 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'dedup_blocked_queues{consumer_group="billing"}', values: 1+0x60}
+      - {series: 'dedup_send_refused_queues{consumer_group="billing"}', values: 1+0x60}
     promql_expr_test:
-      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupQueueBlocked"}', value: 1}]}
+      - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupSendRefused"}', value: 1}]}
 
   - interval: 1m
     input_series:

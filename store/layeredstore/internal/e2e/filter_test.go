@@ -148,7 +148,7 @@ func (s *shop) startConsumer() (f keyFilter, stop func()) {
 	must(s, err)
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
 		Key: key.Keys(), DelayLevels: s.broker.DelayLevels(), MaxReconsumeTimes: 100,
-		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), ClaimTimeout: wait.Limit},
+		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit},
 	})
 	must(s, err)
 	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{s.broker.NameServer()},

@@ -156,7 +156,7 @@ func TestReconcilersAndConsumersThatMeetAtAKeyActOnce(t *testing.T) {
 				ctx, leave := context.WithCancel(t.Context())
 				var all sync.WaitGroup
 				for range 2 {
-					o := reconcile.Options{Overdue: time.Minute, Every: time.Minute, RetryAgain: 100}
+					o := reconcile.Options{Overdue: time.Minute, Every: time.Minute}
 					o.Verifier = slowly
 					o.Retry = b.Retry
 					r := newReconciler(t, b.store, o)
