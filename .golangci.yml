@@ -60,7 +60,7 @@ linters:
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{demo,testkit/delayproxy,testkit/testserver}/**"
+            - "!${config-path}/internal/{connect,testkit/delayproxy,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 
@@ -84,14 +84,15 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer, desc: imports point downward}
         below-the-listeners:
           list-mode: lax
-          files: ["${config-path}/{admin,dedup,internal,store}/**", "!${config-path}/internal/demo/**", "!$test"]
+          files: ["${config-path}/{admin,dedup,internal,store}/**", "!${config-path}/internal/connect/**", "!$test"]
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/listener, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/metrics, desc: imports point downward}
         below-config:
           list-mode: lax
-          files: ["${config-path}/{admin,dedup,internal,listener,metrics,store}/**", "!$test"]
+          files: ["${config-path}/{admin,dedup,internal,listener,metrics,store}/**", "!${config-path}/internal/connect/**", "!$test"]
           deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/config, desc: imports point downward}
         listener-only-consumes:
           list-mode: lax
@@ -109,7 +110,7 @@ linters:
           list-mode: lax
           files:
             - $all
-            - "!${config-path}/{cmd,config/open,config/openkafka,sample,store/pgstore}/**"
+            - "!${config-path}/{cmd,config/open,config/openkafka,internal/connect,sample,store/pgstore}/**"
             - "!**test/*.go"
             - "!$test"
           deny:

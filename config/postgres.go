@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/pgdsn"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -35,7 +35,7 @@ func (s fixture) auditedStore(t *testing.T) (_ store.Store, application string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, closeRecords, err := open.Records(t.Context(), c.Store)
+	records, closeRecords, err := storeadmin.Open(t.Context(), c.Store)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
@@ -94,12 +94,12 @@ func isOptionalWithoutBroker(p config.Problem) bool {
 }
 
 func (op *operator) checkStore(ctx context.Context) []dedup.Finding {
-	all := open.Examine(ctx, op.config.Store)
+	all := storeadmin.Examine(ctx, op.config.Store)
 	a, err := op.admin(ctx)
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return slices.Concat(all, open.ExamineMemory(ctx, op.config, op.records, a.Application()),
+	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.config, op.records, a.Application()),
 		a.Examine(ctx, op.config.ShortestLease()))
 }
 

@@ -21,9 +21,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // manyMessages returns how many messages the tests of large topics read.
@@ -95,7 +98,7 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 	for i := 0; i < n && err == nil; i++ {
 		var batch []*primitive.Message
 		build(i, func(key, body string) {
-			batch = append(batch, open.Message(c, s.topic, []byte(body)).WithKeys([]string{key}))
+			batch = append(batch, primitive.NewMessage(s.topic, []byte(body)).WithKeys([]string{key}))
 		})
 		wait.Until(t, "the broker is not busy", func() bool {
 			_, err = p.SendSync(t.Context(), batch...)
@@ -110,10 +113,15 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 
 // stored returns how many messages a RocketMQ topic has got.
 func (s fixture) stored(t *testing.T, c config.Config) (n int64) {
-	b, err := open.Broker(c, nil, open.Options{})
+	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
+	l, err := open.Listener(c, records, open.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := rmqadmin.NewBroker(l, c.RocketMQ.NameServers, connect.AdminOptions(c.RocketMQ))
 	queues, err := b.Queues(t.Context(), s.topic)
 	if err != nil {
 		t.Fatal(err)

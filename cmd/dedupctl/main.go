@@ -14,7 +14,6 @@
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
 //	dedupctl analyze --name-server HOST:PORT --topic TOPIC --key EXPRESSION
 //	dedupctl size --rate N --retention DURATION
-//	dedupctl demo
 //
 // "dedupctl help COMMAND" lists the flags, and "dedupctl --version" prints the version. docs/operations.md is the
 // runbook, and docs/dedupctl.md the reference. "serve", and "consume" with --probes or --metrics, answer /healthz and
@@ -25,8 +24,7 @@
 //	0  done; after SIGTERM or SIGINT: drained
 //	1  failed: a server, a file, a topic; get: no record; test-key: no business key;
 //	   audit, doctor, stuck: a problem; a change: not all keys were changed;
-//	   replay: a run failed, or had not ended within --wait;
-//	   demo: an order was lost or charged twice with dedup
+//	   replay: a run failed, or had not ended within --wait
 //	2  wrong usage or configuration; nothing was changed
 //	3  stopped, but commands were still running at the end of drain_timeout
 //	4  a command that only reads found no problem, but could not see everything

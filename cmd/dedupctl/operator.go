@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -165,7 +166,7 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 func (op *operator) openStore(ctx context.Context) (store.Store, error) {
 	if op.records == nil && op.storeErr == nil {
 		var closeRecords func() error
-		op.records, closeRecords, op.storeErr = open.Records(ctx, op.config.Store)
+		op.records, closeRecords, op.storeErr = storeadmin.Open(ctx, op.config.Store)
 		if op.storeErr == nil {
 			op.closers = append(op.closers, closeRecords)
 		}
@@ -218,7 +219,7 @@ func (op *operator) newBroker(records store.Store) error {
 	if op.config.UsesKafka() {
 		return op.openKafka(records)
 	}
-	b, err := open.Broker(op.config, records, open.Options{Decompress: decompress})
+	b, err := rocketMQBroker(op.config, records)
 	if err == nil {
 		op.broker = b
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 )
 
 // placeholder is the text in --body that is replaced by each message's business key.
@@ -91,10 +91,10 @@ type sender func(testMessage) error
 
 // rocketMQSender connects to RocketMQ for "dedupctl produce".
 func rocketMQSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
-	if err := open.NameServers(ctx, c); err != nil {
+	if err := connect.NameServers(ctx, c); err != nil {
 		return nil, nil, err
 	}
-	p, err := open.Producer(c)
+	p, err := rocketMQProducer(c)
 	if err == nil {
 		err = p.Start()
 	}
@@ -112,14 +112,14 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 	if text := unknownTopicWarning(c, fl.topic); text != "" {
 		t.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
 	}
-	connect := rocketMQSender
+	newSender := rocketMQSender
 	if c.UsesKafka() {
 		if fl.tag != "" {
 			return usageError("produce: Kafka has no tags: leave --tag out")
 		}
-		connect = kafkaSender
+		newSender = kafkaSender
 	}
-	send, stop, err := connect(ctx, c)
+	send, stop, err := newSender(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // Package open uses the PostgreSQL driver that the program has registered.
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -59,7 +60,7 @@ func checkConsumer(c config.Config) error {
 		c.RocketMQ.InstanceName = ""
 		err = checkPushConsumer(c, records, guard)
 	}
-	if err := errors.Join(err, open.CheckStore(c)); err != nil {
+	if err := errors.Join(err, storeadmin.Validate(c)); err != nil {
 		return usageError(inKeys.Replace(err.Error()))
 	}
 	return nil

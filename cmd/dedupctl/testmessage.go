@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -26,7 +25,7 @@ type testMessage struct {
 }
 
 func (m testMessage) forRocketMQ(c config.Config) *primitive.Message {
-	out := open.Message(c, m.topic, m.body)
+	out := rocketMQMessage(c, m.topic, m.body)
 	for name, value := range m.properties {
 		out.WithProperty(name, value)
 	}
@@ -78,7 +77,7 @@ func (m testMessage) rocketMQKey(c config.Config) (_ store.Key, found bool, _ er
 	arrived.Topic = sent.Topic
 	arrived.Body = sent.Body
 	arrived.WithProperties(sent.GetProperties())
-	d, err := open.Delivery(c, arrived)
+	d, err := rocketMQDelivery(c, arrived)
 	return d.Key, !d.Fallback, err
 }
 

@@ -87,7 +87,6 @@ func TestWrongUsage(t *testing.T) {
 		{"produce -config " + f + " -topic orders -key A -body a -file b -resend 101 -count -1",
 			[]string{"--body and --file", "-resend", "-count"}},
 		{"produce -config " + f, []string{"--topic is missing, --key is missing"}},
-		{"demo -messages 0 -resend 101", []string{"-messages", "-resend"}},
 		{"ls -c " + f + " --status parked", []string{`"parked"`, "dead"}},
 		{"ls -c " + f + " -o yaml", []string{"table or json"}},
 		{"forget -c " + f + " g:t::1", []string{"--reason is missing"}},
@@ -97,7 +96,7 @@ func TestWrongUsage(t *testing.T) {
 		{"forget -c " + file(t, twiceWrong) + " --reason r --status done", []string{"--application is missing"}},
 		{"serve -c " + f + " --allow-changes", []string{"--password-file is missing"}},
 		{"serve -c " + f + " --listen :0", []string{"--password-file is missing"}},
-		{"demo redis", []string{`"redis" is not a flag`}},
+		{"version redis", []string{`"redis" is not a flag`}},
 	} {
 		stdout, stderr := once(t, 2, strings.Fields(row.args)...)
 		for _, want := range row.want {
@@ -129,7 +128,7 @@ func TestHelpGoesToStandardOutput(t *testing.T) {
 	for args, want := range map[string]string{
 		"help": "produce", "-h": "produce", "--help": "Exit codes:",
 		"consume -h": "DEDUP_TOPIC", "produce -h": "-resend PERCENT",
-		"demo -h": "-store STORE", "completion bash": "__dedupctl", "replay -help": "--dry-run",
+		"completion bash": "__dedupctl", "replay -help": "--dry-run",
 		"version": runtime.Version(), "--version": runtime.Version(), "-version": runtime.Version(),
 	} {
 		stdout, stderr := once(t, 0, strings.Fields(args)...)

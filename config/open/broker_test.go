@@ -12,11 +12,15 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
@@ -103,12 +107,13 @@ func produce(t *testing.T, c config.Config, messages [][3]string) {
 		must(t, rmqadmin.CreateTopic(t.Context(), topic.Name, 2, c.RocketMQ.NameServers,
 			rmqadmin.Options{Namespace: c.RocketMQ.Namespace}))
 	}
-	p, err := open.Producer(c)
+	p, err := rocketmq.NewProducer(producer.WithNsResolver(resolver.New(c.RocketMQ.NameServers)),
+		producer.WithNamespace(c.RocketMQ.Namespace), producer.WithInstanceName(store.NewOwner().String()))
 	must(t, err)
 	must(t, p.Start())
 	defer func() { must(t, p.Shutdown()) }()
 	for _, m := range messages {
-		message := open.Message(c, m[0], []byte("body")).WithTag(m[1]).WithKeys([]string{m[2]})
+		message := primitive.NewMessage(m[0], []byte("body")).WithTag(m[1]).WithKeys([]string{m[2]})
 		_, err := p.SendSync(t.Context(), message)
 		must(t, err)
 	}
@@ -164,7 +169,7 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 			row.change(&c)
 			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			defer cancel()
-			err := open.NameServers(ctx, c)
+			err := connect.NameServers(ctx, c)
 			if ok := row.setting == "topics"; ok != (err == nil) || (!ok && !strings.HasPrefix(err.Error(), row.setting+": ")) {
 				t.Errorf("NameServers: got %v, want an error that begins with %s if it is about them", err, row.setting)
 			}

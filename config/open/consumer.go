@@ -2,8 +2,6 @@ package open
 
 import (
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -11,8 +9,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 )
 
 // Run consumes every topic of c with h until ctx ends, and then drains; see [listener.DedupConcurrentListener.Run].
@@ -25,7 +23,7 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 	if err := Subscribe(c, l, p, h); err != nil {
 		return err
 	}
-	if err := NameServers(ctx, c); err != nil && ctx.Err() == nil {
+	if err := connect.NameServers(ctx, c); err != nil && ctx.Err() == nil {
 		return err
 	}
 	err = l.Run(ctx, p)
@@ -33,7 +31,7 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 	case <-l.Ready():
 		return err
 	default:
-		return explained(err, rocketCauses)
+		return connect.ExplainRocketMQ(err)
 	}
 }
 
@@ -42,7 +40,7 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 //
 // With rocketmq.tls, all RocketMQ clients of the process use TLS: the client has only one switch.
 func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, error) {
-	if err := forRocketMQ(c); err != nil {
+	if err := connect.ValidateRocketMQ(c); err != nil {
 		return nil, err
 	}
 	p, err := rocketmq.NewPushConsumer(l.ConsumerOptions(c.RocketMQ.NameServers, consumerOptions(c)...)...)
@@ -50,20 +48,6 @@ func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, 
 		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
 	}
 	return p, nil
-}
-
-// forRocketMQ returns an error if the configuration is invalid or is for Kafka.
-func forRocketMQ(c config.Config) error {
-	if err := c.Validate(); err != nil {
-		return err
-	}
-	if c.UsesKafka() {
-		return errors.New("open: the configuration is for Kafka: use package config/openkafka")
-	}
-	if _, hasTLS := backport.WithTLS[consumer.Option](); c.RocketMQ.TLS && !hasTLS {
-		return errors.New("rocketmq.tls: rocketmq-client-go v2.1.2 has no TLS: remove its replace line from your go.mod")
-	}
-	return nil
 }
 
 // consumerOptions returns the RocketMQ client options that the listener does not set, such as the credentials.
@@ -74,7 +58,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 		from = consumer.ConsumeFromFirstOffset
 	}
 	options := []consumer.Option{
-		consumer.WithCredentials(credentials(m)),
+		consumer.WithCredentials(connect.Credentials(m)),
 		consumer.WithConsumeFromWhere(from),
 		consumer.WithPullBatchSize(int32(m.PullBatchSize)),
 		consumer.WithConsumeGoroutineNums(m.ConsumeGoroutines),
@@ -83,7 +67,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 		options = append(options, consumer.WithInstance(m.InstanceName))
 	}
 	if m.TLS { // WithTls(false) would turn TLS off for all clients of the process
-		withTLS, _ := backport.WithTLS[consumer.Option]() // forRocketMQ has refused a client without it
+		withTLS, _ := backport.WithTLS[consumer.Option]() // connect.ValidateRocketMQ has refused a client without it
 		options = append(options, withTLS)
 	}
 	return options
@@ -98,24 +82,4 @@ func Subscribe(c config.Config, l listener.Listener, p listener.Subscriber, h li
 		}
 	}
 	return nil
-}
-
-// NameServers returns nil if a name server of c answers; see [rmqadmin.CheckNameServers].
-// Call it before a producer starts: its errors would only say that a topic has no
-// route. Without a deadline it gives up after ten seconds.
-func NameServers(ctx context.Context, c config.Config) error {
-	if err := forRocketMQ(c); err != nil {
-		return err
-	}
-	ctx, cancel := withStartTimeout(ctx)
-	defer cancel()
-	return explained(rmqadmin.CheckNameServers(ctx, c.RocketMQ.NameServers, topicOptions(c.RocketMQ)), rocketCauses)
-}
-
-func topicOptions(m config.RocketMQ) rmqadmin.Options {
-	o := rmqadmin.Options{Namespace: m.Namespace, Credentials: credentials(m)}
-	if m.TLS {
-		o.TLS = &tls.Config{InsecureSkipVerify: true} // as the client does
-	}
-	return o
 }

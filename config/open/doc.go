@@ -1,4 +1,4 @@
-// Package open creates the store, the listener and the RocketMQ clients from a
+// Package open creates the store, the listener and the push consumer from a
 // configuration. Use this when your program is configured by a file or by its
 // environment. It links the drivers of all stores except PostgreSQL. For that, import one yourself:
 //
@@ -11,8 +11,6 @@
 //	l, err := open.Listener(c, records, open.Options{})
 //	err = open.Run(ctx, c, l, handle)
 //	err = closeRecords()
-//
-// If your tool only looks at records, use [config.LoadStore] and [Records].
 //
 // Every function validates its configuration first and returns [config.Problems] if it
 // is wrong. An error of a server begins with the setting to check, such as

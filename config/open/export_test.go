@@ -9,10 +9,6 @@ import (
 var (
 	ConsumerOptions = consumerOptions
 	ListenerOptions = listenerOptions
-	DriverOptions   = driverOptions
-	PingPostgres    = pingPostgres
-	PostgresDSN     = postgresDSN
-	StoreOptions    = storeOptions
 )
 
 // RedisLog is what go-redis logs to.

@@ -15,8 +15,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // A second instance of each store stands for another process, whose cache is empty.
@@ -94,12 +96,16 @@ func guardOf(t *testing.T, c config.Config) *dedup.Guard {
 
 // paymentsOf returns a function that makes the messages of one new order, as a consumer of c sees them.
 func paymentsOf(t *testing.T, c config.Config, tx bool) func(amount string) dedup.Delivery {
+	records, err := memstore.New(memstore.Options{})
+	must(t, err)
+	l, err := open.Listener(c, records, open.Options{})
+	must(t, err)
 	no := store.NewOwner().String()
 	return func(amount string) dedup.Delivery {
 		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
 		m.Topic = "orders"
 		m.Body = []byte(`{"no":"` + no + `","amount":` + amount + `}`)
-		d, err := open.Delivery(c, m)
+		d, err := core.DeliveryOf(l, m)
 		must(t, err)
 		if tx {
 			d.Tx = func(context.Context, *sql.Tx) error { return nil }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
@@ -90,63 +91,17 @@ func openCache(ctx context.Context, c config.Store) (redis.UniversalClient, stor
 		s, err := memstore.New(memstore.Options{})
 		return nil, s, err
 	}
-	c.Redis.AllowEviction = true                           // an evicted key only costs one database query
-	client, s, err := newRedis(c.Redis, store.MaxDuration) // a cache has no leases
+	c.Redis.AllowEviction = true                                   // an evicted key only costs one database query
+	client, s, err := connect.NewRedis(c.Redis, store.MaxDuration) // a cache has no leases
 	if err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cacheCheckTimeout)
 	defer cancel()
-	for _, err := range splitErrors(explained(s.Check(ctx), redisCausesOf(c.Redis.TLS.Enabled))) {
+	for _, err := range connect.SplitErrors(connect.ExplainRedis(s.Check(ctx), c.Redis.TLS.Enabled)) {
 		slog.ErrorContext(ctx, "dedup: "+err.Error()+"; duplicates go to the database until this is corrected")
 	}
 	return client, s, nil
-}
-
-// layeredRecords opens a layered store for tools such as dedupctl: reads go to the database, and forgetting a key
-// also removes it from the Redis cache.
-func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() error, error) {
-	layers := c.Layered
-	c.Type = layers.Index
-	index, closeIndex, err := Records(ctx, c)
-	if err != nil {
-		return nil, nil, err
-	}
-	if layers.Recent == "memory" {
-		return behindMemory{index.(layeredstore.Index), layers.Retention}, closeIndex, nil
-	}
-	client, cache, err := newRedis(c.Redis, store.MaxDuration)
-	if err != nil {
-		return nil, nil, errors.Join(err, closeIndex())
-	}
-	closeBoth := func() error { return errors.Join(client.Close(), closeIndex()) }
-	s, err := layeredstore.New(index.(layeredstore.Index), cache, layeredstore.Options{Retention: layers.Retention})
-	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeBoth())
-	}
-	return s, closeBoth, nil
-}
-
-// behindMemory wraps the database for tools such as dedupctl, which cannot clear the consumers' in-memory caches.
-type behindMemory struct {
-	layeredstore.Index
-	retention time.Duration
-}
-
-func (b behindMemory) Unwrap() store.Store { return b.Index }
-
-// Forget removes the record from the database. It then returns an error that says to restart the consumers.
-func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
-	if err := b.Index.Forget(ctx, k); err != nil {
-		return err
-	}
-	return fmt.Errorf("store.layered.recent: memory: the record is removed, but running consumers can still skip "+
-		"the key for %v: restart them if it must run sooner", b.retention)
-}
-
-// Cache describes the consumers' in-memory cache to package admin.
-func (b behindMemory) Cache() store.Cache {
-	return store.Cache{Retention: b.retention, Memory: "consumers"}
 }
 
 // inBackground calls run in a goroutine, and returns a function that cancels it and waits for it.

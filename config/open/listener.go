@@ -4,6 +4,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,7 +21,7 @@ type Options struct {
 // Listener returns the listener that c describes. It is a [listener.DedupOrderlyListener] with rocketmq.orderly, and
 // otherwise a [listener.DedupConcurrentListener]. Pass it to [Run]. It does not contact s.
 func Listener(c config.Config, s store.Store, o Options) (listener.Listener, error) {
-	if err := forRocketMQ(c); err != nil {
+	if err := connect.ValidateRocketMQ(c); err != nil {
 		return nil, err
 	}
 	settings, err := listenerOptions(c, o)

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -245,43 +243,6 @@ func TestEncryptionOfADatabase(t *testing.T) {
 			t.Errorf("got %v, want TLS named", err)
 		}
 	})
-}
-
-func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
-	t.Parallel()
-	m := config.Default().Store.MySQL
-	driver := func(dsn string) *mysql.Config {
-		t.Helper()
-		o, err := open.DriverOptions(withDSN(m, dsn))
-		must(t, err)
-		return o
-	}
-	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
-	if filled.Timeout != m.DialTimeout || filled.ReadTimeout != m.ReadTimeout || filled.WriteTimeout != 5*time.Second ||
-		filled.Params["innodb_lock_wait_timeout"] != "1" || filled.Params["time_zone"] != "'+08:00'" ||
-		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 6 {
-		t.Errorf("got %v, %v, %v and %v, want what the configuration says", filled.Timeout, filled.ReadTimeout,
-			filled.WriteTimeout, filled.Params)
-	}
-	kept := driver("u:p@tcp(db:3306)/d?timeout=7s&readTimeout=8s&writeTimeout=9s&INNODB_lock_wait_timeout=2")
-	if kept.Timeout != 7*time.Second || kept.ReadTimeout != 8*time.Second || kept.WriteTimeout != 9*time.Second ||
-		len(kept.Params) != 5 || kept.Params["INNODB_lock_wait_timeout"] != "2" {
-		t.Errorf("got %v, %v, %v and %v, want what the DSN says", kept.Timeout, kept.ReadTimeout, kept.WriteTimeout,
-			kept.Params)
-	}
-}
-
-func TestTheStoreIsGivenWhatTheConfigurationSays(t *testing.T) {
-	t.Parallel()
-	m := config.Default().Store.MySQL
-	m.Table = "seen"
-	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	m.JavaCompatible = true
-	if got, want := open.StoreOptions(m), (mysqlstore.Options{Table: "seen", Skew: 10 * time.Second}); got != want {
-		t.Errorf("never, and beside the original: got %+v, want %+v", got, want)
-	}
 }
 
 // Whatever is wrong with a DSN, what is said of it never shows it: the driver

@@ -18,6 +18,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -174,10 +176,8 @@ func TestEveryFunctionRefusesAnInvalidConfiguration(t *testing.T) {
 	_, _, errStore := open.Store(t.Context(), c)
 	_, errListener := open.Listener(c, nil, open.Options{})
 	_, errConsumer := open.PushConsumer(c, nil)
-	_, errProducer := open.Producer(c)
 	for name, err := range map[string]error{
-		"Store": errStore, "Listener": errListener, "PushConsumer": errConsumer, "Producer": errProducer,
-		"NameServers": open.NameServers(t.Context(), c),
+		"Store": errStore, "Listener": errListener, "PushConsumer": errConsumer,
 	} {
 		if problem := (config.Problem{}); !errors.As(err, &problem) || problem.Field != "rocketmq.group" {
 			t.Errorf("%s: got %v, want the problem", name, err)
@@ -222,7 +222,12 @@ func TestADeliveryTellsTheKeyThatAConsumerWouldUse(t *testing.T) {
 		c.Topics = []config.Topic{{Name: "orders", Key: "keys"}}
 		row.change(&c)
 		m := &primitive.MessageExt{Message: *primitive.NewMessage("orders", []byte(`{}`)).WithTag("paid").WithKeys([]string{"A1"})}
-		d, err := open.Delivery(c, m)
+		client, s, err := connect.NewRedis(c.Store.Redis, store.MaxDuration)
+		must(t, err)
+		must(t, client.Close()) // Computing a key needs no server.
+		l, err := open.Listener(c, s, open.Options{})
+		must(t, err)
+		d, err := core.DeliveryOf(l, m)
 		if d.Key.String() != row.want || errors.Is(err, listener.ErrKey) != (row.name == "no key") {
 			t.Errorf("%s: got %v, %v, want %s", row.name, d.Key, err, row.want)
 		}

@@ -18,8 +18,8 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/quickstart/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 

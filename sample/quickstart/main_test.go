@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/demo"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/sample/quickstart/internal/demo"
 )
 
 // binary is the program under test. It is built without the race detector: the

@@ -5,9 +5,9 @@
 #
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
-uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/(demo|testkit/testserver))(/|$)'
+uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/testkit/testserver)(/|$)'
 # Among them, these packages have their brokers to themselves, or only start and stop consumers on the shared ones.
-own_brokers='/(rocketmqtest|kafkalistener|config/open|demo|quickstart|testserver)(/|$)'
+own_brokers='/(rocketmqtest|kafkalistener|config/open|quickstart|testserver)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(dedup/internal/protocol|scripts)(/|$)'
 # Compiling the many dependencies of the samples for the race detector would take minutes.

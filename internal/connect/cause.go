@@ -1,4 +1,4 @@
-package open
+package connect
 
 import (
 	"context"
@@ -101,7 +101,7 @@ var rocketCauses = []cause{
 func explained(err error, causes []cause) error {
 	var errs []error
 	var seen []string
-	for _, e := range splitErrors(err) {
+	for _, e := range SplitErrors(err) {
 		i := slices.IndexFunc(causes, func(c cause) bool { return c.is(e) })
 		if i < 0 {
 			errs = append(errs, fmt.Errorf("open: %w", e))
@@ -115,8 +115,8 @@ func explained(err error, causes []cause) error {
 	return errors.Join(errs...)
 }
 
-// splitErrors flattens an error made by errors.Join into a list.
-func splitErrors(err error) (list []error) {
+// SplitErrors flattens an error made by errors.Join into a list.
+func SplitErrors(err error) (list []error) {
 	if err == nil {
 		return nil
 	}
@@ -125,7 +125,7 @@ func splitErrors(err error) (list []error) {
 		return []error{err}
 	}
 	for _, e := range joined.Unwrap() {
-		list = append(list, splitErrors(e)...)
+		list = append(list, SplitErrors(e)...)
 	}
 	return list
 }

@@ -1,4 +1,4 @@
-package open
+package storeadmin
 
 import (
 	"cmp"
@@ -6,16 +6,19 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 	server := storeServer{"postgres", "PostgreSQL", storeUnusable}
-	db, s, err := connectPostgres(ctx, c)
+	db, s, err := connect.OpenPostgres(ctx, c)
 	if err != nil {
 		return server.findings(err)
 	}
@@ -36,8 +39,8 @@ func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 	commits := checkCommits(ctx, db)
 
 	err = s.Check(ctx)
-	all := server.findings(explained(err, postgresCauses(c)))
-	if sqlProblem("PgBouncer")(err) {
+	all := server.findings(connect.ExplainPostgres(err, c))
+	if p, ok := errors.AsType[*store.Problem](err); ok && strings.HasPrefix(p.Field, "PgBouncer") {
 		return all // The other checks may have failed for the same reason.
 	}
 	all = append(all, clock)

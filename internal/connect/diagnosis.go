@@ -1,4 +1,4 @@
-package open
+package connect
 
 import (
 	"cmp"
@@ -8,53 +8,40 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
-// storeServer holds the texts that dedupctl doctor uses in its findings about a store's server.
-type storeServer struct {
-	check string // the name of the check, such as "redis"
-	name  string // the server as the subject of a sentence
-	why   string // why a problem of this server matters
-}
+// Diagnosis says what is wrong with a server, and how to fix it.
+type Diagnosis struct{ What, Fix string }
 
-const storeUnusable = "consumers cannot use this store"
-
-// findings turns the error of a store's start-up checks into lines for dedupctl doctor: one problem for each
-// joined error, or one "ok" if there is no error. A state of the server that fails every check is reported once.
-func (s storeServer) findings(err error) (all []dedup.Finding) {
-	if err == nil {
-		return []dedup.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
-	}
-	errs := splitErrors(err)
+// Diagnose returns one diagnosis for each error that err joins. A state of the server that fails every check is
+// reported once. The texts use server, such as "Redis", as their subject.
+func Diagnose(server string, err error) (all []Diagnosis) {
+	errs := SplitErrors(err)
 	for _, state := range serverStates {
 		if i := slices.IndexFunc(errs, state.is); i >= 0 {
-			all = append(all, s.problem(fmt.Sprintf("%s %s: %v", s.name, state.what, errs[i]), state.fix))
+			all = append(all, Diagnosis{fmt.Sprintf("%s %s: %v", server, state.what, errs[i]), state.fix})
 			errs = slices.DeleteFunc(errs, state.is)
 		}
 	}
 	for _, err := range errs {
-		all = append(all, s.problem(s.describe(err)))
+		what, fix := describe(server, err)
+		all = append(all, Diagnosis{what, fix})
 	}
 	return all
 }
 
-func (s storeServer) problem(what, fix string) dedup.Finding {
-	return diag.Found(s.check, "%s", what).If(true, diag.Problem, s.why, fix)
-}
-
 // describe returns a description of err and a suggested fix. If the server is unreachable, the fix names no setting.
 // After a timeout or a closed connection, it suggests checking the server before the setting.
-func (s storeServer) describe(err error) (what, fix string) {
+func describe(server string, err error) (what, fix string) {
 	known := &settingError{err: err}
 	errors.As(err, &known)
 	if known.why == noSentinel {
-		s.name = "every sentinel"
+		server = "every sentinel"
 	}
 	if known.why == noAnswer || known.why == noSentinel {
-		what, fix = diag.Unreachable(s.name, err)
-		what = cmp.Or(what, s.name+" does not answer")
+		what, fix = diag.Unreachable(server, err)
+		what = cmp.Or(what, server+" does not answer")
 		return what + ": " + known.err.Error(), cmp.Or(fix, "check that it is running")
 	}
 	what, fix, _ = strings.Cut(err.Error(), "; ")

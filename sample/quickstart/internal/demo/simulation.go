@@ -31,13 +31,11 @@ type simulation struct {
 	ended chan struct{} // closed when the simulation is over
 }
 
-func newSimulation(
-	s Settings, b *broker, name string, records store.Store, l *ledgerFile, progress io.Writer,
-) *simulation {
+func newSimulation(s Settings, b *broker, name string, records store.Store, progress io.Writer) *simulation {
 	plan := s.plan()
 	return &simulation{
 		settings: s, broker: b, name: name, records: records,
-		plan: plan, ledger: newLedger(plan, l), progress: progress, ended: make(chan struct{}),
+		plan: plan, ledger: newLedger(plan), progress: progress, ended: make(chan struct{}),
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/pgdsn"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
 )
 
 var valid = map[string]string{

@@ -1,4 +1,4 @@
-package open
+package storeadmin
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -27,7 +28,7 @@ func Examine(ctx context.Context, c config.Store) (all []dedup.Finding) {
 		if !c.Uses(kind) {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, startTimeout) // a silent server must leave time for the next one
+		ctx, cancel := context.WithTimeout(ctx, connect.StartTimeout) // a silent server must leave time for the next one
 		defer cancel()
 		all = append(all, check(ctx)...)
 	}
@@ -49,15 +50,15 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []dedup.Fin
 		c.AllowEviction = true
 		server.why = "consumers work without the cache, so all duplicates go to the database"
 	}
-	client, s, err := newRedis(c, store.MaxDuration)
+	client, s, err := connect.NewRedis(c, store.MaxDuration)
 	if err != nil {
 		return server.findings(err)
 	}
 	defer client.Close()
-	if err = pingRedis(ctx, client, s, c.TLS.Enabled); err != nil {
+	if err = connect.PingRedis(ctx, client, s, c.TLS.Enabled); err != nil {
 		return server.findings(err)
 	}
-	all := server.findings(explained(s.Check(ctx), redisCausesOf(c.TLS.Enabled)))
+	all := server.findings(connect.ExplainRedis(s.Check(ctx), c.TLS.Enabled))
 	if isCache {
 		return all
 	}
@@ -139,13 +140,13 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]de
 func examineMySQL(ctx context.Context, c config.MySQL) []dedup.Finding {
 	var address string // from the DSN, if there is one
 	server := storeServer{"mysql", "MySQL", storeUnusable}
-	db, s, err := newMySQL(c, func(o *mysql.Config) { address = o.Addr })
+	db, s, err := connect.NewMySQL(c, func(o *mysql.Config) { address = o.Addr })
 	if err != nil {
 		return server.findings(err)
 	}
 	defer db.Close()
 	c.Migrate = false
-	all := server.findings(startMySQL(ctx, db, s, c))
+	all := server.findings(connect.StartMySQL(ctx, db, s, c))
 	if db.PingContext(ctx) != nil {
 		return all
 	}
@@ -184,7 +185,7 @@ func checkReplication(ctx context.Context, db *sql.DB) dedup.Finding {
 func examineSQLite(ctx context.Context, c config.SQLite) []dedup.Finding {
 	s, closeStore, err := sqliteRecords(ctx, c)
 	if err == nil {
-		err = errors.Join(explained(s.(store.Checker).Check(ctx), sqliteCauses), closeStore())
+		err = errors.Join(connect.ExplainSQLite(s.(store.Checker).Check(ctx)), closeStore())
 	}
 	return storeServer{"sqlite", "SQLite", storeUnusable}.findings(err)
 }
@@ -201,4 +202,24 @@ func checkClock(server string, read func() (time.Time, error)) dedup.Finding {
 	return diag.Found("clock", "%s differs from this machine by %v", server, off).
 		If(off > time.Second, diag.Warning, "when a server's clock is corrected in one step, leases end early or late",
 			"on both machines: timedatectl set-ntp true")
+}
+
+// storeServer holds the texts that dedupctl doctor uses in its findings about a store's server.
+type storeServer struct {
+	check string // the name of the check, such as "redis"
+	name  string // the server as the subject of a sentence
+	why   string // why a problem of this server matters
+}
+
+const storeUnusable = "consumers cannot use this store"
+
+// findings turns the error of a store's start-up checks into one problem for each cause, or one "ok" if it is nil.
+func (s storeServer) findings(err error) (all []dedup.Finding) {
+	if err == nil {
+		return []dedup.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
+	}
+	for _, d := range connect.Diagnose(s.name, err) {
+		all = append(all, diag.Found(s.check, "%s", d.What).If(true, diag.Problem, s.why, d.Fix))
+	}
+	return all
 }

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -9,10 +10,7 @@ import (
 
 // ledger counts how often each order was charged and which messages were acknowledged, independently of the store.
 type ledger struct {
-	orders         int
-	recordedBefore int         // orders that an earlier process charged and recorded
-	unrecorded     []string    // orders that an earlier process charged, without a "recorded" line in the file
-	file           *ledgerFile // nil without a file
+	orders int
 
 	mu       sync.Mutex // guards the fields below
 	sent     int
@@ -22,42 +20,20 @@ type ledger struct {
 	last     time.Time // the time of the consumers' latest activity
 }
 
-// newLedger returns a ledger for the planned orders, starting from the charges in the ledger file if there is one.
-func newLedger(plan []string, b *ledgerFile) *ledger {
-	l := &ledger{
-		file: b, last: time.Now(),
+// newLedger returns a ledger for the planned orders.
+func newLedger(plan []string) *ledger {
+	orders := slices.Compact(slices.Sorted(slices.Values(plan)))
+	return &ledger{
+		orders: len(orders), last: time.Now(),
 		charged: map[string]int{}, finished: map[string]bool{}, outcomes: map[dedup.Outcome]int{},
 	}
-	orders := map[string]bool{}
-	for _, order := range plan {
-		if orders[order] {
-			continue
-		}
-		orders[order] = true
-		switch {
-		case b == nil:
-		case b.recorded[order]:
-			l.charged[order] = 1
-		case b.charged[order] > 0:
-			l.unrecorded = append(l.unrecorded, order)
-		}
-	}
-	l.orders = len(orders)
-	l.recordedBefore = len(l.charged)
-	return l
 }
 
-func (l *ledger) charge(order string) error {
+func (l *ledger) charge(order string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.file != nil {
-		if err := l.file.write(charged, order); err != nil {
-			return err
-		}
-	}
 	l.charged[order]++
 	l.last = time.Now()
-	return nil
 }
 
 func (l *ledger) finish(messageID string) {
@@ -95,15 +71,9 @@ func (l *ledger) result() Result {
 		Skipped: l.outcomes[dedup.Skipped], Deferred: l.outcomes[dedup.Deferred],
 		unfinished: l.sent - len(l.finished),
 	}
-	for _, order := range l.unrecorded {
-		if l.charged[order] == 0 { // the store had recorded the order, so this run skipped it
-			r.Lost--
-		}
-	}
 	for _, times := range l.charged {
 		r.Ran += times
 		r.Extra += times - 1
 	}
-	r.Ran -= l.recordedBefore
 	return r
 }

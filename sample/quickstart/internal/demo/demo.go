@@ -15,19 +15,11 @@ var ErrWrong = errors.New("with dedup an order was lost or charged twice")
 // Run runs the simulation without deduplication and then with it. It writes progress lines to progress and the
 // report to out. The error wraps [ErrWrong] if the second run lost or repeated a charge. Silence the RocketMQ
 // client with listener.LogTo first, because it logs every connection that the demo cuts.
-func Run(ctx context.Context, s Settings, records store.Store, out, progress io.Writer) (err error) {
+func Run(ctx context.Context, s Settings, records store.Store, out, progress io.Writer) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}
 	name := "quickstart-" + store.NewOwner().String()[:12]
-	ledger := (*ledgerFile)(nil)
-	if s.Ledger != "" {
-		if ledger, err = openLedgerFile(s.Ledger); err != nil {
-			return fmt.Errorf("ledger: %w", err)
-		}
-		defer func() { err = errors.Join(err, ledger.file.Close()) }()
-		name = "quickstart-with-ledger" // a fixed name, so that a resumed demo finds the earlier records
-	}
 	b, err := openBroker(s)
 	if err != nil {
 		return err
@@ -35,14 +27,11 @@ func Run(ctx context.Context, s Settings, records store.Store, out, progress io.
 	defer b.close()
 	var r Report
 	fmt.Fprintln(progress, "without dedup")
-	if r.Without, err = newSimulation(s, b, name+"-without", nil, nil, progress).run(ctx); err != nil {
+	if r.Without, err = newSimulation(s, b, name+"-without", nil, progress).run(ctx); err != nil {
 		return fmt.Errorf("without dedup: %w", err)
 	}
 	fmt.Fprintln(progress, "with dedup")
-	if ledger != nil {
-		fmt.Fprintln(progress, ledger)
-	}
-	if r.With, err = newSimulation(s, b, name+"-with", records, ledger, progress).run(ctx); err != nil {
+	if r.With, err = newSimulation(s, b, name+"-with", records, progress).run(ctx); err != nil {
 		return fmt.Errorf("with dedup: %w", err)
 	}
 	if err := r.write(out, s.JSON); err != nil {

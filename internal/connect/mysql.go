@@ -1,4 +1,4 @@
-package open
+package connect
 
 import (
 	"cmp"
@@ -16,24 +16,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
-func mysqlStore(ctx context.Context, c config.Config) (store.Store, func() error, error) {
-	db, s, err := newMySQL(c.Store.MySQL)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := startMySQL(ctx, db, s, c.Store.MySQL); err != nil {
-		return nil, nil, errors.Join(err, db.Close())
-	}
-	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
-}
-
-// newMySQL returns a connection pool and a store that uses the pool. It does not connect yet. The
+// NewMySQL returns a connection pool and a store that uses the pool. It does not connect yet. The
 // optional functions change the driver's options.
-func newMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlstore.Store, error) {
+func NewMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlstore.Store, error) {
 	options, err := driverOptions(c)
 	if err != nil {
 		return nil, nil, err
@@ -68,26 +56,26 @@ func storeOptions(c config.MySQL) mysqlstore.Options {
 	return o
 }
 
-// startMySQL connects, migrates the table if store.mysql.migrate is set, and checks the server and the table.
-func startMySQL(ctx context.Context, db *sql.DB, s *mysqlstore.Store, c config.MySQL) error {
-	first, cancel := withStartTimeout(ctx)
+// StartMySQL connects, migrates the table if store.mysql.migrate is set, and checks the server and the table.
+func StartMySQL(ctx context.Context, db *sql.DB, s *mysqlstore.Store, c config.MySQL) error {
+	first, cancel := WithStartTimeout(ctx)
 	defer cancel()
 	err := db.PingContext(first)
 	if err == nil && c.Migrate {
 		err = migrate(ctx, c)
 	}
 	if err == nil {
-		check, cancel := withStartTimeout(ctx)
+		check, cancel := WithStartTimeout(ctx)
 		defer cancel()
 		err = s.Check(check)
 	}
-	return explained(err, mysqlCauses(c))
+	return ExplainMySQL(err, c)
 }
 
 // migrate creates or updates the table. It uses its own connection pool without a read timeout, because altering a
 // large table, or waiting for another instance to do so, can take long.
 func migrate(ctx context.Context, c config.MySQL) error {
-	db, s, err := newMySQL(c, func(o *mysql.Config) { o.ReadTimeout = 0 })
+	db, s, err := NewMySQL(c, func(o *mysql.Config) { o.ReadTimeout = 0 })
 	if err != nil {
 		return err
 	}
@@ -185,3 +173,6 @@ func hasErrorNumber(numbers ...uint16) func(error) bool {
 		return errors.As(err, &answer) && slices.Contains(numbers, answer.Number)
 	}
 }
+
+// ExplainMySQL adds the setting to check to an error of MySQL. It returns nil for nil.
+func ExplainMySQL(err error, c config.MySQL) error { return explained(err, mysqlCauses(c)) }

@@ -47,7 +47,7 @@ func (m *member) callback() (listener.Callback, error) {
 			Name:       m.name,
 			Key:        key.JSON("order.no"),  // messages with the same order number are duplicates
 			MissingKey: key.MissingDeadLetter, // an order without a number is not charged
-			Policy:     dedup.Policy{Lease: Lease, Retention: m.settings.retention()},
+			Policy:     dedup.Policy{Lease: Lease, Retention: 10 * time.Minute},
 		}},
 		DelayLevels: m.broker.delays,
 		Guard:       dedup.Options{Observer: m, Logger: slog.New(slog.DiscardHandler)},
@@ -71,9 +71,7 @@ func (m *member) charge(ctx context.Context, msgs ...*primitive.MessageExt) (con
 		if m.crashed.Load() {
 			return consumer.ConsumeRetryLater, nil
 		}
-		if err := m.ledger.charge(body.Order.No); err != nil {
-			return consumer.ConsumeRetryLater, err
-		}
+		m.ledger.charge(body.Order.No)
 	}
 	return consumer.ConsumeSuccess, nil
 }
@@ -123,11 +121,8 @@ func (m *member) countAcks(cb listener.Callback) listener.Callback {
 	}
 }
 
-// Observe counts the outcomes of deliveries, and notes in the ledger file which orders the store has recorded.
+// Observe counts the outcomes of deliveries.
 func (m *member) Observe(_ context.Context, e dedup.Event) {
-	if m.ledger.file != nil && e.Outcome == dedup.Ran && !e.Unrecorded {
-		_ = m.ledger.file.write(recorded, e.Key.ID) // Without this line, a resumed demo counts the order as charged only.
-	}
 	if !m.crashed.Load() {
 		m.ledger.observe(e.Outcome)
 	}

@@ -1,11 +1,10 @@
-//go:build go1.26
-
-package open_test
+package storeadmin_test
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -58,7 +58,7 @@ func runKeys(t *testing.T, c config.Config, n, idLength int, retention time.Dura
 func wantMemory(t *testing.T, c config.Config, s store.Store, application, want string) {
 	t.Helper()
 	var lines string
-	for _, f := range open.ExamineMemory(t.Context(), c, s, application) {
+	for _, f := range storeadmin.ExamineMemory(t.Context(), c, s, application) {
 		lines += strings.Join([]string{f.Level, f.What, f.Why, f.Fix}, "|") + "\n"
 	}
 	t.Log(lines)
@@ -134,7 +134,7 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 
 func asCache(t *testing.T, c *config.Config, retention time.Duration) {
 	c.Store.Type = "layered"
-	c.Store.SQLite = atFile(t).Store.SQLite
+	c.Store.SQLite.File = filepath.Join(t.TempDir(), "dedup.db")
 	c.Store.Layered.Index = "sqlite"
 	c.Store.Layered.Retention = retention
 }

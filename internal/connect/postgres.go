@@ -1,4 +1,4 @@
-package open
+package connect
 
 import (
 	"cmp"
@@ -13,11 +13,9 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/pgdsn"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
 
@@ -27,38 +25,13 @@ const (
 	pqDriver  = "postgres"
 )
 
-// postgresStore connects, creates the table if store.postgres.migrate is set, and checks the server and the table.
-func postgresStore(ctx context.Context, c config.Postgres) (store.Store, func() error, error) {
-	db, s, err := connectPostgres(ctx, c)
+// OpenPostgres calls NewPostgres, and then tests the connection.
+func OpenPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.Store, error) {
+	db, s, err := NewPostgres(c)
 	if err != nil {
 		return nil, nil, err
 	}
-	if c.Migrate {
-		err = s.Migrate(ctx)
-	}
-	if err == nil {
-		ctx, cancel := withStartTimeout(ctx)
-		defer cancel()
-		err = s.Check(ctx)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(explained(err, postgresCauses(c)), db.Close())
-	}
-	return s, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		_ = s.Wait(ctx) // at worst, an unreleased claim blocks its key for one lease
-		return db.Close()
-	}, nil
-}
-
-// connectPostgres calls newPostgres, and then tests the connection.
-func connectPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.Store, error) {
-	db, s, err := newPostgres(c)
-	if err != nil {
-		return nil, nil, err
-	}
-	ctx, cancel := withStartTimeout(ctx)
+	ctx, cancel := WithStartTimeout(ctx)
 	defer cancel()
 	err = pingPostgres(ctx, db)
 	if err == nil {
@@ -68,7 +41,7 @@ func connectPostgres(ctx context.Context, c config.Postgres) (*sql.DB, *pgstore.
 	if hasText("cannot parse `")(err) { // pgx quotes the DSN here, and does not hide every password.
 		return nil, nil, errPostgresDSN
 	}
-	return nil, nil, explained(err, postgresCauses(c))
+	return nil, nil, ExplainPostgres(err, c)
 }
 
 // pingPostgres returns as soon as ctx ends. lib/pq itself keeps waiting, for example if PgBouncer has accepted the
@@ -87,8 +60,8 @@ func pingPostgres(ctx context.Context, db *sql.DB) error {
 var errPostgresDSN = config.Problems{{Source: "config", Field: "store.postgres.dsn",
 	Text: "the driver cannot read it; check its parameters, the files that they name, and variables such as PGSSLMODE"}}
 
-// newPostgres returns a connection pool and a store that uses the pool. It does not connect yet.
-func newPostgres(c config.Postgres) (*sql.DB, *pgstore.Store, error) {
+// NewPostgres returns a connection pool and a store that uses the pool. It does not connect yet.
+func NewPostgres(c config.Postgres) (*sql.DB, *pgstore.Store, error) {
 	driverName, err := postgresDriver()
 	if err != nil {
 		return nil, nil, err
@@ -217,3 +190,6 @@ func hasSQLState(codes ...string) func(error) bool {
 		return errors.As(err, &answer) && slices.Contains(codes, answer.SQLState())
 	}
 }
+
+// ExplainPostgres adds the setting to check to an error of PostgreSQL. It returns nil for nil.
+func ExplainPostgres(err error, c config.Postgres) error { return explained(err, postgresCauses(c)) }

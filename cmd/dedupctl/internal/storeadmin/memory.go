@@ -1,4 +1,4 @@
-package open
+package storeadmin
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
@@ -20,19 +21,19 @@ import (
 
 // ExamineMemory warns of each Redis master that the current rate of new records will fill before their retention
 // ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
-// in records, a store from [Records]; "" means all applications. It returns nothing if c uses no Redis.
+// in records, a store from [Open]; "" means all applications. It returns nothing if c uses no Redis.
 // With compact records it also checks the settings that decide their size.
 func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []dedup.Finding {
 	if !c.Store.Uses("redis") {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, connect.StartTimeout)
 	defer cancel()
 	forecast, err := forecastRedis(ctx, c, records, application)
 	if err != nil {
 		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}
-	client, _, err := newRedis(c.Store.Redis, store.MaxDuration)
+	client, _, err := connect.NewRedis(c.Store.Redis, store.MaxDuration)
 	if err != nil {
 		return []dedup.Finding{diag.Unchecked("memory", err)}
 	}

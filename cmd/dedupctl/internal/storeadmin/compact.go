@@ -1,4 +1,4 @@
-package open
+package storeadmin
 
 import (
 	"cmp"

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"time"
 )
 
 // Settings are the demo's options. [Settings.Flags] fills in the defaults.
@@ -14,14 +13,9 @@ type Settings struct {
 	Seed       uint64 // the random seed that selects the duplicates
 	JSON       bool   // one JSON object instead of the table
 	NameServer string // host:port of a real name server; "": a RocketMQ in this process
-
-	// Ledger is the path of a file that saves the charges of the run with deduplication, or "". With it, a killed
-	// demo can be resumed without charging recorded orders again. It needs a persistent store and no NameServer,
-	// because a real topic keeps the messages of the killed demo.
-	Ledger string
 }
 
-// Flags defines a flag for each setting except Ledger.
+// Flags defines a flag for each setting.
 func (s *Settings) Flags(f *flag.FlagSet) {
 	f.IntVar(&s.Messages, "messages", 1000, "how many orders there are")
 	f.IntVar(&s.Resend, "resend", 30, "how many messages the producer sends again, in `percent` of the orders")
@@ -29,14 +23,6 @@ func (s *Settings) Flags(f *flag.FlagSet) {
 	f.BoolVar(&s.JSON, "json", false, "write one JSON object instead of the table")
 	f.StringVar(&s.NameServer, "namesrv", "", "`host:port` of a real RocketMQ name server instead of one in this\n"+
 		"process; its retry delays make it take longer, and two topics of one run stay there")
-}
-
-// retention returns how long the demo's records live: a day if the demo can be resumed, otherwise only briefly.
-func (s Settings) retention() time.Duration {
-	if s.Ledger != "" {
-		return 24 * time.Hour
-	}
-	return 10 * time.Minute
 }
 
 // Validate reports every setting that is out of bounds.

@@ -47,12 +47,10 @@ func TestOnlyTheRunWithDedupIsChecked(t *testing.T) {
 
 func TestTheLedgerCountsOutsideTheStore(t *testing.T) {
 	t.Parallel()
-	l := newLedger([]string{"A", "B", "C", "B"}, nil)
+	l := newLedger([]string{"A", "B", "C", "B"})
 	for _, no := range []string{"A", "B", "B", "B"} {
 		l.send()
-		if err := l.charge(no); err != nil {
-			t.Fatal(err)
-		}
+		l.charge(no)
 	}
 	l.finish("message 1")
 	l.finish("message 1")

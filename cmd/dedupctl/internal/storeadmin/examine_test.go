@@ -1,0 +1,98 @@
+package storeadmin_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+)
+
+func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
+	t.Parallel()
+	const nobody = "127.0.0.1:1"
+	silent := func(t *testing.T) string {
+		proxy := testserver.NewProxy(t, nobody)
+		proxy.BlackHole(true)
+		return proxy.Addr()
+	}
+	fixed := func(addr string) func(*testing.T) string { return func(*testing.T) string { return addr } }
+	started := func(args ...string) func(*testing.T) string {
+		return func(t *testing.T) string { return testserver.Redis(t, args...).Addr() }
+	}
+	cluster := func(s *config.Store) { s.Redis.Cluster = true }
+	mysql := func(s *config.Store) {
+		s.Type = "mysql"
+		s.MySQL.Address = s.Redis.Addrs[0]
+		s.MySQL.Database = "dedup"
+		s.MySQL.Username = "root"
+		s.MySQL.ReadTimeout = 100 * time.Millisecond
+	}
+	for _, row := range []struct {
+		name   string
+		addr   func(*testing.T) string
+		change func(*config.Store)
+		want   string // a pattern for "level: what; fix" of one finding
+	}{
+		{"Redis is down", fixed(nobody), nil, "problem: Redis is down: .*; start it"},
+		{"Redis is silent", silent, func(s *config.Store) { s.Redis.ReadTimeout = 50 * time.Millisecond },
+			"problem: Redis does not answer in time"},
+		{"an unknown host", fixed("no-such-host.invalid:6379"), nil, "problem: the (host name of|DNS lookup for) Redis"},
+		{"the sentinels are down", fixed(nobody), func(s *config.Store) { s.Redis.Sentinel.MasterName = "records" },
+			"problem: every sentinel (is down|does not answer)"},
+		{"the nodes are down", fixed(nobody), cluster, "problem: a node of the Redis cluster is down"},
+		{"a wrong password", started("--requirepass", "secret"), func(s *config.Store) { s.Redis.Password = "other" },
+			"problem: .*refused the user or the password.*; check store.redis.password"},
+		{"Redis is full", started("--maxmemory", "1"), nil, "problem: Redis is out of memory"},
+		{"no TIME", started("--rename-command", "TIME", ""), nil, "problem: .*refuses the command TIME"},
+		{"no right to PING", started("--user", "default", "on", "nopass", "~*", "+@all", "-ping"), nil, "ok: passes"},
+		{"no INFO", started("--rename-command", "INFO", ""), func(s *config.Store) { s.Redis.NoInfo = true },
+			"unknown: not checked .*no_info is set"},
+		{"MySQL is down", fixed(nobody), mysql, "problem: MySQL is down: .*; start it"},
+		{"MySQL is silent", silent, mysql, "problem: MySQL does not answer"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			t.Parallel()
+			c := at(row.addr(t)).Store
+			c.Redis.DialTimeout = wait.Limit
+			c.Redis.ReadTimeout = wait.Limit
+			c.MySQL.DialTimeout = wait.Limit
+			if row.change != nil {
+				row.change(&c)
+			}
+			stalls := wait.WatchStalls(t.Context())
+			var lines string
+			for _, f := range storeadmin.Examine(t.Context(), c) {
+				lines += f.Level + ": " + strings.ReplaceAll(f.What, "\n", " ") + "; " + f.Fix + "\n"
+			}
+			// Stalls can use up the ten seconds that Examine gives a server.
+			timedOut := stalls.Total() > 8*time.Second && strings.Contains(lines, "problem: ")
+			if len(regexp.MustCompile(row.want).FindAllString(lines, -1)) != 1 && !timedOut {
+				t.Errorf("got\n%swant one finding like %q", lines, row.want)
+			}
+		})
+	}
+}
+
+// at returns a valid configuration whose records are in the Redis at these addresses.
+func at(addrs ...string) config.Config {
+	c := config.Default()
+	c.Application = "app"
+	c.RocketMQ.NameServers = []string{"127.0.0.1:1"}
+	c.RocketMQ.Group = "app"
+	c.RocketMQ.ConsumeFrom = "first"
+	c.Store.Redis.Addrs = addrs
+	c.Topics = []config.Topic{{Name: "orders", Key: "keys"}}
+	return c
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,128 @@
+// Package storeadmin opens the configured store for the commands of dedupctl, and checks its servers for the doctor.
+package storeadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
+)
+
+// Open opens the store of c for a tool, and returns a function that closes it. It only
+// tests the connection: it creates no table or file and starts nothing in the background,
+// and it works with settings that a consumer would refuse. With store.type memory it
+// returns an error, because only the consumer's own process sees those records.
+func Open(ctx context.Context, c config.Store) (store.Store, func() error, error) {
+	if err := c.Validate(); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := connect.WithStartTimeout(ctx)
+	defer cancel()
+	switch c.Type {
+	case "redis":
+		return redisRecords(ctx, c.Redis)
+	case "mysql":
+		return mysqlRecords(ctx, c.MySQL)
+	case "postgres":
+		return postgresRecords(ctx, c.Postgres)
+	case "sqlite":
+		return sqliteRecords(ctx, c.SQLite)
+	case "layered":
+		return layeredRecords(ctx, c)
+	}
+	return nil, nil, errors.New("store.type: memory: only the consumer's own process sees these records; " +
+		"restart the consumer to remove them")
+}
+
+func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() error, error) {
+	client, s, err := connect.NewRedis(c, store.MaxDuration) // tools need no check of the lease
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := connect.PingRedis(ctx, client, s, c.TLS.Enabled); err != nil {
+		return nil, nil, errors.Join(err, client.Close())
+	}
+	return s, client.Close, nil
+}
+
+func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() error, error) {
+	db, s, err := connect.NewMySQL(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := db.PingContext(ctx); err != nil {
+		return nil, nil, errors.Join(connect.ExplainMySQL(err, c), db.Close())
+	}
+	return s, db.Close, nil
+}
+
+func postgresRecords(ctx context.Context, c config.Postgres) (store.Store, func() error, error) {
+	db, s, err := connect.OpenPostgres(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, db.Close, nil
+}
+
+func sqliteRecords(ctx context.Context, c config.SQLite) (store.Store, func() error, error) {
+	if _, err := os.Stat(c.File); err != nil { // opening would create the missing file
+		return nil, nil, fmt.Errorf("store.sqlite.file: %w", err)
+	}
+	s, err := connect.OpenSQLite(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, s.Close, nil
+}
+
+// layeredRecords opens a layered store: reads go to the database, and forgetting a key
+// also removes it from the Redis cache.
+func layeredRecords(ctx context.Context, c config.Store) (store.Store, func() error, error) {
+	layers := c.Layered
+	c.Type = layers.Index
+	index, closeIndex, err := Open(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	if layers.Recent == "memory" {
+		return behindMemory{index.(layeredstore.Index), layers.Retention}, closeIndex, nil
+	}
+	client, cache, err := connect.NewRedis(c.Redis, store.MaxDuration)
+	if err != nil {
+		return nil, nil, errors.Join(err, closeIndex())
+	}
+	closeBoth := func() error { return errors.Join(client.Close(), closeIndex()) }
+	s, err := layeredstore.New(index.(layeredstore.Index), cache, layeredstore.Options{Retention: layers.Retention})
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeBoth())
+	}
+	return s, closeBoth, nil
+}
+
+// behindMemory wraps the database for dedupctl, which cannot clear the consumers' in-memory caches.
+type behindMemory struct {
+	layeredstore.Index
+	retention time.Duration
+}
+
+func (b behindMemory) Unwrap() store.Store { return b.Index }
+
+// Forget removes the record from the database. It then returns an error that says to restart the consumers.
+func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
+	if err := b.Index.Forget(ctx, k); err != nil {
+		return err
+	}
+	return fmt.Errorf("store.layered.recent: memory: the record is removed, but running consumers can still skip "+
+		"the key for %v: restart them if it must run sooner", b.retention)
+}
+
+// Cache describes the consumers' in-memory cache to package admin.
+func (b behindMemory) Cache() store.Cache {
+	return store.Cache{Retention: b.retention, Memory: "consumers"}
+}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// rocketMQDelivery returns the key and the policy that a consumer of c would use for m. Fallback is true if m has no
+// business key. An error says why m would not run. It connects to nothing.
+func rocketMQDelivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery, error) {
+	l, err := keysOnly(c, nil)
+	if err != nil {
+		return dedup.Delivery{}, err
+	}
+	return core.DeliveryOf(l, m)
+}
+
+// noStore is a placeholder store for a listener that only computes the keys of messages and never consumes.
+type noStore struct {
+	store.Store // nil: computing keys never calls the store
+	config      config.Store
+}
+
+func (a noStore) SharesWithJava() bool { return a.config.SharesWithJava() }
+
+// rocketMQBroker returns the brokers of c for package admin. With the store of c it also finds masters that the name
+// servers have forgotten; s may be nil. It connects to nothing.
+func rocketMQBroker(c config.Config, s store.Store) (*rmqadmin.Broker, error) {
+	l, err := keysOnly(c, s)
+	if err != nil {
+		return nil, err
+	}
+	addresses := resolver.New(c.RocketMQ.NameServers).Resolve() // the same IP addresses that consumers use
+	if len(addresses) == 0 {
+		addresses = c.RocketMQ.NameServers
+	}
+	return rmqadmin.NewBroker(l, addresses, connect.AdminOptions(c.RocketMQ)), nil
+}
+
+// keysOnly returns a listener that computes keys and never consumes. The store may be nil.
+func keysOnly(c config.Config, s store.Store) (listener.Listener, error) {
+	if s == nil {
+		s = noStore{config: c.Store}
+	}
+	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
+	return open.Listener(c, s, open.Options{Decompress: decompress, Guard: silent})
+}
+
+// rocketMQProducer returns a producer for the brokers of c with a unique instance name. Start it
+// before use. It adds no namespace to topics; make your messages with rocketMQMessage, which does.
+func rocketMQProducer(c config.Config) (rocketmq.Producer, error) {
+	m := c.RocketMQ
+	options := []producer.Option{
+		producer.WithGroupName(m.Group),
+		producer.WithNsResolver(resolver.New(m.NameServers)),
+		producer.WithInstanceName("dedup-producer-" + store.NewOwner().String()[:16]),
+		producer.WithCredentials(connect.Credentials(m)),
+		producer.WithRetry(2),
+	}
+	if m.TLS {
+		withTLS, _ := backport.WithTLS[producer.Option]() // dedupctl is built with a client that has TLS
+		options = append(options, withTLS)
+	}
+	p, err := rocketmq.NewProducer(options...)
+	if err != nil {
+		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
+	}
+	return p, nil
+}
+
+// rocketMQMessage returns a new message to topic in the namespace of c.
+func rocketMQMessage(c config.Config, topic string, body []byte) *primitive.Message {
+	if n := c.RocketMQ.Namespace; n != "" {
+		topic = n + "%" + topic
+	}
+	return primitive.NewMessage(topic, body)
+}
