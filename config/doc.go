@@ -15,8 +15,8 @@
 // # Strictness
 //
 // Spell keys exactly and write each key once. Give durations a unit, and put texts
-// that look like numbers in quotes. A file has one document and is at most 1 MiB long,
-// also with its YAML aliases written out.
+// that look like numbers in quotes. A file has one document and is at most 1 MiB long.
+// A number must not begin with 0.
 //
 // # Environment and secrets
 //

@@ -111,7 +111,7 @@ func decodeConfig(file string, data []byte, part func(tree map[string]any) map[s
 		}
 		return file
 	})
-	tree, err := parse(file, data, r)
+	tree, err := parse(file, data)
 	if err != nil {
 		return unreadable(err)
 	}

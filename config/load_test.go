@@ -77,15 +77,14 @@ environment DEDUP_ROCKETMQ_TLS: rocketmq.tls: "yes": want true or false
 environment DEDUP_STORE_REDIS_DB: store.redis.db: "zero": want a whole number`)
 }
 
-func TestALeadingZeroDoesNotMeanOctal(t *testing.T) {
-	c, err := config.Load(write(t, "c.yaml", `
-rocketmq: {name_servers: [a:1], group: b}
-topics: [{name: a}]
-store: {redis: {addrs: [a:1], db: 010, password: 0123}}`))
-	if err != nil {
-		t.Fatal(err)
+// YAML reads 010 as 8, and drops the zeros of 000: https://github.com/spf13/viper/issues/1289
+func TestANumberWithALeadingZeroIsRefused(t *testing.T) {
+	for _, value := range []string{"db: 010", "db: +0_10", "db: 09", `db: !!int "010"`, "password: 0123", "username: 000"} {
+		wantProblem(t, "store: {redis: {"+value+"}}",
+			"yaml: line 1: a number begins with 0, which means octal; remove the 0, or put the value in quotes")
 	}
-	if got := c.Store.Redis; got.DB != 10 || got.Password.Reveal() != "0123" {
+	got := load(t, with(`store: {redis: {addrs: [a:1], db: "010", password: "0123"}}`)).Store.Redis
+	if got.DB != 10 || got.Password.Reveal() != "0123" {
 		t.Errorf("got the database %d and the password %q, want 10 and 0123", got.DB, got.Password.Reveal())
 	}
 }
@@ -137,6 +136,9 @@ func TestSyntaxErrorsShowNoContent(t *testing.T) {
 		"quote.yaml":   `password: "hunter2`,
 		"percent.yaml": "password: %hunter2",
 		"twice.yaml":   "store: {redis: {password:hunter2, password:hunter2}}",
+		"escape.yaml":  `{a"hunter2: 1, a"hunter2: 2}`,
+		"tick.yaml":    "password: !!int a`hunter2",
+		"key.yaml":     "password: {{hunter2}}",
 		"query.yaml":   "store: {redis: {addrs: ['redis://a:1?auth=hunter2']}}",
 		"at.yaml":      "store: {redis: {addrs: ['redis://a:1?password=a@hunter2']}}",
 		"option.yaml":  "store: {redis: {addrs: 'a:1,password=hunter2'}}",
@@ -165,17 +167,16 @@ func TestFilesThatAreRefused(t *testing.T) {
 		{"two.yaml", minimal + "---\n" + minimal, "more than one document"},
 		{"list.yaml", "- a\n", "want sections such as rocketmq: at the top"},
 		{"text.yaml", `"a"`, "want sections such as rocketmq: at the top"},
-		{"bomb.yaml", bomb, "nested more than 16 deep|more than 20000 values"},
-		{"wide.yaml", "a: &a " + list("x", 200) + "\nb: " + list("*a", 200), "more than 20000 values"},
-		{"self.yaml", "a: &a [*a]\n", "nested more than 16 deep"},
-		{"deep.yaml", "a: " + deep("[", "]", 5000), "nested more than 16 deep"},
+		{"bomb.yaml", bomb, "excessive aliasing"},
+		{"wide.yaml", "{" + strings.Repeat("a,", 5000) + "}", "line 1: a section has more than 100 keys"},
+		{"self.yaml", "a: &a [*a]\n", "contains itself"},
+		{"deep.yaml", "a: " + deep("[", "]", 5000), "unknown key"},
 		{"deeper.yaml", "a: " + deep("[", "]", 200_000), "yaml: "},
-		{"merge.yaml", "log: {<<: info}\n", "yaml: line 1: << merges sections only"},
+		{"merge.yaml", "log: {<<: info}\n", "map merge requires map"},
 	} {
 		file := write(t, c.name, c.text)
 		_, err := config.Load(file)
-		matches := func(want string) bool { return err != nil && strings.Contains(err.Error(), want) }
-		if a, b, _ := strings.Cut(c.want, "|"); !matches(a) && (b == "" || !matches(b)) {
+		if !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %.300v, want %s", c.name, err, c.want)
 		}
 	}

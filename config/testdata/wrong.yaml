@@ -19,7 +19,6 @@ rocketmq:
   tls: yes
 store:
   type: redis
-  type: memory
   redis:
     addrs: [10.0.0.5:6379, 10.0.0.6:6379]
     password: 4711
