@@ -41,14 +41,14 @@ type RocketMQ struct {
 	TLS           bool     `yaml:"tls"` // encrypts; the client does not verify the server
 
 	// Orderly keeps the order of each queue; see [listener.DedupOrderlyListener]. If it is set in a configuration file,
-	// Parallel defaults to 1 and MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
+	// BatchParallel defaults to 1 and MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
 	Orderly bool `yaml:"orderly"`
 
 	ConsumeFrom                string        `yaml:"consume_from"` // first or last, for a new group
 	ConsumeMessageBatchMaxSize int           `yaml:"consume_message_batch_max_size"`
 	PullBatchSize              int           `yaml:"pull_batch_size"`
 	ConsumeGoroutines          int           `yaml:"consume_goroutines"` // batches at once, per topic
-	Parallel                   int           `yaml:"parallel"`           // messages of one batch at once
+	BatchParallel              int           `yaml:"batch_parallel"`     // messages of one batch at once
 	ConsumeTimeout             time.Duration `yaml:"consume_timeout"`
 	MaxReconsumeTimes          int           `yaml:"max_reconsume_times"`
 
@@ -145,7 +145,7 @@ func Default() Config {
 			ConsumeMessageBatchMaxSize: settings.RocketMQBatchSize,
 			PullBatchSize:              32, // the most that a broker gives by default
 			ConsumeGoroutines:          20,
-			Parallel:                   settings.RocketMQParallel,
+			BatchParallel:              settings.RocketMQBatchParallel,
 			ConsumeTimeout:             settings.RocketMQConsumeTimeout,
 			MaxReconsumeTimes:          listener.DefaultMaxReconsumeTimes,
 			DelayLevels:                listener.DefaultDelayLevels(),

@@ -55,7 +55,7 @@
 //	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is
 //	                                                         never larger
 //	rocketmq.consume_goroutines              20              batches that run at once per topic, 1 to 100000
-//	rocketmq.parallel                        16              messages of one batch that run at once, 1 to 1024
+//	rocketmq.batch_parallel                  16              messages of one batch that run at once, 1 to 1024
 //	rocketmq.consume_timeout                 15m             after this time the client sends a running message back
 //	rocketmq.max_reconsume_times             16              retries before a message goes to the dead-letter queue; -1
 //	                                                         means 16

@@ -166,8 +166,8 @@ func (c *Config) fillDerived(v *viper.Viper, topics []any) {
 		}
 	}
 	if m := &c.RocketMQ; m.Orderly {
-		if !v.IsSet("rocketmq.parallel") {
-			m.Parallel = 1
+		if !v.IsSet("rocketmq.batch_parallel") {
+			m.BatchParallel = 1
 		}
 		if !v.IsSet("rocketmq.max_reconsume_times") || m.MaxReconsumeTimes == -1 {
 			m.MaxReconsumeTimes = math.MaxInt32

@@ -76,9 +76,9 @@ func (m RocketMQ) check(r *report) {
 	r.between("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize, 1, 1024)
 	r.between("rocketmq.pull_batch_size", m.PullBatchSize, 1, 1024)
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)
-	r.between("rocketmq.parallel", m.Parallel, 1, 1024)
-	if m.Orderly && m.Parallel > 1 && r.valid("rocketmq.parallel") {
-		r.wrong("rocketmq.parallel", strconv.Itoa(m.Parallel),
+	r.between("rocketmq.batch_parallel", m.BatchParallel, 1, 1024)
+	if m.Orderly && m.BatchParallel > 1 && r.valid("rocketmq.batch_parallel") {
+		r.wrong("rocketmq.batch_parallel", strconv.Itoa(m.BatchParallel),
 			"want 1 with rocketmq.orderly; add queues to the topic for more throughput")
 	}
 	r.between("rocketmq.max_reconsume_times", m.MaxReconsumeTimes, 1, 1<<31-1) // the RocketMQ client takes an int32

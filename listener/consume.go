@@ -81,7 +81,7 @@ func (l *DedupConcurrentListener) consume(
 	if r.err != nil {
 		l.core.Refuse(items, r.err)
 	}
-	l.core.Process(ctx, items, l.options.Parallel)
+	l.core.Process(ctx, items, l.options.BatchParallel)
 	if allFinished(items) {
 		return consumer.ConsumeSuccess, false
 	}

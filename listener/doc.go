@@ -14,7 +14,7 @@
 // If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way.
 //
 // Messages with the same business key are duplicates. Order A-1 with the tag created
-// and order A-1 with the tag paid are two pieces of work, unless [key.Topic].KeyWithoutTag
+// and order A-1 with the tag paid are two pieces of work, unless [Options].KeyWithoutTag
 // is set. Without a business key only the broker's redeliveries are recognised, not an
 // order that the producer sends again; see Options.MissingKey.
 //

@@ -24,7 +24,7 @@ import (
 
 func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFixture(t, listener.Options{BatchSize: 8, Parallel: 1})
+		r := newFixture(t, listener.Options{BatchSize: 8, BatchParallel: 1})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 			r.handler()(ctx, m)
 			time.Sleep(10 * time.Second) // whatever its context says

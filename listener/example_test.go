@@ -52,7 +52,7 @@ func ExampleDedupConcurrentListener_Wrap() {
 func ExampleDedupConcurrentListener_Each() {
 	records, _ := memstore.New(memstore.Options{})
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key: key.JSON("no"), BatchSize: 32, Parallel: 1, Guard: quiet(),
+		Key: key.JSON("no"), BatchSize: 32, BatchParallel: 1, Guard: quiet(),
 	})
 	if err != nil {
 		panic(err)

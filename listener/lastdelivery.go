@@ -38,7 +38,7 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 		sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
 	}
 	if len(waiting) > 0 {
-		l.core.Process(ctx, waiting, l.options.Parallel)
+		l.core.Process(ctx, waiting, l.options.BatchParallel)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -30,36 +31,52 @@ func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels(
 // Options are the settings of a listener. The zero value works for a consumer
 // with the client's defaults.
 type Options struct {
+	// Key finds the business key of a message, such as key.JSON("order.no"). Set it: nil means [DefaultKey], which
+	// recognizes only redeliveries, so an order that the producer sends again runs again.
+	Key key.Func
+
+	// Fingerprint is optional. It returns what all duplicates share, such as key.JSON("order.amount"). A message whose
+	// key is done with another fingerprint becomes a dead letter instead of being skipped; see Policy.OnConflict.
+	Fingerprint key.Func
+
+	// KeyWithoutTag makes messages with the same key duplicates even if their tags differ. Leave it off if tags are
+	// events that must all run, such as created and paid.
+	KeyWithoutTag bool
+
+	MissingKey key.Missing  // what happens to a message without a business key; zero: key.MissingDefault
+	Policy     dedup.Policy // the lease, the retention and other limits
+
+	// Topics overrides the fields above for single topics. A topic inherits each field that it leaves zero.
+	Topics []key.Topic
+
+	Logger *slog.Logger // nil: Guard.Logger, or else slog.Default(); two different loggers are refused
+
 	// Application is the first part of every key, behind Namespace and a %. Leave it empty: it
 	// is then the consumer group, so that each group runs every message. Two groups with the
 	// same Application and store skip each other's messages. Set it only if they are to share
 	// the work, or to the application name of Java consumers that share the records.
 	Application string
 
-	Namespace  string       // the consumer's WithNamespace; messages of another namespace are deferred
-	Topics     []key.Topic  // topics that need more than Key and Policy
-	Key        key.Func     // for all other topics; nil: DefaultKey
-	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault
-	Policy     dedup.Policy // for all other topics
+	Namespace string // the consumer's WithNamespace; messages of another namespace are deferred
 
 	// ConsumerOptions passes these three to the client.
 	MaxReconsumeTimes int32         // how often a message is retried; 0 and -1: 16
 	ConsumeTimeout    time.Duration // when the client sends back a message that is still running; 0: 15 minutes
 	BatchSize         int           // how many messages the client passes to one callback; 0: 1
 
-	DelayLevels  []time.Duration // messageDelayLevel of the broker; nil: DefaultDelayLevels
-	Parallel     int             // how many messages of one batch run at once; 0: 16
-	LastWait     time.Duration   // how long a message on its last retry waits for its key; 0: 100 seconds
-	DrainTimeout time.Duration   // how long Run waits for handlers when it ends; 0: 30 seconds
-	NoSweep      bool            // Run deletes no expired records from a database
-	Sweep        sweep.Options   // how Run deletes them
+	DelayLevels   []time.Duration // messageDelayLevel of the broker; nil: DefaultDelayLevels
+	BatchParallel int             // how many messages of one batch run at once; 0: 16
+	LastWait      time.Duration   // how long a message on its last retry waits for its key; 0: 100 seconds
+	DrainTimeout  time.Duration   // how long Run waits for handlers when it ends; 0: 30 seconds
+	NoSweep       bool            // Run deletes no expired records from a database
+	Sweep         sweep.Options   // how Run deletes them
 
 	// Decompress is optional. It returns the plain body of a message that a Java producer has compressed with
 	// the codec "lz4" (frame format) or "zstd"; the client itself knows only zlib. Without it, or after an
 	// error, such a message does not run: it is retried and becomes a dead letter. It is called concurrently.
 	Decompress func(codec string, body []byte) ([]byte, error)
 
-	// Guard has the observer, the logger and the timeouts.
+	// Guard has the observer and the timeouts.
 	Guard dedup.Options
 
 	orderly bool // set by NewDedupOrderlyListener
@@ -69,7 +86,8 @@ type Options struct {
 func (o Options) shared(group string) core.Options {
 	return core.Options{
 		Group: group, Application: o.Application, Namespace: o.Namespace,
-		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		Key: o.Key, Fingerprint: o.Fingerprint, KeyWithoutTag: o.KeyWithoutTag, MissingKey: o.MissingKey,
+		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
 		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
@@ -81,7 +99,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.ConsumeTimeout = cmp.Or(o.ConsumeTimeout, settings.RocketMQConsumeTimeout)
 	o.BatchSize = cmp.Or(o.BatchSize, settings.RocketMQBatchSize)
-	o.Parallel = cmp.Or(o.Parallel, settings.RocketMQParallel)
+	o.BatchParallel = cmp.Or(o.BatchParallel, settings.RocketMQBatchParallel)
 	o.LastWait = cmp.Or(o.LastWait, min(defaultLastWait, o.ConsumeTimeout/2)) // The other half is for the handler.
 	if o.DelayLevels == nil {
 		o.DelayLevels = DefaultDelayLevels()
@@ -112,7 +130,7 @@ func (o Options) validate(group string) error {
 		o.MaxReconsumeTimes)
 	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout is %v, want more than 0", o.ConsumeTimeout)
 	check(o.BatchSize >= 1 && o.BatchSize <= 1024, "Options.BatchSize is %d, want 1 to 1024", o.BatchSize)
-	check(o.Parallel >= 1, "Options.Parallel is %d, want 1 or more", o.Parallel)
+	check(o.BatchParallel >= 1, "Options.BatchParallel is %d, want 1 or more", o.BatchParallel)
 	check(o.LastWait > 0, "Options.LastWait is %v, want more than 0", o.LastWait)
 	check(o.LastWait < o.ConsumeTimeout || o.ConsumeTimeout <= 0, "Options.LastWait is %v, want less than "+
 		"ConsumeTimeout, %v: the client then sends the waiting message to the dead-letter queue",
@@ -122,8 +140,8 @@ func (o Options) validate(group string) error {
 		check(d > 0 && d <= store.MaxDuration, "Options.DelayLevels[%d] is %v, want more than 0, up to %v",
 			i, d, store.MaxDuration)
 	}
-	check(!o.orderly || o.Parallel <= 1, "Options.Parallel is %d, but the messages of a queue run one at a time: "+
-		"leave it out, and add queues to the topic for more throughput", o.Parallel)
+	check(!o.orderly || o.BatchParallel <= 1, "Options.BatchParallel is %d, but the messages of a queue run one at a "+
+		"time: leave it out, and add queues to the topic for more throughput", o.BatchParallel)
 	for where, p := range o.shared("").Policies {
 		for _, err := range settings.CheckOrderly(p.WithDefaults().Retention, p.OnStoreDown.String()) {
 			check(!o.orderly, "%s.%w", where, err)

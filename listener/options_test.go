@@ -19,7 +19,7 @@ import (
 
 func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	_, err := listener.NewDedupConcurrentListener("", nil, listener.Options{
-		MaxReconsumeTimes: -2, ConsumeTimeout: -1, BatchSize: 2000, Parallel: -1,
+		MaxReconsumeTimes: -2, ConsumeTimeout: -1, BatchSize: 2000, BatchParallel: -1,
 		LastWait: -1, DelayLevels: []time.Duration{0}, Policy: dedup.Policy{Lease: -1},
 		Topics: []key.Topic{{}, {Name: "a", Policy: dedup.Policy{Retention: -1}}, {Name: "a"}},
 	})
@@ -28,7 +28,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	}
 	for _, part := range []string{
 		"consumer group is empty", "store is nil", "MaxReconsumeTimes is -2",
-		"ConsumeTimeout is -1ns", "BatchSize is 2000", "Parallel is -1", "LastWait is -1ns", "DelayLevels[0] is 0s",
+		"ConsumeTimeout is -1ns", "BatchSize is 2000", "BatchParallel is -1", "LastWait is -1ns", "DelayLevels[0] is 0s",
 		"Options.Policy: store: invalid argument: Policy.Lease", "Topics[0].Name is empty",
 		"Topics[1] (a): Policy: store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
 	} {

@@ -58,13 +58,13 @@ type DedupOrderlyListener struct {
 // NewDedupOrderlyListener returns an orderly listener for a consumer group. Use it like the result of
 // [NewDedupConcurrentListener].
 //
-// Options.MaxReconsumeTimes has no limit by default. BatchSize, ConsumeTimeout and LastWait have no effect. Parallel
-// above 1, [dedup.RunUnprotected] and a Retention below two minutes cannot keep order and are refused. The store is
-// not contacted.
+// Options.MaxReconsumeTimes has no limit by default. BatchSize, ConsumeTimeout and LastWait have no effect.
+// BatchParallel above 1, [dedup.RunUnprotected] and a Retention below two minutes cannot keep order and are refused.
+// The store is not contacted.
 func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
 	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
 	o.orderly = true
-	o.Parallel = cmp.Or(o.Parallel, 1)
+	o.BatchParallel = cmp.Or(o.BatchParallel, 1)
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
 	}

@@ -459,7 +459,7 @@ func TestAnOrderlyListenerRefusesWhatCannotKeepOrder(t *testing.T) {
 	t.Parallel()
 	q := newOrderedQueue(t)
 	for want, o := range map[string]listener.Options{
-		"Options.Parallel":         {Parallel: 2},
+		"Options.BatchParallel":    {BatchParallel: 2},
 		"Options.Policy.Retention": {Policy: dedup.Policy{Retention: time.Minute}},
 		"(orders): Policy.OnStoreDown": {
 			Topics: []key.Topic{{Name: "orders", Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}},

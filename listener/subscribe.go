@@ -112,7 +112,7 @@ func (l *base) warnOfSkips() {
 // the batch and calls cb once with the other messages. They all succeed if cb returns
 // ConsumeSuccess and a nil error; otherwise they all come again. It never returns an error.
 //
-// Messages that come again are passed to cb one by one, up to Options.Parallel at once, so
+// Messages that come again are passed to cb one by one, up to Options.BatchParallel at once, so
 // that one that always fails holds up no others. [dedup.AlreadyDone], [dedup.Permanent] and
 // [dedup.NotStarted] count only in a call with one message. In a call with several they are
 // plain failures, because they cannot tell which message they mean.
@@ -129,7 +129,7 @@ func (l *base) Wrap(cb Callback) Callback {
 }
 
 // Each returns a callback that calls h for every message of a batch that is no duplicate.
-// Up to Options.Parallel messages run at once, and each has its own outcome: when the
+// Up to Options.BatchParallel messages run at once, and each has its own outcome: when the
 // broker delivers a batch again because one failed, those that succeeded are skipped.
 func (l *base) Each(h Handler) Callback {
 	if h == nil {
@@ -147,7 +147,7 @@ func (l *base) Each(h Handler) Callback {
 // [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
-// Up to Options.Parallel messages of a batch run at once; each has its own outcome.
+// Up to Options.BatchParallel messages of a batch run at once; each has its own outcome.
 func (l *base) Tx(h TxHandler) Callback {
 	switch {
 	case h == nil:

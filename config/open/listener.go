@@ -1,6 +1,8 @@
 package open
 
 import (
+	"log/slog"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/internal/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -11,8 +13,9 @@ import (
 
 // Options are settings that a file cannot hold. The zero value works.
 type Options struct {
+	Logger    *slog.Logger              // of the listener; nil: Guard.Logger, or else slog.Default()
 	Verifiers map[string]dedup.Verifier // by topic
-	Guard     dedup.Options             // observer, logger and timeouts of the engine
+	Guard     dedup.Options             // observer and timeouts of the engine
 
 	// Decompress is optional; see [listener.Options].
 	Decompress func(codec string, body []byte) ([]byte, error)
@@ -51,8 +54,9 @@ func listenerOptions(c config.Config, o Options) (listener.Options, error) {
 		ConsumeTimeout:    m.ConsumeTimeout,
 		BatchSize:         m.ConsumeMessageBatchMaxSize,
 		DelayLevels:       m.DelayLevels,
-		Parallel:          m.Parallel,
+		BatchParallel:     m.BatchParallel,
 		Decompress:        o.Decompress,
+		Logger:            o.Logger,
 	}
 	return out, err
 }

@@ -15,6 +15,7 @@ package openkafka
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -30,8 +31,9 @@ import (
 
 // Options are settings that a file cannot hold. The zero value works.
 type Options struct {
+	Logger    *slog.Logger              // of the listener; nil: Guard.Logger, or else slog.Default()
 	Verifiers map[string]dedup.Verifier // by topic
-	Guard     dedup.Options             // observer, logger and timeouts of the engine
+	Guard     dedup.Options             // observer and timeouts of the engine
 }
 
 // Listener returns the listener that c describes, and the options to pass to its Run. It contacts
@@ -65,7 +67,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
 		DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Parallel: k.Parallel, Window: k.Window, BufferMB: k.BufferMB, Retries: k.Retries,
-		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic,
+		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic, Logger: o.Logger,
 	}
 	for order := kafkalistener.OrderKey; order <= kafkalistener.OrderNone; order++ {
 		if order.String() == k.Order {

@@ -35,7 +35,7 @@ func (m *Message) Property(name string) string {
 // It is called once per delivery, before the handler, and from many goroutines at once. RocketMQ's orderly
 // listener may call it once more, after the previous handler has returned, to claim the key early.
 //
-// The tag of the message is part of its key, unless KeyWithoutTag is set for the topic.
+// The tag of the message is part of its key, unless KeyWithoutTag is set for the listener or the topic.
 // Return "" for a message without a key; the listener's MissingKey says what happens then,
 // and after an error. Do not keep or change the message, nor append to its body, which shares
 // its array with the next message. Return a copy, not a string that points into the body.

@@ -13,6 +13,7 @@ type Topic struct {
 	// KeyWithoutTag makes messages with the same key duplicates even if their tags differ.
 	// Set it if a producer can send the same work again under another tag. Leave it if tags
 	// are events that must all run, such as created and paid. Package kafkalistener refuses it, because Kafka has no tags.
+	// If the listener's Options.KeyWithoutTag is set, it applies to every topic.
 	KeyWithoutTag bool
 
 	// SameKeyAs lists earlier key settings of the topic whose keys name the same work as those of Key, such as
@@ -22,6 +23,6 @@ type Topic struct {
 
 	// Fingerprint is optional. It returns what all duplicates of a message share, such as key.JSON("order.amount"). A
 	// message whose key is done with another value is a conflict, and by default a dead letter; see Policy.OnConflict
-	// and docs/keys.md.
+	// and docs/keys.md. nil: Options.Fingerprint.
 	Fingerprint Func
 }

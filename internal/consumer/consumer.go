@@ -91,7 +91,8 @@ type Consumer[M any] struct {
 // New returns a consumer, and logs settings that are probably mistakes. The options must have passed
 // [Options.Validate]. The store is not contacted.
 func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
-	c := &Consumer[M]{Log: cmp.Or(o.Guard.Logger, slog.Default()), broker: b, store: s, rules: map[string]*key.Topic{}}
+	o.Guard.Logger = cmp.Or(o.Logger, o.Guard.Logger, slog.Default())
+	c := &Consumer[M]{Log: o.Guard.Logger, broker: b, store: s, rules: map[string]*key.Topic{}}
 	for _, warning := range o.warnings(s) {
 		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
 	}
@@ -123,13 +124,10 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 }
 
 func (c *Consumer[M]) newRule(o Options, t key.Topic) *key.Topic {
-	if t.Key == nil {
-		t.Key = o.Key
-	}
+	t = o.inherit(t)
 	t.Key = c.broker.onCopy(t.Key)
 	t.Fingerprint = c.broker.onCopy(t.Fingerprint)
-	t.MissingKey = cmp.Or(t.MissingKey, o.MissingKey)
-	t.Policy = c.broker.FitPolicy(t.Policy.Over(o.Policy))
+	t.Policy = c.broker.FitPolicy(t.Policy)
 	return &t
 }
 

@@ -31,16 +31,16 @@ import (
 // message is the message of an imaginary broker. Its business key is in keys.
 type message struct {
 	id, topic, keys string
-	body            string
+	tag, body       string
 	last            bool
 }
 
 var broker = consumer.Broker[message]{
 	Name:       "test",
-	DefaultKey: key.MessageID(),
+	DefaultKey: func(m *key.Message) (string, error) { return m.ID, nil },
 	FitPolicy:  dedup.Policy.WithDefaults,
 	Decode: func(m message, to *consumer.Message) {
-		to.Fields = key.Message{ID: m.id, Keys: m.keys, Body: []byte(m.body)}
+		to.Fields = key.Message{ID: m.id, Tag: m.tag, Keys: m.keys, Body: []byte(m.body)}
 		to.Topic = m.topic
 		to.Last = m.last
 	},
@@ -94,7 +94,7 @@ func newFixture(t *testing.T, o consumer.Options) *fixture {
 	f := &fixture{db: &database{Store: memory}}
 	o.Group = "billing"
 	o.Key = key.Keys()
-	o.Guard.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
+	o.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
 	if f.Consumer, err = consumer.New(broker, remote{f.db}, o); err != nil {
 		t.Fatal(err)
 	}
@@ -110,6 +110,44 @@ func (f *fixture) process(m message) dedup.Result {
 	defer f.Release(batch)
 	f.Process(context.Background(), batch.Items, 1)
 	return batch.Items[0].Result
+}
+
+func TestATopicInheritsTheListenersFingerprintAndKeyWithoutTag(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		topic    key.Topic
+		conflict bool
+	}{
+		"not named":           {key.Topic{Name: "refunds"}, true},
+		"named":               {key.Topic{Name: "orders"}, true},
+		"its own key":         {key.Topic{Name: "orders", Key: key.Keys()}, true},
+		"its own fingerprint": {key.Topic{Name: "orders", Fingerprint: key.Keys()}, false},
+	} {
+		f := newFixture(t, consumer.Options{Fingerprint: key.JSON("amount"), KeyWithoutTag: true, Topics: []key.Topic{c.topic}})
+		f.process(message{id: "m1", topic: "orders", tag: "web", keys: "A1", body: `{"amount":10}`})
+		got := f.process(message{id: "m2", topic: "orders", tag: "app", keys: "A1", body: `{"amount":99}`})
+		if got.Conflict != c.conflict || f.runs.Load() != 1 {
+			t.Errorf("%s: got %+v after %d runs, want one run and conflict=%t", name, got, f.runs.Load(), c.conflict)
+		}
+		if got := consumer.KeyNameOf(f.Consumer, "orders"); got != "keys without tag" {
+			t.Errorf("%s: got the key setting %q, want it without the tag", name, got)
+		}
+	}
+}
+
+func TestListenerOptionsThatCannotWorkAreRefused(t *testing.T) {
+	t.Parallel()
+	memory, _ := memstore.New(memstore.Options{})
+	o := consumer.Options{
+		Group: "billing", Fingerprint: key.JSON("amount"), KeyWithoutTag: true,
+		Logger: slog.Default(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+	}
+	got := fmt.Sprint(o.Validate("test", withJava{Store: memory}))
+	for _, want := range []string{"Options.Fingerprint: leave it out", "Options.KeyWithoutTag: leave it out", "only Options.Logger"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	}
 }
 
 func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -20,10 +21,13 @@ type Options struct {
 	Application string
 	Namespace   string
 
-	Topics     []key.Topic
-	Key        key.Func
-	MissingKey key.Missing
-	Policy     dedup.Policy
+	Key           key.Func
+	Fingerprint   key.Func
+	KeyWithoutTag bool
+	MissingKey    key.Missing
+	Policy        dedup.Policy
+	Topics        []key.Topic
+	Logger        *slog.Logger
 
 	DrainTimeout time.Duration
 	NoSweep      bool
@@ -43,6 +47,8 @@ func (o Options) Validate(listener string, s store.Store) error {
 	refuse(o.Group == "", "the consumer group is empty: pass the name of the group")
 	refuse(s == nil, "the store is nil")
 	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
+	refuse(o.Logger != nil && o.Guard.Logger != nil && o.Logger != o.Guard.Logger,
+		"Options.Logger and Options.Guard.Logger differ: set only Options.Logger")
 	validateTopic := func(where string, t key.Topic) {
 		_, err := t.Key.Expression()
 		refuse(err != nil, "%sKey: %w", where, err)
@@ -55,7 +61,7 @@ func (o Options) Validate(listener string, s store.Store) error {
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
 	}
-	validateTopic("Options.", key.Topic{Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy})
+	validateTopic("Options.", o.inherit(key.Topic{}))
 	if o.Policy.Validate() != nil {
 		o.Policy = dedup.Policy{} // Its mistakes are not reported again for every topic.
 	}
@@ -68,6 +74,20 @@ func (o Options) Validate(listener string, s store.Store) error {
 		validateTopic(fmt.Sprintf("Options.Topics[%d] (%s): ", i, t.Name), t)
 	}
 	return errors.Join(errs...)
+}
+
+// inherit returns t with each zero field taken from the listener's options.
+func (o Options) inherit(t key.Topic) key.Topic {
+	if t.Key == nil {
+		t.Key = o.Key
+	}
+	if t.Fingerprint == nil {
+		t.Fingerprint = o.Fingerprint
+	}
+	t.KeyWithoutTag = t.KeyWithoutTag || o.KeyWithoutTag
+	t.MissingKey = cmp.Or(t.MissingKey, o.MissingKey)
+	t.Policy = t.Policy.Over(o.Policy)
+	return t
 }
 
 // CheckFingerprint returns an error if a topic cannot have this fingerprint function, which may be nil. withJava says

@@ -15,7 +15,7 @@ import (
 // Message describes a message of your client. Set Topic, and the fields that your key function reads.
 type Message struct {
 	Topic   string
-	Tag     string            // RocketMQ's tag or a routing key; part of the key unless Topic.KeyWithoutTag is set
+	Tag     string            // RocketMQ's tag or a routing key; part of the key unless Options.KeyWithoutTag is set
 	Key     string            // the Kafka key or RocketMQ's KEYS, for key.Keys
 	Body    []byte            // for key.JSON
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter

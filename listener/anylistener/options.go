@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -16,8 +17,26 @@ import (
 
 // Options are the settings of a listener. Key is required, and so is either DeadLetter or OneTry.
 type Options struct {
-	// Key finds the business key of a message. It may be nil if every entry of Topics has a Key.
+	// Key finds the business key of a message, such as key.JSON("order.no"). It may be nil only if every entry of
+	// Topics has a Key.
 	Key key.Func
+
+	// Fingerprint is optional. It returns what all duplicates share, such as key.JSON("order.amount"). A message whose
+	// key is done with another fingerprint becomes a dead letter instead of being skipped; see Policy.OnConflict.
+	Fingerprint key.Func
+
+	// KeyWithoutTag makes messages with the same key duplicates even if their tags differ. Leave it off if tags are
+	// events that must all run, such as created and paid.
+	KeyWithoutTag bool
+
+	MissingKey key.Missing  // what happens to a message without a business key; zero: key.MissingDefault
+	Policy     dedup.Policy // the lease, the retention and other limits; its BusyWait is 1 s if it is 0
+
+	// Topics overrides the fields above for single topics. A topic inherits each field that it leaves zero.
+	// Run checks the key settings of these topics at its start, and those of other topics at their first message.
+	Topics []key.Topic
+
+	Logger *slog.Logger // nil: Guard.Logger, or else slog.Default(); two different loggers are refused
 
 	// OneTry is for brokers that redeliver by themselves, such as RabbitMQ and JetStream. Call [Listener.Try] instead of
 	// Handle, and leave DeadLetter nil.
@@ -38,15 +57,11 @@ type Options struct {
 	// the same Application and store skip each other's messages.
 	Application string
 
-	Topics     []key.Topic  // Run checks their key settings at its start; other topics work, too
-	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault, which takes Message.ID
-	Policy     dedup.Policy // for all other topics; its BusyWait is 1 s if it is 0
-
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; 0: 30 seconds
 	NoSweep      bool          // Run deletes no expired records from a database
 	Sweep        sweep.Options // how Run deletes them
 
-	// Guard holds the observer, the logger and the timeouts.
+	// Guard holds the observer and the timeouts.
 	Guard dedup.Options
 }
 
@@ -54,7 +69,8 @@ type Options struct {
 func (o Options) shared(group string) consumer.Options {
 	return consumer.Options{
 		Group: group, Application: o.Application,
-		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		Key: o.Key, Fingerprint: o.Fingerprint, KeyWithoutTag: o.KeyWithoutTag, MissingKey: o.MissingKey,
+		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
 		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -44,15 +45,26 @@ func (o Order) String() string {
 
 // Options are the settings of a listener. The zero value works.
 type Options struct {
+	// Key finds the business key of a record, such as key.JSON("order.no"). Set it: nil means [DefaultKey], which
+	// recognizes only redeliveries, so an order that the producer sends again runs again.
+	Key key.Func
+
+	// Fingerprint is optional. It returns what all duplicates share, such as key.JSON("order.amount"). A record whose
+	// key is done with another fingerprint becomes a dead letter instead of being skipped; see Policy.OnConflict.
+	Fingerprint key.Func
+
+	MissingKey key.Missing  // what happens to a record without a business key; zero: key.MissingDefault
+	Policy     dedup.Policy // the lease, the retention and other limits
+
+	// Topics overrides the fields above for single topics. A topic inherits each field that it leaves zero.
+	Topics []key.Topic
+
+	Logger *slog.Logger // nil: Guard.Logger, or else slog.Default(); two different loggers are refused
+
 	// Application is the first part of every key. Leave it empty: it is then the consumer
 	// group, so that each group runs every record. Two groups with the same Application and
 	// store skip each other's records.
 	Application string
-
-	Topics     []key.Topic  // topics that need more than Key and Policy
-	Key        key.Func     // for all other topics; nil: the place of the record, see DefaultKey
-	MissingKey key.Missing  // for all other topics; zero: key.MissingDefault
-	Policy     dedup.Policy // for all other topics
 
 	Order    Order // which records wait for each other
 	Parallel int   // how many handlers run at once; 0: 32
@@ -76,7 +88,7 @@ type Options struct {
 	NoSweep      bool          // Run deletes no expired records from a database
 	Sweep        sweep.Options // how Run deletes them
 
-	// Guard has the observer, the logger and the timeouts.
+	// Guard has the observer and the timeouts.
 	Guard dedup.Options
 }
 
@@ -84,7 +96,8 @@ type Options struct {
 func (o Options) shared(group string) consumer.Options {
 	return consumer.Options{
 		Group: group, Application: o.Application,
-		Topics: o.Topics, Key: o.Key, MissingKey: o.MissingKey, Policy: o.Policy,
+		Key: o.Key, Fingerprint: o.Fingerprint, MissingKey: o.MissingKey,
+		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
 		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }

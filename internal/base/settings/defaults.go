@@ -14,7 +14,7 @@ const (
 	DrainTimeout     = 30 * time.Second
 
 	RocketMQBatchSize      = 1
-	RocketMQParallel       = 16
+	RocketMQBatchParallel  = 16
 	RocketMQConsumeTimeout = 15 * time.Minute
 )
 

@@ -31,7 +31,7 @@ func (p deployment) joinAndDie() error {
 	if err != nil {
 		return err
 	}
-	o := listener.Options{BatchSize: 16, Parallel: 1, Policy: dedup.Policy{MaxAttempts: poisonAttempts}}
+	o := listener.Options{BatchSize: 16, BatchParallel: 1, Policy: dedup.Policy{MaxAttempts: poisonAttempts}}
 	_, err = newMember(p, "martyr", records, o, func(m *member) error {
 		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
 			func(_ context.Context, m *primitive.MessageExt) error {

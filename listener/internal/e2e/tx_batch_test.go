@@ -179,7 +179,7 @@ func (p deployment) consumeBatches() error {
 		return err
 	}
 	l, err := listener.NewDedupConcurrentListener("shop", records, listener.Options{
-		Topics: []key.Topic{{Name: "orders", Key: key.Keys()}}, BatchSize: 32, Parallel: 2, Guard: noLog,
+		Topics: []key.Topic{{Name: "orders", Key: key.Keys()}}, BatchSize: 32, BatchParallel: 2, Guard: noLog,
 	})
 	if err != nil {
 		return err

@@ -383,7 +383,7 @@ func (d *driver) commit(queue int, offset int64) {
 func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listener, error) {
 	options := listener.Options{
 		Topics:            []key.Topic{{Name: d.name, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
-		MaxReconsumeTimes: int32(o.Retries), Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
+		MaxReconsumeTimes: int32(o.Retries), BatchParallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
 	for level := range 18 {
