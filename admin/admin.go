@@ -1,10 +1,12 @@
-// Package admin answers the questions of the person on call, and changes records for them. Use this when
-// you build a tool; dedupctl and package console are built on it.
+// Package admin answers the questions of the person on call, and changes records for them. Use it to audit and
+// replay in a service whose key is a Go function; dedupctl and package console are built on it.
 //
 // Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to
 // the person, then pass them to [Admin.Apply].
 //
 // Owners, classes of errors and counts come from consumers that use Run or Watch; otherwise they are missing.
+//
+// The API of this package may still change.
 package admin
 
 import (
@@ -24,7 +26,7 @@ import (
 type Options struct {
 	Application string       // only keys and counts of this application; "" for all
 	Broker      Broker       // needed for Messages and Replay only
-	Audit       *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
+	ChangeLog   *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
 
 	// Topics are the topics of the consumer. If they are set, Messages and Replay read no other topics from the broker.
 	// Find checks these topics, and those that the consumers report, for a key that is cached but has no record.
@@ -56,8 +58,8 @@ const callTimeout = 20 * time.Second
 // New returns an Admin for s, which must be a [store.Inspector] and a [store.Monitor], as all
 // stores of this module are. It does no I/O.
 func New(s store.Store, o Options) (*Admin, error) {
-	if o.Audit == nil {
-		o.Audit = slog.Default()
+	if o.ChangeLog == nil {
+		o.ChangeLog = slog.Default()
 	}
 	inspector, inspects := store.As[store.Inspector](s)
 	monitor, monitors := store.As[store.Monitor](s)
@@ -70,7 +72,7 @@ func New(s store.Store, o Options) (*Admin, error) {
 	cs := caches{store: s, monitor: monitor}
 	return &Admin{
 		store: s, monitor: monitor, options: o, reader: rd, caches: cs,
-		writer: writer{store: s, monitor: monitor, audit: o.Audit, reader: rd, caches: cs},
+		writer: writer{store: s, monitor: monitor, log: o.ChangeLog, reader: rd, caches: cs},
 		finder: messageFinder{broker: o.Broker, topics: o.Topics, reader: rd},
 		waiter: replayWaiter{reader: rd, monitor: monitor},
 

@@ -51,9 +51,9 @@ type shop struct {
 	*testing.T
 	*admin.Admin
 	admin.Broker
-	records store.Store
-	guard   *dedup.Guard
-	audit   strings.Builder
+	records   store.Store
+	guard     *dedup.Guard
+	changeLog strings.Builder
 
 	mu       sync.Mutex // guards what follows
 	messages []admin.Message
@@ -81,7 +81,7 @@ func inShop(t *testing.T, test func(*shop)) {
 func (s *shop) use(records store.Store) {
 	s.Admin, _ = admin.New(records, admin.Options{
 		Application: "billing", Topics: []string{"orders"}, Broker: s,
-		Audit: slog.New(slog.NewTextHandler(&s.audit, nil)),
+		ChangeLog: slog.New(slog.NewTextHandler(&s.changeLog, nil)),
 	})
 }
 
@@ -251,8 +251,8 @@ func TestAMessageThatUsedUpItsAttemptsGetsThemBack(t *testing.T) {
 			if err != nil || s.deliver(long, 1, errBug) != dedup.Failed || s.deliver(long, 1, nil) != dedup.Ran {
 				s.Errorf("%s: got %v, want two more runs", action, err)
 			}
-			if !strings.Contains(s.audit.String(), "was=dead who=ann reason=fixed") {
-				s.Errorf("got %q, want an audit line", &s.audit)
+			if !strings.Contains(s.changeLog.String(), "was=dead who=ann reason=fixed") {
+				s.Errorf("got %q, want a line in the change log", &s.changeLog)
 			}
 		})
 	}
@@ -279,12 +279,12 @@ func TestChangesInShadowModeSayThatARetryStillRuns(t *testing.T) {
 	})
 }
 
-func TestNothingIsChangedWithoutItsAuditLine(t *testing.T) {
+func TestNothingIsChangedWithoutBeingLogged(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, nil)
 		_, broken := io.Pipe()
 		broken.Close()
-		s.Admin, _ = admin.New(s.records, admin.Options{Audit: slog.New(slog.NewTextHandler(broken, nil))})
+		s.Admin, _ = admin.New(s.records, admin.Options{ChangeLog: slog.New(slog.NewTextHandler(broken, nil))})
 		err := s.apply(forget, s.selected(everything))
 		if got := s.deliver("1", 1, nil); !errors.Is(err, io.ErrClosedPipe) || got != dedup.Skipped {
 			s.Errorf("got %v and %v, want an error and a key that is still done", err, got)
@@ -412,8 +412,8 @@ func TestReplayStopsWithTheBrokerAndLosesSightOfNoKey(t *testing.T) {
 		for i := range uint64(10) {
 			s.deliver(fmt.Sprint(i), i+1, dedup.Permanent(errBug))
 		}
-		if err := s.apply(admin.Change{Action: admin.Replay, DryRun: true}, s.selected(everything)); err != nil || s.audit.Len()+len(s.sent) > 0 {
-			s.Errorf("a dry run: got %v, %v, %q, want nothing", err, s.sent, &s.audit)
+		if err := s.apply(admin.Change{Action: admin.Replay, DryRun: true}, s.selected(everything)); err != nil || s.changeLog.Len()+len(s.sent) > 0 {
+			s.Errorf("a dry run: got %v, %v, %q, want nothing", err, s.sent, &s.changeLog)
 		}
 		s.down = errors.New("down")
 		err := s.apply(replay, s.selected(everything))
@@ -552,7 +552,7 @@ func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 }
 
 func TestAMissingAndASlowSweeperAreReported(t *testing.T) {
-	warns := func(f dedup.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
+	warns := func(f diag.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, nil)
 		time.Sleep(time.Minute)

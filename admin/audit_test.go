@@ -143,7 +143,7 @@ func (g *auditedGroup) Read(ctx context.Context, ranges []admin.Range, visit fun
 
 func (g *auditedGroup) admin() *admin.Admin {
 	a, err := admin.New(g.records, admin.Options{
-		Application: "billing", Topics: []string{"orders"}, Broker: g, Audit: slog.New(slog.DiscardHandler),
+		Application: "billing", Topics: []string{"orders"}, Broker: g, ChangeLog: slog.New(slog.DiscardHandler),
 	})
 	g.must(err)
 	return a

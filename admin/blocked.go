@@ -119,9 +119,9 @@ func (a *Admin) Unblock(ctx context.Context, c Change, q BlockedQueue) (Status, 
 	if q.request.Name == "" || !a.reader.covers(q.Application) {
 		return "", fmt.Errorf("%w: the queue does not come from Blocked of this Admin", store.ErrInvalid)
 	}
-	audit := a.options.Audit.With("action", "dead-letter", "queue", q.Queue, "msgId", q.MessageID, "key", q.Key,
+	log := a.options.ChangeLog.With("action", "dead-letter", "queue", q.Queue, "msgId", q.MessageID, "key", q.Key,
 		"who", c.Who, "reason", c.Reason)
-	if err := writeAudit(ctx, audit); err != nil {
+	if err := logChange(ctx, log); err != nil {
 		return "", err
 	}
 	q.request.DeadLetter = true

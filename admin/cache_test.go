@@ -133,7 +133,7 @@ func TestADoneKeyIsNotReplayedWhileAnotherCacheWouldSkipIt(t *testing.T) {
 			s.reach(admin.Done)
 			s.publish(c.consumers...)
 			time.Sleep(c.age)
-			s.Admin, _ = admin.New(s.useCache(c.own), admin.Options{Broker: s, Audit: slog.New(slog.DiscardHandler)})
+			s.Admin, _ = admin.New(s.useCache(c.own), admin.Options{Broker: s, ChangeLog: slog.New(slog.DiscardHandler)})
 			want := admin.Retrying
 			if c.refusal != "" {
 				want = admin.Done
@@ -268,9 +268,9 @@ func TestAFailedEvictionStopsTheWholeChange(t *testing.T) {
 			s.deliver("2", 2, nil)
 			s.useCache(inRedis).errEvict = &store.Error{Err: cause}
 			err := s.apply(forget, s.selected(everything))
-			triedSecond := strings.Contains(s.audit.String(), key("2").String())
+			triedSecond := strings.Contains(s.changeLog.String(), key("2").String())
 			if !errors.Is(err, errDown) || strings.Contains(err.Error(), "call Forget") || triedSecond {
-				s.Errorf("got %v and %q, want the bare cause and only the first key", err, &s.audit)
+				s.Errorf("got %v and %q, want the bare cause and only the first key", err, &s.changeLog)
 			}
 		})
 	}

@@ -80,7 +80,7 @@ func (c Change) Validate() error {
 	case c.Action.Effect() == "":
 		wrong = "the action is unknown, want forget, release, mark-done, replay or dismiss"
 	case !c.DryRun && strings.TrimSpace(c.Reason) == "":
-		wrong = "the reason is missing: say why, for the audit line"
+		wrong = "the reason is missing: say why, for the change log"
 	case !c.DryRun && c.Who == "":
 		wrong = "the name of the person is missing"
 	case len([]rune(c.Reason)) > 200 || len(c.Who) > 200 || strings.ContainsFunc(c.Who+c.Reason, unicode.IsControl):
@@ -132,7 +132,7 @@ const maxParallel = 32
 
 // Apply changes the entries, and calls onResult with the result of each, one call at a time. It leaves out a
 // key whose record has changed since its entry was read. It returns an error if it stopped early: ctx
-// ended, or the store, the broker or the audit log failed. Keys that were begun are finished first.
+// ended, or the store, the broker or the change log failed. Keys that were begun are finished first.
 //
 // It refuses a key without changing it if it can know that consumers would not act on the change. A Replay
 // waits for the runs after each thousand messages, and stops if none of them has ended within c.Wait.
@@ -157,7 +157,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		mu.Lock()
 		defer mu.Unlock()
 		_, failed := backport.AsType[*store.Error](r.Err)
-		if failed || errors.Is(r.Err, errUnsent) || errors.Is(r.Err, errCache) || errors.Is(r.Err, errUnaudited) {
+		if failed || errors.Is(r.Err, errUnsent) || errors.Is(r.Err, errCache) || errors.Is(r.Err, errUnlogged) {
 			stop(r.Err)
 		}
 		onResult(r)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -98,7 +97,7 @@ func (c Coverage) Warning() string {
 
 // finding returns the result of the check for lost records. Its level is "problem" only if the store was emptied while
 // consumers ran, because only that loss is certain.
-func (c Coverage) finding() dedup.Finding {
+func (c Coverage) finding() diag.Finding {
 	level := diag.Unknown
 	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
 		level = diag.Problem

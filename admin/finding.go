@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -16,32 +15,32 @@ import (
 
 // Examine checks the latency of the store against the shortest lease, and what consumers report. It
 // changes nothing.
-func (a *Admin) Examine(ctx context.Context, lease time.Duration) []dedup.Finding {
+func (a *Admin) Examine(ctx context.Context, lease time.Duration) []diag.Finding {
 	s, err := a.Stats(ctx, report.Today())
 	if err != nil {
-		return []dedup.Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
+		return []diag.Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
 	}
-	return slices.Concat([]dedup.Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
+	return slices.Concat([]diag.Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
 }
 
 // missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
-func (a *Admin) missingSweeper(s Stats) []dedup.Finding {
+func (a *Admin) missingSweeper(s Stats) []diag.Finding {
 	_, needed := store.As[store.Sweeper](a.store)
 	if _, found := s.Gauges["sweep_lag_seconds"]; found || !needed || len(s.Consumers) == 0 {
 		return nil
 	}
-	return []dedup.Finding{diag.Found("sweeper", "no consumer reports one").If(true, diag.Warning,
+	return []diag.Finding{diag.Found("sweeper", "no consumer reports one").If(true, diag.Warning,
 		"expired records fill the disk, unless another process removes them",
 		"set store.sweep.enabled: true; in Go code use l.Run, or add a running sweep.Loop to Options.Gaugers")}
 }
 
 // resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
-func (a *Admin) resets(ctx context.Context) (all []dedup.Finding) {
+func (a *Admin) resets(ctx context.Context) (all []diag.Finding) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resets, err := report.Resets(ctx, a.monitor)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("offsets", err)}
+		return []diag.Finding{diag.Unchecked("offsets", err)}
 	}
 	for _, r := range resets {
 		if a.reader.covers(r.Application) {
@@ -53,7 +52,7 @@ func (a *Admin) resets(ctx context.Context) (all []dedup.Finding) {
 	return all
 }
 
-func (a *Admin) latency(ctx context.Context, lease time.Duration) dedup.Finding {
+func (a *Admin) latency(ctx context.Context, lease time.Duration) diag.Finding {
 	times := make([]time.Duration, 9)
 	for i := range times {
 		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
@@ -72,8 +71,8 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) dedup.Finding 
 }
 
 // Findings checks the gauges of the consumers, such as lost records and a full filter.
-func (s *Stats) Findings() []dedup.Finding {
-	all := []dedup.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
+func (s *Stats) Findings() []diag.Finding {
+	all := []diag.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
 			"start a consumer; in Go code use l.Run, or run l.Watch beside it"), s.Coverage.finding()}
 	if s.Shadow {
@@ -125,7 +124,7 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 }
 
 // filterFinding checks the filter of a layered store by its gauges.
-func filterFinding(gauges map[string]float64) dedup.Finding {
+func filterFinding(gauges map[string]float64) diag.Finding {
 	const why = "the database gets more statements; no message is at risk"
 	if gauges["filter_bytes"] == 0 {
 		return diag.Found("filter", "not in use").If(true, diag.Warning, why,

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
@@ -123,7 +122,7 @@ func (l Lag) Age() time.Duration {
 }
 
 // Finding returns a problem if messages wait without a consumer, and a warning if one has waited for five minutes.
-func (l Lag) Finding() dedup.Finding {
+func (l Lag) Finding() diag.Finding {
 	const check = "lag"
 	topic := l.Topic
 	if topic == RetryTopic {

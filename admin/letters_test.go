@@ -38,7 +38,7 @@ type letterFixture struct {
 func newLetterFixture(t *testing.T) *letterFixture {
 	f := &letterFixture{T: t}
 	f.store, _ = memstore.New(memstore.Options{})
-	f.admin, _ = admin.New(f.store, admin.Options{Application: "g", Broker: &f.broker, Audit: slog.New(slog.DiscardHandler)})
+	f.admin, _ = admin.New(f.store, admin.Options{Application: "g", Broker: &f.broker, ChangeLog: slog.New(slog.DiscardHandler)})
 	return f
 }
 

@@ -23,16 +23,16 @@ var ErrChanged = errors.New("its record has changed meanwhile: look at it again"
 
 // These errors stop the whole change, because the remaining keys would fail in the same way.
 var (
-	errUnsent    = errors.New("its message may not have been sent")
-	errCache     = errors.New("the cache in front of the store does not answer")
-	errUnaudited = errors.New("the key is unchanged, because its audit line cannot be written")
+	errUnsent   = errors.New("its message may not have been sent")
+	errCache    = errors.New("the cache in front of the store does not answer")
+	errUnlogged = errors.New("the key is unchanged, because the change log cannot be written")
 )
 
 // writer carries out an operator's action on one key.
 type writer struct {
 	store   store.Store
 	monitor store.Monitor
-	audit   *slog.Logger
+	log     *slog.Logger
 	reader  reader
 	caches  caches
 }
@@ -57,11 +57,11 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 			return fmt.Errorf("the key is unchanged, because %w; repeat the command when it does: %w", errCache, err)
 		}
 	}
-	if err := w.actWithAudit(ctx, c, s); err != nil || c.Action == Dismiss {
+	if err := w.logAndAct(ctx, c, s); err != nil || c.Action == Dismiss {
 		return err
 	}
 	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
-	_ = w.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the audit log has the same information
+	_ = w.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the change log has the same information
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
@@ -79,31 +79,31 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	return nil
 }
 
-// actWithAudit writes the audit line before it acts, so that no change is ever missing from the audit log.
-func (w writer) actWithAudit(ctx context.Context, c Change, s *keyChange) error {
-	audit := w.audit.With("action", c.Action, "key", s.Entry.Key.String(), "was", s.Entry.Status,
+// logAndAct writes to the change log before it acts, so that no change is ever missing there.
+func (w writer) logAndAct(ctx context.Context, c Change, s *keyChange) error {
+	log := w.log.With("action", c.Action, "key", s.Entry.Key.String(), "was", s.Entry.Status,
 		"who", c.Who, "reason", c.Reason)
 	if s.Entry.Message != nil {
-		audit = audit.With("message_id", s.MessageID)
+		log = log.With("message_id", s.MessageID)
 	}
 	if c.Force {
-		audit = audit.With("forced", true)
+		log = log.With("forced", true)
 	}
-	if err := writeAudit(ctx, audit); err != nil {
+	if err := logChange(ctx, log); err != nil {
 		return err
 	}
 	if err := w.act(ctx, c, s); err != nil {
-		audit.WarnContext(ctx, "dedup: audit: the change failed", "error", err)
+		log.WarnContext(ctx, "dedup: the change failed", "error", err)
 		return err
 	}
 	s.Changed = true
 	return nil
 }
 
-// writeAudit writes an audit line, whatever the level of the logger.
-func writeAudit(ctx context.Context, audit *slog.Logger) error {
-	if err := audit.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: audit", 0)); err != nil {
-		return fmt.Errorf("%w: %w", errUnaudited, err)
+// logChange writes a line to the change log, whatever the level of the logger.
+func logChange(ctx context.Context, log *slog.Logger) error {
+	if err := log.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: change", 0)); err != nil {
+		return fmt.Errorf("%w: %w", errUnlogged, err)
 	}
 	return nil
 }

@@ -71,8 +71,8 @@ func TestAFailedChangeTellsWhatBecameOfTheKey(t *testing.T) {
 			if got := s.selected(everything)[0].Status; got != c.before || len(s.sent) > 0 || !cache.done {
 				s.Errorf("got %s, messages %v and cached: %t, want everything as before", got, s.sent, cache.done)
 			}
-			if log := s.audit.String(); log != "" && !strings.Contains(log, "the change failed") {
-				s.Errorf("got the audit log %q, want it to tell of the failure", log)
+			if log := s.changeLog.String(); log != "" && !strings.Contains(log, "the change failed") {
+				s.Errorf("got the change log %q, want it to tell of the failure", log)
 			}
 		})
 	}
@@ -170,9 +170,9 @@ func TestTheLastChangeIsShownForADayOrAsLongAsItsRecord(t *testing.T) {
 			s.guard.Deliver(s.Context(), d, returns(dedup.Permanent(errBug)))
 			changed := time.Now()
 			s.wantChange(admin.Change{Action: admin.MarkDone, Retention: c.change}, admin.Done, "")
-			line := `level=WARN msg="dedup: audit" action=mark-done key=` + d.Key.String() + " was=dead"
-			if !strings.Contains(s.audit.String(), line) {
-				s.Errorf("got %q, want %q", &s.audit, line)
+			line := `level=WARN msg="dedup: change" action=mark-done key=` + d.Key.String() + " was=dead"
+			if !strings.Contains(s.changeLog.String(), line) {
+				s.Errorf("got %q, want %q", &s.changeLog, line)
 			}
 			time.Sleep(c.want - time.Second)
 			if e := s.entry(); e.Operator != "mark-done by ann: fixed" || !e.OperatorAt.Equal(changed) {

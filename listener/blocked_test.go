@@ -30,7 +30,7 @@ func failsAtB(id string, run int) error {
 
 // firstBlocked lets five seconds pass, and returns the only blocked queue.
 func (q *orderedQueue) firstBlocked() (*admin.Admin, admin.BlockedQueue) {
-	a, err := admin.New(q.store, admin.Options{Audit: slog.New(slog.DiscardHandler)})
+	a, err := admin.New(q.store, admin.Options{ChangeLog: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		q.Fatal(err)
 	}

@@ -3,6 +3,8 @@
 //
 // [New] returns an http.Handler. It shows business keys to everybody who can reach it, so put it behind
 // your login. It changes nothing unless you set [Options].Authorize. It loads nothing from other sites.
+//
+// The API of this package may still change.
 package console
 
 import (
@@ -25,7 +27,7 @@ import (
 // Options tune the page. The zero value gives a page that only reads.
 type Options struct {
 	// Authorize returns the name of the person who sends r, if they may change records, and "" if not. The
-	// name goes into the audit line. Requests from other sites are refused before it is called.
+	// name goes into the change log. Requests from other sites are refused before it is called.
 	Authorize func(r *http.Request) (who string)
 
 	// Configuration is shown as it is. The String of a config.Config has no secrets.

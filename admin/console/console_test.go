@@ -65,7 +65,7 @@ func newSite(t testing.TB, who string) *site {
 	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204}, 0)
 	w.AddMetadata(dead, report.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_bytes": 4096, "filter_fill_ratio": 0.85, "queue_blocked_seconds": 77}
-	a, err := admin.New(s, admin.Options{Application: "billing", Audit: slog.New(slog.DiscardHandler)})
+	a, err := admin.New(s, admin.Options{Application: "billing", ChangeLog: slog.New(slog.DiscardHandler)})
 	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, owner, time.Hour), w.Send(ctx, report.State{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}

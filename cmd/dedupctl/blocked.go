@@ -29,9 +29,9 @@ func (t *tool) deadLetter() *cobra.Command {
 	o := new(deadLetterFlags)
 	c, op := t.operate("dead-letter MESSAGE-ID", "Move aside the message that blocks an ordered queue", o.run)
 	c.Long = c.Short + ". dedupctl stuck shows its ID.\n" + deadLetterEffect
-	op.auditFlag(c)
+	op.changeLogFlag(c)
 	f := c.Flags()
-	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
+	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the change log; required")
 	f.StringVar(&o.queue, "queue", "", "the `QUEUE` as stuck shows it, if several have a message with this ID")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the message, and change nothing")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
@@ -44,7 +44,7 @@ func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) 
 	case len(args) == 0:
 		return usageError("MESSAGE-ID is missing: dedupctl stuck shows it")
 	case o.Reason == "" && !o.DryRun:
-		return usageError("--reason is missing: say why, for the audit line")
+		return usageError("--reason is missing: say why, for the change log")
 	case op.application == "":
 		return errNoApplication
 	}

@@ -37,9 +37,9 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 	if action != admin.Dismiss {
 		o.keys.tagFlag(c)
 	}
-	op.auditFlag(c)
+	op.changeLogFlag(c)
 	f := c.Flags()
-	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the audit line; required")
+	f.StringVar(&o.Reason, "reason", "", "`WHY` you do this, for the change log; required")
 	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be changed, and change nothing")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
 	f.IntVar(&o.Rate, "rate", settings.ChangeRate, "keys a second")
@@ -131,7 +131,7 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) error {
 	switch {
 	case o.Reason == "" && !o.DryRun:
-		return usageError("--reason is missing: say why, for the audit line")
+		return usageError("--reason is missing: say why, for the change log")
 	case o.Action == admin.MarkDone && o.Retention == 0 && !op.noBroker:
 		return usageError("--retention is missing: the file has mistakes, which dedupctl config validate shows")
 	case len(args) == 0 && o.keys != keySelector{} && op.application == "":
@@ -268,7 +268,7 @@ func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
 	return err
 }
 
-// operatorName returns user@host of the person who runs dedupctl, for the audit line.
+// operatorName returns user@host of the person who runs dedupctl, for the change log.
 func operatorName() string {
 	name := fmt.Sprint("uid ", os.Getuid())
 	if u, err := user.Current(); err == nil {

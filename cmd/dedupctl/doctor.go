@@ -13,7 +13,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
@@ -23,7 +22,7 @@ func (t *tool) doctor() *cobra.Command {
 		func(ctx context.Context, op *operator, _ []string) error {
 			var problem string
 			var unseen error
-			checks := []func(context.Context) []dedup.Finding{
+			checks := []func(context.Context) []diag.Finding{
 				op.checkFile, op.checkStore, op.checkBroker, op.checkLag, op.checkBlocked, op.checkDeadLetters,
 			}
 			for _, check := range checks {
@@ -49,14 +48,14 @@ func (t *tool) doctor() *cobra.Command {
 	return c
 }
 
-func printFinding(w io.Writer, f dedup.Finding) {
+func printFinding(w io.Writer, f diag.Finding) {
 	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
 	if f.Level != diag.Fine {
 		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
 	}
 }
 
-func (op *operator) checkFile(context.Context) (all []dedup.Finding) {
+func (op *operator) checkFile(context.Context) (all []diag.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
 		for _, p := range problems {
@@ -93,7 +92,7 @@ func isOptionalWithoutBroker(p config.Problem) bool {
 	}, p.Field)
 }
 
-func (op *operator) checkStore(ctx context.Context) []dedup.Finding {
+func (op *operator) checkStore(ctx context.Context) []diag.Finding {
 	all := storeadmin.Examine(ctx, op.config.Store)
 	a, err := op.admin(ctx)
 	if err != nil {
@@ -103,34 +102,34 @@ func (op *operator) checkStore(ctx context.Context) []dedup.Finding {
 		a.Examine(ctx, op.config.ShortestLease()))
 }
 
-func (op *operator) checkBroker(ctx context.Context) []dedup.Finding {
+func (op *operator) checkBroker(ctx context.Context) []diag.Finding {
 	if op.incomplete != nil {
 		return nil // checkFile has already reported the incomplete file
 	}
 	if err := op.openBroker(ctx); err != nil {
-		return []dedup.Finding{diag.Unchecked("broker", err)}
+		return []diag.Finding{diag.Unchecked("broker", err)}
 	}
-	return op.broker.Examine(ctx)
+	return op.broker.(diag.Examiner).Examine(ctx)
 }
 
 // checkBlocked warns of the ordered queues that "dedupctl stuck" lists.
-func (op *operator) checkBlocked(ctx context.Context) []dedup.Finding {
+func (op *operator) checkBlocked(ctx context.Context) []diag.Finding {
 	a, err := op.admin(ctx)
 	if err != nil {
 		return nil // checkStore has reported why
 	}
 	blocked, err := a.Blocked(ctx, "", settings.BlockedAfter)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("order", err)}
+		return []diag.Finding{diag.Unchecked("order", err)}
 	}
 	if len(blocked.Queues) == 0 {
 		return nil
 	}
-	return []dedup.Finding{diag.Found("order", "blocked queues: %d", len(blocked.Queues)+blocked.More).
+	return []diag.Finding{diag.Found("order", "blocked queues: %d", len(blocked.Queues)+blocked.More).
 		If(true, diag.Warning, "their later messages wait", "dedupctl stuck")}
 }
 
-func (op *operator) checkDeadLetters(ctx context.Context) (all []dedup.Finding) {
+func (op *operator) checkDeadLetters(ctx context.Context) (all []diag.Finding) {
 	const check = "dead letters"
 	a, err := op.admin(ctx)
 	if err != nil {
@@ -150,7 +149,7 @@ func (op *operator) checkDeadLetters(ctx context.Context) (all []dedup.Finding) 
 	return all
 }
 
-func (op *operator) checkLag(ctx context.Context) (all []dedup.Finding) {
+func (op *operator) checkLag(ctx context.Context) (all []diag.Finding) {
 	a, err := op.admin(ctx)
 	if err != nil || !a.HasBroker() {
 		return nil // the checks before this one have reported why

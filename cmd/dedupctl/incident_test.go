@@ -113,13 +113,13 @@ func TestAnIncidentIsSolvedWithTheToolAlone(t *testing.T) {
 	s.ctl(t, 2, "replay", "--id", "A42", "--reason", "not confirmed")
 	s.ctl(t, 0, "replay", "--id", "A42", "--reason", "ticket 981", "-y", "--force")
 	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--dry-run")
-	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--reason", "fixed", "-y", "--audit", s.dir+"/audit")
+	s.ctl(t, 0, "replay", "--status", "dead", "--error", "exit status 65", "--reason", "fixed", "-y", "--change-log", s.dir+"/changes")
 	s.ctl(t, 0, "mark-done", "--id", "poison", "--reason", "refunded by hand", "-y")
 	s.ctl(t, 0, "release", "--id", "hangs", "--reason", "it hangs", "-y")
 	s.solved(t)
 	s.answers(t, "get --id poison", "mark-done by .*: refunded by hand")
-	if n := strings.Count(s.read("audit"), `"reason":"fixed"`); n != 200 {
-		t.Errorf("got %d audit lines, want 200", n)
+	if n := strings.Count(s.read("changes"), `"reason":"fixed"`); n != 200 {
+		t.Errorf("got %d lines in the change log, want 200", n)
 	}
 	consumer.signal(t, syscall.SIGTERM)
 	consumer.exits(t, 0)
@@ -150,7 +150,7 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	}
 	server.signal(t, syscall.SIGTERM)
 	if server.exits(t, 0); strings.Count(server.stderr.String(), "who=ann") != 203 {
-		t.Error("want 203 audit lines")
+		t.Error("want 203 lines in the change log")
 	}
 }
 

@@ -223,7 +223,7 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	forget := strings.Fields("forget --application g --status dead -y --reason r -o json -c " + s.file)
 	if !signal.Ignored(syscall.SIGHUP) { // or the tool would inherit that
 		p := call(t, nil, append(forget, "--rate", "2")...)
-		p.says(t, "dedup: audit")
+		p.says(t, "dedup: change")
 		p.signal(t, syscall.SIGHUP)
 		p.exits(t, 1)
 		p.says(t, "of 100 changed")

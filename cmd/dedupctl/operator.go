@@ -18,7 +18,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -26,12 +25,12 @@ import (
 type operator struct {
 	*tool
 	file, application, format string
-	auditFile                 string
+	changeLogFile             string
 
 	config     config.Config // if the file has mistakes, only its Store is loaded
 	incomplete error         // why the file is not a valid consumer configuration, or nil
 	noBroker   bool          // the file names no broker; only doctor reports its other mistakes
-	broker     broker        // nil until openBroker
+	broker     admin.Broker  // nil until openBroker
 	closers    []func() error
 	records    store.Store
 	storeErr   error // why the store could not be opened
@@ -140,19 +139,19 @@ func (op *operator) consumes(k store.Key) bool {
 
 // admin connects to the store and returns an Admin for it. The Admin can replay only if openBroker ran before.
 func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
-	o := admin.Options{Broker: op.broker, Audit: logger(op.stderr, op.config.Log.Format, slog.LevelInfo)}
+	o := admin.Options{Broker: op.broker, ChangeLog: logger(op.stderr, op.config.Log.Format, slog.LevelInfo)}
 	if op.application != everyApplication {
 		o.Application = op.application
 	}
 	o.Topics = topicNames(op.config)
 	o.Retentions = op.retentions()
 	o.Retentions[""] = op.config.PolicyOf(config.Topic{}).Retention
-	if op.auditFile != "" {
-		f, err := os.OpenFile(op.auditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if op.changeLogFile != "" {
+		f, err := os.OpenFile(op.changeLogFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 		if err != nil {
-			return nil, fmt.Errorf("--audit: %w", err)
+			return nil, fmt.Errorf("--change-log: %w", err)
 		}
-		o.Audit = logger(f, "json", slog.LevelInfo)
+		o.ChangeLog = logger(f, "json", slog.LevelInfo)
 		op.closers = append(op.closers, f.Close)
 	}
 	records, err := op.openStore(ctx)
@@ -174,8 +173,9 @@ func (op *operator) openStore(ctx context.Context) (store.Store, error) {
 	return op.records, op.storeErr
 }
 
-func (op *operator) auditFlag(c *cobra.Command) {
-	c.Flags().StringVar(&op.auditFile, "audit", "", "append the audit lines to `FILE`, as JSON (default: standard error)")
+func (op *operator) changeLogFlag(c *cobra.Command) {
+	c.Flags().StringVar(&op.changeLogFile, "change-log", "",
+		"append the change log to `FILE`, as JSON (default: standard error)")
 }
 
 // longestRetention returns the longest retention of all topics. By default, mark-done keeps its record that long.
@@ -193,12 +193,6 @@ func (op *operator) retentions() map[string]time.Duration {
 		byTopic[t.Name] = op.config.PolicyOf(t).Retention
 	}
 	return byTopic
-}
-
-// broker is the administration client of RocketMQ or Kafka.
-type broker interface {
-	admin.Broker
-	Examine(context.Context) []dedup.Finding
 }
 
 func (op *operator) openBroker(ctx context.Context) error {

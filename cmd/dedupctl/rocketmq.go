@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -40,7 +41,7 @@ func (a noStore) SharesWithJava() bool { return a.config.SharesWithJava() }
 
 // rocketMQBroker returns the brokers of c for package admin. With the store of c it also finds masters that the name
 // servers have forgotten; s may be nil. It connects to nothing.
-func rocketMQBroker(c config.Config, s store.Store) (*rmqadmin.Broker, error) {
+func rocketMQBroker(c config.Config, s store.Store) (admin.Broker, error) {
 	l, err := keysOnly(c, s)
 	if err != nil {
 		return nil, err

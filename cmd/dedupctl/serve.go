@@ -31,7 +31,7 @@ func (t *tool) page() *cobra.Command {
 		"`FILE` with the password of the page; visitors choose their name. There is no TLS: use a tunnel or a proxy")
 	c.Flags().BoolVar(&p.writes, "allow-changes", false, "let visitors change records; needs --password-file")
 	c.Flags().Lookup("output").Hidden = true
-	op.auditFlag(c)
+	op.changeLogFlag(c)
 	return c
 }
 

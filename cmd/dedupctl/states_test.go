@@ -234,11 +234,11 @@ type stagedOrder struct {
 	waiting []admin.Message // retries and replays
 	running store.Owner     // zero unless a handler is running
 	charges int
-	onAudit func() // called at an audit line, which is the last thing before a write
+	onLog   func() // called at a line in the change log, which is the last thing before a write
 }
 
 func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
-	o := &stagedOrder{T: t, records: records, inTx: inTx, onAudit: func() {}}
+	o := &stagedOrder{T: t, records: records, inTx: inTx, onLog: func() {}}
 	o.key = store.Key{Application: store.NewOwner().String()[:16], Topic: "orders", ID: "A42"}
 	var err error
 	o.guard, err = dedup.New(records, dedup.Options{
@@ -246,7 +246,7 @@ func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
 	})
 	o.check(err)
 	o.admin, err = admin.New(records, admin.Options{
-		Application: o.key.Application, Broker: &o.broker, Audit: slog.New(slog.NewTextHandler(o, nil)),
+		Application: o.key.Application, Broker: &o.broker, ChangeLog: slog.New(slog.NewTextHandler(o, nil)),
 	})
 	o.check(err)
 	o.produce(1)
@@ -254,7 +254,7 @@ func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
 }
 
 func (o *stagedOrder) Write(line []byte) (int, error) {
-	o.onAudit()
+	o.onLog()
 	return len(line), nil
 }
 
@@ -279,7 +279,7 @@ func (o *stagedOrder) try(column int, events string, late bool) (cell string, _ 
 	if !late {
 		interfere()
 	}
-	o.onAudit = func() { interfere() }
+	o.onLog = func() { interfere() }
 	r := o.apply(command.change, entries)
 	want := interfere()
 	switch {

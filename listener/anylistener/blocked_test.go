@@ -249,7 +249,7 @@ func TestABlockedQueue(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				f.options.Retries = []time.Duration{10 * time.Minute, 10 * time.Minute}
-				a, err := admin.New(f.store, admin.Options{Audit: f.options.Guard.Logger})
+				a, err := admin.New(f.store, admin.Options{ChangeLog: f.options.Guard.Logger})
 				f.want(err, nil)
 				test(operator{f, a})
 			})

@@ -9,26 +9,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
-// Broker lets package admin inspect and replay the records of one Kafka consumer group. It is safe for concurrent
+// groupBroker lets package admin inspect and replay the records of one Kafka consumer group. It is safe for concurrent
 // use.
-type Broker struct {
+type groupBroker struct {
 	listener *Listener
 	client   *kgo.Client
 	admin    *kadm.Client
 }
 
-var _ admin.Broker = (*Broker)(nil)
+var _ diag.Examiner = (*groupBroker)(nil)
 
 // Broker returns the listener's [admin.Broker]. Pass a client that consumes nothing, and close it yourself.
 // Searches and replays make more clients with its options, so they refuse a [kgo.HookNewClient] such as kprom.
-func (l *Listener) Broker(client *kgo.Client) *Broker {
-	return &Broker{listener: l, client: client, admin: kadm.NewClient(client)}
+func (l *Listener) Broker(client *kgo.Client) admin.Broker {
+	return &groupBroker{listener: l, client: client, admin: kadm.NewClient(client)}
 }
 
 // newClient returns another client with the options of the user's client, followed by o.
-func (b *Broker) newClient(o ...kgo.Opt) (*kgo.Client, error) {
+func (b *groupBroker) newClient(o ...kgo.Opt) (*kgo.Client, error) {
 	hooks, _ := b.client.OptValue(kgo.WithHooks).([]kgo.Hook)
 	for _, h := range hooks {
 		if _, ok := h.(kgo.HookNewClient); ok { // kprom panics when it registers its metrics a second time.
@@ -38,7 +39,7 @@ func (b *Broker) newClient(o ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(slices.Concat(b.client.Opts(), o)...)
 }
 
-func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
+func (b *groupBroker) send(ctx context.Context, r *kgo.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	retry := b.listener.options.RetryTopic
@@ -56,7 +57,7 @@ func (b *Broker) send(ctx context.Context, r *kgo.Record) error {
 	return produce(ctx, producer, forwardedRecord(r, b.listener.group, retry, 0, 0, nil))
 }
 
-func (b *Broker) createRetryTopic(ctx context.Context) error {
+func (b *groupBroker) createRetryTopic(ctx context.Context) error {
 	retry := b.listener.options.RetryTopic
 	found, err := describe(ctx, b.admin, retry)
 	if err == nil && !found.Topics.Has(retry) {

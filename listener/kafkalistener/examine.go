@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 )
@@ -30,7 +29,7 @@ const (
 
 // Examine checks the subscribed topics and those of Options.Topics, the topics of the group, the user's
 // rights, the members of the group and its offsets. It changes nothing.
-func (b *Broker) Examine(ctx context.Context) []dedup.Finding {
+func (b *groupBroker) Examine(ctx context.Context) []diag.Finding {
 	l := b.listener
 	sources := l.consumer.Topics()
 	for _, t := range l.options.Topics {
@@ -41,7 +40,7 @@ func (b *Broker) Examine(ctx context.Context) []dedup.Finding {
 	names := append(slices.Clip(sources), l.options.RetryTopic, l.options.DeadLetterTopic)
 	found, err := describe(ctx, b.admin, names...)
 	if err != nil {
-		return []dedup.Finding{requestFailed("topic", err)}
+		return []diag.Finding{requestFailed("topic", err)}
 	}
 	if found.Topics.Has(l.options.RetryTopic) {
 		sources = append(sources, l.options.RetryTopic)
@@ -53,7 +52,7 @@ func (b *Broker) Examine(ctx context.Context) []dedup.Finding {
 }
 
 // requestFailed turns the error of a Kafka request into a problem report for dedupctl doctor and the log.
-func requestFailed(check string, err error) dedup.Finding {
+func requestFailed(check string, err error) diag.Finding {
 	what, fix := diag.Unreachable("Kafka", err)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		what = "Kafka refused the user or the password"
@@ -64,7 +63,7 @@ func requestFailed(check string, err error) dedup.Finding {
 }
 
 // examineSources checks that the topics exist and that the user may read them.
-func examineSources(found kadm.TopicDetails, names []string) (all []dedup.Finding) {
+func examineSources(found kadm.TopicDetails, names []string) (all []diag.Finding) {
 	for _, name := range names {
 		f := diag.Passed("topic", "%s has %d partitions", name, len(found[name].Partitions))
 		switch {
@@ -89,8 +88,8 @@ const headerOverhead = 1024
 
 // examineOwnTopics checks that the retry topic and the dead-letter topic exist, are writable, are not compacted,
 // and accept the largest record of the subscribed topics.
-func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []dedup.Finding {
-	var all []dedup.Finding
+func (b *groupBroker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, sources []string) []diag.Finding {
+	var all []diag.Finding
 	o := &b.listener.options
 	need := 0
 	for _, name := range sources {
@@ -119,7 +118,7 @@ func (b *Broker) examineOwnTopics(ctx context.Context, found kadm.TopicDetails, 
 }
 
 // sizeLimit returns max.message.bytes of a topic, or 0 if Kafka does not tell it.
-func (b *Broker) sizeLimit(ctx context.Context, topic string) int {
+func (b *groupBroker) sizeLimit(ctx context.Context, topic string) int {
 	limit, _ := strconv.Atoi(topicSetting(ctx, b.admin, topic, "max.message.bytes")) // 0 without a value
 	return limit
 }
@@ -142,11 +141,11 @@ func topicSetting(ctx context.Context, admin *kadm.Client, topic, name string) s
 	return ""
 }
 
-func (b *Broker) members(ctx context.Context) []dedup.Finding {
+func (b *groupBroker) members(ctx context.Context) []diag.Finding {
 	name := b.listener.group
 	group, err := b.describeGroup(ctx)
 	if err != nil {
-		return []dedup.Finding{requestFailed("group", err)}
+		return []diag.Finding{requestFailed("group", err)}
 	}
 	subscriptions := map[string][]string{}
 	for id, topics := range group.topics {
@@ -165,18 +164,18 @@ func (b *Broker) members(ctx context.Context) []dedup.Finding {
 		f = diag.Found("group", "the members of %s use the balancer %s", name, group.balancer).
 			If(true, diag.Problem, "new consumers cannot join", "have them offer range too, or stop them")
 	}
-	return []dedup.Finding{
+	return []diag.Finding{
 		f, diag.Subscriptions(subscriptions, diag.Warning, "retries wait at a member that does not know their topic"),
 	}
 }
 
-func (b *Broker) offsets(ctx context.Context, cluster kadm.Metadata, topics []string) []dedup.Finding {
+func (b *groupBroker) offsets(ctx context.Context, cluster kadm.Metadata, topics []string) []diag.Finding {
 	if len(topics) == 0 {
 		return nil
 	}
 	found, err := positions(ctx, b.admin, b.listener.group, topics...)
 	all := health.Findings(b.listener.group, slices.Collect(maps.Values(found)))
-	slices.SortFunc(all, func(a, b dedup.Finding) int { return cmp.Compare(a.What, b.What) })
+	slices.SortFunc(all, func(a, b diag.Finding) int { return cmp.Compare(a.What, b.What) })
 	if err != nil {
 		return append(all, requestFailed("offsets", err))
 	}

@@ -11,11 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
-
-var _ admin.Broker = (*Broker)(nil)
 
 // subscribeTimeout is how long a member may take to notice a new retry topic and subscribe to it.
 const subscribeTimeout = 5 * checkInterval / 2
@@ -23,7 +20,7 @@ const subscribeTimeout = 5 * checkInterval / 2
 // CheckGroup returns an error if Kafka says that no member of the group would get a replayed record of topic.
 // If no member reads the retry topic yet, it creates the topic and waits up to 25 seconds.
 // A dry run does neither.
-func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) error {
+func (b *groupBroker) CheckGroup(ctx context.Context, topic string, dryRun bool) error {
 	waiting, err := b.checkMembers(ctx, topic)
 	if !waiting {
 		return err
@@ -45,7 +42,7 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, dryRun bool) erro
 
 // checkMembers returns an error if no group member reads both the topic and the retry topic. It returns nil if
 // Kafka does not answer. waiting is true if the answer may change soon, as during a rebalance.
-func (b *Broker) checkMembers(ctx context.Context, topic string) (waiting bool, _ error) {
+func (b *groupBroker) checkMembers(ctx context.Context, topic string) (waiting bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	name := b.listener.group
@@ -84,7 +81,7 @@ type groupDescription struct {
 }
 
 // describeGroup asks Kafka about the group. A group that does not exist has no members.
-func (b *Broker) describeGroup(ctx context.Context) (groupDescription, error) {
+func (b *groupBroker) describeGroup(ctx context.Context) (groupDescription, error) {
 	groups, err := b.admin.DescribeGroups(ctx, b.listener.group)
 	err = cmp.Or(err, groups.Error())
 	if errors.Is(err, kerr.GroupIDNotFound) { // Kafka 4 also says this about a group with the new protocol.
@@ -104,7 +101,7 @@ func (b *Broker) describeGroup(ctx context.Context) (groupDescription, error) {
 }
 
 // describeServerSideGroup describes a group with the protocol of KIP-848, which kgo.ServerSideBalancer selects.
-func (b *Broker) describeServerSideGroup(ctx context.Context) (groupDescription, error) {
+func (b *groupBroker) describeServerSideGroup(ctx context.Context) (groupDescription, error) {
 	groups, err := b.admin.DescribeConsumerGroups(ctx, b.listener.group)
 	g := groups[b.listener.group]
 	err = cmp.Or(err, g.Err)

@@ -22,7 +22,7 @@ import (
 )
 
 // Queues implements [admin.Broker]. A partition ends before its first open transaction.
-func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
+func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
 	name := b.topicName(topic)
 	topics, err := b.admin.ListTopics(ctx, name)
 	switch {
@@ -66,7 +66,7 @@ const longTransaction = 5 * time.Minute
 
 // checkOpenTransaction returns an error if the open transaction that begins at an offset is old. Consumers get no
 // record behind it, not even one of another producer.
-func (b *Broker) checkOpenTransaction(ctx context.Context, at topicPartition, offset int64) error {
+func (b *groupBroker) checkOpenTransaction(ctx context.Context, at topicPartition, offset int64) error {
 	recent, err := b.firstOffsetSince(ctx, at, time.Now().Add(-longTransaction))
 	if err != nil || (recent >= 0 && recent <= offset) {
 		return err
@@ -77,7 +77,7 @@ func (b *Broker) checkOpenTransaction(ctx context.Context, at topicPartition, of
 }
 
 // topicName returns the name under which Kafka knows a topic.
-func (b *Broker) topicName(topic string) string {
+func (b *groupBroker) topicName(topic string) string {
 	switch topic {
 	case admin.RetryTopic:
 		return b.listener.options.RetryTopic
@@ -87,7 +87,7 @@ func (b *Broker) topicName(topic string) string {
 	return topic
 }
 
-func (b *Broker) locate(q admin.Queue) (topicPartition, error) {
+func (b *groupBroker) locate(q admin.Queue) (topicPartition, error) {
 	partition, err := strconv.ParseUint(q.Name, 10, 31)
 	if err != nil {
 		return topicPartition{}, fmt.Errorf("kafkalistener: the queue %q is not the number of a partition", q.Name)
@@ -96,7 +96,7 @@ func (b *Broker) locate(q admin.Queue) (topicPartition, error) {
 }
 
 // OffsetAt implements [admin.Broker]. If producers set the timestamps, older records can follow that offset.
-func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
 	at, err := b.locate(q)
 	if err != nil {
 		return 0, err
@@ -119,7 +119,7 @@ func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int6
 }
 
 // firstOffsetSince returns the offset of the first record, committed or not, with a timestamp from t on, or else -1.
-func (b *Broker) firstOffsetSince(ctx context.Context, at topicPartition, t time.Time) (int64, error) {
+func (b *groupBroker) firstOffsetSince(ctx context.Context, at topicPartition, t time.Time) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Partition = at.partition
 	partition.Timestamp = max(t.UnixMilli(), 0) // negative values have other meanings
@@ -145,7 +145,7 @@ func (b *Broker) firstOffsetSince(ctx context.Context, at topicPartition, t time
 }
 
 // LookUp implements [admin.Broker]. Kafka has no index, so it finds only IDs of the form partition@offset.
-func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
 	more := true
 	for _, id := range ids {
 		partition, number, _ := strings.Cut(id, "@")
@@ -177,7 +177,7 @@ const (
 
 // Read implements [admin.Broker]. It joins no group. It skips aborted records, and the retries and dead letters of
 // other groups. Message.Send publishes to the group's retry topic, and creates it if it is missing.
-func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) (err error) {
+func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) (err error) {
 	r := rangeReader{broker: b, open: map[topicPartition]*admin.Range{}, gaps: map[topicPartition]int64{}}
 	for _, wanted := range ranges {
 		at, err := b.locate(wanted.Queue)
@@ -202,9 +202,9 @@ func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admi
 	return r.run(ctx, visit)
 }
 
-// rangeReader holds the state of one call of Broker.Read.
+// rangeReader holds the state of one call of groupBroker.Read.
 type rangeReader struct {
-	broker *Broker
+	broker *groupBroker
 	client *kgo.Client
 	open   map[topicPartition]*admin.Range // the offsets that are not read yet
 	gaps   map[topicPartition]int64        // the first offset for which no record came
@@ -311,7 +311,7 @@ func (r rangeReader) checkGaps(ctx context.Context) error {
 }
 
 // KeySetting implements [admin.Broker].
-func (b *Broker) KeySetting(topic string) string {
+func (b *groupBroker) KeySetting(topic string) string {
 	return consumer.KeyNameOf(b.listener.consumer, topic)
 }
 
@@ -329,7 +329,7 @@ const (
 
 // visitAll converts the records in parallel, and passes them to visit in their order until it returns false. Kafka
 // delivers records faster than one processor can compute their keys.
-func (b *Broker) visitAll(batch []conversion, visit func(admin.Message) bool) (more bool) {
+func (b *groupBroker) visitAll(batch []conversion, visit func(admin.Message) bool) (more bool) {
 	var tasks sync.WaitGroup
 	for part := range slices.Chunk(batch, conversionsPerTask) {
 		tasks.Go(func() {
@@ -348,7 +348,7 @@ func (b *Broker) visitAll(batch []conversion, visit func(admin.Message) bool) (m
 }
 
 // message converts a stored record, and computes its key as a consumer would.
-func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
+func (b *groupBroker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
 	r := stored
 	dead := q.Topic == admin.DeadLetterTopic
 	retries := 0
@@ -369,7 +369,7 @@ func (b *Broker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
 }
 
 // orderKey returns a text that is the same for the records that the listener runs in order.
-func (b *Broker) orderKey(r *kgo.Record) string {
+func (b *groupBroker) orderKey(r *kgo.Record) string {
 	if b.listener.options.Order != OrderKey {
 		return strconv.Itoa(int(r.Partition))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 )
@@ -20,11 +19,11 @@ type status struct {
 	*health.Reporter
 	ready chan struct{} // closed when the member is in its group without a problem for the first time
 
-	mu       sync.Mutex                  // guards the fields below
-	topics   []dedup.Finding             // the findings of the latest topic check
-	group    []dedup.Finding             // why the member is not in its group
-	fetches  map[dedup.Finding]time.Time // when each fetch error last occurred
-	stopped  []dedup.Finding             // fetch errors that do not recur, because the client gives up
+	mu       sync.Mutex                 // guards the fields below
+	topics   []diag.Finding             // the findings of the latest topic check
+	group    []diag.Finding             // why the member is not in its group
+	fetches  map[diag.Finding]time.Time // when each fetch error last occurred
+	stopped  []diag.Finding             // fetch errors that do not recur, because the client gives up
 	inGroup  bool
 	wasReady bool
 }
@@ -32,18 +31,18 @@ type status struct {
 var _ kgo.HookGroupManageError = (*status)(nil)
 
 func newStatus(r *health.Reporter) *status {
-	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[dedup.Finding]time.Time{}}
+	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[diag.Finding]time.Time{}}
 }
 
 // checked saves the problems found by the periodic check of the topics. It also forgets fetch errors older than two
 // check intervals, because a lasting one would have recurred within seconds.
-func (s *status) checked(findings []dedup.Finding, err error) {
+func (s *status) checked(findings []diag.Finding, err error) {
 	if err != nil {
 		findings = append(findings, requestFailed("topic", err))
 	}
 	s.update(func() {
 		s.topics = findings
-		maps.DeleteFunc(s.fetches, func(_ dedup.Finding, at time.Time) bool { return time.Since(at) > 2*checkInterval })
+		maps.DeleteFunc(s.fetches, func(_ diag.Finding, at time.Time) bool { return time.Since(at) > 2*checkInterval })
 	})
 }
 
@@ -78,7 +77,7 @@ func (s *status) OnGroupManageError(err error) {
 	f := diag.Found("group", "the consumer cannot join its group: %v", err).If(true, diag.Problem, noRecords,
 		"check that Kafka is up, the user's rights, the session timeout and the balancers of the other members")
 	s.update(func() {
-		s.group = []dedup.Finding{f}
+		s.group = []diag.Finding{f}
 		s.inGroup = false
 	})
 }
@@ -89,7 +88,7 @@ func (s *status) update(change func()) {
 	change()
 	all := slices.Concat(s.topics, s.group, s.stopped, slices.Collect(maps.Keys(s.fetches)))
 	s.SetProblems(all)
-	failing := slices.ContainsFunc(all, func(f dedup.Finding) bool { return f.Level == diag.Problem })
+	failing := slices.ContainsFunc(all, func(f diag.Finding) bool { return f.Level == diag.Problem })
 	if s.inGroup && !failing && !s.wasReady {
 		s.wasReady = true
 		close(s.ready)

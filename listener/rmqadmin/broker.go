@@ -1,30 +1,33 @@
 // Package rmqadmin administers RocketMQ for a deduplicating consumer. [CreateTopic] and [EnsureRetryTopic] create
-// topics, [CheckNameServers] tests a connection, and [Broker] lets package admin find and replay messages and check
-// a consumer group. A consumer that is made by its listener needs none of this to run.
+// topics. A consumer that is made by its listener needs none of this to run.
+//
+// [NewBroker] lets package admin find and replay messages. Like package admin, it may still change.
 package rmqadmin
 
 import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// Broker gives package admin access to the messages and members of one consumer group. It is safe for concurrent
+// groupBroker gives package admin access to the messages and members of one consumer group. It is safe for concurrent
 // use and keeps no connection open.
-type Broker struct {
+type groupBroker struct {
 	listener listener.Listener
 	settings rmq.Settings
 	servers  rmq.GroupClient
 }
 
-var _ admin.Broker = (*Broker)(nil)
+var _ diag.Examiner = (*groupBroker)(nil)
 
-// NewBroker returns a Broker for the consumer group of l. It uses only the fields TLS and Credentials of o.
-func NewBroker(l listener.Listener, nameServers []string, o Options) *Broker {
+// NewBroker returns the value for admin.Options.Broker. It reads the messages of the consumer group of l, and computes
+// their keys as l does. It uses only the fields TLS and Credentials of o.
+func NewBroker(l listener.Listener, nameServers []string, o Options) admin.Broker {
 	settings := rmq.SettingsOf(l)
-	return &Broker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
+	return &groupBroker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
 }
 
-func (b *Broker) named(resource string) string {
+func (b *groupBroker) named(resource string) string {
 	return rmq.InNamespace(b.settings.Namespace, resource)
 }

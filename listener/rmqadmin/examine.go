@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -18,7 +17,7 @@ import (
 // Examine checks that the group can read the topics of Options.Topics and its retry topic on every broker, that
 // its offsets are in range, and that its members have different client ids and equal subscriptions. It changes
 // nothing, except that a broker which creates groups automatically creates this one.
-func (b *Broker) Examine(ctx context.Context) (all []dedup.Finding) {
+func (b *groupBroker) Examine(ctx context.Context) (all []diag.Finding) {
 	var working []rmq.QueueSet
 	for _, topic := range b.settings.Topics {
 		findings, sets := b.examineTopic(ctx, b.named(topic))
@@ -45,14 +44,14 @@ func (b *Broker) Examine(ctx context.Context) (all []dedup.Finding) {
 
 // examineTopic checks the route, permissions and offsets of one topic. It also returns the queues that the group can
 // read.
-func (b *Broker) examineTopic(ctx context.Context, topic string) (all []dedup.Finding, working []rmq.QueueSet) {
+func (b *groupBroker) examineTopic(ctx context.Context, topic string) (all []diag.Finding, working []rmq.QueueSet) {
 	check := "topic"
 	if strings.HasPrefix(topic, rmq.RetryPrefix) {
 		check = "retry topic"
 	}
 	sets, err := b.servers.QueueSets(ctx, topic)
 	if rmq.IsTopicMissing(err) && check == "retry topic" {
-		return []dedup.Finding{diag.Found(check, "%s does not exist", topic).
+		return []diag.Finding{diag.Found(check, "%s does not exist", topic).
 			If(true, diag.Warning, "failed messages need it", "start a consumer")}, nil
 	}
 	if err == nil {
@@ -79,7 +78,7 @@ func (b *Broker) examineTopic(ctx context.Context, topic string) (all []dedup.Fi
 	return all, working
 }
 
-func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
+func (b *groupBroker) examineOffsets(ctx context.Context, s rmq.QueueSet) []diag.Finding {
 	marker, err := b.servers.Marker(ctx, s)
 	var positions []health.Position
 	for id := 0; id < s.Read && err == nil; id++ {
@@ -90,24 +89,24 @@ func (b *Broker) examineOffsets(ctx context.Context, s rmq.QueueSet) []dedup.Fin
 		}
 	}
 	if err != nil {
-		return []dedup.Finding{b.servers.BrokerProblem(s, err).Finding}
+		return []diag.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
 	return health.Findings(b.settings.Group, positions)
 }
 
-func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
+func (b *groupBroker) members(ctx context.Context, s rmq.QueueSet) []diag.Finding {
 	group := b.servers.Group
 	master := s.Master
 	var list struct{ ConnectionSet []struct{ ClientID string } }
 	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
 	if err != nil && !rmq.IsRefused(err) {
-		return []dedup.Finding{b.servers.BrokerProblem(s, err).Finding}
+		return []diag.Finding{b.servers.BrokerProblem(s, err).Finding}
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &list)
 	}
 	if err != nil && !rmq.HasCode(err, remoting.NotOnline) {
-		return []dedup.Finding{diag.Unchecked("group", err)}
+		return []diag.Finding{diag.Unchecked("group", err)}
 	}
 	ids := map[string]bool{}
 	for _, c := range list.ConnectionSet {
@@ -128,15 +127,15 @@ func (b *Broker) members(ctx context.Context, s rmq.QueueSet) []dedup.Finding {
 			if rmq.HasCode(err, remoting.NotSupported) {
 				unchecked.Fix = "a proxy never tells them: check that all consumers have the same topics and tags"
 			}
-			return []dedup.Finding{names, unchecked}
+			return []diag.Finding{names, unchecked}
 		}
 	}
-	return []dedup.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
+	return []diag.Finding{names, diag.Subscriptions(subscriptions, diag.Problem,
 		"the broker filters by one of them, so messages are dropped or never read")}
 }
 
 // subscriptions asks one consumer of the group, through the broker, which topics and tags it subscribes to.
-func (b *Broker) subscriptions(ctx context.Context, master, group, id string) (all []string, _ error) {
+func (b *groupBroker) subscriptions(ctx context.Context, master, group, id string) (all []string, _ error) {
 	body, err := b.servers.Call(ctx, master, remoting.GetRunningInfo,
 		map[string]string{"consumerGroup": group, "clientId": id, "jstackEnable": "false"})
 	if err != nil {

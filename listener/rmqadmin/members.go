@@ -11,7 +11,7 @@ import (
 )
 
 // CheckGroup returns an error if all brokers say that no member of the group would get a replayed message of topic.
-func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {
+func (b *groupBroker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {
 	sets, err := b.servers.QueueSets(ctx, rmq.RetryPrefix+b.servers.Group)
 	if rmq.IsTopicMissing(err) {
 		sets, _ = b.servers.QueueSets(ctx, b.named(topic)) // after an error there is no reason to refuse
@@ -30,7 +30,7 @@ func (b *Broker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal 
 
 // checkMembers returns an error if one broker says that no group member would receive a retry of the topic. It
 // returns nil if the broker gives no usable answer.
-func (b *Broker) checkMembers(ctx context.Context, master, topic string) error {
+func (b *groupBroker) checkMembers(ctx context.Context, master, topic string) error {
 	group := b.servers.Group
 	var members struct {
 		ConsumeType       string

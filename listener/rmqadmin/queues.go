@@ -15,7 +15,7 @@ import (
 )
 
 // Queues implements [admin.Broker]. RocketMQ 4 gives the committed offset 0 for a group that has none.
-func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
+func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	name := b.topicName(topic)
@@ -39,7 +39,7 @@ func (b *Broker) Queues(ctx context.Context, topic string) (all []admin.Queue, _
 }
 
 // topicName returns the name under which brokers know a topic.
-func (b *Broker) topicName(topic string) string {
+func (b *groupBroker) topicName(topic string) string {
 	switch topic {
 	case admin.RetryTopic:
 		return rmq.RetryPrefix + b.servers.Group
@@ -51,7 +51,7 @@ func (b *Broker) topicName(topic string) string {
 
 // unlistedMasters returns an error for each master that consumers have used and that is down. Name servers forget such
 // a master, so its queues seem not to exist.
-func (b *Broker) unlistedMasters(ctx context.Context, topic string, listed []rmq.QueueSet) (down []error) {
+func (b *groupBroker) unlistedMasters(ctx context.Context, topic string, listed []rmq.QueueSet) (down []error) {
 	consumed := topic
 	if topic == admin.DeadLetterTopic { // any broker that has retries can have dead letters
 		consumed = admin.RetryTopic
@@ -87,7 +87,7 @@ func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.Queu
 
 // OffsetAt implements [admin.Broker] with a binary search. The broker's own search is not used, because RocketMQ 4
 // returns the nearest message even if it is older, and a proxy may refuse the request.
-func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	reader.KeepResets = true
@@ -118,7 +118,7 @@ func (b *Broker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int6
 type routes map[string][]rmq.QueueSet
 
 // locate returns the broker and the ID of a queue.
-func (b *Broker) locate(ctx context.Context, q admin.Queue, known routes) (_ rmq.QueueSet, id int, err error) {
+func (b *groupBroker) locate(ctx context.Context, q admin.Queue, known routes) (_ rmq.QueueSet, id int, err error) {
 	topic := b.topicName(q.Topic)
 	if _, asked := known[topic]; !asked {
 		if known[topic], err = b.servers.QueueSets(ctx, topic); err != nil {

@@ -35,7 +35,7 @@ type cursor struct {
 
 // Read implements [admin.Broker]. It pulls as the group TOOLS_CONSUMER or, if the broker refuses that, as the
 // listener's group. Message.Send publishes to the group's retry topic.
-func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
 	waiting, unseen := b.cursors(ctx, ranges)
 	open := len(waiting)
 	pulled := make(chan *cursor)
@@ -71,7 +71,7 @@ func (b *Broker) Read(ctx context.Context, ranges []admin.Range, visit func(admi
 }
 
 // cursors returns a channel with a cursor for each range that is not empty, and the errors of unknown queues.
-func (b *Broker) cursors(ctx context.Context, ranges []admin.Range) (_ chan *cursor, unseen []error) {
+func (b *groupBroker) cursors(ctx context.Context, ranges []admin.Range) (_ chan *cursor, unseen []error) {
 	cursors := make(chan *cursor, len(ranges))
 	known := routes{}
 	for _, r := range ranges {
@@ -89,7 +89,7 @@ func (b *Broker) cursors(ctx context.Context, ranges []admin.Range) (_ chan *cur
 }
 
 // pullAll pulls once for each cursor that it gets from waiting, and passes it on to pulled.
-func (b *Broker) pullAll(ctx context.Context, waiting <-chan *cursor, pulled chan<- *cursor) {
+func (b *groupBroker) pullAll(ctx context.Context, waiting <-chan *cursor, pulled chan<- *cursor) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	for c := range waiting {
@@ -147,7 +147,7 @@ func decode(body []byte) iter.Seq[*primitive.MessageExt] {
 }
 
 // LookUp implements [admin.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.
-func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	sets, err := reader.QueueSets(ctx, b.topicName(topic))
@@ -178,10 +178,10 @@ func (b *Broker) LookUp(ctx context.Context, topic string, ids []string, visit f
 }
 
 // KeySetting implements [admin.Broker].
-func (b *Broker) KeySetting(topic string) string { return core.KeyNameOf(b.listener, topic) }
+func (b *groupBroker) KeySetting(topic string) string { return core.KeyNameOf(b.listener, topic) }
 
 // message converts a stored message, and computes its key as a consumer would.
-func (b *Broker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) admin.Message {
+func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) admin.Message {
 	*m.Queue = set.Queue(m.Queue.QueueId)
 	dead := topic == admin.DeadLetterTopic
 	retries := int(m.ReconsumeTimes)

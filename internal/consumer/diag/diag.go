@@ -2,15 +2,29 @@
 package diag
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-// The levels of a [dedup.Finding].
+// Finding is the result of one check of a consumer, its store or its broker. Functions named Examine return findings,
+// and "dedupctl doctor" prints them. A finding that is "ok" has no Why and no Fix.
+type Finding struct {
+	Level string `json:"level"`         // "ok", "warning", "problem" if somebody must act, or "unknown" if not checked
+	Check string `json:"check"`         // the name of the check, such as "latency"
+	What  string `json:"what"`          // what the check has found
+	Why   string `json:"why,omitempty"` // why it matters
+	Fix   string `json:"fix,omitempty"` // the command or setting that helps
+}
+
+// Examiner checks a consumer group on its broker. The admin.Broker of RocketMQ and that of Kafka implement it.
+type Examiner interface {
+	Examine(context.Context) []Finding
+}
+
+// The levels of a [Finding].
 const (
 	Fine    = "ok"
 	Warning = "warning" // costs speed, or loses records if something else fails too
@@ -19,8 +33,8 @@ const (
 )
 
 // Passed returns a finding with the level [Fine].
-func Passed(check, format string, args ...any) dedup.Finding {
-	return dedup.Finding{Level: Fine, Check: check, What: fmt.Sprintf(format, args...)}
+func Passed(check, format string, args ...any) Finding {
+	return Finding{Level: Fine, Check: check, What: fmt.Sprintf(format, args...)}
 }
 
 // Observation is what a check has seen. [Observation.If] turns it into a finding.
@@ -32,22 +46,22 @@ func Found(check, format string, args ...any) Observation {
 }
 
 // If returns a finding with this level, reason and fix if bad is true, and otherwise one with the level [Fine].
-func (o Observation) If(bad bool, level, why, fix string) dedup.Finding {
+func (o Observation) If(bad bool, level, why, fix string) Finding {
 	if !bad {
 		return Passed(o.check, "%s", o.what)
 	}
-	return dedup.Finding{Level: level, Check: o.check, What: o.what, Why: why, Fix: fix}
+	return Finding{Level: level, Check: o.check, What: o.what, Why: why, Fix: fix}
 }
 
 // Unchecked returns the finding that a check could not be made because of err.
-func Unchecked(check string, err error) dedup.Finding {
+func Unchecked(check string, err error) Finding {
 	return Found(check, "not checked: %v", err).If(true, Unknown, "a problem here would go unnoticed",
 		"try again in a minute, with the addresses and accounts that consumers use")
 }
 
 // Subscriptions compares the topics that the members of a consumer group subscribe to. If they differ, the
 // finding has the given level and reason.
-func Subscriptions(byMember map[string][]string, level, why string) dedup.Finding {
+func Subscriptions(byMember map[string][]string, level, why string) Finding {
 	var kinds []string
 	seen := map[string]bool{}
 	for _, member := range slices.Sorted(maps.Keys(byMember)) {

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -48,7 +47,7 @@ func (p Position) Lost() report.Reset {
 }
 
 // Findings returns a problem for each queue in which the consumer group's offset is out of range.
-func Findings(group string, positions []Position) (all []dedup.Finding) {
+func Findings(group string, positions []Position) (all []diag.Finding) {
 	for _, p := range positions {
 		if r, out := p.OutOfRange(); out {
 			r.Group = group
@@ -61,7 +60,7 @@ func Findings(group string, positions []Position) (all []dedup.Finding) {
 
 // MissingOffsets returns the problem that a consumer group has read a topic before but has no offsets for it now.
 // The advice names the given command, which is the broker's tool for setting offsets.
-func MissingOffsets(group, topic, command string) dedup.Finding {
+func MissingOffsets(group, topic, command string) diag.Finding {
 	return diag.Found("offsets", "%s has read %s before, but has no offsets there", group, topic).If(true, diag.Problem,
 		"unless the topic is new, consumers refuse to start, or read all of it again with consume_from: first",
 		"say where to go on with "+command)
@@ -84,7 +83,7 @@ type Reporter struct {
 	resets    int64
 	lastReset time.Time
 	blocked   map[string]int // the number of messages whose retry cannot be sent, by queue
-	problems  []dedup.Finding
+	problems  []diag.Finding
 }
 
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
@@ -130,8 +129,8 @@ func (r *Reporter) Block(queue string) (unblock func()) {
 
 // SetProblems replaces the reasons why the consumer cannot get some or all of its messages. It logs those
 // that are new, and ignores findings below [diag.Problem].
-func (r *Reporter) SetProblems(findings []dedup.Finding) {
-	problems := slices.DeleteFunc(slices.Clone(findings), func(f dedup.Finding) bool { return f.Level != diag.Problem })
+func (r *Reporter) SetProblems(findings []diag.Finding) {
+	problems := slices.DeleteFunc(slices.Clone(findings), func(f diag.Finding) bool { return f.Level != diag.Problem })
 	r.mu.Lock()
 	before := r.problems
 	r.problems = problems

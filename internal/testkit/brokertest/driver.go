@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -55,8 +56,7 @@ type Consumer interface {
 // Operator is what dedupctl uses of a broker.
 type Operator interface {
 	admin.Broker
-	// Examine returns the findings of dedupctl doctor.
-	Examine(context.Context) []dedup.Finding
+	diag.Examiner
 }
 
 // Driver is a broker and a listener for one scenario, with topics and a consumer group of its own. None of

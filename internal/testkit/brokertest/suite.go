@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -258,9 +257,9 @@ func (f *Fixture) WantProblem(parts ...string) {
 	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
 }
 
-func (f *Fixture) wantFinding(all []dedup.Finding, level string, parts ...string) {
+func (f *Fixture) wantFinding(all []diag.Finding, level string, parts ...string) {
 	f.Helper()
-	if !slices.ContainsFunc(all, func(got dedup.Finding) bool { return got.Level == level && hasAll(got.What, parts) }) {
+	if !slices.ContainsFunc(all, func(got diag.Finding) bool { return got.Level == level && hasAll(got.What, parts) }) {
 		f.Errorf("got the findings %q, want a %s with %q", all, level, parts)
 	}
 }
@@ -286,7 +285,7 @@ func (f *Fixture) WantNoReset() {
 }
 
 func (f *Fixture) admin() *admin.Admin {
-	a, err := admin.New(f.Store, admin.Options{Broker: f.Operator(f.Store, f.Options), Audit: f.Options.Guard.Logger})
+	a, err := admin.New(f.Store, admin.Options{Broker: f.Operator(f.Store, f.Options), ChangeLog: f.Options.Guard.Logger})
 	f.Must(err)
 	return a
 }

@@ -107,7 +107,7 @@ func moveTransaction(t *testing.T, s *shop, records store.Store, block func(cont
 		Key: key.Keys(), Retries: []time.Duration{10 * time.Minute}, Guard: noLog,
 		DeadLetter: func(context.Context, anylistener.Message, error) error { return nil },
 	})
-	a, adminErr := admin.New(records, admin.Options{Audit: noLog.Logger})
+	a, adminErr := admin.New(records, admin.Options{ChangeLog: noLog.Logger})
 	if err != nil || adminErr != nil {
 		t.Fatal(err, adminErr)
 	}

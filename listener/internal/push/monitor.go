@@ -11,9 +11,9 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -114,7 +114,7 @@ func (m *monitor) poll(ctx context.Context) {
 		m.pollTopic(ctx, topics[i])
 		return ctx.Err()
 	})
-	var findings []dedup.Finding
+	var findings []diag.Finding
 	for _, state := range topics {
 		for _, p := range state.problems {
 			// The next retry or heartbeat creates a retry topic that is missing.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
@@ -15,7 +14,7 @@ import (
 // Problem is a reason why a consumer cannot get messages. The same text is the error of Start, a line in the
 // log of a running consumer, and a finding of dedupctl doctor.
 type Problem struct {
-	dedup.Finding
+	diag.Finding
 	Cause error // nil if no request has failed
 }
 

@@ -451,5 +451,6 @@ func (d *driver) AllowAudits() { d.credentials = d.account(withToolsGroup) }
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)
 	d.must(err)
-	return rmqadmin.NewBroker(l, []string{d.endpoint}, rmqadmin.Options{Credentials: d.credentials})
+	broker := rmqadmin.NewBroker(l, []string{d.endpoint}, rmqadmin.Options{Credentials: d.credentials})
+	return broker.(brokertest.Operator)
 }

@@ -171,7 +171,7 @@ func closedForReading(f *brokertest.Fixture, d *driver) {
 	f.SendOrders("waiting", 3)
 	d.updateTopic(d.name, 1, 2)
 	f.Await("a finding", func() bool {
-		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found dedup.Finding) bool {
+		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found diag.Finding) bool {
 			return found.Level == diag.Problem && strings.Contains(found.What, "3 messages")
 		})
 	})

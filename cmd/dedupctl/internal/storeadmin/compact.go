@@ -8,7 +8,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
@@ -48,7 +47,7 @@ func readListpackLimits(ctx context.Context, master *redis.Client) (listpackLimi
 // the expected number of records. It also returns the bytes that each record takes beyond the usual size.
 func examineCompact(
 	ctx context.Context, client redis.UniversalClient, setting int, records float64,
-) (all []dedup.Finding, overhead float64) {
+) (all []diag.Finding, overhead float64) {
 	const check = "compact"
 	const why = "a key takes several times the memory that it should"
 	masters, err := fromMasters(ctx, client, readListpackLimits)

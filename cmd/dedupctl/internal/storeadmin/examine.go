@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -23,8 +22,8 @@ import (
 // Examine makes the checks of the store that a consumer makes at its start, and looks at the clocks,
 // persistence and replicas of its servers. It creates no table. It writes test records, so it needs the
 // rights of a consumer.
-func Examine(ctx context.Context, c config.Store) (all []dedup.Finding) {
-	examine := func(kind string, check func(context.Context) []dedup.Finding) {
+func Examine(ctx context.Context, c config.Store) (all []diag.Finding) {
+	examine := func(kind string, check func(context.Context) []diag.Finding) {
 		if !c.Uses(kind) {
 			return
 		}
@@ -32,16 +31,16 @@ func Examine(ctx context.Context, c config.Store) (all []dedup.Finding) {
 		defer cancel()
 		all = append(all, check(ctx)...)
 	}
-	examine("mysql", func(ctx context.Context) []dedup.Finding { return examineMySQL(ctx, c.MySQL) })
-	examine("postgres", func(ctx context.Context) []dedup.Finding { return examinePostgres(ctx, c.Postgres) })
-	examine("sqlite", func(ctx context.Context) []dedup.Finding { return examineSQLite(ctx, c.SQLite) })
-	examine("redis", func(ctx context.Context) []dedup.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
+	examine("mysql", func(ctx context.Context) []diag.Finding { return examineMySQL(ctx, c.MySQL) })
+	examine("postgres", func(ctx context.Context) []diag.Finding { return examinePostgres(ctx, c.Postgres) })
+	examine("sqlite", func(ctx context.Context) []diag.Finding { return examineSQLite(ctx, c.SQLite) })
+	examine("redis", func(ctx context.Context) []diag.Finding { return examineRedis(ctx, c.Redis, c.Type == "layered") })
 	return all
 }
 
 // examineRedis checks a Redis store. If Redis is only the cache of a layered store, it skips the checks of eviction,
 // persistence and replicas.
-func examineRedis(ctx context.Context, c config.Redis, isCache bool) []dedup.Finding {
+func examineRedis(ctx context.Context, c config.Redis, isCache bool) []diag.Finding {
 	server := storeServer{"redis", "Redis", storeUnusable}
 	if c.Cluster {
 		server.name = "a node of the Redis cluster"
@@ -62,7 +61,7 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []dedup.Fin
 	if isCache {
 		return all
 	}
-	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]dedup.Finding, error) {
+	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]diag.Finding, error) {
 		return examineMaster(ctx, master, c.NoInfo)
 	})
 	all = append(all, slices.Concat(found...)...)
@@ -103,14 +102,14 @@ func infoField(info, name string) string {
 	return strings.TrimSpace(value)
 }
 
-func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]dedup.Finding, error) {
+func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]diag.Finding, error) {
 	at := master.Options().Addr
 	again := ", and their keys run again"
-	clock := func() dedup.Finding {
+	clock := func() diag.Finding {
 		return checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() })
 	}
 	if noInfo {
-		return []dedup.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
+		return []diag.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
 			If(true, diag.Unknown, "a full memory or a crash can lose records unnoticed"+again,
 				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica")}, nil
 	}
@@ -119,7 +118,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]de
 		return nil, err
 	}
 	field := func(name string) string { return infoField(text, name) }
-	all := []dedup.Finding{clock()}
+	all := []diag.Finding{clock()}
 	if field("kvrocks_version") == "" { // Kvrocks keeps all keys on disk
 		policy := field("maxmemory_policy")
 		logs := field("aof_enabled")
@@ -137,7 +136,7 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]de
 			"on a second server: redis-cli REPLICAOF HOST PORT")), nil
 }
 
-func examineMySQL(ctx context.Context, c config.MySQL) []dedup.Finding {
+func examineMySQL(ctx context.Context, c config.MySQL) []diag.Finding {
 	var address string // from the DSN, if there is one
 	server := storeServer{"mysql", "MySQL", storeUnusable}
 	db, s, err := connect.NewMySQL(c, func(o *mysql.Config) { address = o.Addr })
@@ -157,7 +156,7 @@ func examineMySQL(ctx context.Context, c config.MySQL) []dedup.Finding {
 	}), checkFlushing(ctx, db), checkReplication(ctx, db))
 }
 
-func checkFlushing(ctx context.Context, db *sql.DB) dedup.Finding {
+func checkFlushing(ctx context.Context, db *sql.DB) diag.Finding {
 	var flush int
 	if err := db.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush); err != nil {
 		return diag.Unchecked("persistence", err)
@@ -167,7 +166,7 @@ func checkFlushing(ctx context.Context, db *sql.DB) dedup.Finding {
 			"SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 }
 
-func checkReplication(ctx context.Context, db *sql.DB) dedup.Finding {
+func checkReplication(ctx context.Context, db *sql.DB) diag.Finding {
 	var name, value string
 	err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS WHERE Value = 'ON' AND Variable_name IN "+
 		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status', 'wsrep_ready')").Scan(&name, &value)
@@ -182,7 +181,7 @@ func checkReplication(ctx context.Context, db *sql.DB) dedup.Finding {
 	return diag.Passed("replicas", "%s is %s", name, value)
 }
 
-func examineSQLite(ctx context.Context, c config.SQLite) []dedup.Finding {
+func examineSQLite(ctx context.Context, c config.SQLite) []diag.Finding {
 	s, closeStore, err := sqliteRecords(ctx, c)
 	if err == nil {
 		err = errors.Join(connect.ExplainSQLite(s.(store.Checker).Check(ctx)), closeStore())
@@ -192,7 +191,7 @@ func examineSQLite(ctx context.Context, c config.SQLite) []dedup.Finding {
 
 // checkClock compares a server's clock with ours. A difference is only a warning, because no decision about a
 // message compares two clocks.
-func checkClock(server string, read func() (time.Time, error)) dedup.Finding {
+func checkClock(server string, read func() (time.Time, error)) diag.Finding {
 	before := time.Now()
 	there, err := read()
 	if err != nil {
@@ -214,9 +213,9 @@ type storeServer struct {
 const storeUnusable = "consumers cannot use this store"
 
 // findings turns the error of a store's start-up checks into one problem for each cause, or one "ok" if it is nil.
-func (s storeServer) findings(err error) (all []dedup.Finding) {
+func (s storeServer) findings(err error) (all []diag.Finding) {
 	if err == nil {
-		return []dedup.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
+		return []diag.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
 	}
 	for _, d := range connect.Diagnose(s.name, err) {
 		all = append(all, diag.Found(s.check, "%s", d.What).If(true, diag.Problem, s.why, d.Fix))

@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
+func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
 	server := storeServer{"postgres", "PostgreSQL", storeUnusable}
 	db, s, err := connect.OpenPostgres(ctx, c)
 	if err != nil {
@@ -34,7 +33,7 @@ func examinePostgres(ctx context.Context, c config.Postgres) []dedup.Finding {
 			connected, needed).
 			If(true, diag.Problem, storeUnusable,
 				"start the standbys; or clear synchronous_standby_names, and accept that a failover can lose records")
-		return []dedup.Finding{clock, replicas, vacuum}
+		return []diag.Finding{clock, replicas, vacuum}
 	}
 	commits := checkCommits(ctx, db)
 
@@ -61,14 +60,14 @@ func countStandbys(ctx context.Context, db *sql.DB) (connected, needed int, err 
 }
 
 // checkCommits reports whether a commit waits for the disk, and for a standby.
-func checkCommits(ctx context.Context, db *sql.DB) []dedup.Finding {
+func checkCommits(ctx context.Context, db *sql.DB) []diag.Finding {
 	var commit, fsync, standbys string
 	err := db.QueryRowContext(ctx, `SELECT current_setting('synchronous_commit'), current_setting('fsync'),
 		current_setting('synchronous_standby_names')`).Scan(&commit, &fsync, &standbys)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("persistence", err)}
+		return []diag.Finding{diag.Unchecked("persistence", err)}
 	}
-	return []dedup.Finding{
+	return []diag.Finding{
 		diag.Found("persistence", "synchronous_commit is %s, and fsync is %s", commit, fsync).
 			If(commit == "off" || fsync == "off", diag.Warning,
 				"a crash loses the last commits, although their messages are acknowledged",
@@ -110,7 +109,7 @@ SELECT holder, remedy, transactions, coalesce(extract(epoch FROM now() - since),
 ) AS holders (holder, remedy, transactions, since)
 WHERE transactions IS NOT NULL ORDER BY transactions DESC, since LIMIT 1`
 
-func checkSnapshots(ctx context.Context, db *sql.DB) dedup.Finding {
+func checkSnapshots(ctx context.Context, db *sql.DB) diag.Finding {
 	const check = "vacuum"
 	var holder, remedy string
 	var transactions, seconds int64

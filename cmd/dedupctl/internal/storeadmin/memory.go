@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
@@ -23,7 +22,7 @@ import (
 // ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
 // in records, a store from [Open]; "" means all applications. It returns nothing if c uses no Redis.
 // With compact records it also checks the settings that decide their size.
-func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []dedup.Finding {
+func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []diag.Finding {
 	if !c.Store.Uses("redis") {
 		return nil
 	}
@@ -31,14 +30,14 @@ func ExamineMemory(ctx context.Context, c config.Config, records store.Store, ap
 	defer cancel()
 	forecast, err := forecastRedis(ctx, c, records, application)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("memory", err)}
+		return []diag.Finding{diag.Unchecked("memory", err)}
 	}
 	client, _, err := connect.NewRedis(c.Store.Redis, store.MaxDuration)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("memory", err)}
+		return []diag.Finding{diag.Unchecked("memory", err)}
 	}
 	defer client.Close()
-	var compact []dedup.Finding
+	var compact []diag.Finding
 	if setting := c.Store.Redis.Compact; setting > 0 {
 		var overhead float64
 		compact, overhead = examineCompact(ctx, client, setting, forecast.Records())
@@ -50,18 +49,18 @@ func ExamineMemory(ctx context.Context, c config.Config, records store.Store, ap
 // checkMemory compares the forecast with the limit of each master.
 func checkMemory(
 	ctx context.Context, client redis.UniversalClient, forecast sizing.Forecast, c config.Store,
-) []dedup.Finding {
+) []diag.Finding {
 	if c.Redis.NoInfo {
 		peak, _ := forecast.Peak(0, 0, 1)
 		need := diag.Found("memory", "%.1f new records a second need %s", forecast.Rate(), sizing.Format(peak))
-		return []dedup.Finding{need.If(true, diag.Unknown,
+		return []diag.Finding{need.If(true, diag.Unknown,
 			"maxmemory is not read, because store.redis.no_info is set", "compare the two yourself")}
 	}
 	masters, err := fromMasters(ctx, client, readMemory)
 	if err != nil {
-		return []dedup.Finding{diag.Unchecked("memory", err)}
+		return []diag.Finding{diag.Unchecked("memory", err)}
 	}
-	var all []dedup.Finding
+	var all []diag.Finding
 	for _, m := range masters {
 		all = append(all, m.check(forecast, 1/float64(len(masters)), c))
 	}
@@ -133,7 +132,7 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 }
 
 // check compares the master's limit with the forecast for its share of the records.
-func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) dedup.Finding {
+func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) diag.Finding {
 	peak, full := forecast.Peak(m.used, m.limit, share)
 	what := fmt.Sprintf("%s uses %s, and up to %s at %.1f new records a second",
 		m.address, sizing.Format(m.used), sizing.Format(peak), share*forecast.Rate())

@@ -48,7 +48,7 @@ func TestADeadLetterRequestSparesItsBatchAndReachesTheNextOwner(t *testing.T) {
 	f.Create(orders, 1)
 	first := f.Consume()
 	f.Send(orders, brokertest.Order("hangs"), brokertest.Order("neighbour"), brokertest.Order("pauses"))
-	a, err := admin.New(f.Store, admin.Options{Audit: f.Options.Guard.Logger})
+	a, err := admin.New(f.Store, admin.Options{ChangeLog: f.Options.Guard.Logger})
 	f.Must(err)
 	var b admin.Blocked
 	f.Await("three blocking records", func() bool {

@@ -270,5 +270,6 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)
 	d.must(err)
-	return l.Broker(d.client())
+	broker := l.Broker(d.client())
+	return broker.(brokertest.Operator)
 }

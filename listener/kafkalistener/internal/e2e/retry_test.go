@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -268,7 +269,7 @@ func TestACompactedRetryOrDeadLetterTopicIsRefused(t *testing.T) {
 			r.must(err)
 			r.must(l.Subscribe(r.orders, func(context.Context, *kgo.Record) error { return nil }))
 			r.eventually("the doctor reports it", func() bool {
-				return slices.ContainsFunc(l.Broker(r.client).Examine(r.Context()), func(f dedup.Finding) bool {
+				return slices.ContainsFunc(l.Broker(r.client).(diag.Examiner).Examine(r.Context()), func(f diag.Finding) bool {
 					return f.What == topic+" is compacted"
 				})
 			})
