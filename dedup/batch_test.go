@@ -169,7 +169,7 @@ func TestABatchInAnRunUnprotectedsUnprotected(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			return ctx.Err()
 		}) {
-			if want(t, r, dedup.Ran, nil); !r.Unprotected || r.CompleteResult != store.Recreated {
+			if want(t, r, dedup.Ran, nil); !r.Unprotected || r.Completion() != store.Recreated {
 				t.Errorf("got %+v, want unprotected and recreated", r)
 			}
 		}

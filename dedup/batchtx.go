@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -132,7 +131,7 @@ func (x *batchTx) run(ctx context.Context, tx *sql.Tx, granted []int) error {
 			return errRolledBack
 		}
 	}
-	batchCtx, indices := joinRuns(txkey.With(ctx, x.started[0].key), x.started)
+	batchCtx, indices := joinRuns(ctx, x.started)
 	err := call(batchCtx, func(ctx context.Context) error { return x.handler(ctx, tx, indices) })
 	took := g.now() - x.claimed
 	for _, r := range x.started {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -133,7 +134,8 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			owners := map[store.Owner]bool{}
 			for id := range strings.SplitSeq(c.keys, "") {
 				ds = append(ds, dedup.Delivery{Key: key(id), Message: 1, Policy: policy, Tx: func(ctx context.Context, tx *sql.Tx) error {
-					owner, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) { trace += string("?+-"[end]) })
+					owner := txkey.From(ctx).Owner
+					err := dedup.AfterTx(ctx, func(end dedup.TxEnd) { trace += string("?+-"[end]) })
 					if at, _ := dedup.FromContext(ctx); err != nil || (tx == nil && (at.Key.ID != id || at.Attempt != 0 || owners[owner])) {
 						t.Errorf("%s: got %+v and %v, want the key %s with a new owner ID", name, at, err, id)
 					}
@@ -224,7 +226,7 @@ func TestAFailedBatchIsLoggedAndLeavesNoSpanOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	handler := func(ctx context.Context, _ *sql.Tx) error {
-		_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) {})
+		err := dedup.AfterTx(ctx, func(dedup.TxEnd) {})
 		if err != nil || context.Cause(ctx) != nil || ctx.Value(spans) == nil {
 			t.Errorf("got %v, cause %v and span %v, want a running context with a span", err, context.Cause(ctx), ctx.Value(spans))
 		}

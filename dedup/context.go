@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -88,11 +89,14 @@ func (c *runContext) Err() error {
 	return c.parent.Err()
 }
 
-// Value returns the runContext itself for runKey, and otherwise the caller's value. It goes through the
-// cancellable context if there is one, because context.Cause finds the cause that way.
+// Value returns the runContext itself for runKey, its record for the outbox, and otherwise the caller's value. It goes
+// through the cancellable context if there is one, because context.Cause finds the cause that way.
 func (c *runContext) Value(key any) any {
 	if key == (runKey{}) {
 		return c
+	}
+	if key == (txkey.ContextKey{}) {
+		return txkey.Record{Key: c.runs[0].key, Owner: c.runs[0].owner}
 	}
 	c.mu.Lock()
 	ctx := c.parent
@@ -158,11 +162,11 @@ func (c *runContext) contains(match func(*run) bool) bool {
 
 // Running describes the claim under which a handler runs.
 type Running struct {
-	Key         store.Key
+	Key         Key
 	Attempt     int  // from 1; above 1 an earlier attempt started and did not finish; 0 in a transaction handler
 	Unprotected bool // there is no claim, because of RunUnprotected
 
-	Fingerprint store.Fingerprint // of the message; see [ErrConflict] for its use in a Verifier
+	Fingerprint Fingerprint // of the message; see [ErrConflict] for its use in a Verifier
 }
 
 // FromContext returns the claim of the handler that ctx was passed to. It returns false

@@ -220,7 +220,7 @@ func TestABatchWhoseRepliesAreLostGoesOnOneByOne(t *testing.T) {
 		results := deliverEach(t.Context(), b, ds, 8, func(context.Context, int) error { return nil })
 		wantOutcomes(t, results, dedup.Ran, dedup.Ran, dedup.Ran)
 		for _, r := range results {
-			if r.Attempt != 1 || r.CompleteResult != store.Completed {
+			if r.Attempt != 1 || r.Completion() != store.Completed {
 				t.Errorf("got %+v, want completed at attempt 1", r)
 			}
 		}

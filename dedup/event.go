@@ -3,13 +3,11 @@ package dedup
 import (
 	"context"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Event describes one delivery that has ended. It never holds the message's body.
 type Event struct {
-	Key         store.Key
+	Key         Key
 	Redelivered bool // the broker said that it had delivered this message before
 	Fallback    bool // the message had no business key: a default key was used
 	Result

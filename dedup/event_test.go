@@ -65,7 +65,7 @@ func TestTheLogLevelFitsTheEvent(t *testing.T) {
 		result dedup.Result
 		line   string
 	}{
-		"ran":     {dedup.Result{Outcome: dedup.Ran, Attempt: 1, CompleteResult: store.Late}, "DEBUG ran attempt=1 completion=late"},
+		"ran":     {dedup.Result{Outcome: dedup.Ran, Attempt: 1}.WithCompletion(store.Late), "DEBUG ran attempt=1 completion=late"},
 		"skipped": {dedup.Result{Outcome: dedup.Skipped}, "DEBUG skipped"},
 		"busy": {
 			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), RetryAfter: time.Second},

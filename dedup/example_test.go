@@ -6,7 +6,6 @@ import (
 	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -19,7 +18,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	key := store.Key{Application: "billing", Topic: "orders", ID: "order-7"}
+	key := dedup.Key{Application: "billing", Topic: "orders", ID: "order-7"}
 	for range 2 { // the broker delivers a copy
 		outcome, err := guard.Do(context.Background(), key, dedup.Policy{}, func(context.Context) error {
 			fmt.Println("charge order 7")
@@ -42,7 +41,7 @@ func ExampleFingerprintOf() {
 	if err != nil {
 		panic(err)
 	}
-	key := store.Key{Application: "billing", Topic: "orders", ID: "order-7"}
+	key := dedup.Key{Application: "billing", Topic: "orders", ID: "order-7"}
 	for _, amount := range []string{"10.00", "10.00", "99.00"} {
 		d := dedup.Delivery{Key: key, Fingerprint: dedup.FingerprintOf(amount)}
 		r := guard.Deliver(context.Background(), d, func(context.Context) error { return nil })

@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Errors that only tests need to tell apart.
@@ -22,6 +23,15 @@ const RunSize = unsafe.Sizeof(run{})
 // Report lets tests log and observe a result that they made up.
 func (g *Guard) Report(ctx context.Context, d Delivery, r Result) Result {
 	return g.reporter.reportUnclaimed(ctx, &d, r)
+}
+
+// Completion returns what the store found when it recorded the success.
+func (r *Result) Completion() store.CompleteResult { return r.completion }
+
+// WithCompletion returns a copy of r with this answer of the store.
+func (r Result) WithCompletion(c store.CompleteResult) Result {
+	r.completion = c
+	return r
 }
 
 // WithMaxPendingWrites returns options with which the write-back queue is full at n entries.

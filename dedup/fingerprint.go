@@ -13,10 +13,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// Fingerprint is a hash of the fields that all messages with one key must share. Zero means none.
+type Fingerprint = store.Fingerprint
+
 // FingerprintOf returns the fingerprint of a value that all duplicates of a message share, such as its amount, for
 // [Delivery].Fingerprint. It is the first 8 bytes of the value's SHA-256 hash, and the same in every process and
 // version of this library. It is never 0, not even for "". A short value can be guessed from its fingerprint.
-func FingerprintOf(value string) store.Fingerprint {
+func FingerprintOf(value string) Fingerprint {
 	sum := sha256.Sum256([]byte(value))
 	return store.Fingerprint(max(binary.BigEndian.Uint64(sum[:]), 1))
 }

@@ -102,9 +102,13 @@ func New(s store.Store, o Options) (*Guard, error) {
 	return g, nil
 }
 
+// Key identifies one piece of work. It is a struct of four strings: Application, normally the consumer group; Topic;
+// the optional Tag; and ID, the business key.
+type Key = store.Key
+
 // Delivery is one message as the guard sees it.
 type Delivery struct {
-	Key         store.Key
+	Key         Key
 	Policy      Policy
 	Redelivered bool // the broker has delivered this message before; also passed on to the [Event]
 	Fallback    bool // the message has no business key, so Key is a default key; passed on to the [Event]
@@ -131,7 +135,7 @@ type Delivery struct {
 	// never conflicts. A key that is not done accepts any fingerprint, unless another Message has saved steps. It costs
 	// one more store call for each attempt after the key's first. With a store that shares its records with Java, it
 	// must be 0.
-	Fingerprint store.Fingerprint
+	Fingerprint Fingerprint
 
 	// MaxWait is how long the delivery waits instead of being deferred: for a busy key, for a Verifier that
 	// cannot tell, or for the store. Set it when the message has no retry left. If the time runs out, the
@@ -160,7 +164,7 @@ type Delivery struct {
 // The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim ends early.
 // Do then still waits for fn, because only fn knows what it has done. fn runs in its own goroutine, so that
 // its panics and runtime.Goexit become errors. It does not start if ctx has ended.
-func (g *Guard) Do(ctx context.Context, k store.Key, p Policy, fn func(context.Context) error) (Outcome, error) {
+func (g *Guard) Do(ctx context.Context, k Key, p Policy, fn func(context.Context) error) (Outcome, error) {
 	r := g.Deliver(ctx, Delivery{Key: k, Policy: p}, fn)
 	return r.Outcome, r.Err
 }
@@ -219,7 +223,7 @@ func (g *Guard) StopWaiting() { g.stopWaiting() }
 
 // Cancel cancels the context of the handler or Verifier that this guard is running for a key and a [Delivery].Message,
 // and reports whether there is one. The claim is still renewed, and a success is still recorded.
-func (g *Guard) Cancel(k store.Key, message uint64, cause error) bool {
+func (g *Guard) Cancel(k Key, message uint64, cause error) bool {
 	return g.scheduler.cancel(k, message, cause)
 }
 

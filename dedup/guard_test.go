@@ -113,7 +113,7 @@ func TestADuplicateOfDoneWorkIsSkippedUntilRetentionEnds(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Retention: time.Hour}}
 		first := b.Deliver(t.Context(), d, succeed)
 		want(t, first, dedup.Ran, nil)
-		if first.CompleteResult != store.Completed || first.Attempt != 1 {
+		if first.Completion() != store.Completed || first.Attempt != 1 {
 			t.Fatalf("got %+v, want completed at attempt 1", first)
 		}
 		time.Sleep(59 * time.Minute)
@@ -209,7 +209,7 @@ func TestMaxConsumeTimeCancelsThenStopsRenewing(t *testing.T) {
 			return nil
 		})
 		want(t, r, dedup.Ran, nil)
-		if r.CompleteResult != store.CompletedByOther || !r.Cancelled {
+		if !r.Overtaken() || !r.Cancelled {
 			t.Errorf("got %+v, want already done and cancelled", r)
 		}
 	})

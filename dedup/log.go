@@ -132,7 +132,7 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.RunTime > 0, slog.Duration("run_time", e.RunTime))
 	add(e.SettleTime > 0, slog.Duration("settle_time", e.SettleTime))
 	add(e.RetryAfter > 0, slog.Duration("retry_after", e.RetryAfter))
-	add(e.CompleteResult != 0, slog.String("completion", e.CompleteResult.String()))
+	add(e.completion != 0, slog.String("completion", e.completion.String()))
 	add(e.Redelivered, slog.Bool("redelivered", true))
 	add(e.Fallback, slog.Bool("fallback_key", true))
 	add(e.Unprotected, slog.Bool("unprotected", true))

@@ -36,7 +36,7 @@ func TestALostReplyOfAClaimIsRepeatedAndRunsNow(t *testing.T) {
 		f.Next(storetest.Claim, storetest.CutAfter, storetest.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
-		if r.Attempt != 1 || r.CompleteResult != store.Completed || f.Calls(storetest.Claim) != 3 {
+		if r.Attempt != 1 || r.Completion() != store.Completed || f.Calls(storetest.Claim) != 3 {
 			t.Errorf("got %+v after %d claims, want completed at attempt 1 after 3", r, f.Calls(storetest.Claim))
 		}
 	})
@@ -133,7 +133,7 @@ func TestRunUnprotectedRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 			return ctx.Err()
 		})
 		want(t, r, dedup.Ran, nil)
-		if !r.Unprotected || r.CompleteResult != store.Recreated || r.Cancelled {
+		if !r.Unprotected || r.Completion() != store.Recreated || r.Cancelled {
 			t.Errorf("got %+v, want unprotected, recreated, not cancelled", r)
 		}
 		if v, err := b.one.Claim(t.Context(), claimOf(d)); err != nil || v.State != store.Done {

@@ -68,6 +68,11 @@ func (m Mode) String() string {
 // It is asked before an interrupted key runs again: the earlier run may have finished its
 // work and died before recording it. After a [Loss] it is asked before every run. You can
 // use the same function in a reconcile.Reconciler.
+//
+//	func(ctx context.Context, k dedup.Key) (dedup.Verdict, error)
+//
+// It must be safe for concurrent use, change nothing, and read from the primary, because a replica that lags would
+// answer [NotHappened] too early. An error or a panic counts as [Unknown].
 type Verifier = store.Verifier
 
 // Verdict is a Verifier's answer. The zero Verdict is Unknown.

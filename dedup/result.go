@@ -35,11 +35,10 @@ func (o Outcome) Finished() bool { return protocol.Outcome(o).Finished() }
 // A rollback undoes the count of attempts. So for a transaction handler, an Attempt above 0 only says that the key was
 // claimed, and in an [Event] it is always 0.
 type Result struct {
-	Outcome        Outcome
-	Err            error                // why it was deferred or failed; with Ran, why the success is not recorded
-	RetryAfter     time.Duration        // the wait that [RetryAfter] asked for, or the rest of another lease; 0: unknown
-	Attempt        int                  // number of this attempt, from 1; 0: the key was not claimed
-	CompleteResult store.CompleteResult // what the store found when it recorded the success; else zero
+	Outcome    Outcome
+	Err        error         // why it was deferred or failed; with Ran, why the success is not recorded
+	RetryAfter time.Duration // the wait that [RetryAfter] asked for, or the rest of another lease; 0: unknown
+	Attempt    int           // number of this attempt, from 1; 0: the key was not claimed
 
 	Unprotected bool // ran without a claim, because of RunUnprotected or shadow mode
 	Shadow      bool // in shadow mode, which skips nothing
@@ -55,13 +54,18 @@ type Result struct {
 	// Conflict says that another message with this key had a different fingerprint. The delivery is Deferred with
 	// [ErrConflict], or Skipped because of [SkipConflict]. Only in shadow mode has the handler run.
 	Conflict bool
+
+	completion store.CompleteResult // what the store found when it recorded the success; else zero
 }
+
+// Overtaken reports whether the handler has succeeded after another run had completed its key, so that the work may
+// have been done twice.
+func (r *Result) Overtaken() bool { return r.Outcome == Ran && r.completion == store.CompletedByOther }
 
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
 // have been without shadow mode.
 func (r *Result) Duplicate() bool {
-	overtakenInShadow := r.Shadow && r.Outcome == Ran && r.CompleteResult == store.CompletedByOther
-	return r.Outcome == Skipped || overtakenInShadow
+	return r.Outcome == Skipped || (r.Shadow && r.Overtaken())
 }
 
 // Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
@@ -73,7 +77,7 @@ func (r *Result) Dead() bool {
 func publicResult(r *protocol.Result) Result {
 	return Result{
 		Outcome: Outcome(r.Outcome), Err: r.Err, RetryAfter: r.RetryAfter, Attempt: r.Attempt,
-		CompleteResult: r.CompleteResult, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
+		completion: r.CompleteResult, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
 		Cancelled: r.Cancelled, ExpiryRestored: r.ExpiryRestored, Conflict: r.Conflict,
 	}
 }
@@ -82,7 +86,7 @@ func publicResult(r *protocol.Result) Result {
 func protocolResult(r *Result) protocol.Result {
 	return protocol.Result{
 		Outcome: protocol.Outcome(r.Outcome), Err: r.Err, RetryAfter: r.RetryAfter, Attempt: r.Attempt,
-		CompleteResult: r.CompleteResult, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
+		CompleteResult: r.completion, Unprotected: r.Unprotected, Shadow: r.Shadow, Unrecorded: r.Unrecorded,
 		Cancelled: r.Cancelled, ExpiryRestored: r.ExpiryRestored, Conflict: r.Conflict,
 	}
 }

@@ -21,7 +21,7 @@ func TestCompleteIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 		f.Next(storetest.Complete, storetest.CutAfter, storetest.CutBefore, storetest.Slow, storetest.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
-		if r.CompleteResult != store.Completed || r.Unrecorded {
+		if r.Completion() != store.Completed || r.Unrecorded {
 			t.Errorf("got %+v, want completed and recorded", r)
 		}
 	})

@@ -40,7 +40,7 @@ func TestAWaitingMessageRunsWithinTwoSecondsOfTheStoresReturn(t *testing.T) {
 				if late := time.Since(began) - outage; late < 0 || late > 2*time.Second {
 					t.Errorf("ran %v after the store came back", late)
 				}
-				if r.Attempt != 1 || r.CompleteResult != store.Completed {
+				if r.Attempt != 1 || r.Completion() != store.Completed {
 					t.Errorf("got %+v, want completed at attempt 1", r)
 				}
 				if e := <-b.events; e.StoreWaitTime < outage-5*time.Second || e.StoreWaitTime > e.ClaimTime {

@@ -57,7 +57,7 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 //
 // fn must not end the transaction. If it does, the guarantees above may not hold, and an error is logged for the key.
 func (g *Guard) DoTx(
-	ctx context.Context, k store.Key, p Policy, fn func(context.Context, *sql.Tx) error,
+	ctx context.Context, k Key, p Policy, fn func(context.Context, *sql.Tx) error,
 ) (Outcome, error) {
 	r := g.Deliver(ctx, Delivery{Key: k, Policy: p, Tx: fn}, nil)
 	return r.Outcome, r.Err
@@ -196,7 +196,7 @@ type TxEnd uint8
 
 // The ends of a transaction.
 const (
-	TxUnknown    TxEnd = iota // cannot tell yet: look at the record when the store answers again
+	TxUnknown    TxEnd = iota // the database has not answered: both may be saved, or neither
 	TxCommitted               // the handler's changes and the record are saved
 	TxRolledBack              // neither is saved
 )
@@ -215,23 +215,20 @@ func (e TxEnd) String() string {
 // waits for f; a panic of f is logged and changes nothing. Several functions are called in
 // the order of the calls of AfterTx. If the process dies, f is not called.
 //
-// Use the returned owner ID to find out later how the transaction ended: it was committed if, and
-// only if, the key's done record has this owner. A key that [AlreadyDone] completes has another owner.
-// In a handler for several messages, the owner ID is that of the first message.
 // AfterTx fails outside a handler that runs in a transaction, and after the transaction has ended.
-func AfterTx(ctx context.Context, f func(TxEnd)) (store.Owner, error) {
+func AfterTx(ctx context.Context, f func(TxEnd)) error {
 	c := enclosing(ctx)
 	if c == nil || c.runs[0].tx == nil {
-		return store.Owner{}, errNotInTx
+		return errNotInTx
 	}
 	r := c.runs[0]
 	r.tx.mu.Lock()
 	defer r.tx.mu.Unlock()
 	if r.tx.ended {
-		return store.Owner{}, errNotInTx
+		return errNotInTx
 	}
 	r.tx.hooks = append(r.tx.hooks, f)
-	return r.owner, nil
+	return nil
 }
 
 // runTxHooks tells the functions passed to AfterTx how the transaction ended.

@@ -81,7 +81,7 @@ func TestATransactionIsCommittedOnceAndItsDuplicatesAreSkipped(t *testing.T) {
 			return nil
 		})
 		want(t, r, dedup.Ran, nil)
-		if r.CompleteResult != store.Completed || r.Attempt != 1 {
+		if r.Completion() != store.Completed || r.Attempt != 1 {
 			t.Errorf("got %+v, want completed attempt 1", r)
 		}
 		if e := <-l.events; e.RunTime != time.Second || e.ClaimTime != 0 || e.SettleTime != 0 {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -48,7 +49,7 @@ func TestAHandlerLearnsHowItsTransactionEnded(t *testing.T) {
 						}
 					}
 					for range 2 {
-						if _, err := dedup.AfterTx(ctx, hook); err != nil {
+						if err := dedup.AfterTx(ctx, hook); err != nil {
 							t.Error(err)
 						}
 					}
@@ -71,7 +72,8 @@ func TestTheOwnerIDOfATransactionIsThatOfItsRecord(t *testing.T) {
 		var token store.Owner
 		committed := false
 		l.deliver(t, short(), func(ctx context.Context) (err error) {
-			token, err = dedup.AfterTx(ctx, func(dedup.TxEnd) {
+			token = txkey.From(ctx).Owner
+			err = dedup.AfterTx(ctx, func(dedup.TxEnd) {
 				record, err := l.db.Get(t.Context(), key("1"))
 				committed = err == nil && record.Status == store.StatusDone
 			})
@@ -94,9 +96,8 @@ func TestTheOwnerIDOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) 
 		l := newLedger(t)
 		var token store.Owner
 		r := l.deliver(t, short(), func(ctx context.Context) error {
-			var err error
-			token, err = dedup.AfterTx(ctx, func(dedup.TxEnd) {})
-			return dedup.AlreadyDone(errors.Join(errBoom, err))
+			token = txkey.From(ctx).Owner
+			return dedup.AlreadyDone(errBoom)
 		})
 		want(t, r, dedup.Skipped, nil)
 		record, err := l.db.Get(t.Context(), key("1"))
@@ -113,15 +114,15 @@ func TestOnlyARunningTransactionHasAnEnd(t *testing.T) {
 		never := func(dedup.TxEnd) { t.Error("called") }
 		refused := func(where string, ctx context.Context) {
 			t.Helper()
-			if token, err := dedup.AfterTx(ctx, never); !errors.Is(err, dedup.ErrNotInTx) || !token.IsZero() {
-				t.Errorf("%s: got %v, %v, want %v", where, token, err, dedup.ErrNotInTx)
+			if err := dedup.AfterTx(ctx, never); !errors.Is(err, dedup.ErrNotInTx) {
+				t.Errorf("%s: got %v, want %v", where, err, dedup.ErrNotInTx)
 			}
 		}
 		refused("outside of a handler", t.Context())
 		var late context.Context
 		l.deliver(t, short(), func(ctx context.Context) error {
 			late = ctx
-			_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) { refused("at the end", ctx) })
+			err := dedup.AfterTx(ctx, func(dedup.TxEnd) { refused("at the end", ctx) })
 			return err
 		})
 		refused("after the end", late)
@@ -147,8 +148,8 @@ func TestAPanicAfterATransactionChangesNothing(t *testing.T) {
 		l.Guard = g
 		told := false
 		r := l.deliver(t, short(), func(ctx context.Context) error {
-			_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) { panic("out") })
-			_, errToo := dedup.AfterTx(ctx, func(dedup.TxEnd) { told = true })
+			err := dedup.AfterTx(ctx, func(dedup.TxEnd) { panic("out") })
+			errToo := dedup.AfterTx(ctx, func(dedup.TxEnd) { told = true })
 			return errors.Join(err, errToo)
 		})
 		want(t, r, dedup.Ran, nil)

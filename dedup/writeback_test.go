@@ -33,7 +33,7 @@ func TestASuccessWaitsUntilTheStoreTakesIt(t *testing.T) {
 				began := time.Now()
 				r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, losing(l, time.Minute))
 				want(t, r, dedup.Ran, nil)
-				if r.Unrecorded || r.CompleteResult == 0 || r.RetryAfter != 0 {
+				if r.Unrecorded || r.Completion() == 0 || r.RetryAfter != 0 {
 					t.Errorf("got %+v, want recorded", r)
 				}
 				if late := time.Since(began) - time.Minute; (f.After == 0 && late < 0) || late > 2*time.Second {

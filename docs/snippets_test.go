@@ -124,7 +124,7 @@ func idempotent(bank interface {
 }
 
 func afterTx(ctx context.Context, cache *redis.Client) error {
-	_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+	err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
 		if end == dedup.TxRolledBack {
 			return
 		}
@@ -242,15 +242,15 @@ func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.
 }
 
 func verify(ctx context.Context, records *redisstore.Store, charged func(ctx context.Context, order string) (bool, error)) {
-	lookUp := func(ctx context.Context, k store.Key) (store.Verdict, error) {
+	lookUp := func(ctx context.Context, k dedup.Key) (dedup.Verdict, error) {
 		done, err := charged(ctx, k.ID)
 		switch {
 		case err != nil:
-			return store.VerdictUnknown, err
+			return dedup.Unknown, err
 		case done:
-			return store.Happened, nil
+			return dedup.Happened, nil
 		}
-		return store.NotHappened, nil
+		return dedup.NotHappened, nil
 	}
 	policy := dedup.Policy{Verifier: lookUp}
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Policy: policy})

@@ -1,7 +1,6 @@
 package txmsg
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -164,7 +163,7 @@ func (p *Publisher) send(
 	ctx context.Context, producer rocketmq.TransactionProducer, messages []*primitive.Message,
 ) error {
 	tx := &transaction{stored: make(chan error, len(messages)), ended: make(chan struct{})}
-	owner, err := dedup.AfterTx(ctx, func(outcome dedup.TxEnd) {
+	err := dedup.AfterTx(ctx, func(outcome dedup.TxEnd) {
 		tx.outcome = outcome
 		close(tx.ended)
 		tx.senders.Wait()
@@ -172,8 +171,8 @@ func (p *Publisher) send(
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}
-	running, _ := dedup.FromContext(ctx) // It is zero in a handler for several messages.
-	halves, err := txID{cmp.Or(running.Key, txkey.From(ctx)), owner}.label(messages)
+	record := txkey.From(ctx)
+	halves, err := txID{record.Key, record.Owner}.label(messages)
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}

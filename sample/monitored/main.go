@@ -79,7 +79,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	background.Go(func() { log.Print(server.Serve(port)) })
 	for n := 0; ctx.Err() == nil; n++ {
 		order := n - n/5 // every fifth message is a duplicate
-		k := store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
+		k := dedup.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
 		d := dedup.Delivery{Key: k, MessageID: fmt.Sprint("M", n)}
 		result := l.Deliver(ctx, d, func(context.Context) error { return charge(order) })
 		if result.Dead() {
@@ -98,8 +98,8 @@ func charge(order int) error {
 }
 
 // The reconciler is here only for its metrics. sample/reconcile has real versions of these two functions.
-func lookUp(context.Context, store.Key) (store.Verdict, error) { return store.VerdictUnknown, nil }
-func resend(context.Context, store.Key) error                  { return errors.ErrUnsupported }
+func lookUp(context.Context, dedup.Key) (dedup.Verdict, error) { return dedup.Unknown, nil }
+func resend(context.Context, dedup.Key) error                  { return errors.ErrUnsupported }
 
 func must[T any](v T, err error) T {
 	check(err)

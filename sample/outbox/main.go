@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"log"
 	"os/signal"
@@ -20,7 +21,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
@@ -53,8 +53,8 @@ func main() {
 	check(err)
 	p, err := rocketmq.NewTransactionProducer(out,
 		producer.WithNameServer(primitive.NamesrvAddr{"127.0.0.1:9876"}),
-		producer.WithGroupName("billing-out"),                // the same in all processes of this consumer group
-		producer.WithInstanceName(store.NewOwner().String()), // different for each producer
+		producer.WithGroupName("billing-out"),  // the same in all processes of this consumer group
+		producer.WithInstanceName(rand.Text()), // different for each producer
 	)
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()

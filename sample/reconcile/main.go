@@ -22,7 +22,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -43,20 +42,20 @@ func (s shop) saveOrder(ctx context.Context, _ *primitive.MessageExt) error {
 }
 
 // verify reports whether a handler that was interrupted, for example by a crash, had saved its order.
-func (s shop) verify(ctx context.Context, k store.Key) (store.Verdict, error) {
+func (s shop) verify(ctx context.Context, k dedup.Key) (dedup.Verdict, error) {
 	var saved bool
 	err := s.db.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM orders WHERE no = ?", k.ID).Scan(&saved)
 	switch {
 	case err != nil:
-		return store.VerdictUnknown, err
+		return dedup.Unknown, err
 	case saved:
-		return store.Happened, nil
+		return dedup.Happened, nil
 	}
-	return store.NotHappened, nil
+	return dedup.NotHappened, nil
 }
 
 // resend publishes the message of an unsaved order again. The tag is part of the key, so it must be the same.
-func (s shop) resend(ctx context.Context, k store.Key) error {
+func (s shop) resend(ctx context.Context, k dedup.Key) error {
 	body, err := json.Marshal(map[string]any{"order": map[string]string{"no": k.ID}})
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package txkey tells the outbox which record shows whether the transaction of a batch was committed. The key is not
-// in dedup.FromContext, because a handler could mistake it for the key of each of its messages.
+// Package txkey tells the outbox which record shows whether a handler's transaction was committed. That is not in
+// dedup.FromContext, because a handler for several messages could mistake the key for that of each of them.
 package txkey
 
 import (
@@ -8,15 +8,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-type contextKey struct{}
-
-// With returns a context that carries k.
-func With(ctx context.Context, k store.Key) context.Context {
-	return context.WithValue(ctx, contextKey{}, k)
+// Record identifies a transaction. It was committed if, and only if, the done record of Key has this Owner. A key
+// that dedup.AlreadyDone completes gets another owner.
+type Record struct {
+	Key   store.Key // in a transaction for several messages, that of the first one
+	Owner store.Owner
 }
 
-// From returns the key that was passed to With, or the zero key.
-func From(ctx context.Context) store.Key {
-	k, _ := ctx.Value(contextKey{}).(store.Key)
-	return k
+// ContextKey is the key under which the context of a handler has its Record.
+type ContextKey struct{}
+
+// From returns the record of the handler that ctx was passed to, or the zero Record.
+func From(ctx context.Context) Record {
+	r, _ := ctx.Value(ContextKey{}).(Record)
+	return r
 }

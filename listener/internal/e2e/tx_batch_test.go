@@ -197,7 +197,7 @@ func (p deployment) consumeBatches() error {
 				return errors.New("not yet")
 			}
 		}
-		_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+		err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
 			if end == dedup.TxCommitted {
 				saved.Add(int64(len(msgs) - 1))
 			}

@@ -158,7 +158,9 @@ func (o *order) testHandler(actions string, want effect) {
 		ctx, cancel := context.WithCancel(o.t.Context())
 		defer cancel()
 		return o.guard.DoTx(ctx, o.key, dedup.Policy{}, func(ctx context.Context, tx *sql.Tx) error {
-			must(dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }))
+			if err := dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }); err != nil {
+				return err
+			}
 			return o.handle(ctx, tx, actions, cancel)
 		})
 	}
@@ -220,7 +222,9 @@ func (o *order) testBatch(actions string, want effect) {
 	defer cancel()
 	var end dedup.TxEnd
 	shared := func(ctx context.Context, tx *sql.Tx, _ []int) error {
-		must(dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }))
+		if err := dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }); err != nil {
+			return err
+		}
 		return errors.Join(o.handle(ctx, tx, actions, cancel), deliveries[1].Tx(ctx, tx))
 	}
 	o.guard.DeliverBatch(ctx, deliveries, dedup.BatchOptions{TxBatchHandler: shared})

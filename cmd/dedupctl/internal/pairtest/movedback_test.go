@@ -31,7 +31,7 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 		if inTx {
 			return l.TryTx(ctx, m, func(ctx context.Context, _ *sql.Tx) error {
 				runCount++
-				_, err := dedup.AfterTx(ctx, func(dedup.TxEnd) { afterTxCount++ })
+				err := dedup.AfterTx(ctx, func(dedup.TxEnd) { afterTxCount++ })
 				return cmp.Or(err, failure)
 			})
 		}

@@ -195,7 +195,7 @@ func (s *scenario) recordRun(ctx context.Context, id string) (first bool) {
 		return s.record(runs+id) == 1
 	}
 	shared := s.record(batchTxRuns + id)
-	_, err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+	err := dedup.AfterTx(ctx, func(end dedup.TxEnd) {
 		if end != dedup.TxRolledBack {
 			s.record(runs + id)
 		}
@@ -215,7 +215,7 @@ func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
 	}
 	switch {
 	case s.inTx():
-		_, err = dedup.AfterTx(ctx, func(end dedup.TxEnd) {
+		err = dedup.AfterTx(ctx, func(end dedup.TxEnd) {
 			if end != dedup.TxRolledBack {
 				s.record(commits)
 			}

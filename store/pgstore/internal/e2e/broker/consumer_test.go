@@ -157,7 +157,7 @@ func (s settings) handle(ctx context.Context, tx *sql.Tx, m *primitive.MessageEx
 	if err := s.insert(ctx, tx, order); err != nil {
 		return err
 	}
-	if _, err := dedup.AfterTx(ctx, func(dedup.TxEnd) { tell(ended, order) }); err != nil {
+	if err := dedup.AfterTx(ctx, func(dedup.TxEnd) { tell(ended, order) }); err != nil {
 		return err
 	}
 	tell(inserted, order)
