@@ -179,7 +179,7 @@ func TestABlockedQueue(t *testing.T) {
 		},
 		"a refused dead letter is no success": func(f operator) {
 			var accepts atomic.Bool
-			f.options.DeadLetter = func(context.Context, anylistener.Message, error) error {
+			f.deadLetter = func(context.Context, anylistener.Message, error) error {
 				if accepts.Load() {
 					return nil
 				}
@@ -249,7 +249,7 @@ func TestABlockedQueue(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				f.options.Retries = []time.Duration{10 * time.Minute, 10 * time.Minute}
-				a, err := admin.New(f.store, admin.Options{ChangeLog: f.options.Guard.Logger})
+				a, err := admin.New(f.store, admin.Options{ChangeLog: f.options.Logger})
 				f.want(err, nil)
 				test(operator{f, a})
 			})

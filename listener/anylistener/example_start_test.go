@@ -18,7 +18,7 @@ func ExampleListener_Start() {
 		log.Fatal(err)
 	}
 	saveDeadLetter := func(context.Context, anylistener.Message, error) error { return nil } // Yours must save it.
-	l, err := anylistener.New("billing", records, anylistener.Options{Key: key.JSON("no"), DeadLetter: saveDeadLetter})
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{Key: key.JSON("no")})
 	if err != nil {
 		log.Fatal(err)
 	}

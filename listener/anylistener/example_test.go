@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -20,14 +19,14 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	l, err := anylistener.New("billing", records, anylistener.Options{
+	saveDeadLetter := func(_ context.Context, m anylistener.Message, cause error) error {
+		fmt.Printf("dead letter %s: %v\n", m.Body, cause)
+		return nil
+	}
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{
 		Key:     key.JSON("no"),
 		Retries: []time.Duration{time.Millisecond, 10 * time.Millisecond},
-		DeadLetter: func(_ context.Context, m anylistener.Message, cause error) error {
-			fmt.Printf("dead letter %s: %v\n", m.Body, cause)
-			return nil
-		},
-		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Logger:  slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -64,16 +63,15 @@ func Example() {
 }
 
 // The broker delivers A1 twice, and it is charged once. A2 fails in both of its attempts.
-func ExampleListener_Try() {
+func ExampleTryListener() {
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	l, err := anylistener.New("billing", records, anylistener.Options{
-		OneTry:  true,
+	l, err := anylistener.NewTryListener("billing", records, anylistener.Options{
 		Key:     key.JSON("no"),
 		Retries: []time.Duration{time.Minute},
-		Guard:   dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Logger:  slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -88,11 +86,12 @@ func ExampleListener_Try() {
 				fmt.Println("charged", order)
 				return nil
 			}
-			answer := l.Try(ctx, anylistener.Message{Topic: "orders", Body: body}, charge)
-			switch {
-			case answer.Ack:
+			m := anylistener.Message{Topic: "orders", Body: body}
+			answer := l.Try(ctx, anylistener.Delivery{Message: m}, charge)
+			switch answer.Action {
+			case anylistener.Ack:
 				fmt.Println("acknowledge")
-			case answer.DeadLetter:
+			case anylistener.DeadLetter:
 				fmt.Println("move to the dead-letter queue:", answer.Err)
 			default:
 				fmt.Println("deliver again after", answer.Delay)

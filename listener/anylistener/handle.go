@@ -2,42 +2,47 @@ package anylistener
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
-	"fmt"
-	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-const (
-	// runWarningDelay is how long Handle waits for Run to be called before it logs that it is waiting.
-	runWarningDelay = 5 * time.Second
-	// deadLetterPause is the pause before Options.DeadLetter is called again after a failure.
-	deadLetterPause = time.Second
-)
+// deadLetterPause is the pause before the DeadLetterFunc is called again after a failure.
+const deadLetterPause = time.Second
 
-// call is the state of one call of Handle, HandleTx, Try or TryTx.
-type call struct {
-	message Message
-	oneTry  bool // it is a call of Try or TryTx
-	retries int
-	head    *consumer.Head
+// Listener runs the handlers of one consumer group once per business key, for a broker with offsets, such as Kafka.
+// It retries a failed message inside [Listener.Handle]. It is safe for concurrent use.
+type Listener struct {
+	base
+	saveDeadLetter DeadLetterFunc
+}
 
-	handler   func(context.Context) error
-	txHandler func(context.Context, *sql.Tx) error
+// DeadLetterFunc gets a message that has used up its retries or whose error is [dedup.Permanent] or
+// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when the
+// function returns nil. After an error or a panic, the function is called again every second, and the handler is not.
+// A crash before the acknowledgement can pass the same message twice. The function must be safe for concurrent use.
+type DeadLetterFunc func(ctx context.Context, m Message, cause error) error
 
-	// After detach is called, the caller's context no longer cancels the current delivery. It returns false if that
-	// context has already cancelled the delivery.
-	detach func() bool
+// New returns a [Listener] for a consumer group. The error lists every bad argument. The store is not contacted.
+func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) (*Listener, error) {
+	l := &Listener{saveDeadLetter: saveDeadLetter}
+	err := l.init(group, s, o)
+	if saveDeadLetter == nil {
+		err = errors.Join(err, errors.New(name+": saveDeadLetter is nil: pass a function that saves the messages "+
+			"which keep failing, or use NewTryListener if your broker redelivers by itself"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
 }
 
 // Handle runs handler unless the message is a duplicate. It returns nil when the message may be acknowledged: its
-// key is recorded as done, or Options.DeadLetter has taken it.
+// key is recorded as done, or the [DeadLetterFunc] has taken it.
 //
 // An error means stop: acknowledge neither this message nor a later one of its partition. It is returned only if
 // ctx has ended or [Listener.Run] is ending; a wrong argument ends Run. The errors of handler are never returned.
@@ -61,59 +66,6 @@ func (l *Listener) HandleTx(ctx context.Context, m Message, handler func(context
 	return l.handle(ctx, &call{message: m, txHandler: handler}, l.retry)
 }
 
-func (l *Listener) handle(ctx context.Context, c *call, work func(context.Context, *call) error) error {
-	if err := l.check(c); err != nil {
-		err = fmt.Errorf("%s: handle: %w", name, err)
-		l.stopCalls(err) // Some clients discard the error, so Run reports it, too.
-		return err
-	}
-	if err := l.whileRunning(ctx, c, work); err != nil {
-		return fmt.Errorf("%s: handle: %w", name, err)
-	}
-	return nil
-}
-
-// check returns an error if the arguments of a call are wrong.
-func (l *Listener) check(c *call) error {
-	switch {
-	case c.oneTry && !l.options.OneTry:
-		return errors.New("Options.OneTry is not set: set it, or call Handle instead of Try")
-	case !c.oneTry && l.options.OneTry:
-		return errors.New("Options.OneTry is set: call Try instead of Handle")
-	case !c.oneTry && (c.message.KeepAlive != nil || c.message.Redelivered):
-		return errors.New("Message.KeepAlive and Message.Redelivered are only for Try: set Options.OneTry and call Try")
-	case c.message.KeepAliveInterval < 0, c.message.KeepAliveInterval > 0 && c.message.KeepAlive == nil:
-		return errors.New("Message.KeepAliveInterval: want 0, or a positive duration and Message.KeepAlive")
-	case c.message.Topic == "":
-		return errors.New("Message.Topic is empty: set it to the topic of the message")
-	case !c.oneTry && c.message.mayBeMarker():
-		return c.message.markerError()
-	case c.handler == nil && c.txHandler == nil:
-		return errors.New("the handler is nil")
-	case c.txHandler != nil:
-		return l.consumer.CheckTx(c.message.Topic)
-	}
-	return nil
-}
-
-// whileRunning waits for Run, and calls work with a context that also ends when the listener stops. The drain waits for
-// work.
-func (l *Listener) whileRunning(ctx context.Context, c *call, work func(context.Context, *call) error) error {
-	if !l.enter() {
-		return context.Cause(l.stopping)
-	}
-	defer l.leave()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(l.stopping, func() { cancel(context.Cause(l.stopping)) })()
-	l.awaitRun(ctx)
-	c.message.identity = c.message.ID
-	if c.message.ID == "" {
-		c.message.identity = rand.Text()
-	}
-	return work(ctx, c)
-}
-
 // retry delivers a message until it may be acknowledged, or until ctx ends.
 func (l *Listener) retry(ctx context.Context, c *call) error {
 	c.head = l.consumer.NewHead(consumer.Position{Topic: c.message.Topic, Queue: -1, MessageID: c.message.identity})
@@ -125,13 +77,13 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 	return nil
 }
 
-// deliverUntilFinished returns nil when the message is done or Options.DeadLetter has taken it.
+// deliverUntilFinished returns nil when the message is done or the DeadLetterFunc has taken it.
 func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	original := c.message.clone()
 	for pause := time.Duration(0); c.pause(ctx, pause); {
 		var action consumer.Action
 		var cause error
-		action, pause, cause = l.deliver(ctx, c)
+		action, pause, cause = l.deliver(ctx, c, l.process)
 		if action == consumer.Acknowledge {
 			return nil
 		}
@@ -146,51 +98,19 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	return context.Cause(ctx)
 }
 
-// awaitRun waits until Run has checked the store, or until ctx ends.
-func (l *Listener) awaitRun(ctx context.Context) {
-	if !l.started.Load() {
-		warning := time.AfterFunc(runWarningDelay, func() {
-			if !l.started.Load() {
-				l.consumer.Log.Error("dedup: no message runs until you call Run of the listener",
-					"consumerGroup", l.consumer.Options.Group)
-			}
-		})
-		defer warning.Stop()
-	}
-	select {
-	case <-l.ready:
-	case <-ctx.Done():
-	}
-}
-
-// deliver passes a message to the engine once. It returns what to do next, after which pause, and why. The end of
-// ctx cancels the delivery only as long as the handler has not started.
-func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.Duration, error) {
-	delivery, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
-	c.detach = sync.OnceValue(context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) }))
-	defer c.detach()
-	handlers := l.consumer.HandlerContext()
-	defer context.AfterFunc(handlers, func() { cancel(context.Cause(handlers)) })()
-
-	batch := l.consumer.NewBatch([]*call{c})
-	defer l.consumer.Release(batch)
+// process is the processFunc of Handle, which counts the retries in memory.
+func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (consumer.Action, time.Duration) {
 	it := batch.Items[0]
-	if c.txHandler != nil {
-		it.Delivery.Tx = c.run
-	}
-	if c.oneTry {
-		return l.tryItem(delivery, it)
-	}
+	c := it.Source
 	it.BeforeDelivery(c.head)
-	l.consumer.Process(delivery, batch.Items, 1)
+	l.consumer.Process(ctx, batch.Items, 1)
 	it.AfterDelivery(c.head)
-	interrupted := l.consumer.Interrupted(delivery, it)
+	interrupted := l.consumer.Interrupted(ctx, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
 	if action == consumer.DeadLetter {
-		l.consumer.Guard.MarkDead(delivery, l.consumer.DeadDelivery(it), it.Result)
+		l.consumer.Guard.MarkDead(ctx, l.consumer.DeadDelivery(it), it.Result)
 	}
-	return action, pause, it.Result.Err
+	return action, pause
 }
 
 // pause waits for d, or until an operator ends the pause. It returns false if ctx has ended.
@@ -204,23 +124,12 @@ func (c *call) pause(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// run calls the user's handler. tx is nil outside HandleTx and TryTx.
-func (c *call) run(ctx context.Context, tx *sql.Tx) error {
-	if !c.detach() {
-		return dedup.NotStarted(context.Canceled)
-	}
-	if c.txHandler != nil {
-		return c.txHandler(ctx, tx)
-	}
-	return c.handler(ctx)
-}
-
-// deadLetter calls Options.DeadLetter until it succeeds or ctx ends.
+// deadLetter calls the DeadLetterFunc until it succeeds or ctx ends.
 func (l *Listener) deadLetter(ctx context.Context, m Message, cause error) error {
 	err := l.callDeadLetter(ctx, m, cause)
 	if err != nil && ctx.Err() == nil {
 		defer l.consumer.Health.Block(m.Topic)()
-		l.consumer.Log.Error("dedup: Options.DeadLetter has failed, so the messages behind this one wait; trying again",
+		l.consumer.Log.Error("dedup: the DeadLetterFunc has failed, so the messages behind this one wait; trying again",
 			"consumerGroup", l.consumer.Options.Group, "topic", m.Topic, "msgId", m.ID, "error", err)
 	}
 	for err != nil {
@@ -232,7 +141,7 @@ func (l *Listener) deadLetter(ctx context.Context, m Message, cause error) error
 	return nil
 }
 
-// callDeadLetter calls Options.DeadLetter once and turns a panic into an error.
+// callDeadLetter calls the DeadLetterFunc once and turns a panic into an error.
 func (l *Listener) callDeadLetter(ctx context.Context, m Message, cause error) error {
-	return consumer.Protect(func() error { return l.options.DeadLetter(ctx, m.clone(), cause) })
+	return consumer.Protect(func() error { return l.saveDeadLetter(ctx, m.clone(), cause) })
 }

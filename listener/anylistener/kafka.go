@@ -23,7 +23,7 @@ func KafkaID[P int | int32](partition P, offset int64, timestamp time.Time) stri
 	return kafkaheader.FormatPosition(int32(partition), offset, timestamp)
 }
 
-// KafkaDeadLetterHeaders returns the headers for a dead letter, given the arguments of Options.DeadLetter. They are
+// KafkaDeadLetterHeaders returns the headers for a dead letter, given the arguments of a [DeadLetterFunc]. They are
 // m.Headers, followed by those that package kafkalistener writes: the topic, the group, the position (m.ID), the
 // number of retries and the error. H is the header type of your client, such as kafka.Header or
 // sarama.RecordHeader.

@@ -21,8 +21,9 @@ const name = "anylistener"
 // flushTimeout is how long Run waits at shutdown for pending success records to be written to the store.
 const flushTimeout = 10 * time.Second
 
-// Listener runs the handlers of one consumer group once per business key. It is safe for concurrent use.
-type Listener struct {
+// base is what Listener and TryListener share: the consumer and its life cycle.
+type base struct {
+	oneTry   bool // it is part of a TryListener
 	options  Options
 	consumer *consumer.Consumer[*call]
 	started  atomic.Bool
@@ -32,33 +33,44 @@ type Listener struct {
 	stop     context.CancelCauseFunc
 
 	mu      sync.Mutex    // guards calls and failure, and is held when stopping ends
-	calls   int           // the calls of Handle that have not returned
+	calls   int           // the calls of Handle or Try that have not returned
 	failure error         // why the listener is stopping; nil for a clean stop
 	idle    chan struct{} // closed when stopping has ended and calls is 0
 }
 
-// New returns a listener for a consumer group. The error lists every bad option. The store is not contacted.
-func New(group string, s store.Store, o Options) (*Listener, error) {
+// init validates the options and makes the consumer.
+func (l *base) init(group string, s store.Store, o Options) error {
 	if o.Retries == nil {
 		o.Retries = settings.KafkaRetries()
 	}
 	shared := o.shared(group)
 	err := o.validate(shared, s)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	l := &Listener{options: o, ready: make(chan struct{}), idle: make(chan struct{})}
+	l.options = o
+	l.ready = make(chan struct{})
+	l.idle = make(chan struct{})
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
-		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: !o.OneTry, OneTry: o.OneTry,
+		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: l.fitPolicy,
+		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: !l.oneTry, OneTry: l.oneTry,
 	}, s, shared)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	run := func(ctx context.Context, c *call) error { return c.run(ctx, nil) }
 	l.consumer.AddHandler(&consumer.Handler[*call]{One: run})
 	l.stopping, l.stop = context.WithCancelCause(context.Background())
-	return l, nil
+	return nil
+}
+
+// fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
+func (l *base) fitPolicy(p dedup.Policy) dedup.Policy {
+	if l.oneTry && (p.MaxAttempts == 0 || p.Mode == dedup.Shadow) {
+		p.MaxAttempts = len(l.options.Retries) + 1
+	}
+	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
+	return p.WithDefaults()
 }
 
 // Run checks the store and then calls consume, which is your receiving loop and must return when its context ends.
@@ -70,7 +82,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 //
 // It returns the error of the check, that of consume unless ctx has ended, and how many handlers or unrecorded
 // successes are left. After a clean stop it returns nil. A listener can run only once.
-func (l *Listener) Run(ctx context.Context, consume func(context.Context) error) error {
+func (l *base) Run(ctx context.Context, consume func(context.Context) error) error {
 	ctx, finished := l.consumer.UntilClosed(ctx)
 	defer finished()
 	if !l.started.CompareAndSwap(false, true) {
@@ -81,12 +93,12 @@ func (l *Listener) Run(ctx context.Context, consume func(context.Context) error)
 		topics = append(topics, t.Name)
 	}
 	err := l.consumer.Run(ctx, topics, func() error { return l.consume(ctx, consume) })
-	l.stopCalls(err) // If the check has failed, the calls of Handle that wait for it must end.
+	l.stopCalls(err) // If the check has failed, the messages that wait for it must end.
 	return err
 }
 
 // consume runs the user's loop until it returns or ctx ends, and drains.
-func (l *Listener) consume(ctx context.Context, loop func(context.Context) error) error {
+func (l *base) consume(ctx context.Context, loop func(context.Context) error) error {
 	close(l.ready)
 	receiving, stopReceiving := context.WithCancel(ctx)
 	loopEnded := make(chan struct{})
@@ -109,7 +121,7 @@ func (l *Listener) consume(ctx context.Context, loop func(context.Context) error
 }
 
 // drain waits for the running handlers and the user's loop, and then for the store to record the successes.
-func (l *Listener) drain(loopEnded <-chan struct{}) error {
+func (l *base) drain(loopEnded <-chan struct{}) error {
 	ctx, cancel := context.WithTimeout(context.Background(), l.consumer.Options.DrainTimeout)
 	defer cancel()
 	err := l.consumer.Drain(ctx, func() int { return l.Stats().Running }, l.idle, loopEnded)
@@ -118,8 +130,8 @@ func (l *Listener) drain(loopEnded <-chan struct{}) error {
 	return errors.Join(err, l.consumer.Guard.Flush(ctx))
 }
 
-// enter counts a call of Handle. It returns false if the listener is stopping.
-func (l *Listener) enter() bool {
+// enter counts a call of Handle or Try. It returns false if the listener is stopping.
+func (l *base) enter() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stopping.Err() != nil {
@@ -130,7 +142,7 @@ func (l *Listener) enter() bool {
 }
 
 // leave undoes enter.
-func (l *Listener) leave() {
+func (l *base) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls--
@@ -139,9 +151,9 @@ func (l *Listener) leave() {
 	}
 }
 
-// stopCalls refuses further calls of Handle and ends those that are waiting. Those calls and Run return failure; if it
-// is nil, the calls return dedup.ErrDraining. Only the first call of stopCalls has an effect.
-func (l *Listener) stopCalls(failure error) {
+// stopCalls refuses further calls and ends those that are waiting. Those calls and Run return failure; if it is nil,
+// the calls return dedup.ErrDraining. Only the first call of stopCalls has an effect.
+func (l *base) stopCalls(failure error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stopping.Err() != nil {
@@ -155,18 +167,18 @@ func (l *Listener) stopCalls(failure error) {
 }
 
 // Ready returns a channel that is closed when Run has checked the store and messages can run.
-func (l *Listener) Ready() <-chan struct{} { return l.ready }
+func (l *base) Ready() <-chan struct{} { return l.ready }
 
 // Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
-// always answers 200. The second answers 200 from [Listener.Ready] until the drain begins, and 503 otherwise.
+// always answers 200. The second answers 200 from Ready until the drain begins, and 503 otherwise.
 // It calls no server, and it does not know whether your client has reached the broker.
-func (l *Listener) Probes() http.Handler { return l.consumer.Probes(l.ready) }
+func (l *base) Probes() http.Handler { return l.consumer.Probes(l.ready) }
 
 // Stats returns the gauges of the engine.
-func (l *Listener) Stats() dedup.Stats { return l.consumer.Guard.Stats() }
+func (l *base) Stats() dedup.Stats { return l.consumer.Guard.Stats() }
 
 // Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
-func (l *Listener) Gauges() []store.Gauge { return l.consumer.Guard.Gauges() }
+func (l *base) Gauges() []store.Gauge { return l.consumer.Guard.Gauges() }
 
 // Healthy returns the [dedup.Loss] that was detected within the last minute, or nil.
-func (l *Listener) Healthy() error { return l.consumer.Guard.Healthy() }
+func (l *base) Healthy() error { return l.consumer.Guard.Healthy() }

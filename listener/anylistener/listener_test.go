@@ -31,9 +31,10 @@ var errTry = errors.New("try again")
 type fixture struct {
 	*testing.T
 	*anylistener.Listener
-	options anylistener.Options
-	store   *faultyStore
-	runs    atomic.Int64
+	options    anylistener.Options
+	deadLetter anylistener.DeadLetterFunc
+	store      *faultyStore
+	runs       atomic.Int64
 
 	mu   sync.Mutex // guards the fields below
 	log  strings.Builder
@@ -74,13 +75,13 @@ func newFixture(t *testing.T) *fixture {
 	f.want(err, nil)
 	f.options = anylistener.Options{
 		Key: key.Keys(), Retries: []time.Duration{time.Second, time.Minute},
-		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(f, nil))},
-		DeadLetter: func(_ context.Context, _ anylistener.Message, cause error) error {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			f.dead = append(f.dead, cause)
-			return nil
-		},
+		Logger: slog.New(slog.NewTextHandler(f, nil)),
+	}
+	f.deadLetter = func(_ context.Context, _ anylistener.Message, cause error) error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.dead = append(f.dead, cause)
+		return nil
 	}
 	return f
 }
@@ -118,14 +119,16 @@ func (f *fixture) wantLog(text string) {
 
 func (f *fixture) create() {
 	var err error
-	f.Listener, err = anylistener.New("billing", f.store, f.options)
+	f.Listener, err = anylistener.New("billing", f.store, f.deadLetter, f.options)
 	f.want(err, nil)
 }
 
 // run starts Run. The result stops it and returns its error.
-func (f *fixture) run() (stop func() error) {
+func (f *fixture) run() (stop func() error) { return f.runWith(f.Listener.Run) }
+
+func (f *fixture) runWith(run func(context.Context, func(context.Context) error) error) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := background(func() error { return f.Listener.Run(ctx, nil) })
+	ended := background(func() error { return run(ctx, nil) })
 	stop = sync.OnceValue(func() error { cancel(); return <-ended })
 	f.Cleanup(func() { _ = stop() }) // A test that expects an error asks for it.
 	return stop
@@ -194,7 +197,7 @@ func TestHandle(t *testing.T) {
 				return "A", nil
 			}
 			results := []error{errTry, nil}
-			f.options.DeadLetter = func(_ context.Context, m anylistener.Message, _ error) error {
+			f.deadLetter = func(_ context.Context, m anylistener.Message, _ error) error {
 				checkAndOverwrite("the hook", &m)
 				err := results[0]
 				results = results[1:]
@@ -316,9 +319,9 @@ func TestHandle(t *testing.T) {
 			f.wantCounts(2, 0)
 		},
 		"a dead-letter hook that fails or panics is called again, and the handler is not": func(f *fixture) {
-			hook := f.options.DeadLetter
+			hook := f.deadLetter
 			calls := 0
-			f.options.DeadLetter = func(ctx context.Context, m anylistener.Message, cause error) error {
+			f.deadLetter = func(ctx context.Context, m anylistener.Message, cause error) error {
 				switch calls++; calls {
 				case 1:
 					return (*dedup.PanicError)(nil)
@@ -335,10 +338,10 @@ func TestHandle(t *testing.T) {
 			f.start()
 			f.want(<-f.handle(f.Context(), order("A"), returns(dedup.Permanent(errTry))), nil)
 			f.wantCounts(1, 1)
-			f.wantLog("Options.DeadLetter has failed")
+			f.wantLog("DeadLetterFunc has failed")
 		},
 		"a message that the hook has not taken is not acknowledged": func(f *fixture) {
-			f.options.DeadLetter = func(context.Context, anylistener.Message, error) error { return errTry }
+			f.deadLetter = func(context.Context, anylistener.Message, error) error { return errTry }
 			stop := f.start()
 			handled := f.handle(f.Context(), order("A"), returns(errTry))
 			time.Sleep(tier.Pick(10*time.Minute, time.Hour, time.Hour))
@@ -453,8 +456,8 @@ func TestHandle(t *testing.T) {
 }
 
 func TestNewReportsEveryBadOption(t *testing.T) {
-	_, err := anylistener.New("", nil, anylistener.Options{Retries: []time.Duration{-1, 48 * time.Hour}})
-	for _, want := range []string{"group", "store is nil", "Options.Key", "Options.DeadLetter", "Retries[0]", "Policy.Retention"} {
+	_, err := anylistener.New("", nil, nil, anylistener.Options{Retries: []time.Duration{-1, 48 * time.Hour}})
+	for _, want := range []string{"group", "store is nil", "Options.Key", "saveDeadLetter", "Retries[0]", "Policy.Retention"} {
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}
@@ -466,8 +469,9 @@ func BenchmarkHandle(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	l, err := anylistener.New("billing", records, anylistener.Options{
-		Key: key.Keys(), DeadLetter: func(_ context.Context, _ anylistener.Message, cause error) error { panic(cause) },
+	saveDeadLetter := func(_ context.Context, _ anylistener.Message, cause error) error { panic(cause) }
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{
+		Key: key.Keys(),
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"hash/fnv"
 	"maps"
 	"strings"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
@@ -17,7 +16,7 @@ type Message struct {
 	Topic   string
 	Tag     string            // RocketMQ's tag or a routing key; part of the key unless Options.KeyWithoutTag is set
 	Key     string            // the Kafka key or RocketMQ's KEYS, for key.Keys
-	Body    []byte            // for key.JSON
+	Body    []byte            // for key.JSON and key.Body
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
 
 	// ID must be the same for every delivery of this message, and different for all other messages of the topic.
@@ -27,21 +26,11 @@ type Message struct {
 	// Policy.MaxAttempts only within one call, and Try shares the attempts among messages with the same Key and Body.
 	ID string
 
-	// Redelivered is only for Try. Set it if the broker says that it has delivered this message before. If a dead
-	// letter arrives with this flag, Try answers DeadLetter again. Without the flag, Try assumes that you have moved
-	// the dead letter back into its queue, and runs it.
-	Redelivered bool
-
-	// KeepAlive is optional, and only for Try. It must tell the broker that the message is still being worked on, and must
-	// have a timeout. Try calls it from another goroutine after each KeepAliveInterval, and never after it has returned.
-	KeepAlive         func() error
-	KeepAliveInterval time.Duration // 0: 5 seconds
-
-	// Source is optional. Put your client's message here if Options.DeadLetter needs it. It is not copied.
+	// Source is optional. Put your client's message here if your DeadLetterFunc needs it. It is not copied.
 	Source any
 
-	// NoMarkers turns off the check for Kafka's transaction markers, which ends Run with an error if Key and Body look
-	// like a marker. Set it if your client filters markers, as Sarama does. kafka-go's Reader does not filter them.
+	// NoMarkers turns off Handle's check for Kafka's transaction markers, which ends Run with an error if Key and Body
+	// look like a marker. Set it if your client filters markers, as Sarama does and kafka-go's Reader does not.
 	NoMarkers bool
 
 	// group and retries say in which consumer group, and after how many retries, the message became a dead letter.
@@ -62,10 +51,9 @@ func defaultKey(m *key.Message) (string, error) { return m.Source.(*Message).ide
 // number returns a hash of the message's identity, for use as dedup.Delivery.Message.
 // For Try, a message without an ID is hashed by Key and Body, so that its next delivery gets the same number. The
 // headers are left out, because brokers add some.
-func (c *call) number() uint64 {
-	m := &c.message
+func (m *Message) number(oneTry bool) uint64 {
 	h := fnv.New64a()
-	if c.oneTry && m.ID == "" {
+	if oneTry && m.ID == "" {
 		_, _ = h.Write([]byte(m.Key + "\x00")) // It never fails.
 		_, _ = h.Write(m.Body)
 		return h.Sum64()
@@ -116,13 +104,13 @@ func copyFields(m key.Message) *key.Message {
 }
 
 // decode converts the message of a call to the broker-independent consumer.Message.
-func (l *Listener) decode(c *call, to *consumer.Message) {
+func (l *base) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
 	to.Topic = m.Topic
-	to.Number = c.number()
+	to.Number = m.number(l.oneTry)
 	to.Properties = m
 	to.Origin = m.origin()
-	to.Redelivered = m.Redelivered || c.retries > 0
-	to.Last = !c.oneTry && c.retries >= len(l.options.Retries)
+	to.Redelivered = c.redelivered || c.retries > 0
+	to.Last = !l.oneTry && c.retries >= len(l.options.Retries)
 }

@@ -1,8 +1,6 @@
 package anylistener
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Options are the settings of a listener. Key is required, and so is either DeadLetter or OneTry.
+// Options are the settings of a [Listener] or a [TryListener]. Only Key is required.
 type Options struct {
 	// Key finds the business key of a message, such as key.JSON("order.no"). It may be nil only if every entry of
 	// Topics has a Key.
@@ -38,19 +36,9 @@ type Options struct {
 
 	Logger *slog.Logger // nil: Guard.Logger, or else slog.Default(); two different loggers are refused
 
-	// OneTry is for brokers that redeliver by themselves, such as RabbitMQ and JetStream. Call [Listener.Try] instead of
-	// Handle, and leave DeadLetter nil.
-	OneTry bool
-
-	// DeadLetter gets a message that has used up its retries or whose error is [dedup.Permanent] or
-	// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when
-	// DeadLetter returns nil. After an error or a panic, DeadLetter is called again every second, and the handler is
-	// not. A crash before the acknowledgement can pass the same message twice. DeadLetter must be safe for concurrent use.
-	DeadLetter func(ctx context.Context, m Message, cause error) error
-
-	// Retries are the pauses before a failed message runs again. Handle blocks meanwhile.
-	// nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none.
-	// Try returns them as Result.Delay, and repeats the last one if Policy.MaxAttempts allows more runs.
+	// Retries are the pauses before a failed message runs again. After the last retry it is a dead letter.
+	// nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none. Handle blocks during a pause.
+	// Try returns it as Result.Delay, and repeats the last one if Policy.MaxAttempts allows more runs.
 	Retries []time.Duration
 
 	// Application is the first part of every key. Leave it empty: it is then the consumer group. Two groups with
@@ -75,32 +63,12 @@ func (o Options) shared(group string) consumer.Options {
 	}
 }
 
-// fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
-func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
-	if o.OneTry && (p.MaxAttempts == 0 || p.Mode == dedup.Shadow) {
-		p.MaxAttempts = len(o.Retries) + 1
-	}
-	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
-	return p.WithDefaults()
-}
-
 // validate reports every mistake at once.
 func (o Options) validate(shared consumer.Options, s store.Store) error {
 	errs := []error{shared.Validate(name, s), shared.ValidateRetries(name, o.Retries)}
 	if topic := shared.TopicWithoutKey(); topic != "" {
 		errs = append(errs, fmt.Errorf(`%s: Options.Key is not set for %s: set it, for example to key.JSON("order.no"), `+
 			"or to key.MessageID() to skip only redeliveries", name, topic))
-	}
-	if _, ok := store.As[store.Inspector](s); o.OneTry && s != nil && !ok {
-		errs = append(errs, errors.New(name+": Options.OneTry needs a store that is a store.Inspector, to read attempts"))
-	}
-	if o.OneTry && o.DeadLetter != nil {
-		errs = append(errs, errors.New(name+": Options.DeadLetter is never called with OneTry: leave it out, and move "+
-			"the message when Try returns Result.DeadLetter"))
-	}
-	if !o.OneTry && o.DeadLetter == nil {
-		errs = append(errs, errors.New(name+": Options.DeadLetter is nil: set a function that saves the messages "+
-			"which keep failing, or set OneTry if your broker redelivers by itself"))
 	}
 	return errors.Join(errs...)
 }

@@ -39,10 +39,10 @@ func withService(t *testing.T, test func(*testing.T, *service)) {
 		records, err := memstore.New(memstore.Options{})
 		wantCause(t, err, nil)
 		s := &service{check: func(context.Context) error { return nil }}
-		s.Listener, err = anylistener.New("billing", serviceStore{records, s}, anylistener.Options{
-			Key:        key.MessageID(),
-			DeadLetter: func(context.Context, anylistener.Message, error) error { return nil },
-			Guard:      dedup.Options{Logger: slog.New(slog.NewTextHandler(&s.log, nil))},
+		saveDeadLetter := func(context.Context, anylistener.Message, error) error { return nil }
+		s.Listener, err = anylistener.New("billing", serviceStore{records, s}, saveDeadLetter, anylistener.Options{
+			Key:    key.MessageID(),
+			Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		})
 		wantCause(t, err, nil)
 		test(t, s)

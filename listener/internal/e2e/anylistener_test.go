@@ -23,14 +23,14 @@ func runAnyListener(t *testing.T, loop func(context.Context, *anylistener.Listen
 	t.Helper()
 	_, records := openFileShop(t)
 	defer records.Close()
-	l, err := anylistener.New("billing", records, anylistener.Options{
+	saveDeadLetter := func(context.Context, anylistener.Message, error) error {
+		deadLetters++
+		return nil
+	}
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{
 		Key:     key.Keys(),
 		Retries: []time.Duration{0},
 		Guard:   longTimeouts(),
-		DeadLetter: func(context.Context, anylistener.Message, error) error {
-			deadLetters++
-			return nil
-		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -103,9 +103,9 @@ func TestAnOperatorMovesTheMessageOfATransaction(t *testing.T) {
 // moveTransaction moves a message whose handler inserts a row and then calls block. Neither that run nor a rewind may
 // leave the row.
 func moveTransaction(t *testing.T, s *shop, records store.Store, block func(context.Context) error) {
-	l, err := anylistener.New("billing", records, anylistener.Options{
+	saveDeadLetter := func(context.Context, anylistener.Message, error) error { return nil }
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{
 		Key: key.Keys(), Retries: []time.Duration{10 * time.Minute}, Guard: noLog,
-		DeadLetter: func(context.Context, anylistener.Message, error) error { return nil },
 	})
 	a, adminErr := admin.New(records, admin.Options{ChangeLog: noLog.Logger})
 	if err != nil || adminErr != nil {

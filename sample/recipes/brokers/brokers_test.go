@@ -254,8 +254,7 @@ func (j journal) consume(ctx context.Context, d driver, records store.Store, wor
 	if os.Getenv(shortLeaseVariable) == "true" {
 		lease = brokerTimeout
 	}
-	l, err := anylistener.New("billing", records, anylistener.Options{
-		OneTry:  true,
+	l, err := anylistener.NewTryListener("billing", records, anylistener.Options{
 		Key:     j.key,
 		Retries: slices.Repeat([]time.Duration{50 * time.Millisecond}, attempts-1),
 		Policy:  dedup.Policy{Lease: lease, StoreWait: time.Second},

@@ -28,7 +28,7 @@ type handler func(ctx context.Context, order string) error
 type driver interface {
 	where() location
 	send(order string)
-	consume(context.Context, *anylistener.Listener, handler) error
+	consume(context.Context, *anylistener.TryListener, handler) error
 	undelivered() int
 	deadLetters() int
 	moveBack()
@@ -122,7 +122,7 @@ func (r *rabbitMQ) send(order string) {
 	check(r.t, r.ch.Publish("", r.Queue, false, false, m))
 }
 
-func (r *rabbitMQ) consume(ctx context.Context, l *anylistener.Listener, h handler) error {
+func (r *rabbitMQ) consume(ctx context.Context, l *anylistener.TryListener, h handler) error {
 	charge := func(ctx context.Context, d amqp.Delivery) error {
 		if r.charge != nil {
 			return r.charge(ctx, d, h)
@@ -222,7 +222,7 @@ func (j *jetStream) send(order string) {
 	check(j.t, err)
 }
 
-func (j *jetStream) consume(ctx context.Context, l *anylistener.Listener, h handler) error {
+func (j *jetStream) consume(ctx context.Context, l *anylistener.TryListener, h handler) error {
 	consumer, err := j.js.Consumer(ctx, "orders", "billing")
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 func ExampleRabbitMQ() {
 	var ( // Your service provides these values.
 		ctx                   context.Context
-		l                     *anylistener.Listener
+		l                     *anylistener.TryListener
 		receiving, publishing *amqp.Connection
 		charge                func(context.Context, amqp.Delivery) error
 	)
@@ -30,7 +30,7 @@ func ExampleRabbitMQ() {
 func ExampleJetStream() {
 	var ( // Your service provides these values.
 		ctx    context.Context
-		l      *anylistener.Listener
+		l      *anylistener.TryListener
 		js     jetstream.JetStream
 		charge func(context.Context, jetstream.Msg) error
 	)

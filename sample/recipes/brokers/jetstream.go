@@ -30,7 +30,7 @@ var errNak = errors.New("the handler has called Nak or Term")
 // Messages with different subjects are not duplicates: "orders.created" and "orders.paid" of one order both run.
 type JetStream struct {
 	Client   jetstream.JetStream
-	Listener *anylistener.Listener
+	Listener *anylistener.TryListener
 	Charge   func(context.Context, jetstream.Msg) error
 }
 
@@ -67,16 +67,18 @@ func (j JetStream) handle(ctx context.Context, msg jetstream.Msg, ackWait time.D
 	}
 	m := anylistener.Message{
 		Topic: msg.Subject(), Body: msg.Data(), Headers: firstValues(msg.Headers()),
-		ID: fmt.Sprintf("%d@%d", meta.Sequence.Stream, meta.Timestamp.UnixNano()), Redelivered: meta.NumDelivered > 1,
-		KeepAlive: msg.InProgress, KeepAliveInterval: ackWait / 6,
+		ID: fmt.Sprintf("%d@%d", meta.Sequence.Stream, meta.Timestamp.UnixNano()),
+	}
+	delivery := anylistener.Delivery{
+		Message: m, Redelivered: meta.NumDelivered > 1, KeepAlive: msg.InProgress, KeepAliveInterval: ackWait / 6,
 	}
 	delete(msg.Headers(), originalIDHeader) // The handler may put the headers into a new message.
 	headers := ownHeaders(msg.Headers())
-	answer := j.Listener.Try(ctx, m, func(ctx context.Context) error { return j.charge(ctx, msg) })
-	if answer.Ack {
+	answer := j.Listener.Try(ctx, delivery, func(ctx context.Context) error { return j.charge(ctx, msg) })
+	if answer.Action == anylistener.Ack {
 		return msg.Ack()
 	}
-	if !answer.DeadLetter {
+	if answer.Action == anylistener.Redeliver {
 		return msg.NakWithDelay(answer.Delay)
 	}
 	headers.Set(originalIDHeader, m.Headers[jetstream.MsgIDHeader])

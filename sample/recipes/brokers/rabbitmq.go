@@ -35,10 +35,10 @@ var errRejected = errors.New("the handler has called Nack or Reject")
 // RabbitMQ consumes a classic queue or a quorum queue. It needs RabbitMQ 3.10 or newer.
 //
 // Messages that differ in routing key, exchange or Type are not duplicates: "created" and "paid" of one order both
-// run. If your duplicates can differ in these, set KeyWithoutTag for the queue in the listener's Topics.
+// run. If your duplicates can differ in these, set KeyWithoutTag in the listener's Options.
 type RabbitMQ struct {
 	Queue    string
-	Listener *anylistener.Listener
+	Listener *anylistener.TryListener
 	Charge   func(context.Context, amqp.Delivery) error
 
 	// Publish nothing on Receiving. During a memory or disk alarm, RabbitMQ stops reading from a connection that
@@ -101,15 +101,16 @@ func (r RabbitMQ) handle(ctx context.Context, ch *amqp.Channel, d amqp.Delivery)
 	}
 	m := anylistener.Message{
 		Topic: r.Queue, Tag: path.Join(d.Exchange, d.RoutingKey, d.Type),
-		ID: d.MessageId, Body: d.Body, Headers: textHeaders(d.Headers), Redelivered: d.Redelivered,
+		ID: d.MessageId, Body: d.Body, Headers: textHeaders(d.Headers),
 	}
-	answer := r.Listener.Try(ctx, m, func(ctx context.Context) error { return r.charge(ctx, d) })
-	if answer.Ack {
+	delivery := anylistener.Delivery{Message: m, Redelivered: d.Redelivered}
+	answer := r.Listener.Try(ctx, delivery, func(ctx context.Context) error { return r.charge(ctx, d) })
+	if answer.Action == anylistener.Ack {
 		return d.Ack(false)
 	}
 	to := r.Queue + deadSuffix
 	failed := toPublishing(d, r.Queue)
-	if !answer.DeadLetter {
+	if answer.Action == anylistener.Redeliver {
 		to = r.Queue + retrySuffix
 		failed.Expiration = fmt.Sprint(answer.Delay.Milliseconds())
 	}

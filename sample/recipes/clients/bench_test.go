@@ -216,9 +216,9 @@ func saramaRecipe(ctx context.Context, r *benchRun) error {
 	client, err := sarama.NewClient([]string{r.kafka}, clients.SaramaConfig())
 	check(err)
 	defer client.Close()
-	l, err := anylistener.New(r.group, r.store(), anylistener.Options{
-		Topics:     []key.Topic{{Name: r.topic, Key: key.Keys()}},
-		DeadLetter: clients.KafkaGoDeadLetter([]string{r.kafka}, r.topic+"-dead"),
+	saveDeadLetter := clients.KafkaGoDeadLetter([]string{r.kafka}, r.topic+"-dead")
+	l, err := anylistener.New(r.group, r.store(), saveDeadLetter, anylistener.Options{
+		Topics: []key.Topic{{Name: r.topic, Key: key.Keys()}},
 	})
 	check(err)
 	h := clients.SaramaHandler{Listener: l, Charge: func(context.Context, *sarama.ConsumerMessage) error { return r.handle() }}

@@ -337,10 +337,10 @@ func (d *driver) awaitFailure() error {
 
 // run gives c a new listener and client, and waits until the listener is ready.
 func (d *driver) run(c *consumer, s store.Store, o brokertest.Options, h brokertest.Handler) error {
-	l, err := anylistener.New(d.group, s, anylistener.Options{
-		Topics:     []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}},
-		DeadLetter: clients.KafkaGoDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters)),
-		Key:        o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
+	saveDeadLetter := clients.KafkaGoDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters))
+	l, err := anylistener.New(d.group, s, saveDeadLetter, anylistener.Options{
+		Topics: []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}},
+		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
 		Retries: slices.Repeat([]time.Duration{500 * time.Millisecond}, o.Retries),
 	})
 	if err != nil {

@@ -32,10 +32,9 @@ func ExampleConsumeKafkaGo() {
 
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
 	check(err)
-	l, err := anylistener.New("billing", records, anylistener.Options{
+	l, err := anylistener.New("billing", records, saveDeadLetter, anylistener.Options{
 		Topics:     []key.Topic{{Name: "orders", Key: key.JSON("order.no")}},
 		MissingKey: key.MissingDeadLetter,
-		DeadLetter: saveDeadLetter,
 	})
 	check(err)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)

@@ -28,7 +28,7 @@ type SimpleConsumer[V View] interface {
 // GRPC handles the messages of a SimpleConsumer. V is *golang.MessageView.
 type GRPC[V View] struct {
 	Consumer       SimpleConsumer[V]
-	Listener       *anylistener.Listener
+	Listener       *anylistener.TryListener
 	Charge         func(context.Context, V) error
 	SaveDeadLetter func(ctx context.Context, v V, cause error) error
 }
@@ -37,19 +37,23 @@ type GRPC[V View] struct {
 func (g GRPC[V]) Handle(ctx context.Context, v V) error {
 	m := anylistener.Message{
 		Topic: v.GetTopic(), ID: v.GetMessageId(), Key: strings.Join(v.GetKeys(), " "),
-		Body: v.GetBody(), Headers: v.GetProperties(), Redelivered: v.GetDeliveryAttempt() > 1,
-		KeepAlive: func() error { return g.Consumer.ChangeInvisibleDuration(v, 30*time.Second) },
+		Body: v.GetBody(), Headers: v.GetProperties(),
 	}
 	if tag := v.GetTag(); tag != nil {
 		m.Tag = *tag
 	}
-	answer := g.Listener.Try(ctx, m, func(ctx context.Context) error { return g.Charge(ctx, v) })
-	if answer.DeadLetter {
+	d := anylistener.Delivery{
+		Message: m, Redelivered: v.GetDeliveryAttempt() > 1,
+		KeepAlive: func() error { return g.Consumer.ChangeInvisibleDuration(v, 30*time.Second) },
+	}
+	answer := g.Listener.Try(ctx, d, func(ctx context.Context) error { return g.Charge(ctx, v) })
+	switch answer.Action {
+	case anylistener.Redeliver:
+		return g.Consumer.ChangeInvisibleDuration(v, answer.Delay)
+	case anylistener.DeadLetter:
 		if err := g.SaveDeadLetter(ctx, v, answer.Err); err != nil {
 			return err
 		}
-	} else if !answer.Ack {
-		return g.Consumer.ChangeInvisibleDuration(v, answer.Delay)
 	}
 	return g.Consumer.Ack(context.WithoutCancel(ctx), v)
 }

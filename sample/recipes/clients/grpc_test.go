@@ -69,8 +69,8 @@ func TestTheGRPCRecipeAnswersEachDelivery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, err := anylistener.New("billing", records, anylistener.Options{
-			Key: key.Keys(), OneTry: true, Retries: []time.Duration{3 * time.Second},
+		l, err := anylistener.NewTryListener("billing", records, anylistener.Options{
+			Key: key.Keys(), Retries: []time.Duration{3 * time.Second},
 			Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		})
 		if err != nil {

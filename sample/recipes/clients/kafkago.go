@@ -18,8 +18,8 @@ import (
 // KafkaGoHandler handles one record. Partitions run in parallel, so it must be safe for concurrent use.
 type KafkaGoHandler func(context.Context, kafka.Message) error
 
-// KafkaGoDeadLetter returns a value for anylistener.Options.DeadLetter that writes to a topic.
-func KafkaGoDeadLetter(brokers []string, topic string) func(context.Context, anylistener.Message, error) error {
+// KafkaGoDeadLetter returns a function for anylistener.New that writes dead letters to a topic.
+func KafkaGoDeadLetter(brokers []string, topic string) anylistener.DeadLetterFunc {
 	dead := &kafka.Writer{
 		Addr: kafka.TCP(brokers...), Topic: topic, AllowAutoTopicCreation: true, RequiredAcks: kafka.RequireAll,
 		BatchSize: 1, BatchBytes: 100 << 20, Compression: kafka.Zstd,

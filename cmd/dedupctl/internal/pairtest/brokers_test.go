@@ -271,17 +271,13 @@ func (b *anyClient) send(messages ...message) {
 }
 
 func (b *anyClient) consume(ctx context.Context, topics []string) error {
-	o := anylistener.Options{DeadLetter: b.deadLetter, Retries: retryPauses, Guard: b.s.guard(), NoSweep: true}
-	if b.s.is("listener", "one try") {
-		o.OneTry = true
-		o.DeadLetter = nil
-	}
+	o := anylistener.Options{Retries: retryPauses, Guard: b.s.guard(), NoSweep: true}
 	subscribed := map[string]chan message{}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 		subscribed[topic] = b.queues[topic]
 	}
-	l, err := anylistener.New(b.s.group, b.s.records, o)
+	l, err := b.listener(o)
 	if err != nil {
 		return err
 	}
@@ -300,7 +296,19 @@ func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	})
 }
 
-func (b *anyClient) deliver(ctx context.Context, l *anylistener.Listener, sent message) error {
+// anyListener is an anylistener.Listener or an anylistener.TryListener.
+type anyListener interface {
+	Run(context.Context, func(context.Context) error) error
+}
+
+func (b *anyClient) listener(o anylistener.Options) (anyListener, error) {
+	if b.s.is("listener", "one try") {
+		return anylistener.NewTryListener(b.s.group, b.s.records, o)
+	}
+	return anylistener.New(b.s.group, b.s.records, b.deadLetter, o)
+}
+
+func (b *anyClient) deliver(ctx context.Context, l anyListener, sent message) error {
 	m := anylistener.Message{
 		Topic: sent.topic, ID: sent.id, Key: sent.key, Body: []byte(sent.body), Headers: map[string]string{"id": sent.id},
 	}
@@ -312,20 +320,23 @@ func (b *anyClient) deliver(ctx context.Context, l *anylistener.Listener, sent m
 	withoutTx := func(ctx context.Context) error { return handle(ctx, nil) }
 	inTx := b.s.inTx()
 	var r anylistener.Result
-	switch {
-	case b.s.is("listener", "any client") && inTx:
-		return l.HandleTx(ctx, m, handle)
-	case b.s.is("listener", "any client"):
+	switch l := l.(type) {
+	case *anylistener.Listener:
+		if inTx {
+			return l.HandleTx(ctx, m, handle)
+		}
 		return l.Handle(ctx, m, withoutTx)
-	case inTx:
-		r = l.TryTx(ctx, m, handle)
-	default:
-		r = l.Try(ctx, m, withoutTx)
+	case *anylistener.TryListener:
+		if inTx {
+			r = l.TryTx(ctx, anylistener.Delivery{Message: m}, handle)
+		} else {
+			r = l.Try(ctx, anylistener.Delivery{Message: m}, withoutTx)
+		}
 	}
-	if r.DeadLetter {
+	if r.Action == anylistener.DeadLetter {
 		return b.deadLetter(ctx, m, r.Err)
 	}
-	if !r.Ack {
+	if r.Action == anylistener.Redeliver {
 		sent.body = string(m.Body) // A retry queue gets the bytes that the handler has seen.
 		time.AfterFunc(r.Delay, func() { b.send(sent) })
 	}

@@ -20,14 +20,14 @@ import (
 // duplicate, a lost rejection, and two moves back into its queue.
 func testMovedBack(t *testing.T, b backend, inTx bool) {
 	var down atomic.Bool
-	l, err := anylistener.New("g"+store.NewOwner().String(), withOutage(b.records, down.Load), anylistener.Options{
-		OneTry: true, Key: key.Keys(), Retries: []time.Duration{0, 0}, NoSweep: true,
+	l, err := anylistener.NewTryListener("g"+store.NewOwner().String(), withOutage(b.records, down.Load), anylistener.Options{
+		Key: key.Keys(), Retries: []time.Duration{0, 0}, NoSweep: true,
 		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute},
 	})
 	must(t, err)
 	var runCount, stepCount, afterTxCount int
 	failure := errFailure
-	try := func(ctx context.Context, m anylistener.Message) anylistener.Result {
+	try := func(ctx context.Context, m anylistener.Delivery) anylistener.Result {
 		if inTx {
 			return l.TryTx(ctx, m, func(ctx context.Context, _ *sql.Tx) error {
 				runCount++
@@ -43,30 +43,30 @@ func testMovedBack(t *testing.T, b backend, inTx bool) {
 			return failure
 		})
 	}
-	finish := func(what string, m anylistener.Message, wantRuns int) {
+	finish := func(what string, m anylistener.Delivery, wantRuns int) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		runCount = 0
 		r := try(ctx, m)
-		for !r.Ack && !r.DeadLetter && runCount <= wantRuns && sleep.For(ctx, r.Delay) {
+		for r.Action == anylistener.Redeliver && runCount <= wantRuns && sleep.For(ctx, r.Delay) {
 			r = try(ctx, m)
 		}
-		if runCount != wantRuns || r.Ack != (failure == nil) || r.DeadLetter == r.Ack {
+		if runCount != wantRuns || (r.Action == anylistener.Ack) != (failure == nil) || r.Action == anylistener.Redeliver {
 			t.Errorf("%s: got %+v after %d runs, want it to end after %d", what, r, runCount, wantRuns)
 		}
 	}
 	must(t, l.Run(t.Context(), func(ctx context.Context) error {
-		m := anylistener.Message{Topic: payments, Key: "7"}
+		m := anylistener.Delivery{Message: anylistener.Message{Topic: payments, Key: "7"}}
 		down.Store(true)
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
-		if r := try(brief, m); r.Ack || r.DeadLetter {
+		if r := try(brief, m); r.Action != anylistener.Redeliver {
 			t.Errorf("got %+v during the outage, want another delivery", r)
 		}
 		down.Store(false)
 		finish("the message", m, 3)
-		finish("a duplicate", anylistener.Message{Topic: payments, Key: "7", ID: "2"}, 3)
-		finish("after a lost rejection", anylistener.Message{Topic: payments, Key: "7", Redelivered: true}, 0)
+		finish("a duplicate", anylistener.Delivery{Message: anylistener.Message{Topic: payments, Key: "7", ID: "2"}}, 3)
+		finish("after a lost rejection", anylistener.Delivery{Message: anylistener.Message{Topic: payments, Key: "7"}, Redelivered: true}, 0)
 		finish("moved back too early", m, 3)
 		failure = nil
 		finish("moved back after the fix", m, 1)

@@ -1,0 +1,137 @@
+package anylistener
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// runWarningDelay is how long a message waits for Run to be called before the listener logs that it is waiting.
+const runWarningDelay = 5 * time.Second
+
+// call is the state of one call of Handle, HandleTx, Try or TryTx.
+type call struct {
+	message Message
+
+	// Only Handle uses these fields.
+	retries int
+	head    *consumer.Head
+
+	// Only Try uses these fields; see Delivery.
+	redelivered       bool
+	keepAlive         func() error
+	keepAliveInterval time.Duration
+
+	handler   func(context.Context) error
+	txHandler func(context.Context, *sql.Tx) error
+
+	// After detach is called, the caller's context no longer cancels the current delivery. It returns false if that
+	// context has already cancelled the delivery.
+	detach func() bool
+}
+
+// run calls the user's handler. tx is nil outside HandleTx and TryTx.
+func (c *call) run(ctx context.Context, tx *sql.Tx) error {
+	if !c.detach() {
+		return dedup.NotStarted(context.Canceled)
+	}
+	if c.txHandler != nil {
+		return c.txHandler(ctx, tx)
+	}
+	return c.handler(ctx)
+}
+
+// handle checks the arguments of a call and passes it to work. A wrong argument stops the listener.
+func (l *base) handle(ctx context.Context, c *call, work func(context.Context, *call) error) error {
+	if err := l.check(c); err != nil {
+		err = fmt.Errorf("%s: handle: %w", name, err)
+		l.stopCalls(err) // Some clients discard the error, so Run reports it, too.
+		return err
+	}
+	if err := l.whileRunning(ctx, c, work); err != nil {
+		return fmt.Errorf("%s: handle: %w", name, err)
+	}
+	return nil
+}
+
+// check returns an error if the arguments of a call are wrong.
+func (l *base) check(c *call) error {
+	switch {
+	case c.keepAliveInterval < 0, c.keepAliveInterval > 0 && c.keepAlive == nil:
+		return errors.New("Delivery.KeepAliveInterval: want 0, or a positive duration and Delivery.KeepAlive")
+	case c.message.Topic == "":
+		return errors.New("Message.Topic is empty: set it to the topic of the message")
+	case !l.oneTry && c.message.mayBeMarker():
+		return c.message.markerError()
+	case c.handler == nil && c.txHandler == nil:
+		return errors.New("the handler is nil")
+	case c.txHandler != nil:
+		return l.consumer.CheckTx(c.message.Topic)
+	}
+	return nil
+}
+
+// whileRunning waits for Run, and calls work with a context that also ends when the listener stops. The drain waits for
+// work.
+func (l *base) whileRunning(ctx context.Context, c *call, work func(context.Context, *call) error) error {
+	if !l.enter() {
+		return context.Cause(l.stopping)
+	}
+	defer l.leave()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(l.stopping, func() { cancel(context.Cause(l.stopping)) })()
+	l.awaitRun(ctx)
+	c.message.identity = c.message.ID
+	if c.message.ID == "" {
+		c.message.identity = rand.Text()
+	}
+	return work(ctx, c)
+}
+
+// awaitRun waits until Run has checked the store, or until ctx ends.
+func (l *base) awaitRun(ctx context.Context) {
+	if !l.started.Load() {
+		warning := time.AfterFunc(runWarningDelay, func() {
+			if !l.started.Load() {
+				l.consumer.Log.Error("dedup: no message runs until you call Run of the listener",
+					"consumerGroup", l.consumer.Options.Group)
+			}
+		})
+		defer warning.Stop()
+	}
+	select {
+	case <-l.ready:
+	case <-ctx.Done():
+	}
+}
+
+// processFunc passes a message to the engine once. It returns what to do next, and after which pause.
+type processFunc func(context.Context, *consumer.Batch[*call]) (consumer.Action, time.Duration)
+
+// deliver computes the key of a message and calls process. It returns the answer of process and the delivery's error.
+// The end of ctx cancels the delivery only as long as the handler has not started.
+func (l *base) deliver(ctx context.Context, c *call, process processFunc) (consumer.Action, time.Duration, error) {
+	delivery, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	c.detach = sync.OnceValue(context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) }))
+	defer c.detach()
+	handlers := l.consumer.HandlerContext()
+	defer context.AfterFunc(handlers, func() { cancel(context.Cause(handlers)) })()
+
+	batch := l.consumer.NewBatch([]*call{c})
+	defer l.consumer.Release(batch)
+	it := batch.Items[0]
+	if c.txHandler != nil {
+		it.Delivery.Tx = c.run
+	}
+	action, pause := process(delivery, batch)
+	return action, pause, it.Result.Err
+}
