@@ -100,7 +100,11 @@ type Policy struct {
 	// letter then keeps its steps for as long as dedupctl lists it.
 	AttemptRetention time.Duration
 
-	MaxAttempts int             // runs before a message goes to the dead-letter queue; 0: no limit
+	// MaxAttempts is how often a message may run before it becomes a dead letter; 0 means no limit. Unlike the
+	// listener's own limit on retries, it is counted in the store, so it also stops a message that crashes the process.
+	// docs/retries.md compares the limits.
+	MaxAttempts int
+
 	Mode        Mode            // whether duplicates are skipped or only counted
 	OnStoreDown StoreDownAction // what happens to messages while the store is down
 	OnConflict  ConflictAction  // what happens to a message whose key is done with another fingerprint

@@ -3,14 +3,31 @@
 //
 // Start with [New], subscribe a [Handler] for each topic, and call [Listener.Run]:
 //
-//	l, err := kafkalistener.New("billing", records, kafkalistener.Options{Key: key.JSON("order.no")})
+//	records, err := redisstore.New(redis.NewClient(redisstore.ClientOptions("127.0.0.1:6379")), redisstore.Options{})
 //	…
-//	err = l.Subscribe("orders", charge)
+//	l, err := kafkalistener.New("billing", records, kafkalistener.Options{
+//		Key:         key.JSON("order.no"),     // records with the same order number are duplicates
+//		Fingerprint: key.JSON("order.amount"), // the same number with another amount is a dead letter
+//		MissingKey:  key.MissingDeadLetter,    // so is a record without a number
+//	})
 //	…
-//	err = l.Run(ctx, kgo.SeedBrokers("127.0.0.1:9092")) // until ctx ends
+//	err = l.Subscribe("orders", func(ctx context.Context, r *kgo.Record) error {
+//		return charge(ctx, r.Value) // nil: done; an error: retry
+//	})
+//	…
+//	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+//	defer stop()
+//	err = l.Run(ctx, kgo.SeedBrokers("127.0.0.1:9092")) // after a signal, running handlers finish first
 //
-// To consume in the background, call [Listener.Start] and [Listener.Close] instead of Run.
+// This uses the packages store/redisstore and dedup/key of this library, github.com/redis/go-redis/v9 and
+// github.com/twmb/franz-go/pkg/kgo. All processes of the consumer group, here billing, must share the store.
 //
+// The listener makes the Kafka client and commits the offsets. Create the subscribed topics yourself; Run waits for
+// them. To consume in the background, call [Listener.Start] and [Listener.Close] instead of Run.
+//
+// # Duplicates and failures
+//
+// The key of a Kafka record often names a customer, not an order, so choose Options.Key with care.
 // Records with the same business key (idempotency key) are duplicates, also in other partitions.
 // A duplicate of a finished record is skipped. A handler that fails, panics or crashes runs again.
 //
@@ -20,12 +37,24 @@
 // skipped. A success is finished only when the store has recorded it, however long that takes.
 //
 // What happens with a record that fails depends on the [Order]: either it is tried again
-// before the next record with its Kafka key, or it moves to a retry topic.
+// before the next record with its Kafka key, or it moves to a retry topic. After Options.Retries,
+// or at once after a [dedup.Permanent] error, it goes to the dead-letter topic, here billing-dead.
+//
+// # Transactions
+//
+// A handler runs again if its process dies after the work and before the store has recorded it. To prevent that for
+// changes in a database, keep the records in the same database, with package store/mysqlstore, store/pgstore or
+// store/sqlitestore. [Listener.SubscribeTx] then commits your changes together with the record of the key:
+//
+//	err = l.SubscribeTx("orders", func(ctx context.Context, tx *sql.Tx, r *kgo.Record) error {
+//		_, err := tx.ExecContext(ctx, "INSERT INTO orders (body) VALUES (?)", r.Value)
+//		return err // The listener commits or rolls back.
+//	})
 //
 // [Transform] needs no store: it reads records and publishes others in Kafka's own transactions.
 //
-// [Listener.SubscribeTx] commits your changes in a database together with the record of the
-// key, as package listener does for RocketMQ. The stores, policies and key functions are the
-// same. If a RocketMQ consumer of the same group uses the same store, an order that comes
-// through both brokers runs once.
+// # With RocketMQ
+//
+// Package listener has the same stores, policies and key functions. If a RocketMQ consumer of the same group and topic
+// uses the same store and has no tag in its keys, an order that comes through both brokers runs once.
 package kafkalistener
