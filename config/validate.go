@@ -189,7 +189,7 @@ func (t Topic) check(path string, r *report) {
 func (c Config) checkFingerprint(field string, t Topic, r *report) {
 	f, err := t.ParseFingerprint()
 	if err != nil {
-		r.wrong(field, shown(t.Fingerprint), `want json:PATH, property:NAME or a template such as "{json:a}/{json:b}"`)
+		r.wrong(field, shown(t.Fingerprint), `want json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`)
 		return
 	}
 	if err := consumer.CheckFingerprint(f, c.Store.SharesWithJava()); err != nil {

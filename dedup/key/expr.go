@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-const keyExpressions = "keys, property:NAME, json:PATH, message_id, default, " +
+const keyExpressions = "keys, property:NAME, json:PATH, body, message_id, default, " +
 	"or a template such as {topic}:{json:order.no}"
 
-const templatePieces = "{topic}, {tag}, {keys}, {property:NAME}, {json:PATH} or {message_id}"
+const templatePieces = "{topic}, {tag}, {keys}, {property:NAME}, {json:PATH}, {body} or {message_id}"
 
 // Parse turns a key expression of a configuration file into a Func:
 //
 //	keys           Keys
 //	property:NAME  Property(NAME)
 //	json:PATH      JSON(PATH)
+//	body           Body
 //	message_id     MessageID
 //	default        standard, such as DefaultKey of package listener
 //
@@ -69,6 +70,8 @@ func parsePiece(piece string) (Func, error) {
 		return func(m *Message) (string, error) { return m.Tag, nil }, nil
 	case "keys":
 		return Keys(), nil
+	case "body":
+		return Body(), nil
 	case "message_id":
 		return MessageID(), nil
 	}
@@ -76,7 +79,7 @@ func parsePiece(piece string) (Func, error) {
 }
 
 // Template builds keys of several pieces, such as {topic}:{json:order.no}. The
-// pieces are {topic}, {tag}, {keys}, {property:NAME}, {json:PATH} and
+// pieces are {topic}, {tag}, {keys}, {property:NAME}, {json:PATH}, {body} and
 // {message_id}; write {{ and }} for literal braces.
 //
 // A message that lacks a piece has no key. At least one piece must differ between
@@ -128,7 +131,7 @@ func parseTemplate(template string) (Func, error) {
 	}
 	if !identifying {
 		return nil, errors.New("all messages would have the same key: " +
-			"add {keys}, {property:NAME}, {json:PATH} or {message_id}")
+			"add {keys}, {property:NAME}, {json:PATH}, {body} or {message_id}")
 	}
 	t.texts = append(t.texts, text.String())
 	return builtin{template, t.key}.extract, nil

@@ -21,10 +21,15 @@ func TestParse(t *testing.T) {
 	t.Parallel()
 	full := message(`{"order":{"no":17}}`, "KEYS", "K1", "TAGS", "paid", "SHOP", "s:1", "UNIQ_KEY", "U1")
 	bare := message(`{}`)
+	const hashOfABC = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 	runKeyCases(t, []keyCase{
 		{"keys", parsed(t, "keys"), full, "K1", ""},
 		{"a property", parsed(t, "property:SHOP"), full, "s:1", ""},
 		{"a JSON path", parsed(t, "json:order.no"), full, "17", ""},
+		{"the body", parsed(t, "body"), message("abc"), hashOfABC, ""},
+		{"the body as a piece", parsed(t, "v2:{body}"), message("abc"), "v2:" + hashOfABC, ""},
+		{"an empty body is no key", parsed(t, "body"), message(""), "", ""},
+		{"a body that is a number", parsed(t, "json:@this"), message("12345678901234567890"), "12345678901234567890", ""},
 		{"message id", parsed(t, "message_id"), full, "U1", ""},
 		{"default", parsed(t, "default"), full, "U1", ""},
 		{"the last piece stays as it is", parsed(t, "{topic}:{property:SHOP}"), full, "orders:s:1", ""},
@@ -41,7 +46,7 @@ func TestParse(t *testing.T) {
 func TestParseSaysWhatIsAllowed(t *testing.T) {
 	t.Parallel()
 	for expr, want := range map[string]string{
-		"":                        "want keys, property:NAME, json:PATH, message_id, default, or a template",
+		"":                        "want keys, property:NAME, json:PATH, body, message_id, default, or a template",
 		"KEYS":                    "want keys, property:NAME",
 		"msgid":                   "want keys, property:NAME",
 		"uuid:x":                  "want keys, property:NAME",
@@ -142,5 +147,5 @@ func ExampleParse() {
 	// Output:
 	// key "{topic}{keys}": two pieces need a separator before {keys}, such as a colon
 	// key "order.no":
-	// want keys, property:NAME, json:PATH, message_id, default, or a template such as {topic}:{json:order.no}
+	// want keys, property:NAME, json:PATH, body, message_id, default, or a template such as {topic}:{json:order.no}
 }

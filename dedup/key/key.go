@@ -2,6 +2,8 @@ package key
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,6 +95,23 @@ func validJSON(body []byte) bool {
 		return gjson.ValidBytes(body)
 	}
 	return json.Valid(body) // encoding/json is slower, but limits the nesting depth
+}
+
+// Body takes the whole body, for a message that is nothing but an ID, or whose duplicates are equal byte for byte. Two
+// messages with equal bodies are duplicates even if the producer meant both to run. A message with an empty body has
+// no key.
+//
+// The key is the body's SHA-256 hash in 64 lower-case hexadecimal digits, so a body of any size or encoding works, and
+// appears in no log or record. dedupctl, a dedup.Verifier and Java consumers that share the records must use that hash,
+// too. If the body is a JSON number, [JSON]("@this") gives the number itself.
+func Body() Func { return builtin{"body", bodyKey}.extract }
+
+func bodyKey(m *Message) (string, error) {
+	if len(m.Body) == 0 {
+		return "", nil
+	}
+	sum := sha256.Sum256(m.Body)
+	return hex.EncodeToString(sum[:]), nil
 }
 
 // MessageID takes the ID of the message. With package anylistener that is its Message.ID: use it for messages that

@@ -1,6 +1,6 @@
 // Package key finds the business key of a message, such as its order number. Use this when
-// you tell a listener what makes two messages duplicates: pass it [JSON], [Keys], [Property]
-// or a [Func] of your own. A [Topic] chooses the key and the policy of one topic.
+// you tell a listener what makes two messages duplicates: pass it [JSON], [Keys], [Property],
+// [Body] or a [Func] of your own. A [Topic] chooses the key and the policy of one topic.
 package key
 
 // Message is what a key can be made of. The listener fills it in.

@@ -1,7 +1,9 @@
 package brokertest
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,6 +21,7 @@ import (
 func limitScenarios() []scenario {
 	return []scenario{
 		{name: "a duplicate of a retried message is skipped", short: true, run: duplicateAfterRetry},
+		{name: "the whole body can be the key", run: bodyAsKey},
 		{name: "shadow mode runs a duplicate and reports it", run: shadowRunsDuplicate},
 		{name: "Retries bounds the runs", run: retriesBoundRuns},
 		{name: "MaxAttempts bounds the runs", run: maxAttemptsBoundRuns},
@@ -39,6 +42,33 @@ func parallelScenarios() []scenario {
 		all = append(all, scenario{name: fmt.Sprintf("Parallel %d bounds the handlers", n), run: parallelBounds(n)})
 	}
 	return all
+}
+
+// bodyAsKey uses long binary bodies that differ only in their last byte. Their keys must be the same in a retry, a
+// duplicate and the search for a replay.
+func bodyAsKey(f *Fixture) {
+	f.Options.Key = key.Body()
+	f.Options.Retries = 1
+	f.Handle = FailByKey
+	order := func(id string, last byte) Message {
+		return Message{Body: append(bytes.Repeat([]byte("secret\x00\xff"), 2000), last), Headers: Order(id).Headers}
+	}
+	f.Create(Orders, 1)
+	c := f.Consume()
+	f.Send(Orders, order("retry", 1))
+	f.AwaitRuns(2, "retry")
+	dead := order("dead", 2)
+	f.Send(Orders, order("duplicate", 1), dead)
+	f.AwaitDeadLetter("dead")
+	if f.Operator(f.Store, f.Options) != nil {
+		awaitInventory(f, "error")
+		f.Replay(fmt.Sprintf("%x", sha256.Sum256(dead.Body)))
+		f.Await("the replay", func() bool { return f.Runs()["dead"] > 1+f.Options.Retries })
+	}
+	f.Must(c.Stop())
+	if f.Runs()["duplicate"] > 0 || strings.Contains(f.Logged(), "secret") {
+		f.Error("the duplicate has run, or a body is in the log")
+	}
 }
 
 func duplicateAfterRetry(f *Fixture) {

@@ -71,7 +71,10 @@ func (b *rocketMQ) send(messages ...message) {
 }
 
 func (b *rocketMQ) listener(topics []string) (listener.Listener, error) {
-	o := listener.Options{DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoSweep: true}
+	o := listener.Options{
+		Fingerprint: b.s.fingerprint(), KeyWithoutTag: b.s.withoutTag(), Logger: b.s.logger(),
+		DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoSweep: true,
+	}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 	}
@@ -205,6 +208,7 @@ var kafkaOrders = map[string]kafkalistener.Order{
 
 func (b *kafka) consume(ctx context.Context, topics []string) error {
 	o := kafkalistener.Options{
+		Fingerprint: b.s.fingerprint(), Logger: b.s.logger(),
 		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
 	}
 	for _, topic := range topics {
@@ -271,7 +275,10 @@ func (b *anyClient) send(messages ...message) {
 }
 
 func (b *anyClient) consume(ctx context.Context, topics []string) error {
-	o := anylistener.Options{Retries: retryPauses, Guard: b.s.guard(), NoSweep: true}
+	o := anylistener.Options{
+		Fingerprint: b.s.fingerprint(), KeyWithoutTag: b.s.withoutTag(), Logger: b.s.logger(),
+		Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
+	}
 	subscribed := map[string]chan message{}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))

@@ -29,21 +29,22 @@ var dimensions = map[string][]string{
 		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
 		"any client", "one try",
 	},
-	"subject":     {"first in its queue", "claimed early"},
-	"client hook": {"none", "passes", "fails once"},
-	"BatchSize":   {"1", "8"},
-	"topics":      {"one", "two", "one is added", "one is dropped"},
-	"handler":     {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
-	"Mode":        {"enforce", "shadow"},
-	"OnStoreDown": {"wait", "retry", "run"},
-	"BufferMB":    {"default", "1"},
-	"outage":      {"no", "yes"},
-	"Key":         {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
-	"MissingKey":  {"default", "retry", "dead_letter"},
-	"Fingerprint": {"none", "dead_letter", "skip"},
-	"error text":  {"not saved", "saved"},
-	"MaxAttempts": {"0", "2"},
-	"Verifier":    {"none", "not happened", "happened", "fails once"},
+	"subject":       {"first in its queue", "claimed early"},
+	"client hook":   {"none", "passes", "fails once"},
+	"BatchSize":     {"1", "8"},
+	"topics":        {"one", "two", "one is added", "one is dropped"},
+	"handler":       {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
+	"Mode":          {"enforce", "shadow"},
+	"OnStoreDown":   {"wait", "retry", "run"},
+	"BufferMB":      {"default", "1"},
+	"outage":        {"no", "yes"},
+	"Key":           {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
+	"MissingKey":    {"default", "retry", "dead_letter"},
+	"Fingerprint":   {"none", "dead_letter", "skip", "the body, for all topics"},
+	"KeyWithoutTag": {"no", "for all topics"},
+	"error text":    {"not saved", "saved"},
+	"MaxAttempts":   {"0", "2"},
+	"Verifier":      {"none", "not happened", "happened", "fails once"},
 	"store": {
 		"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "PostgreSQL", "SQLite",
 		"layered", "layered, Bloom filter", "layered, bitmap", "layered, filter in Redis",
@@ -108,6 +109,11 @@ func (c testCase) inTx() bool     { return c.is("handler", "transaction", "batch
 func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
 func (c testCase) sql() bool      { return c.is("store", "MySQL", "PostgreSQL", "SQLite") || c.layered() }
 func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }
+
+// withoutTag reports whether the listener's KeyWithoutTag is set. Kafka has no such option.
+func (c testCase) withoutTag() bool {
+	return c.is("KeyWithoutTag", "for all topics") && !strings.HasPrefix(c["listener"], "Kafka")
+}
 
 // hasPrevious reports whether the subject follows another message in an ordered queue.
 func (c testCase) hasPrevious() bool {

@@ -45,6 +45,11 @@ var refusals = []struct {
 		func(c testCase) bool { return c.orderly() && c.is("OnStoreDown", "run") },
 	},
 	{
+		"`KeyWithoutTag`, and records that are shared with Java", "`KeyWithoutTag`，搭配与 Java 共用的记录",
+		"KeyWithoutTag: leave it out",
+		func(c testCase) bool { return c.withoutTag() && c.is("store", "Redis with Java") },
+	},
+	{
 		"a fingerprint, and records that are shared with Java", "指纹，搭配与 Java 共用的记录",
 		"Fingerprint: leave it out",
 		func(c testCase) bool { return !c.is("Fingerprint", "none") && c.is("store", "Redis with Java") },

@@ -33,9 +33,9 @@ func (c testCase) expect() expectation {
 		return c.expectWithoutKey(c.is("MissingKey", "retry"))
 	case c.is("message", "not JSON") && !c.is("Key", "JSON", "Keys"):
 		return c.expectWithoutKey(!c.is("MissingKey", "dead_letter"))
-	case c.is("message", "not JSON") && (c.is("Key", "JSON") || !c.is("Fingerprint", "none")):
+	case c.is("message", "not JSON") && (c.is("Key", "JSON") || c.is("Fingerprint", "dead_letter", "skip")):
 		return c.expectWithoutKey(c.is("MissingKey", "retry"))
-	case c.is("message", "conflicting") && c.is("Fingerprint", "dead_letter"):
+	case c.is("message", "conflicting") && c.is("Fingerprint", "dead_letter", "the body, for all topics"):
 		return expectation{dead, 0}
 	case c.is("message", "duplicate", "conflicting"):
 		return expectation{done, 0}

@@ -43,7 +43,7 @@ func (s *scenario) topic(name string) key.Topic {
 	if s.is("Key", "Keys") {
 		t.Key = key.Keys()
 	}
-	if !s.is("Fingerprint", "none") {
+	if s.is("Fingerprint", "dead_letter", "skip") {
 		t.Fingerprint = key.JSON("amount")
 	}
 	if s.is("Fingerprint", "skip") {
@@ -61,11 +61,22 @@ func (s *scenario) topic(name string) key.Topic {
 	return t
 }
 
+// fingerprint returns the listener's fingerprint, which its topics inherit.
+func (s *scenario) fingerprint() key.Func {
+	if s.is("Fingerprint", "the body, for all topics") {
+		return key.Body()
+	}
+	return nil
+}
+
+func (s *scenario) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
 // guard returns options with long timeouts, so that a busy machine does not look like a store outage. A case with an
 // outage keeps the shortest claim timeout, because on_store_down applies only after that timeout.
 func (s *scenario) guard() dedup.Options {
 	o := dedup.Options{
-		Logger:   slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Observer: dedup.ObserverFunc(s.observe), CallTimeout: 10 * time.Second,
 		SaveErrorText: s.is("error text", "saved"),
 	}
