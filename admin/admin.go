@@ -4,7 +4,7 @@
 // Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to
 // the person, then pass them to [Admin.Apply].
 //
-// Owners, classes of errors and counts come from consumers that use Run or Watch; otherwise they are missing.
+// Owners, classes of errors and counts come from consumers that use Run or Attach; otherwise they are missing.
 //
 // The API of this package may still change.
 package admin

@@ -82,7 +82,7 @@ func (t *auditedTopic) doubt(it *auditItem) string {
 	case t.lost(it):
 		return "the store may have lost records at " + report.FormatTime(t.loss)
 	case len(t.history.Periods) == 0:
-		return "no consumer has saved its settings in this store: use Run or Watch of the RocketMQ or Kafka listener"
+		return "no consumer has saved its settings in this store: use Run or Attach of the RocketMQ or Kafka listener"
 	case t.withJava:
 		return "a Java consumer may have handled it"
 	case t.beforeHistory(it):

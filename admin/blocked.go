@@ -46,7 +46,7 @@ type BlockedQueue struct {
 }
 
 // Blocked returns the blocked queues of a topic, or of all topics for "". A queue is listed if the time that it has
-// waited, plus the time until its next try, is atLeast or more. Only running consumers that use Run or Watch report
+// waited, plus the time until its next try, is atLeast or more. Only running consumers that use Run or Attach report
 // their queues: one second after a failure, and four seconds after the start of a handler that is still running.
 func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
 	b, err := a.reportedQueues(ctx)

@@ -82,7 +82,7 @@ func (c Coverage) Warning() string {
 	switch {
 	case c.Since.IsZero():
 		return "no consumer of this application has reported to this store: the application, prefix or table is " +
-			"wrong, the store was emptied, or no consumer has used l.Run or l.Watch"
+			"wrong, the store was emptied, or no consumer has used l.Run or l.Attach"
 	case c.UnknownTopic != "":
 		return fmt.Sprintf("the topic %q is not configured, and no consumer has reported it", c.UnknownTopic)
 	case !c.Loss.IsZero():

@@ -74,7 +74,7 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) diag.Finding {
 func (s *Stats) Findings() []diag.Finding {
 	all := []diag.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
-			"start a consumer; in Go code use l.Run, or run l.Watch beside it"), s.Coverage.finding()}
+			"start a consumer; in Go code use l.Run, or l.Attach with a framework"), s.Coverage.finding()}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
 			If(true, diag.Warning, "duplicates are counted, but they run", "set mode: enforce; see docs/rollout.md"))

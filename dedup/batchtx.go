@@ -162,7 +162,8 @@ func (x *batchTx) logFailure(ctx context.Context, err error) {
 	refused := store.ErrorClassOf(err) == store.NotRetryable
 	if ctx.Err() == nil && (called || refused) {
 		x.guard.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: batchTxFailed},
-			"dedup: the transaction of a batch failed, so its messages run one by one: if this is frequent, use SubscribeTx",
+			"dedup: the transaction of a batch failed, so its messages run one by one: "+
+				"if this is frequent, use Tx or SubscribeTx",
 			slog.String("topic", x.runs[0].key.Topic), slog.Any("error", err))
 	}
 }

@@ -13,26 +13,29 @@ import (
 // Service is a service with Start and Close.
 type Service struct {
 	listener listener.Listener
-	consumer rocketmq.PushConsumer
 }
 
-func (s *Service) Start(ctx context.Context) error { return s.listener.Start(ctx, s.consumer) }
+func (s *Service) Start(ctx context.Context) error { return s.listener.Start(ctx) }
 func (s *Service) Close() error                    { return s.listener.Close() }
 
 // Server is a transport.Server of Kratos.
 type Server struct {
 	Listener listener.Listener
-	Consumer rocketmq.PushConsumer
 }
 
-func (s Server) Start(ctx context.Context) error { return s.Listener.Run(ctx, s.Consumer) }
+func (s Server) Start(ctx context.Context) error { return s.Listener.Run(ctx) }
 func (s Server) Stop(context.Context) error      { return s.Listener.Close() }
 
-func _(l listener.Listener, yourOptions []consumer.Option, charge listener.Callback) {
-	c, err := l.NewPushConsumer(yourOptions...) // was rocketmq.NewPushConsumer
+// framework stands for a framework that makes the push consumer.
+var framework struct {
+	NewConsumer func(...consumer.Option) (rocketmq.PushConsumer, error)
+}
+
+func _(ctx context.Context, l listener.Listener, yourOptions []consumer.Option, charge listener.Callback) {
+	c, err := framework.NewConsumer(l.ConsumerOptions(yourOptions...)...)
 	check(err)
-	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Wrap(charge)))
-	check(c.Start())
+	check(c.Subscribe("orders", listener.Tags(), l.Wrap(charge)))
+	check(l.Attach(ctx, c))
 }
 
 func _(ctx context.Context, dsn string) {

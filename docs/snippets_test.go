@@ -45,7 +45,7 @@ import (
 var _ = []any{
 	topics, wrap, configured, configuredTx, keys, afterPrefix, tags,
 	afterTx, inTransaction, connector, layers, routed, filtered, numeric, shared, indexed, chain, verify, onRedis,
-	besideV8, onMySQL, onPostgres, onSQLite, swept, watched, batches, beside, shadow, idempotent, probes, broker, fingerprint,
+	besideV8, onMySQL, onPostgres, onSQLite, swept, batches, beside, shadow, idempotent, probes, broker, fingerprint,
 }
 
 func check(err error) {
@@ -59,12 +59,12 @@ func topics(ctx context.Context) {
 	check(rmqadmin.CreateTopic(ctx, "orders", 4, nameServers, rmqadmin.Options{}))
 }
 
-func wrap(rdb *redis.Client, nameServers []string, yourOptions []consumer.Option, charge listener.Callback) {
+func wrap(rdb *redis.Client, yourOptions []consumer.Option, charge listener.Callback) {
 	records, err := redisstore.New(rdb, redisstore.Options{}) // rdb is your go-redis v9 client
 	check(err)
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers, yourOptions...)...)
+	c, err := l.NewPushConsumer(yourOptions...) // was rocketmq.NewPushConsumer
 	check(err)
 	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Wrap(charge)))
 }
@@ -84,9 +84,9 @@ func configuredTx(ctx context.Context, cfg config.Config, l listener.Listener, s
 	c, err := open.PushConsumer(cfg, l)
 	check(err)
 	for _, topic := range cfg.Topics {
-		check(l.SubscribeTx(c, topic.Name, consumer.MessageSelector{Expression: topic.Tags}, saveOrder))
+		check(c.Subscribe(topic.Name, consumer.MessageSelector{Expression: topic.Tags}, l.Tx(saveOrder)))
 	}
-	check(l.Run(ctx, c))
+	check(l.Run(ctx))
 }
 
 func keys() listener.Options {
@@ -145,7 +145,7 @@ func inTransaction(l *listener.DedupConcurrentListener, c rocketmq.PushConsumer)
 		_, err := tx.ExecContext(ctx, "UPDATE stock SET items = items - 1 WHERE id = 7")
 		return err // nil commits the order, the stock and the record
 	}
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(saveOrder)))
 }
 
 func connector(ctx context.Context, dsn string) *mysqlstore.Store {
@@ -238,7 +238,7 @@ func chain(ctx context.Context, l *listener.DedupConcurrentListener, c rocketmq.
 		producer.WithGroupName("billing-out"), producer.WithInstanceName("billing-out-1"))
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, saveOrder)))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, saveOrder))))
 }
 
 func verify(ctx context.Context, records *redisstore.Store, charged func(ctx context.Context, order string) (bool, error)) {
@@ -301,30 +301,14 @@ func swept(ctx context.Context, records *mysqlstore.Store) {
 	go loop.Run(ctx)
 }
 
-func watched(ctx context.Context, l *listener.DedupConcurrentListener) {
-	var watching sync.WaitGroup
-	watching.Add(1)
-	go func() {
-		defer watching.Done()
-		check(l.Watch(ctx))
-	}()
-	defer watching.Wait()
-}
-
 func probes(l *listener.DedupConcurrentListener, mux *http.ServeMux) {
 	mux.Handle("/healthz", l.Probes())
 	mux.Handle("/readyz", l.Probes())
 }
 
-func batches(records store.Store) {
-	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key:       key.JSON("order.no"),
-		BatchSize: 32,
-	})
+func batches(l listener.Listener, nameServers []string) {
+	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers), consumer.WithConsumeMessageBatchMaxSize(32))
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
-	check(err)
-	_ = l
 	_ = c // the rest is as with single messages
 }
 

@@ -58,7 +58,7 @@ func TestAnOperatorMovesOneMessageOfAnOrderedBatch(t *testing.T) {
 				q.tx = c.tx
 				q.handle = failsAtB
 				l, cb := q.member()
-				go func() { _ = l.Watch(t.Context()) }() // Without it, no queue is listed.
+				attach(t, l) // Without it, no queue is listed.
 				var consuming sync.WaitGroup
 				consuming.Go(func() { q.consume(cb, c.ids) })
 				a, first := q.firstBlocked()
@@ -77,7 +77,7 @@ func TestAnOpenRequestLeavesTheSameMessageInTheRetryTopicAlone(t *testing.T) {
 		q := newOrderedQueue(t)
 		q.handle = failsAtB
 		l, cb := q.member()
-		go func() { _ = l.Watch(t.Context()) }() // Without it, no queue is listed.
+		attach(t, l) // Without it, no queue is listed.
 		msgs := pulled("b")
 		q.once(cb, msgs) // The client then loses the queue.
 		a, first := q.firstBlocked()

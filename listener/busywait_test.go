@@ -13,7 +13,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 func TestADuplicateThatWaitsIsAcknowledgedWithTheFirst(t *testing.T) {
@@ -53,7 +52,7 @@ func TestADrainSendsWaitingDuplicatesToTheGate(t *testing.T) {
 		if got := r.Stats().Waiting; got != 1 {
 			t.Errorf("waiting: got %d, want 1", got)
 		}
-		if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
+		if err := r.Drain(time.Minute, c); err != nil {
 			t.Error(err)
 		}
 		answered.Wait()
@@ -64,7 +63,7 @@ func TestADrainSendsWaitingDuplicatesToTheGate(t *testing.T) {
 func TestADuplicateOnItsLastDeliveryWaitsNoLongerThanLastWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{
-			MaxReconsumeTimes: 1, LastWait: 20 * time.Second,
+			MaxReconsumeTimes: 1, ConsumeTimeout: 40 * time.Second,
 			Policy: dedup.Policy{Lease: 15 * time.Second, BusyWait: 15 * time.Second},
 		})
 		cb := r.Each(func(context.Context, *primitive.MessageExt) error { time.Sleep(5 * time.Minute); return nil })
@@ -76,7 +75,7 @@ func TestADuplicateOnItsLastDeliveryWaitsNoLongerThanLastWait(t *testing.T) {
 			t.Errorf("got %v, want retry", result)
 		}
 		if took := time.Since(began); took < 35*time.Second || took > 41*time.Second {
-			t.Errorf("took %v, want one BusyWait and LastWait", took)
+			t.Errorf("took %v, want one BusyWait and the last wait", took)
 		}
 		first.Wait()
 	})

@@ -98,10 +98,10 @@ func (f *clientFixture) send(topic, first string) {
 func (f *clientFixture) consume(h listener.Handler, more ...consumer.Option) {
 	f.Helper()
 	more = append(more, consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
-	c := newPushConsumer(f.T, append(f.listener.ConsumerOptions([]string{f.broker.NameServer()}), more...)...)
-	f.must(f.listener.Subscribe(c, f.topic, listener.Tags(), h))
+	c := consumerOf(f.T, f.listener, append(more, consumer.WithNameServer([]string{f.broker.NameServer()}))...)
+	f.must(c.Subscribe(f.topic, listener.Tags(), f.listener.Each(h)))
 	ended := make(chan error, 1)
-	go func() { ended <- f.listener.Run(f.Context(), c) }()
+	go func() { ended <- f.listener.Run(f.Context()) }()
 	select {
 	case <-f.listener.Ready():
 		f.Cleanup(func() { f.must(<-ended) })
@@ -265,7 +265,7 @@ func TestAnAppendedUnitNameReachesTheAddressServer(t *testing.T) {
 		w.WriteHeader(http.StatusNotFound) // The client would save an address in the home directory.
 	}))
 	defer server.Close()
-	options := newFixture(t, listener.Options{}).ConsumerOptions(nil, consumer.WithNameServerDomain(server.URL+"/addresses"))
+	options := newFixture(t, listener.Options{}).ConsumerOptions(consumer.WithNameServerDomain(server.URL + "/addresses"))
 	_, _ = consumer.NewPushConsumer(append(options, consumer.WithUnitName("east"))...) // It finds no name server.
 	if got := path.Load(); got != "/addresses-east" {
 		t.Errorf("got a request for %v, want one for /addresses-east", got)
@@ -279,10 +279,10 @@ func TestClientOptionsOfAnOrderlyListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := newListenerOfKind(t, true, "billing", records, listener.Options{Guard: quiet()})
-	c := newPushConsumer(t, l.ConsumerOptions(nil, unstarted(consumer.WithLimiter(func(string) {}))...)...)
-	wantError(t, l.Run(t.Context(), c), "WithLimiter")
+	_, err = l.NewPushConsumer(unstarted(consumer.WithLimiter(func(string) {}))...)
+	wantError(t, err, "WithLimiter")
 
-	newPushConsumer(t, l.ConsumerOptions(nil, unstarted(consumer.WithSuspendCurrentQueueTimeMillis(time.Hour))...)...)
+	consumerOf(t, l, unstarted(consumer.WithSuspendCurrentQueueTimeMillis(time.Hour))...)
 	queue := primitive.NewConsumeOrderlyContext()
 	fail := l.Each(func(context.Context, *primitive.MessageExt) error { return errBoom })
 	_, err = fail(primitive.WithOrderlyCtx(t.Context(), queue), orders("1")...)

@@ -42,15 +42,16 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 			found = append(found, Conflict{field, value, fmt.Sprintf(format, args...), fatal})
 		}
 	}
-	crashWait := table.crashWait(o.MaxReconsumeTimes, o.LastWait)
+	lastWait := o.lastWait(p.Lease)
+	crashWait := table.crashWait(o.MaxReconsumeTimes, lastWait)
 	budget := table.totalDelay(o.MaxReconsumeTimes)
 	conflict(p.Lease >= crashWait, true, "Lease", p.Lease,
 		"after a crash of its consumer a message is retried for %v at most, then it goes to the dead-letter queue "+
 			"without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)
 	if !canSend && p.Lease < crashWait {
-		conflict(p.Lease >= o.LastWait, false, "Lease", p.Lease,
+		conflict(p.Lease >= lastWait, false, "Lease", p.Lease,
 			"if a consumer crashes at the last retry, its message waits only %v and goes to the dead-letter queue "+
-				"without another run: shorten Lease", o.LastWait)
+				"without another run: shorten Lease or raise ConsumeTimeout", lastWait)
 		conflict(p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime,
 			"all retries take %v; if a message runs longer, its duplicate goes to the dead-letter queue: "+
 				"shorten MaxConsumeTime or raise MaxReconsumeTimes", budget)
@@ -95,7 +96,7 @@ func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	logged := l.options.warnings(true)
 	for _, w := range l.options.warnings(false) {
 		if !slices.Contains(logged, w) {
-			l.core.Log.Warn("dedup: "+w+", or make the consumer with the listener's ConsumerOptions",
+			l.core.Log.Warn("dedup: "+w+", or make the consumer with the listener's NewPushConsumer or ConsumerOptions",
 				"consumerGroup", l.group)
 		}
 	}
@@ -131,7 +132,7 @@ func (l levels) longestRetryDelay(lease time.Duration, attempts int32) time.Dura
 }
 
 // crashWait returns how long a message can wait for the claim of a crashed consumer to expire before it becomes a
-// dead letter. That is the longest delay for every retry but the last, plus LastWait.
+// dead letter. That is the longest delay for every retry but the last, plus lastWait.
 func (l levels) crashWait(attempts int32, lastWait time.Duration) time.Duration {
 	return addTimes(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
 }

@@ -19,9 +19,8 @@ import (
 // never ran.
 var ErrGroup = errors.New("listener: delivered for another consumer group")
 
-// newCallback registers a handler and returns the function that the RocketMQ client calls with its messages.
+// newCallback returns the function that the RocketMQ client calls with the messages of a handler.
 func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
-	l.core.AddHandler(h)
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		pool.Stack()
 		if len(msgs) == 0 {

@@ -2,10 +2,12 @@ package listener_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -16,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -29,45 +32,162 @@ func unstarted(more ...consumer.Option) []consumer.Option {
 	}, more...)
 }
 
-func TestRunRefusesClientOptionsThatTheListenerCannotWorkWith(t *testing.T) {
-	t.Parallel()
-	r := newFixture(t, listener.Options{})
-	for want, option := range map[string]consumer.Option{
-		"NewDedupConcurrentListener":           consumer.WithGroupName("other"),
-		"Options.Namespace":                    consumer.WithNamespace("shop"),
-		"Options.BatchSize":                    consumer.WithConsumeMessageBatchMaxSize(32),
-		"Options.MaxReconsumeTimes":            consumer.WithMaxReconsumeTimes(3),
-		"Options.ConsumeTimeout":               consumer.WithConsumeTimeout(1),
-		"one consumer group for each instance": consumer.WithConsumerModel(consumer.BroadCasting),
-		"NewDedupOrderlyListener, or remove":   consumer.WithConsumerOrder(true),
-		"resetOffsetByTime":                    consumer.WithConsumeFromWhere(consumer.ConsumeFromTimestamp),
-	} {
-		passed := r.ConsumerOptions(nil, unstarted(option)...)
-		appended := append(r.ConsumerOptions(nil, unstarted()...), option)
-		for _, options := range [][]consumer.Option{passed, appended} {
-			wantError(t, r.Run(t.Context(), newPushConsumer(t, options...)), want)
-		}
-	}
-	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted(consumer.WithMaxReconsumeTimes(-1))...)...)
-	wantError(t, r.Run(t.Context(), c), "subscribe to a topic first")
-	if err := c.Subscribe("orders", consumer.MessageSelector{Expression: "已支付"}, r.Each(succeed)); err != nil {
-		t.Fatal(err)
-	}
-	wantError(t, r.Run(t.Context(), c), "listener.Tags")
-	if err := r.Shutdown(t.Context(), c); err != nil {
-		t.Errorf("got %v, want a consumer that never started to shut down", err)
-	}
-	wantError(t, newFixture(t, listener.Options{}).Run(t.Context(), newPushConsumer(t, unstarted()...)), "ConsumerOptions")
+// waysToPassOptions give a listener's consumer some client options, and return the error if the listener refuses them.
+var waysToPassOptions = map[string]func(*testing.T, listener.Listener, ...consumer.Option) error{
+	"NewPushConsumer": func(_ *testing.T, l listener.Listener, o ...consumer.Option) error {
+		_, err := l.NewPushConsumer(unstarted(o...)...)
+		return err
+	},
+	"before ConsumerOptions": func(t *testing.T, l listener.Listener, o ...consumer.Option) error {
+		return attachTo(t, l, append(unstarted(o...), l.ConsumerOptions()...))
+	},
+	"after ConsumerOptions": func(t *testing.T, l listener.Listener, o ...consumer.Option) error {
+		return attachTo(t, l, append(l.ConsumerOptions(unstarted()...), o...))
+	},
 }
 
-func TestSubscribeRefusesABroadcastingConsumer(t *testing.T) {
+// attachTo makes a consumer as a framework does, and attaches l to it until the test ends.
+func attachTo(t *testing.T, l listener.Listener, options []consumer.Option) error {
+	t.Cleanup(func() {
+		if err := l.Close(); err != nil {
+			t.Errorf("got %v, want a consumer that never started to shut down", err)
+		}
+	})
+	return l.Attach(t.Context(), newPushConsumer(t, options...))
+}
+
+func TestClientOptionsThatTheListenerCannotWorkWithAreRefused(t *testing.T) {
 	t.Parallel()
-	c, err := rocketmq.NewPushConsumer(unstarted(consumer.WithConsumerModel(consumer.BroadCasting))...)
-	if err != nil {
-		t.Fatal(err)
+	type options = listener.Options
+	for want, c := range map[string]struct {
+		option consumer.Option
+		own    options
+	}{
+		"give both the same":                   {option: consumer.WithGroupName("other")},
+		"one consumer group for each instance": {option: consumer.WithConsumerModel(consumer.BroadCasting)},
+		"NewDedupOrderlyListener, or remove":   {option: consumer.WithConsumerOrder(true)},
+		"resetOffsetByTime":                    {option: consumer.WithConsumeFromWhere(consumer.ConsumeFromTimestamp)},
+		"Policy.MaxAttempts to 1":              {option: consumer.WithMaxReconsumeTimes(0)},
+		"WithConsumeTimeout is 0s":             {option: consumer.WithConsumeTimeout(0)},
+		"BatchSize is 2000":                    {option: consumer.WithConsumeMessageBatchMaxSize(2000)},
+		"Options.Namespace is 'mall'":          {consumer.WithNamespace("shop"), options{Namespace: "mall"}},
+		"Options.BatchSize is '1'":             {consumer.WithConsumeMessageBatchMaxSize(32), options{BatchSize: 1}},
+		"Options.MaxReconsumeTimes is '16'":    {consumer.WithMaxReconsumeTimes(3), options{MaxReconsumeTimes: 16}},
+		"Options.ConsumeTimeout is '1h0m0s'":   {consumer.WithConsumeTimeout(time.Minute), options{ConsumeTimeout: time.Hour}},
+		"raise Retention":                      {consumer.WithConsumeMessageBatchMaxSize(32), options{Policy: dedup.Policy{Retention: 3 * time.Hour}}},
+		"shorten Lease":                        {consumer.WithMaxReconsumeTimes(1), options{Policy: dedup.Policy{Lease: 9 * time.Minute}}},
+	} {
+		for way, pass := range waysToPassOptions {
+			t.Run(way+"/"+want, func(t *testing.T) {
+				t.Parallel()
+				wantError(t, pass(t, newFixture(t, c.own), c.option), want)
+			})
+		}
 	}
-	err = newFixture(t, listener.Options{}).Subscribe(c, "orders", consumer.MessageSelector{}, succeed)
-	wantError(t, err, "one consumer group for each instance")
+}
+
+func TestTheListenerTakesItsLimitsFromTheClientsOptions(t *testing.T) {
+	t.Parallel()
+	for way, pass := range waysToPassOptions {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			log := make(logLines, 100)
+			o := listener.Options{Policy: dedup.Policy{MaxConsumeTime: time.Hour}}
+			o.Guard.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			r := newFixture(t, o)
+			cb := r.Each(r.handler()) // A callback may be older than the consumer.
+			err := pass(t, r, consumer.WithNamespace("shop"), consumer.WithMaxReconsumeTimes(3),
+				consumer.WithConsumeMessageBatchMaxSize(8), consumer.WithConsumeTimeout(2*time.Hour))
+			if err != nil || len(log) > 0 {
+				t.Fatalf("got %v and %d warnings, want none: MaxConsumeTime fits the client's timeout", err, len(log))
+			}
+			p := new(producer)
+			r.sendingTo(p)
+			claimKey(t, r.store, store.Key{Application: "shop%billing", Topic: "orders", ID: "1"}, time.Hour)
+			want(t, cb, success, 0, delivered("shop%orders", "1", 2))
+			r.wantRan(t)
+			if len(p.sent) != 1 || p.sent[0].Topic != "%RETRY%shop%billing" {
+				t.Errorf("got %v, want the busy message published again on the last of 3 retries", p.sent)
+			}
+		})
+	}
+}
+
+func TestLimitsThatAreInUseDoNotChange(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		use  func(*fixture)
+		want string
+	}{
+		{func(r *fixture) { consumerOf(t, r, unstarted()...) }, "make a new listener"},
+		{func(r *fixture) { consume(t, r.Each(succeed), orders("1")...) }, "make a new listener"},
+		{func(r *fixture) { rmqadmin.NewBroker(r, nil, rmqadmin.Options{}) }, "make the consumer first"},
+	} {
+		r := newFixture(t, listener.Options{})
+		c.use(r)
+		_, err := r.NewPushConsumer(unstarted(consumer.WithNamespace("shop"))...)
+		wantError(t, err, c.want)
+	}
+}
+
+func TestAWrongWayToStartIsRefused(t *testing.T) {
+	t.Parallel()
+	plain := func(o consumer.Option) func(*fixture) error {
+		return func(r *fixture) error { return attachTo(t, r, unstarted(o)) }
+	}
+	for want, start := range map[string]func(*fixture) error{
+		"the listener's NewPushConsumer":       func(r *fixture) error { return r.Run(t.Context()) },
+		"subscribe to a topic first":           func(r *fixture) error { return consumerOf(t, r, unstarted()...).Start() },
+		"call Run or Start instead":            func(r *fixture) error { return r.Attach(t.Context(), consumerOf(t, r, unstarted()...)) },
+		"not after them":                       func(r *fixture) error { return attachTo(t, r, append(r.ConsumerOptions(), unstarted()...)) },
+		"one consumer group for each instance": plain(consumer.WithConsumerModel(consumer.BroadCasting)),
+		"MaxReconsumeTimes:3":                  plain(consumer.WithMaxReconsumeTimes(3)),
+		"listener.Tags": func(r *fixture) error {
+			c := newPushConsumer(t, unstarted()...)
+			err := c.Subscribe("orders", consumer.MessageSelector{Expression: "已支付"}, r.Each(succeed))
+			return errors.Join(err, r.Attach(t.Context(), c))
+		},
+		"the handler is nil": func(r *fixture) error {
+			r.Each(nil)
+			return r.Attach(t.Context(), new(stopper))
+		},
+		"the consumer of topic orders": func(r *fixture) error {
+			first := consumerOf(t, r, unstarted()...)
+			err := first.Subscribe("orders", listener.Tags(), r.Each(succeed))
+			second := consumerOf(t, r, unstarted()...)
+			wantError(t, first.Start(), "a listener of its own")
+			return errors.Join(err, second.Subscribe("refunds", listener.Tags(), r.Each(succeed)), r.Run(t.Context()))
+		},
+	} {
+		wantError(t, start(newFixture(t, listener.Options{})), want)
+	}
+}
+
+func TestSubscribeTakesOnlyCallbacksThatCanBeProtected(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, listener.Options{})
+	c := consumerOf(t, r, unstarted()...)
+	subscribe := func(cb listener.Callback) error { return c.Subscribe(store.NewOwner().String(), listener.Tags(), cb) }
+	twice := r.Wrap(r.Wrap(r.callback()))
+	if err := subscribe(twice); err != nil {
+		t.Error(err)
+	}
+	wantError(t, subscribe(nil), "is nil")
+	wantError(t, subscribe(r.Tx(func(context.Context, *sql.Tx, *primitive.MessageExt) error { return nil })), "transaction")
+	wantError(t, subscribe(newFixture(t, listener.Options{}).Each(succeed)), "another listener")
+	wantError(t, subscribe(r.callback()), "the listener's Wrap")
+	inner := r.Each(succeed)
+	middleware := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		return inner(ctx, msgs...)
+	}
+	for range 2 {
+		if err := subscribe(middleware); err != nil {
+			t.Error(err)
+		}
+		want(t, middleware, success, 0, orders("1")...)
+	}
+	want(t, twice, success, 0, orders("2")...)
+	r.wantRan(t, "2")
 }
 
 func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
@@ -75,12 +195,12 @@ func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 	r := newFixture(t, listener.Options{Namespace: "shop"})
 	created := consumer.MessageSelector{Expression: "created"}
 	paid := consumer.MessageSelector{Expression: "paid"}
-	c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	c := consumerOf(t, r, unstarted()...)
 	if err := c.Subscribe("orders", created, r.Each(succeed)); err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, r.Subscribe(c, "orders", paid, succeed), "created || paid")
-	if err := errors.Join(c.Unsubscribe("orders"), r.Subscribe(c, "orders", paid, succeed)); err != nil {
+	wantError(t, c.Subscribe("orders", paid, r.Each(succeed)), "created || paid")
+	if err := errors.Join(c.Unsubscribe("orders"), c.Subscribe("orders", paid, r.Each(succeed))); err != nil {
 		t.Errorf("got %v, want a new subscription after Unsubscribe", err)
 	}
 }
@@ -88,7 +208,7 @@ func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
 func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 	t.Parallel()
 	tier.Require(t, tier.Full)
-	for name, ownStart := range map[string]bool{"Run": false, "the consumer's own Start": true} {
+	for _, name := range []string{"Start", "Attach first", "Attach afterwards", "a hidden consumer"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			skipRacyClient(t, "Shutdown")
@@ -101,22 +221,38 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 			if err := errors.Join(err, errNew); err != nil {
 				t.Fatal(err)
 			}
-			first := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
-			c := newPushConsumer(t, append(l.ConsumerOptions([]string{strings.Replace(broker.NameServer(), "127.0.0.1", "localhost", 1)}), first)...)
+			options := []consumer.Option{
+				consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+				consumer.WithNameServer([]string{strings.Replace(broker.NameServer(), "127.0.0.1", "localhost", 1)}),
+			}
+			var c rocketmq.PushConsumer
+			if name == "Start" {
+				c = consumerOf(t, l, options...)
+			} else {
+				c = newPushConsumer(t, l.ConsumerOptions(options...)...)
+			}
 			if err := c.Subscribe("orders", listener.Tags("已支付"), l.Each(succeed)); err != nil {
 				t.Fatal(err)
 			}
-			started := make(chan error, 1)
-			go func() {
-				if ownStart {
-					started <- c.Start()
-				} else {
-					started <- l.Run(context.Background(), c)
-				}
-			}()
+			switch name {
+			case "Start": // Some services start the consumer after each subscription.
+				err = errors.Join(l.Start(t.Context()), c.Start())
+			case "Attach first":
+				err = errors.Join(l.Attach(t.Context(), c), c.Start())
+			case "Attach afterwards":
+				err = errors.Join(c.Start(), l.Attach(t.Context(), c))
+			default:
+				err = errors.Join(l.Attach(t.Context(), struct{ listener.Stopper }{c}), c.Start())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
 			wait.Until(t, "the duplicate is skipped", func() bool { return l.Stats().Duplicates == 1 })
-			if err := errors.Join(l.Shutdown(t.Context(), c), <-started); err != nil {
+			if err := l.Close(); err != nil {
 				t.Error(err)
+			}
+			if c.Subscribe("refunds", listener.Tags(), l.Each(succeed)) == nil {
+				t.Error("Close has not stopped the consumer")
 			}
 		})
 	}
@@ -137,12 +273,13 @@ func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
 	if err := errors.Join(err, errNew); err != nil {
 		t.Fatal(err)
 	}
-	c := newPushConsumer(t, l.ConsumerOptions([]string{broker.NameServer()}, consumer.WithConsumerModel(consumer.BroadCasting))...)
+	c := newPushConsumer(t, l.ConsumerOptions(consumer.WithNameServer([]string{broker.NameServer()}), consumer.WithConsumerModel(consumer.BroadCasting))...)
 	if err := errors.Join(c.Subscribe("orders", listener.Tags(), l.Each(succeed)), c.Start()); err != nil {
 		t.Fatal(err)
 	}
 	wantError(t, errors.New(<-log), "broadcasting")
-	if err := l.Shutdown(t.Context(), c); err != nil || len(broker.DeliveriesTo(group)) > 0 {
+	wantError(t, l.Attach(t.Context(), c), "broadcasting")
+	if err := l.Close(); err != nil || len(broker.DeliveriesTo(group)) > 0 {
 		t.Errorf("got %v and the deliveries %v, want none", err, broker.DeliveriesTo(group))
 	}
 }
@@ -158,7 +295,7 @@ func (l logLines) Write(line []byte) (int, error) {
 func TestMiddlewareMayCallTheCallbackTwice(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, listener.Options{})
-	newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	consumerOf(t, r, unstarted()...)
 	runs := 0
 	callback := r.Each(func(context.Context, *primitive.MessageExt) error {
 		runs++

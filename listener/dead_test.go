@@ -102,7 +102,7 @@ func TestADeadLetterThatCannotLeaveItsBatchIsNotReportedYet(t *testing.T) {
 func TestADeadLetterThatADashboardResendsIsListedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{})
-		go r.Watch(t.Context())
+		attach(t, r)
 		synctest.Wait()
 		m := delivered("orders", "1", 0)
 		m.Queue = &primitive.MessageQueue{}

@@ -43,7 +43,7 @@ func TestTheDelayCoversTheLeaseInAnyTable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, err := listener.NewDedupConcurrentListener("g", busy{left: c.left}, listener.Options{
-					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Guard: quiet(), LastWait: time.Nanosecond,
+					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Guard: quiet(), ConsumeTimeout: 2,
 				})
 				if err != nil {
 					t.Fatal(err)
@@ -90,7 +90,7 @@ func TestARetryBudgetDoesNotOverflow(t *testing.T) {
 	got = fmt.Sprint(listener.Options{
 		MaxReconsumeTimes: math.MaxInt32, DelayLevels: []time.Duration{time.Millisecond},
 	}.Conflicts(dedup.Policy{Lease: 600 * time.Hour}))
-	if !strings.Contains(got, "is retried for 596h33m3.646s at most") { // 100 s of them on its last delivery
+	if !strings.Contains(got, "is retried for 596h38m53.646s at most") { // 7m30s of them on its last delivery
 		t.Errorf("2^31-1 retries of a millisecond: got %q", got)
 	}
 	if took := time.Since(began); tier.Current() == tier.Long && took > time.Second {

@@ -4,12 +4,21 @@
 // Start with [NewDedupConcurrentListener]. A whole consumer, with errors left out:
 //
 //	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
-//	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers)...)
-//	err = l.Subscribe(c, "orders", consumer.MessageSelector{}, charge)
-//	err = l.Run(ctx, c)
+//	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
+//	err = c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge))
+//	err = l.Run(ctx)
 //
-// In an existing consumer, wrap your callback with [DedupConcurrentListener.Wrap] instead of calling Subscribe.
-// Run blocks. To consume in the background, call [DedupConcurrentListener.Start] and [DedupConcurrentListener.Close].
+// Here records is a store, such as one from redisstore.New, and charge is a [Handler]. The listener has one method for
+// each kind of function that you can subscribe with:
+//
+//   - [DedupConcurrentListener.Each] takes a handler for one message.
+//   - [DedupConcurrentListener.Wrap] takes the callback that you have today.
+//   - [DedupConcurrentListener.Tx] takes a handler whose database changes are committed together with the record.
+//   - [DedupConcurrentListener.TxBatch] does the same for a batch.
+//
+// Run blocks. An existing service keeps its client options and its calls of c.Start and c.Shutdown. Only if a framework
+// makes and starts the consumer do you need [DedupConcurrentListener.ConsumerOptions] and
+// [DedupConcurrentListener.Attach].
 //
 // If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way.
 //
@@ -26,9 +35,7 @@
 // timeout allows, and use up no retry. A success waits as long for its record. Only if the
 // store has not taken it by then is the message acknowledged first and recorded later.
 //
-// If the records are in the database of your business data, [DedupConcurrentListener.Tx]
-// commits both together. Package txmsg publishes messages if that transaction commits, and
-// only then.
+// Package txmsg publishes messages if the transaction of a handler commits, and only then.
 //
 // Test your handler with package listener/listenertest: it sends duplicates and crashes
 // the consumer at every point.

@@ -33,7 +33,7 @@ func TestADrainOutOfTimeStartsNoMoreOfABatch(t *testing.T) {
 		done := make(chan consumer.ConsumeResult, 1)
 		go func() { result, _ := consume(t, cb, orders("1", "2", "3")...); done <- result }()
 		synctest.Wait()
-		if err := pushtest.ShutdownAfter(r, 5*time.Second, &stopper{}); !errors.Is(err, dedup.ErrDraining) {
+		if err := r.Drain(5*time.Second, &stopper{}); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		if got := <-done; got != retry {
@@ -57,7 +57,7 @@ func TestADrainOutOfTimeEndsVerifiers(t *testing.T) {
 		cb := r.Each(r.handler())
 		go consume(t, cb, orders("1")...)
 		synctest.Wait()
-		pushtest.ShutdownAfter(r, 5*time.Second, &stopper{})
+		r.Drain(5*time.Second, &stopper{})
 		synctest.Wait()
 		if cause.Load() != dedup.ErrDraining {
 			t.Errorf("cause: got %v, want ErrDraining", cause.Load())
@@ -81,7 +81,7 @@ func TestAMessageCutOffByADrainKeepsItsRetries(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := pushtest.ShutdownAfter(r, time.Second, c); !errors.Is(err, dedup.ErrDraining) {
+		if err := r.Drain(time.Second, c); !errors.Is(err, dedup.ErrDraining) {
 			t.Errorf("got %v, want ErrDraining", err)
 		}
 		answered.Wait()
@@ -103,7 +103,7 @@ func TestAMessageThatFailsDuringADrainIsSentBackAtOnce(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
+		if err := r.Drain(time.Minute, c); err != nil {
 			t.Error(err)
 		}
 		answered.Wait()
@@ -143,7 +143,7 @@ func TestAContextOfOnesOwnEndsWithTheDrainToo(t *testing.T) {
 					cancel(errBoom)
 				}
 				synctest.Wait()
-				if err := pushtest.ShutdownAfter(r, time.Second, &stopper{}); errors.Is(err, dedup.ErrDraining) == c.first {
+				if err := r.Drain(time.Second, &stopper{}); errors.Is(err, dedup.ErrDraining) == c.first {
 					t.Errorf("shutdown: got %v", err)
 				}
 				answered.Wait()
@@ -162,7 +162,7 @@ func TestTheGateOpensWhateverTheConsumerDoes(t *testing.T) {
 				r := newFixture(t, listener.Options{})
 				go func() {
 					defer func() { _ = recover() }() // the consumer's own
-					r.Shutdown(t.Context(), pushtest.StopFunc(stop))
+					r.Drain(time.Hour, pushtest.StopFunc(stop))
 				}()
 				time.Sleep(time.Millisecond)
 				want(t, r.Each(r.handler()), retry, 0, orders("1")...) // or waits for ever
@@ -175,7 +175,7 @@ func TestTheConsumerStopsAShortWhileAfterTheLastCallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{})
 		began := time.Now()
-		err := r.Shutdown(t.Context(), &stopper{err: errBoom})
+		err := r.Drain(time.Hour, &stopper{err: errBoom})
 		if took := time.Since(began); took != 100*time.Millisecond {
 			t.Errorf("took %v, want a tenth of a second for the client to note its offsets", took)
 		}
@@ -189,7 +189,7 @@ func TestTheConsumerStopsAShortWhileAfterTheLastCallback(t *testing.T) {
 func TestAShutdownWithoutAConsumerClosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, listener.Options{})
-		if err := r.Shutdown(t.Context(), nil); err == nil {
+		if err := errors.Join(r.Attach(t.Context(), nil), r.Close()); err == nil {
 			t.Error("a nil consumer was shut down")
 		}
 		want(t, r.Each(r.handler()), success, 0, orders("1")...)

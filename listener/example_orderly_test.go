@@ -10,7 +10,6 @@ import (
 	"log"
 	"log/slog"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -42,11 +41,11 @@ func ExampleDedupOrderlyListener() {
 	l, err := listener.NewDedupOrderlyListener("billing", records, options)
 	check(err)
 	fromFirst := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{broker.NameServer()}, fromFirst)...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{broker.NameServer()}), fromFirst)
 	check(err)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, func(_ context.Context, m *primitive.MessageExt) error {
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(_ context.Context, m *primitive.MessageExt) error {
 		if m.GetTags() == "paid" && m.ReconsumeTimes == 0 {
 			fmt.Println("paid fails")
 			return errors.New("the bank does not answer")
@@ -56,8 +55,8 @@ func ExampleDedupOrderlyListener() {
 			stop()
 		}
 		return nil
-	}))
-	check(l.Run(ctx, c))
+	})))
+	check(l.Run(ctx))
 	// Output:
 	// created
 	// paid fails

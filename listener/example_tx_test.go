@@ -6,7 +6,7 @@ import (
 	"log"
 	"strings"
 
-	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -22,7 +22,7 @@ func ExampleDedupConcurrentListener_Tx() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func ExampleDedupConcurrentListener_Tx() {
 	if err := c.Subscribe("orders", listener.Tags(), l.Tx(save)); err != nil {
 		log.Fatal(err)
 	}
-	if err := l.Run(context.Background(), c); err != nil {
+	if err := l.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 }
@@ -45,7 +45,7 @@ func ExampleDedupConcurrentListener_SubscribeTxBatch() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -58,11 +58,11 @@ func ExampleDedupConcurrentListener_SubscribeTxBatch() {
 		_, err := tx.ExecContext(ctx, query, numbers...)
 		return err // nil commits all orders and their records
 	}
-	err = l.SubscribeTxBatch(c, "orders", listener.Tags(), saveOrders)
+	err = c.Subscribe("orders", listener.Tags(), l.TxBatch(saveOrders))
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := l.Run(context.Background(), c); err != nil {
+	if err := l.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
@@ -16,3 +17,9 @@ func (o Options) ClientConsumerWarnings() []string { return o.warnings(false) }
 
 // Warnings are the conflicts that the constructor logs.
 func (o Options) Warnings() []string { return o.warnings(true) }
+
+// Drain shuts down a listener that was never started, with limit as its DrainTimeout.
+func (l *base) Drain(limit time.Duration, c Stopper) error {
+	l.core.Options.DrainTimeout = limit
+	return l.shutdown(c)
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -147,12 +148,27 @@ func claimKey(t *testing.T, s store.Store, k store.Key, lease time.Duration) {
 	}
 }
 
-type subscriptions map[string]listener.Callback
+// consumerOf returns a push consumer that l has made.
+func consumerOf(t *testing.T, l listener.Listener, options ...consumer.Option) rocketmq.PushConsumer {
+	t.Helper()
+	c, err := l.NewPushConsumer(options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
 
-func (s subscriptions) Subscribe(topic string, _ consumer.MessageSelector, f func(context.Context,
-	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	s[topic] = f
-	return nil
+// attach runs the background tasks of l until the test ends.
+func attach(t *testing.T, l listener.Listener) {
+	t.Helper()
+	if err := l.Attach(t.Context(), new(stopper)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := l.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 type producer struct {

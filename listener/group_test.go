@@ -81,7 +81,7 @@ func TestAnotherGroupChangesNeitherHandlersNorRetries(t *testing.T) {
 	own := r.Each(r.handler())
 	other := r.Each(succeed)
 	consumeFor(t, "billing", own, orders("1")...)
-	newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+	consumerOf(t, r, unstarted()...)
 	r.sendingTo(p)
 	forwarded := delivered("orders", "2", 0)
 	forwarded.WithProperty(primitive.PropertyRetryTopic, "another")
@@ -92,8 +92,8 @@ func TestAnotherGroupChangesNeitherHandlersNorRetries(t *testing.T) {
 	r.wantRan(t, "1", "3", "4")
 
 	c := newPushConsumer(t, unstarted(consumer.WithGroupName("audit"))...)
-	if err := r.Subscribe(c, "orders", listener.Tags(), succeed); !errors.Is(err, listener.ErrGroup) {
-		t.Errorf("Subscribe: got %v, want ErrGroup", err)
+	if err := newFixture(t, listener.Options{}).Attach(t.Context(), c); !errors.Is(err, listener.ErrGroup) {
+		t.Errorf("Attach: got %v, want ErrGroup", err)
 	}
 }
 

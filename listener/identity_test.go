@@ -131,7 +131,7 @@ func TestAnUnwrappedCallbackBesideBatchesIsWarnedOf(t *testing.T) {
 	for _, wrapped := range []bool{false, true} {
 		var lines bytes.Buffer
 		r := newFixture(t, listener.Options{BatchSize: 8, Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))}})
-		c := newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+		c := newPushConsumer(t, r.ConsumerOptions(unstarted()...)...)
 		refunds := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return consumer.ConsumeSuccess, nil
 		}
@@ -140,7 +140,8 @@ func TestAnUnwrappedCallbackBesideBatchesIsWarnedOf(t *testing.T) {
 		}
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		err := errors.Join(r.Subscribe(c, "orders", listener.Tags(), r.handler()), c.Subscribe("refunds", listener.Tags(), refunds), r.Run(ended, c))
+		err := errors.Join(c.Subscribe("orders", listener.Tags(), r.Each(r.handler())), c.Subscribe("refunds", listener.Tags(), refunds))
+		_ = r.Attach(ended, c) // The warning comes before the start is cancelled.
 		if err != nil || strings.Contains(lines.String(), "more topics") == wrapped {
 			t.Errorf("wrapped: %v: got %v and the log %q", wrapped, err, lines.String())
 		}

@@ -55,7 +55,7 @@ func TestARetryKeepsTheTopicThatTheClientDidNotRestore(t *testing.T) {
 
 func TestAMessageThatCannotBePublishedWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 10 * time.Minute}).sendingTo(&producer{err: errBoom})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, Policy: dedup.Policy{Lease: 123 * time.Second}}).sendingTo(&producer{err: errBoom})
 		claimFor(t, r.store, "1", 123*time.Second)
 		began := time.Now()
 		want(t, r.Each(r.handler()), success, 0, delivered("orders", "1", 2))
@@ -69,12 +69,12 @@ func TestAWaitingMessageRunsAlthoughItsSiblingStaysBusy(t *testing.T) {
 	for name, wrap := range map[string]bool{"each": false, "wrapped": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute, BatchSize: 8})
+				r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, ConsumeTimeout: 2 * time.Minute, BatchSize: 8})
 				cb := r.Each(r.handler())
 				if wrap {
 					cb = r.Wrap(r.callback())
 				}
-				claim(t, r.store, "stays") // longer than LastWait
+				claim(t, r.store, "stays") // longer than the last wait
 				claimFor(t, r.store, "ends", 10*time.Second)
 				want(t, cb, retry, 6, delivered("orders", "stays", 2), delivered("orders", "ends", 2))
 				r.wantRan(t, "ends")

@@ -51,7 +51,7 @@ func TestABusyMessageOnItsLastDeliveryIsPublishedAgain(t *testing.T) {
 func TestAMessageIsPublishedAgainThreeTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &producer{}
-		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: time.Minute}).sendingTo(p)
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, ConsumeTimeout: 2 * time.Minute}).sendingTo(p)
 		claimFor(t, r.store, "1", time.Hour)
 		m := delivered("orders", "1", 2)
 		for range 3 {
@@ -103,7 +103,7 @@ func TestABusyMessageOnItsLastDeliveryWaitsForItsKey(t *testing.T) {
 
 func TestAKeyThatStaysBusyIsReportedBeforeItsMessageIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, LastWait: 20 * time.Second, BatchSize: 8})
+		r := newFixture(t, listener.Options{MaxReconsumeTimes: 3, ConsumeTimeout: 40 * time.Second, BatchSize: 8})
 		var cb listener.Callback
 		cb = r.Each(func(context.Context, *primitive.MessageExt) error {
 			began := time.Now()

@@ -14,7 +14,7 @@ import (
 )
 
 // rescueLastDeliveries keeps a message out of the dead-letter queue if its last retry met a busy key or a store
-// outage. It republishes the message with fresh retries, or else waits up to LastWait to run it here. A message
+// outage. It republishes the message with fresh retries, or else waits a while to run it here. A message
 // that [dedup.RetryAfter] has delayed never runs here.
 //
 // A message without a handler is republished on any delivery, and keeps its retry count. That separates it from its
@@ -30,7 +30,7 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 		}
 		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it))
 		if blameless && !l.republish(ctx, it) && !isDelayed(it) {
-			it.Delivery.MaxWait = l.options.LastWait
+			it.Delivery.MaxWait = l.options.lastWait(it.Delivery.Policy.Lease)
 			waiting = append(waiting, it)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -28,8 +29,8 @@ type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.Consum
 // message again. An error marked by [dedup.Permanent] sends it to the dead-letter queue.
 //
 // The context is cancelled when another consumer may run the key, after MaxConsumeTime, and
-// when [DedupConcurrentListener.Shutdown] runs out of time. [dedup.FromContext] returns
-// the key and the number of the attempt.
+// when a stopping listener has waited for Options.DrainTimeout.
+// [dedup.FromContext] returns the key and the number of the attempt.
 //
 // Each call gets its own copy of the message, and may change or keep it.
 type Handler func(context.Context, *primitive.MessageExt) error
@@ -71,20 +72,17 @@ type (
 // Listener is a [DedupConcurrentListener] or a [DedupOrderlyListener], for code that works with both. Do not
 // implement it: it may get more methods.
 type Listener interface {
-	ConsumerOptions(nameServers []string, more ...consumer.Option) []consumer.Option
 	NewPushConsumer(...consumer.Option) (rocketmq.PushConsumer, error)
-	Subscribe(c Subscriber, topic string, selector consumer.MessageSelector, h Handler) error
-	SubscribeTx(c Subscriber, topic string, selector consumer.MessageSelector, h TxHandler) error
-	SubscribeTxBatch(c Subscriber, topic string, selector consumer.MessageSelector, h TxBatchHandler) error
-	Wrap(Callback) Callback
 	Each(Handler) Callback
+	Wrap(Callback) Callback
 	Tx(TxHandler) Callback
-	Run(context.Context, rocketmq.PushConsumer) error
-	Start(context.Context, rocketmq.PushConsumer) error
+	TxBatch(TxBatchHandler) Callback
+	Run(context.Context) error
+	Start(context.Context) error
 	Close() error
+	ConsumerOptions(...consumer.Option) []consumer.Option
+	Attach(context.Context, Stopper) error
 	Ready() <-chan struct{}
-	Watch(context.Context) error
-	Shutdown(context.Context, Stopper) error
 	Probes() http.Handler
 	Healthy() error
 	Stats() dedup.Stats
@@ -94,7 +92,7 @@ type Listener interface {
 }
 
 // DedupConcurrentListener makes the handlers of one consumer group run once per business key. One listener serves
-// all topics of one push consumer. It is safe for concurrent use.
+// all topics of one push consumer. It is safe for concurrent use once that consumer is made.
 type DedupConcurrentListener struct {
 	base
 	warned sync.Once // makes sure that warnOfPlainConsumer is called only once
@@ -113,24 +111,33 @@ type base struct {
 	configured
 	keyed
 	group   string
-	options Options
+	options Options // with the defaults and the limits of the client
 	store   store.Store
 	core    *core.Consumer[*primitive.MessageExt]
 	gate    *gate
 	ready   chan struct{} // closed when Run has started the consumer
-	done    chan struct{} // closed when Shutdown has ended
+	done    chan struct{} // closed when shutdown has ended
 
 	consumers *push.Factory
 	sender    *push.Sender
 	copies    push.Copies
 
-	warnedOfSkips sync.Once
+	explicit       push.Limits // the limits that the user has set in Options
+	limitsFixed    atomic.Bool // a consumer works with the limits, so they can no longer change
+	namespaceFixed atomic.Bool // another package has read the namespace
 
-	callback func(*handler) Callback // registers a handler and returns the function that the client calls
+	own         atomic.Pointer[pushConsumer] // the latest result of NewPushConsumer
+	attached    atomic.Pointer[Stopper]      // the argument of Attach
+	gaveOptions atomic.Bool                  // ConsumerOptions was called
+
+	warnedOfSkips  sync.Once
+	warnedOfAttach sync.Once
+
+	callbackFor func(*handler) Callback // returns the function that runs a batch concurrently or in order
 }
 
 // NewDedupConcurrentListener returns a listener for a consumer group. Make the push consumer with
-// [DedupConcurrentListener.ConsumerOptions], subscribe, and call [DedupConcurrentListener.Run].
+// [DedupConcurrentListener.NewPushConsumer], subscribe, and call [DedupConcurrentListener.Run].
 //
 // The error lists every bad option, and settings that together would lose or repeat messages; see
 // [Options.Conflicts]. Settings that only fit badly are logged. The store is not contacted.
@@ -148,6 +155,7 @@ func isMessageID(f key.Func) bool {
 }
 
 func (l *base) init(group string, s store.Store, o Options, callback func(*handler) Callback) error {
+	l.explicit = o.limits()
 	o = o.withDefaults()
 	shared := o.shared(group)
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
@@ -156,26 +164,21 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	l.group = group
 	l.options = o
 	l.store = s
-	l.callback = func(h *handler) Callback { return l.copies.OnOriginals(callback(h)) }
+	l.callbackFor = callback
 	l.gate = newGate()
 	l.ready = make(chan struct{})
 	l.done = make(chan struct{})
-	d := decoder{options: &l.options, copies: &l.copies}
 	var err error
-	l.core, err = core.New(core.Broker[*primitive.MessageExt]{
-		Name: "listener", DefaultKey: DefaultKey(), Decode: d.decode, FitPolicy: o.fitPolicy, KeyAlias: keyAlias,
-		MaxRetryAfter: shared.MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
-		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(),
-	}, s, shared)
+	l.core, err = core.New(l.broker(), s, shared)
 	if err != nil {
 		return err
 	}
 	l.keyed = l.core
-	l.configured = l.sharedSettings()
-	l.initPush(d)
-	for _, w := range o.warnings(true) {
-		l.core.Log.Warn("dedup: "+w, "consumerGroup", group)
-	}
+	l.configured = rmq.SettingsFunc(func() rmq.Settings {
+		l.namespaceFixed.Store(true)
+		return l.sharedSettings()
+	})
+	l.initPush()
 	if isMessageID(o.Key) || slices.ContainsFunc(o.Topics, func(t key.Topic) bool { return isMessageID(t.Key) }) {
 		l.core.Log.Warn("dedup: Key is the message ID: set a business key if a Java producer sends batches: up to "+
 			"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped",
@@ -186,6 +189,18 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 			"this library cannot see that: remove the client's replace line from your go.mod", "consumerGroup", group)
 	}
 	return nil
+}
+
+func (l *base) decoder() decoder { return decoder{options: &l.options, copies: &l.copies} }
+
+// broker describes RocketMQ, with the current options, to the shared consumer.
+func (l *base) broker() core.Broker[*primitive.MessageExt] {
+	o := l.options
+	return core.Broker[*primitive.MessageExt]{
+		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decoder().decode, FitPolicy: o.fitPolicy,
+		MaxRetryAfter: o.shared(l.group).MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
+		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(), KeyAlias: keyAlias,
+	}
 }
 
 // sharedSettings returns the settings that the packages txmsg and rmqadmin need.
@@ -201,19 +216,17 @@ func (l *base) sharedSettings() rmq.Settings {
 }
 
 // initPush passes the listener's settings and callbacks to package push.
-func (l *base) initPush(d decoder) {
+func (l *base) initPush() {
 	o := &l.options
-	settings := rmq.SettingsOf(l)
+	settings := l.sharedSettings()
 	l.sender = push.NewSender(settings, o.MaxReconsumeTimes, levels(o.DelayLevels).brokerDefault)
 	l.consumers = &push.Factory{
-		Listener: settings,
-		Limits: push.Limits{
-			BatchSize: o.BatchSize, ConsumeTimeout: o.ConsumeTimeout,
-			MaxReconsumeTimes: o.MaxReconsumeTimes, DefaultMaxReconsumeTimes: o.defaultMaxReconsumeTimes(),
-		},
+		Listener:      settings,
+		Limits:        o.limits(),
+		Adopt:         l.adopt,
 		Sender:        l.sender,
 		HandledTopics: l.core.Topics,
-		Decompress:    d.restore,
+		Decompress:    l.decoder().restore,
 		OnAttach:      l.core.DisableFallback,
 		Stopped:       l.gate.stopped,
 	}

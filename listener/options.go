@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
@@ -22,8 +22,8 @@ import (
 // DefaultMaxReconsumeTimes is how often RocketMQ retries a message unless it is told otherwise.
 const DefaultMaxReconsumeTimes = 16
 
-// defaultLastWait is how long a message on its last retry waits for its key, unless half of ConsumeTimeout is less.
-const defaultLastWait = 100 * time.Second
+// minLastWait is how long a message on its last retry waits at least for a busy key or for the store.
+const minLastWait = 100 * time.Second
 
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
 func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels() }
@@ -57,16 +57,16 @@ type Options struct {
 	// the work, or to the application name of Java consumers that share the records.
 	Application string
 
-	Namespace string // the consumer's WithNamespace; messages of another namespace are deferred
-
-	// ConsumerOptions passes these three to the client.
-	MaxReconsumeTimes int32         // how often a message is retried; 0 and -1: 16
-	ConsumeTimeout    time.Duration // when the client sends back a message that is still running; 0: 15 minutes
-	BatchSize         int           // how many messages the client passes to one callback; 0: 1
+	// The listener takes these four from the options of the client, so you can leave them out. If you set one here, the
+	// client gets it, and another value in its options is refused. You must set them only for a consumer that a
+	// framework makes without ConsumerOptions.
+	Namespace         string        // WithNamespace; it is a part of every key
+	MaxReconsumeTimes int32         // WithMaxReconsumeTimes: how often a message is retried; default 16
+	ConsumeTimeout    time.Duration // WithConsumeTimeout: when a running message is sent back; default 15 minutes
+	BatchSize         int           // WithConsumeMessageBatchMaxSize: messages in one callback; default 1
 
 	DelayLevels   []time.Duration // messageDelayLevel of the broker; nil: DefaultDelayLevels
 	BatchParallel int             // how many messages of one batch run at once; 0: 16
-	LastWait      time.Duration   // how long a message on its last retry waits for its key; 0: 100 seconds
 	DrainTimeout  time.Duration   // how long Run waits for handlers when it ends; 0: 30 seconds
 	NoSweep       bool            // Run deletes no expired records from a database
 	Sweep         sweep.Options   // how Run deletes them
@@ -95,23 +95,29 @@ func (o Options) shared(group string) core.Options {
 // withDefaults fills in the defaults of the options that are specific to RocketMQ.
 func (o Options) withDefaults() Options {
 	if o.MaxReconsumeTimes == 0 || o.MaxReconsumeTimes == -1 {
-		o.MaxReconsumeTimes = o.defaultMaxReconsumeTimes()
+		o.MaxReconsumeTimes = push.DefaultMaxReconsumeTimes(o.orderly)
 	}
 	o.ConsumeTimeout = cmp.Or(o.ConsumeTimeout, settings.RocketMQConsumeTimeout)
 	o.BatchSize = cmp.Or(o.BatchSize, settings.RocketMQBatchSize)
 	o.BatchParallel = cmp.Or(o.BatchParallel, settings.RocketMQBatchParallel)
-	o.LastWait = cmp.Or(o.LastWait, min(defaultLastWait, o.ConsumeTimeout/2)) // The other half is for the handler.
 	if o.DelayLevels == nil {
 		o.DelayLevels = DefaultDelayLevels()
 	}
 	return o
 }
 
-func (o Options) defaultMaxReconsumeTimes() int32 {
-	if o.orderly {
-		return math.MaxInt32
+// limits returns the options on which the listener and the client must agree.
+func (o Options) limits() push.Limits {
+	return push.Limits{
+		Namespace: o.Namespace, BatchSize: o.BatchSize,
+		ConsumeTimeout: o.ConsumeTimeout, MaxReconsumeTimes: o.MaxReconsumeTimes,
 	}
-	return DefaultMaxReconsumeTimes
+}
+
+// lastWait returns how long a message on its last retry waits for its key. That outlasts the claim of a crashed
+// consumer, unless it would leave the handler less than half of ConsumeTimeout.
+func (o Options) lastWait(lease time.Duration) time.Duration {
+	return min(max(minLastWait, 2*lease), o.ConsumeTimeout/2)
 }
 
 // validate reports every mistake in the options that are specific to RocketMQ. It expects their defaults filled in.
@@ -131,10 +137,6 @@ func (o Options) validate(group string) error {
 	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout is %v, want more than 0", o.ConsumeTimeout)
 	check(o.BatchSize >= 1 && o.BatchSize <= 1024, "Options.BatchSize is %d, want 1 to 1024", o.BatchSize)
 	check(o.BatchParallel >= 1, "Options.BatchParallel is %d, want 1 or more", o.BatchParallel)
-	check(o.LastWait > 0, "Options.LastWait is %v, want more than 0", o.LastWait)
-	check(o.LastWait < o.ConsumeTimeout || o.ConsumeTimeout <= 0, "Options.LastWait is %v, want less than "+
-		"ConsumeTimeout, %v: the client then sends the waiting message to the dead-letter queue",
-		o.LastWait, o.ConsumeTimeout)
 	check(len(o.DelayLevels) > 0, "Options.DelayLevels is empty, want the broker's messageDelayLevel")
 	for i, d := range o.DelayLevels {
 		check(d > 0 && d <= store.MaxDuration, "Options.DelayLevels[%d] is %v, want more than 0, up to %v",
@@ -186,7 +188,7 @@ func (o Options) noBatches() string {
 	case o.orderly:
 		return "because an orderly listener commits message by message"
 	case o.BatchSize == 1:
-		return "or set Options.BatchSize (rocketmq.consume_message_batch_max_size), for example to 32"
+		return "or set WithConsumeMessageBatchMaxSize (rocketmq.consume_message_batch_max_size), for example to 32"
 	}
 	return ""
 }

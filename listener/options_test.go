@@ -20,7 +20,7 @@ import (
 func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	_, err := listener.NewDedupConcurrentListener("", nil, listener.Options{
 		MaxReconsumeTimes: -2, ConsumeTimeout: -1, BatchSize: 2000, BatchParallel: -1,
-		LastWait: -1, DelayLevels: []time.Duration{0}, Policy: dedup.Policy{Lease: -1},
+		DelayLevels: []time.Duration{0}, Policy: dedup.Policy{Lease: -1},
 		Topics: []key.Topic{{}, {Name: "a", Policy: dedup.Policy{Retention: -1}}, {Name: "a"}},
 	})
 	if err == nil {
@@ -28,7 +28,7 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 	}
 	for _, part := range []string{
 		"consumer group is empty", "store is nil", "MaxReconsumeTimes is -2",
-		"ConsumeTimeout is -1ns", "BatchSize is 2000", "BatchParallel is -1", "LastWait is -1ns", "DelayLevels[0] is 0s",
+		"ConsumeTimeout is -1ns", "BatchSize is 2000", "BatchParallel is -1", "DelayLevels[0] is 0s",
 		"Options.Policy: store: invalid argument: Policy.Lease", "Topics[0].Name is empty",
 		"Topics[1] (a): Policy: store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
 	} {
@@ -103,9 +103,9 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 	fits := func() listener.Options { // everything touches, nothing is over
 		return listener.Options{
 			Key: key.MessageID(), MaxReconsumeTimes: 2, DelayLevels: []time.Duration{time.Minute},
-			ConsumeTimeout: time.Minute, LastWait: time.Minute - 1, Policy: dedup.Policy{
-				Lease: 50 * time.Second, MaxConsumeTime: time.Minute - 1, Retention: time.Minute + 1,
-				AttemptRetention: 110 * time.Second, OnStoreDown: dedup.RetryLater,
+			ConsumeTimeout: time.Minute, Policy: dedup.Policy{
+				Lease: 30*time.Second - 1, MaxConsumeTime: time.Minute - 1, Retention: time.Minute + 1,
+				AttemptRetention: 90*time.Second - 1, OnStoreDown: dedup.RetryLater,
 			},
 		}
 	}
@@ -117,12 +117,11 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"nothing is over": {func(*listener.Options) {}, "", false},
 		"a lease below all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes = 1
-			o.LastWait = 50*time.Second + 1
 		}, "shorten MaxConsumeTime or raise MaxReconsumeTimes", false},
 		"a lease as long as all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes = 1
-			o.LastWait = 50 * time.Second
-		}, "Options.Policy.Lease is 50s: after a crash of its consumer a message is retried for 50s at most", true},
+			o.Policy.Lease++
+		}, "Options.Policy.Lease is 30s: after a crash of its consumer a message is retried for 30s at most", true},
 		"keep": {func(o *listener.Options) { o.Policy.Retention-- }, "raise Retention", true},
 		"keep of a topic": {func(o *listener.Options) {
 			o.Topics = []key.Topic{{Name: "orders", Policy: dedup.Policy{Retention: time.Second}}}
@@ -130,7 +129,6 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"horizon":                    {func(o *listener.Options) { o.Policy.AttemptRetention-- }, "AttemptRetention", false},
 		"horizon, with a Verifier":   {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.Verifier = verifier }, "AttemptRetention", true},
 		"horizon, with max attempts": {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.MaxAttempts = 3 }, "AttemptRetention", true},
-		"last wait":                  {func(o *listener.Options) { o.LastWait++ }, "Options.LastWait is 1m0s, want less", true},
 		"max consume":                {func(o *listener.Options) { o.Policy.MaxConsumeTime++ }, "shorten MaxConsumeTime", false},
 		"a callback and its busy wait": {func(o *listener.Options) {
 			o.Policy.MaxConsumeTime = 50 * time.Second
@@ -143,18 +141,18 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"no time to hold": {func(o *listener.Options) {
 			o.Policy.OnStoreDown = dedup.WaitForStore
 			o.Policy.MaxConsumeTime = 50 * time.Second
-			o.ConsumeTimeout = 100 * time.Second
+			o.ConsumeTimeout = 80 * time.Second
 		}, "messages do not wait while the store is down", false},
 		"no time to hold, because of the wait": {func(o *listener.Options) {
 			o.Policy.OnStoreDown = dedup.WaitForStore
 			o.Policy.MaxConsumeTime = 50 * time.Second
 			o.Policy.BusyWait = 1
-			o.ConsumeTimeout = 100*time.Second + time.Millisecond
+			o.ConsumeTimeout = 80*time.Second + time.Millisecond - 1
 		}, "messages do not wait while the store is down", false},
 		"time to hold": {func(o *listener.Options) {
 			o.Policy.OnStoreDown = dedup.WaitForStore
 			o.Policy.MaxConsumeTime = 50 * time.Second
-			o.ConsumeTimeout = 100*time.Second + time.Millisecond
+			o.ConsumeTimeout = 80*time.Second + time.Millisecond - 1
 		}, "", false},
 	} {
 		o := fits()
@@ -196,7 +194,7 @@ func TestANilCallbackAcknowledgesNothing(t *testing.T) {
 	r := newFixture(t, listener.Options{})
 	want(t, r.Each(nil), retry, 0, orders("1")...)
 	want(t, r.Wrap(nil), retry, 0, orders("1")...)
-	if err := r.Subscribe(subscriptions{}, "orders", consumer.MessageSelector{}, nil); err == nil {
+	if err := consumerOf(t, r, unstarted()...).Subscribe("orders", consumer.MessageSelector{}, r.Each(nil)); err == nil {
 		t.Error("a nil handler was subscribed")
 	}
 	want(t, r.Each(func(context.Context, *primitive.MessageExt) error { return nil }), retry, 0)

@@ -27,7 +27,7 @@ const (
 	// lock. After this consumer has lost a queue, at least 40 seconds pass before another one can lock it.
 	maxQueueWait = 10 * time.Second
 	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
-	// checks the queue's lock. Only consumers that are made without ConsumerOptions have batches.
+	// checks the queue's lock. Only a framework's consumer without ConsumerOptions has batches.
 	batchTime = time.Second
 )
 
@@ -47,9 +47,9 @@ var errDirect = errors.New("listener: a message that is resent directly could ov
 // this process. To choose the pause after a failure, set SuspendCurrentQueueTimeMillis in the callback. If the callback
 // does not set it, the client's option WithSuspendCurrentQueueTimeMillis applies.
 //
-// Make the consumer with ConsumerOptions. Otherwise the listener cannot publish dead letters, so a message that should
-// become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip failed
-// messages.
+// If a framework makes the consumer without ConsumerOptions, the listener cannot publish dead letters, so a message
+// that should become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip
+// failed messages.
 type DedupOrderlyListener struct {
 	base
 	queues orderedQueues
@@ -58,7 +58,7 @@ type DedupOrderlyListener struct {
 // NewDedupOrderlyListener returns an orderly listener for a consumer group. Use it like the result of
 // [NewDedupConcurrentListener].
 //
-// Options.MaxReconsumeTimes has no limit by default. BatchSize, ConsumeTimeout and LastWait have no effect.
+// Options.MaxReconsumeTimes has no limit by default. BatchSize and ConsumeTimeout have no effect.
 // BatchParallel above 1, [dedup.RunUnprotected] and a Retention below two minutes cannot keep order and are refused.
 // The store is not contacted.
 func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
@@ -71,9 +71,8 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 	return l, nil
 }
 
-// newCallback registers a handler and returns the function that the RocketMQ client calls with its messages.
+// newCallback returns the function that the RocketMQ client calls with the messages of a handler.
 func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
-	l.core.AddHandler(h)
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (result consumer.ConsumeResult, _ error) {
 		c, _ := primitive.GetOrderlyCtx(ctx)
 		defer func() {
@@ -260,7 +259,8 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 			return err
 		}
 		if !l.sender.CanSend() {
-			return errors.New("to publish a dead letter, make the consumer with the listener's ConsumerOptions")
+			return errors.New("to publish a dead letter, make the consumer with the listener's NewPushConsumer, " +
+				"or give your framework its ConsumerOptions")
 		}
 		h.published = l.sender.SendDeadLetter(ctx, it.Source, int32(h.failures)+1)
 	}

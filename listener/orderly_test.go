@@ -385,9 +385,7 @@ func TestAShutdownDoesNotLetTheSuccessorOvertake(t *testing.T) {
 		consuming.Go(func() { q.once(first, pulled("a b c")) })
 		time.Sleep(time.Minute)
 		wantBlocked(t, old, time.Minute)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		wantError(t, old.Shutdown(ctx, new(stopper)), "1 handlers are still running")
+		wantError(t, old.Drain(time.Second, new(stopper)), "1 handlers are still running")
 		_, second := q.member()
 		q.consume(second, "a b c")
 		consuming.Wait()
@@ -472,9 +470,9 @@ func TestAnOrderlyListenerRefusesWhatCannotKeepOrder(t *testing.T) {
 	for want, option := range map[string]consumer.Option{
 		"use NewDedupConcurrentListener": consumer.WithConsumerOrder(false),
 		"WithAutoCommit":                 consumer.WithAutoCommit(false),
-		"Options.MaxReconsumeTimes":      consumer.WithMaxReconsumeTimes(3),
 	} {
-		wantError(t, l.Run(t.Context(), newPushConsumer(t, l.ConsumerOptions(nil, unstarted(option)...)...)), want)
+		_, err := l.NewPushConsumer(unstarted(option)...)
+		wantError(t, err, want)
 	}
 	if alerts, err := os.ReadFile("../metrics/alerts.yml"); !strings.Contains(string(alerts), "dedup_queue_blocked_seconds") {
 		t.Errorf("got no alert for the gauge queue_blocked_seconds (%v)", err)
@@ -497,7 +495,7 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 		consumer.WithConsumerOrder(true), consumer.WithConsumeMessageBatchMaxSize(4), consumer.WithMaxReconsumeTimes(1),
 	)...)
 	last := make(chan struct{})
-	err := l.Subscribe(c, "orders", consumer.MessageSelector{}, func(ctx context.Context, m *primitive.MessageExt) error {
+	err := c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 		orderly, _ := primitive.GetOrderlyCtx(ctx)
 		orderly.SuspendCurrentQueueTimeMillis = 1
 		if run := q.note(m.GetKeys()); m.GetKeys() == "b" && run < 6 {
@@ -507,7 +505,7 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 			close(last)
 		}
 		return nil
-	})
+	}))
 	if err == nil {
 		err = c.Start()
 	}
@@ -518,7 +516,7 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 	case <-last:
 	case <-time.After(wait.Limit):
 	}
-	if err := l.Shutdown(t.Context(), c); err != nil {
+	if err := l.Drain(time.Hour, c); err != nil {
 		t.Error(err)
 	}
 	q.want("a b b b b b b c")
@@ -592,7 +590,7 @@ func (q *orderedQueue) consumeWithClient(l listener.Listener, ids string, cb lis
 	}
 	ctx, stop := context.WithTimeout(q.Context(), wait.Limit)
 	defer stop()
-	c := newPushConsumer(q.T, l.ConsumerOptions([]string{b.NameServer()}, consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+	c := consumerOf(q.T, l, consumer.WithNameServer([]string{b.NameServer()}), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	err := c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		result, err := cb(ctx, msgs...)
 		if result == success && int(msgs[0].QueueOffset) == len(all)-1 {
@@ -600,7 +598,7 @@ func (q *orderedQueue) consumeWithClient(l listener.Listener, ids string, cb lis
 		}
 		return result, err
 	})
-	if err := errors.Join(err, l.Run(ctx, c)); err != nil {
+	if err := errors.Join(err, l.Run(ctx)); err != nil {
 		q.Fatal(err)
 	}
 	if dead := b.DLQ("billing"); len(dead) > 0 {

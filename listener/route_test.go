@@ -17,27 +17,23 @@ import (
 )
 
 func TestMessagesReachTheHandlerOfTheirOwnTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newFixture(t, listener.Options{BatchSize: 32})
-		subs := subscriptions{}
-		for _, topic := range []string{"orders", "refunds"} {
-			err := r.Subscribe(subs, topic, consumer.MessageSelector{},
-				func(_ context.Context, m *primitive.MessageExt) error {
-					if m.Topic != topic {
-						t.Errorf("the handler of %s got a message of %s", topic, m.Topic)
-					}
-					return r.handler()(nil, m)
-				})
-			if err != nil {
-				t.Fatal(err)
+	t.Parallel()
+	r := newFixture(t, listener.Options{BatchSize: 32})
+	c := consumerOf(t, r, unstarted()...)
+	callbacks := map[string]listener.Callback{}
+	for _, topic := range []string{"orders", "refunds"} {
+		callbacks[topic] = r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
+			if m.Topic != topic {
+				t.Errorf("the handler of %s got a message of %s", topic, m.Topic)
 			}
+			return r.handler()(ctx, m)
+		})
+		if err := c.Subscribe(topic, consumer.MessageSelector{}, callbacks[topic]); err != nil {
+			t.Fatal(err)
 		}
-		mixed := []*primitive.MessageExt{
-			delivered("orders", "1", 1), delivered("refunds", "1", 1), delivered("refunds", "2", 1),
-		}
-		want(t, subs["orders"], success, 0, mixed...)
-		r.wantRan(t, "1", "1", "2")
-	})
+	}
+	want(t, callbacks["orders"], success, 0, delivered("orders", "1", 1), delivered("refunds", "1", 1), delivered("refunds", "2", 1))
+	r.wantRan(t, "1", "1", "2")
 }
 
 func TestACallbackSubscribedByHandIsKnownByItsFirstMessage(t *testing.T) {
@@ -77,15 +73,15 @@ func TestAHandlerGetsNoRetryOfAnotherTopic(t *testing.T) {
 	t.Parallel()
 	for name, subscribe := range map[string]func(*testing.T, *fixture) listener.Callback{
 		"Wrap with ConsumerOptions": func(t *testing.T, r *fixture) listener.Callback {
-			newPushConsumer(t, r.ConsumerOptions(nil, unstarted()...)...)
+			newPushConsumer(t, r.ConsumerOptions(unstarted()...)...)
 			return r.Wrap(r.callback())
 		},
 		"Subscribe": func(t *testing.T, r *fixture) listener.Callback {
-			subs := subscriptions{}
-			if err := r.Subscribe(subs, "orders", consumer.MessageSelector{}, r.handler()); err != nil {
+			cb := r.Each(r.handler())
+			if err := consumerOf(t, r, unstarted()...).Subscribe("orders", consumer.MessageSelector{}, cb); err != nil {
 				t.Error(err)
 			}
-			return subs["orders"]
+			return cb
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

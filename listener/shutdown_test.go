@@ -30,7 +30,7 @@ func TestShutdownWaitsForRunningCallbacksAndHoldsNewOnes(t *testing.T) {
 		time.Sleep(time.Second)
 		go func() { time.Sleep(time.Second); deliver("2") }()
 		c := &stopper{}
-		if err := r.Shutdown(t.Context(), c); err != nil {
+		if err := r.Drain(time.Hour, c); err != nil {
 			t.Error(err)
 		}
 		if first, second := <-results, <-results; first != success || second != retry {
@@ -40,7 +40,7 @@ func TestShutdownWaitsForRunningCallbacksAndHoldsNewOnes(t *testing.T) {
 		if c.stops != 1 {
 			t.Errorf("the consumer was stopped %d times", c.stops)
 		}
-		if err := r.Shutdown(t.Context(), c); err == nil || c.stops != 1 {
+		if err := r.Drain(time.Hour, c); err != nil || c.stops != 1 {
 			t.Errorf("a second shutdown: got %v and %d stops", err, c.stops)
 		}
 	})
@@ -72,7 +72,7 @@ func TestShutdownEndsPullingBeforeItWaits(t *testing.T) {
 		})
 		go consume(t, cb, orders("1")...)
 		synctest.Wait()
-		if err := r.Shutdown(t.Context(), c); err != nil {
+		if err := r.Drain(time.Hour, c); err != nil {
 			t.Error(err)
 		}
 		if !c.suspended.Equal(began) || c.stopped.Sub(began) < 10*time.Second {
@@ -93,10 +93,8 @@ func TestShutdownOutOfTimeCancelsWhatStillRuns(t *testing.T) {
 		})
 		go consume(t, cb, orders("1")...)
 		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
 		c := &stopper{err: errBoom}
-		err := r.Shutdown(ctx, c)
+		err := r.Drain(5*time.Second, c)
 		if !errors.Is(err, dedup.ErrDraining) || !errors.Is(err, errBoom) ||
 			!strings.Contains(err.Error(), "1 handlers") {
 			t.Errorf("got %v, want one callback left and the consumer's error", err)
@@ -121,7 +119,7 @@ func TestADrainEndsTheWaitOfALastDelivery(t *testing.T) {
 			answered <- result
 		}()
 		time.Sleep(time.Second)
-		if err := r.Shutdown(t.Context(), c); err != nil {
+		if err := r.Drain(time.Hour, c); err != nil {
 			t.Error(err)
 		}
 		if got := <-answered; got != retry {

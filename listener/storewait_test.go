@@ -14,7 +14,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -173,7 +172,7 @@ func TestADrainSendsWaitingMessagesToTheGateAtOnce(t *testing.T) {
 				}
 				time.Sleep(20 * time.Second)
 				began := time.Now()
-				if err := pushtest.ShutdownAfter(r, time.Minute, c); err != nil {
+				if err := r.Drain(time.Minute, c); err != nil {
 					t.Errorf("got %v, want a drain in time", err)
 				}
 				if took := time.Since(began); took > 3*time.Second {
@@ -188,7 +187,7 @@ func TestADrainSendsWaitingMessagesToTheGateAtOnce(t *testing.T) {
 
 func TestAMessageOnItsLastDeliveryWaitsForTheStoreUntilLastWaitIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, l := newSwitchableStore(t, listener.Options{MaxReconsumeTimes: 1, LastWait: 2 * time.Minute})
+		r, l := newSwitchableStore(t, listener.Options{MaxReconsumeTimes: 1, Policy: dedup.Policy{Lease: time.Minute}})
 		claim(t, r.store, "1")
 		time.AfterFunc(10*time.Second, func() { l.lost.Store(true) })
 		began := time.Now()
@@ -196,7 +195,7 @@ func TestAMessageOnItsLastDeliveryWaitsForTheStoreUntilLastWaitIsOver(t *testing
 			t.Errorf("got %v, want retry", result)
 		}
 		if took := time.Since(began); took < 2*time.Minute || took > 2*time.Minute+10*time.Second {
-			t.Errorf("took %v, want LastWait and little more", took)
+			t.Errorf("took %v, want the last wait and little more", took)
 		}
 	})
 }

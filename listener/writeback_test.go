@@ -98,7 +98,7 @@ func TestADrainRecordsWhatItCanAndReportsTheRest(t *testing.T) {
 						t.Errorf("the consumer stopped after %v: it has nothing to wait for", took)
 					}
 				})
-				err := pushtest.ShutdownAfter(r, 30*time.Second, stop)
+				err := r.Drain(30*time.Second, stop)
 				if (c.left == "" && err != nil) || (c.left != "" && (err == nil || !strings.Contains(err.Error(), c.left))) {
 					t.Errorf("got %v, want %q", err, c.left)
 				}

@@ -43,22 +43,12 @@ func newCallback(
 		return nil, nil, err
 	}
 	if s.Candidate == batchTxName {
-		var c subscriber
-		err := l.SubscribeTxBatch(&c, cmp.Or(s.Topic, orderTopic), listener.Tags(), rows.withBatchInsert(handle))
-		return c.callback, l, err
+		return l.TxBatch(rows.withBatchInsert(handle)), l, nil
 	}
 	if s.Transact {
 		return l.Tx(rows.withTxInsert(handle)), l, nil
 	}
 	return l.Each(handle), l, nil
-}
-
-// subscriber stands in for a push consumer, and keeps the callback that the listener subscribes with.
-type subscriber struct{ callback listener.Callback }
-
-func (s *subscriber) Subscribe(_ string, _ consumer.MessageSelector, callback listener.Callback) error {
-	s.callback = callback
-	return nil
 }
 
 // newListener returns a listener with default options, except for those that a flag sets.

@@ -72,7 +72,7 @@ func runWorkload(ctx context.Context, s workload) (r report, err error) {
 
 // consume runs a push consumer until ctx ends: through the listener's Run, or as a plain client if l is nil.
 func consume(ctx context.Context, s workload, l listener.Listener, cb listener.Callback) error {
-	c, err := rocketmq.NewPushConsumer(consumerOptions(s, l)...)
+	c, err := newPushConsumer(s, l)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func consume(ctx context.Context, s workload, l listener.Listener, cb listener.C
 		return err
 	}
 	if l != nil {
-		return l.Run(ctx, c)
+		return l.Run(ctx)
 	}
 	if err := c.Start(); err != nil {
 		return err
@@ -89,8 +89,10 @@ func consume(ctx context.Context, s workload, l listener.Listener, cb listener.C
 	return nil
 }
 
-func consumerOptions(s workload, l listener.Listener) []consumer.Option {
+func newPushConsumer(s workload, l listener.Listener) (rocketmq.PushConsumer, error) {
 	options := []consumer.Option{
+		consumer.WithNameServer([]string{s.NameServer}), consumer.WithGroupName(s.Group),
+		consumer.WithConsumeMessageBatchMaxSize(s.Batch), consumer.WithConsumerOrder(s.Orderly),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 		consumer.WithPullBatchSize(int32(max(32, s.Batch))), consumer.WithConsumeGoroutineNums(s.Callbacks),
 	}
@@ -101,11 +103,7 @@ func consumerOptions(s workload, l listener.Listener) []consumer.Option {
 		options = append(options, consumer.WithInterceptor(passOn))
 	}
 	if l != nil {
-		return l.ConsumerOptions([]string{s.NameServer}, options...)
+		return l.NewPushConsumer(options...)
 	}
-	return append(options,
-		consumer.WithGroupName(s.Group), consumer.WithInstance(s.Group),
-		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{s.NameServer})),
-		consumer.WithConsumeMessageBatchMaxSize(s.Batch), consumer.WithConsumerOrder(s.Orderly),
-	)
+	return rocketmq.NewPushConsumer(append(options, consumer.WithInstance(s.Group))...)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -107,5 +108,11 @@ func checkPushConsumer(c config.Config, records store.Store, guard dedup.Options
 	if err != nil {
 		return err
 	}
-	return open.Subscribe(c, l, p, func(context.Context, *primitive.MessageExt) error { return nil })
+	callback := l.Each(func(context.Context, *primitive.MessageExt) error { return nil })
+	for _, t := range c.Topics {
+		if err := p.Subscribe(t.Name, listener.Tags(t.Tags), callback); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -137,8 +137,11 @@ func (w *world) failInOwnClient(withLibrary bool) {
 		records, _ := w.auditedStore(w.t)
 		l, err := open.Listener(c, records, open.Options{Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}})
 		w.must(err)
-		w.must(open.Subscribe(c, l, client, func(context.Context, *primitive.MessageExt) error { return errors.New("no") }))
-		defer w.inBackground(l.Watch)()
+		fail := func(context.Context, *primitive.MessageExt) error { return errors.New("no") }
+		w.must(client.Subscribe(w.topic, consumer.MessageSelector{}, l.Each(fail)))
+		hidden := struct{ rocketmq.PushConsumer }{client} // Attach would refuse the client's number of retries.
+		w.must(l.Attach(w.t.Context(), hidden))
+		defer func() { w.must(l.Close()) }()
 	} else {
 		w.must(client.Subscribe(w.topic, consumer.MessageSelector{},
 			func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

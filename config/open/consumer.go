@@ -20,13 +20,15 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 	if err != nil {
 		return err
 	}
-	if err := Subscribe(c, l, p, h); err != nil {
-		return err
+	for _, t := range c.Topics {
+		if err := p.Subscribe(t.Name, consumer.MessageSelector{Expression: t.Tags}, l.Each(h)); err != nil {
+			return err
+		}
 	}
 	if err := connect.NameServers(ctx, c); err != nil && ctx.Err() == nil {
 		return err
 	}
-	err = l.Run(ctx, p)
+	err = l.Run(ctx)
 	select {
 	case <-l.Ready():
 		return err
@@ -43,7 +45,7 @@ func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, 
 	if err := connect.ValidateRocketMQ(c); err != nil {
 		return nil, err
 	}
-	p, err := rocketmq.NewPushConsumer(l.ConsumerOptions(c.RocketMQ.NameServers, consumerOptions(c)...)...)
+	p, err := l.NewPushConsumer(consumerOptions(c)...)
 	if err != nil {
 		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
 	}
@@ -58,6 +60,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 		from = consumer.ConsumeFromFirstOffset
 	}
 	options := []consumer.Option{
+		consumer.WithNameServer(m.NameServers),
 		consumer.WithCredentials(connect.Credentials(m)),
 		consumer.WithConsumeFromWhere(from),
 		consumer.WithPullBatchSize(int32(m.PullBatchSize)),
@@ -71,15 +74,4 @@ func consumerOptions(c config.Config) []consumer.Option {
 		options = append(options, withTLS)
 	}
 	return options
-}
-
-// Subscribe subscribes p to every topic of c with its tags. l calls h for each message. Call
-// it before p starts.
-func Subscribe(c config.Config, l listener.Listener, p listener.Subscriber, h listener.Handler) error {
-	for _, t := range c.Topics {
-		if err := l.Subscribe(p, t.Name, consumer.MessageSelector{Expression: t.Tags}, h); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -158,12 +158,12 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 	must(t, err)
 	var runs int
 	callbacks := subscriptions{}
-	must(t, l.SubscribeTx(callbacks, "orders", consumer.MessageSelector{},
-		func(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {
+	must(t, callbacks.Subscribe("orders", consumer.MessageSelector{},
+		l.Tx(func(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {
 			runs++
 			_, err := tx.ExecContext(ctx, "CREATE TABLE orders (no INTEGER)")
 			return err
-		}))
+		})))
 	for range 2 {
 		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
 		m.Topic = "orders"
@@ -175,7 +175,7 @@ func TestTransactionsGoThroughTheLayers(t *testing.T) {
 	if runs != 1 {
 		t.Errorf("got %d runs, want 1", runs)
 	}
-	must(t, l.Shutdown(t.Context(), stopper{}))
+	must(t, l.Close())
 	must(t, closeStore())
 }
 

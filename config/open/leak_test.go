@@ -88,22 +88,17 @@ func live(c config.Config) error {
 	if err != nil {
 		return errors.Join(err, closeRecords())
 	}
-	watching, unwatch := context.WithCancel(ctx)
-	watched := make(chan error, 1)
-	go func() { watched <- l.Watch(watching) }()
-	callbacks := subscriptions{}
-	err = open.Subscribe(c, l, callbacks, func(_ context.Context, m *primitive.MessageExt) error {
+	err = l.Attach(ctx, stopper{})
+	callback := l.Each(func(_ context.Context, m *primitive.MessageExt) error {
 		if m.GetKeys() == "fails" {
 			return errors.New("as it should")
 		}
 		return nil
 	})
 	for range 2 { // the second time as duplicates
-		callbacks["orders"](ctx, someOrders()...)
+		callback(ctx, someOrders()...)
 	}
-	err = errors.Join(err, l.Shutdown(ctx, stopper{}))
-	unwatch()
-	return errors.Join(err, <-watched, l.Healthy(), closeRecords())
+	return errors.Join(err, l.Close(), l.Healthy(), closeRecords())
 }
 
 // someOrders are a batch of which one fails.

@@ -55,12 +55,10 @@ func clientOptions(t *testing.T, c config.Config) reflect.Value {
 	must(t, err)
 	l, err := open.Listener(c, records, open.Options{})
 	must(t, err)
-	options := l.ConsumerOptions(nil, open.ConsumerOptions(c)...)
-	into := reflect.New(reflect.TypeFor[consumer.Option]().In(0).Elem())
-	for _, o := range options {
-		reflect.ValueOf(o).Call([]reflect.Value{into})
-	}
-	return into.Elem()
+	client, err := consumer.NewPushConsumer(l.ConsumerOptions(open.ConsumerOptions(c)...)...)
+	must(t, err)
+	option := reflect.ValueOf(client).Elem().FieldByName("option")
+	return reflect.NewAt(option.Type(), option.Addr().UnsafePointer()).Elem()
 }
 
 func TestOneKeyMakesAConsumerOrderly(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -124,14 +123,10 @@ func listen(t *testing.T, c config.Config, h func(context.Context, *primitive.Me
 	must(t, err)
 	l, err := open.Listener(c, s, open.Options{})
 	must(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		must(t, errors.Join(l.Shutdown(ctx, stopper{}), closeStore()))
-	})
+	t.Cleanup(func() { must(t, closeStore()) })
 	callbacks := subscriptions{}
 	order := store.NewOwner().String()
-	must(t, l.Subscribe(callbacks, "orders", consumer.MessageSelector{}, h))
+	must(t, callbacks.Subscribe("orders", consumer.MessageSelector{}, l.Each(h)))
 	return func() {
 		m := &primitive.MessageExt{OffsetMsgId: store.NewOwner().String()}
 		m.Topic = "orders"

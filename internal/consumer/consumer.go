@@ -75,7 +75,6 @@ type Consumer[M any] struct {
 	batches    sync.Pool // of *Batch[M]
 	deliveries pool.Slices[dedup.Delivery]
 	selectors  atomic.Pointer[func() map[string]history.Selector]
-	expectsTx  atomic.Bool
 	running    atomic.Bool
 	consuming  atomic.Bool // Run has passed its checks, and has not been told to stop
 
@@ -92,16 +91,12 @@ type Consumer[M any] struct {
 // [Options.Validate]. The store is not contacted.
 func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	o.Guard.Logger = cmp.Or(o.Logger, o.Guard.Logger, slog.Default())
-	c := &Consumer[M]{Log: o.Guard.Logger, broker: b, store: s, rules: map[string]*key.Topic{}}
+	c := &Consumer[M]{Log: o.Guard.Logger, store: s}
 	for _, warning := range o.warnings(s) {
 		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
 	}
-	o = o.withDefaults(s, b.DefaultKey)
-	c.Options = o
-	c.fallback = c.newRule(o, key.Topic{})
-	for _, t := range o.Topics {
-		c.rules[t.Name] = c.newRule(o, t)
-	}
+	c.configure(b, o)
+	o = c.Options
 	c.handlerContext, c.cancelHandlers = context.WithCancelCause(context.Background())
 	c.Health = health.NewReporter(o.Application, o.Group, s, c.Log)
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), c.Health)
@@ -121,6 +116,24 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// Reconfigure replaces the broker's limits and the namespace; all else must be as in the call of New. Call it only
+// before Run and before the first message.
+func (c *Consumer[M]) Reconfigure(b Broker[M], o Options) {
+	c.configure(b, o)
+	c.Health.SetApplication(c.Options.Application)
+}
+
+func (c *Consumer[M]) configure(b Broker[M], o Options) {
+	o = o.withDefaults(c.store, b.DefaultKey)
+	c.broker = b
+	c.Options = o
+	c.fallback = c.newRule(o, key.Topic{})
+	c.rules = map[string]*key.Topic{}
+	for _, t := range o.Topics {
+		c.rules[t.Name] = c.newRule(o, t)
+	}
 }
 
 func (c *Consumer[M]) newRule(o Options, t key.Topic) *key.Topic {

@@ -414,7 +414,7 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.ExpectTx()
+		c.AddHandler(&consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }})
 		run := func(topics ...string) error { return c.Run(t.Context(), topics, func() error { return nil }) }
 		for _, err := range []error{c.CheckTx("orders"), run("orders")} {
 			if err == nil || !strings.Contains(err.Error(), words) {
@@ -476,11 +476,17 @@ func TestRunFailsIfTheStoreRefusesTheBatchesOfAHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := consumer.NewTxBatchHandler(func(context.Context, *sql.Tx, []message) error { return nil }, func(m message) message { return m })
+	run := func() error { return c.Run(t.Context(), []string{"orders"}, func() error { return nil }) }
+	c.SetHandler("orders", &consumer.Handler[message]{Tx: h.Tx})
+	if err := run(); err != nil {
+		t.Errorf("without a handler for batches: got %v", err)
+	}
+	c.AddHandler(h)
+	withoutTopic := run()
 	c.SetHandler("orders", h)
-	c.SetHandler("refunds", &consumer.Handler[message]{Tx: h.Tx})
-	for topic, want := range map[string]error{"orders": store.ErrInvalid, "refunds": nil} {
-		if err := c.Run(t.Context(), []string{topic}, func() error { return nil }); !errors.Is(err, want) {
-			t.Errorf("%s: got %v, want %v", topic, err, want)
+	for _, err := range []error{withoutTopic, run()} {
+		if !errors.Is(err, store.ErrInvalid) {
+			t.Errorf("got %v, want the store's refusal", err)
 		}
 	}
 }

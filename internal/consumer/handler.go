@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -50,7 +51,8 @@ type Route[M any] struct {
 type handlers[M any] struct {
 	mu       sync.RWMutex // guards the fields below
 	byTopic  map[string]*Handler[M]
-	fallback *Handler[M] // the handler from AddHandler, as long as there is only one
+	unrouted map[*Handler[M]]bool // the handlers from AddHandler whose topics are not known yet
+	fallback *Handler[M]          // the handler from AddHandler, as long as there is only one
 	added    int
 	exact    bool // DisableFallback was called
 }
@@ -59,7 +61,8 @@ type handlers[M any] struct {
 func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
 	switch {
 	case h.TxBatch != nil && c.broker.NoBatches != "":
-		return errors.New("SubscribeTxBatch needs batches: use SubscribeTx, " + c.broker.NoBatches)
+		return errors.New("a transaction handler for a slice needs batches: use one for a single message, " +
+			c.broker.NoBatches)
 	case h.Tx != nil:
 		return c.CheckTx(topic)
 	case h.One == nil:
@@ -82,9 +85,24 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 	return nil
 }
 
-// ExpectTx notes that there is a transaction handler whose topic is not known. Run then fails unless one of its topics
-// can have transactions.
-func (c *Consumer[M]) ExpectTx() { c.expectsTx.Store(true) }
+// checkHandlers returns an error if a handler does not suit its topic or, if that is not known yet, any of the topics.
+func (c *Consumer[M]) checkHandlers(topics []string) error {
+	for _, topic := range c.Topics() {
+		if err := c.CheckHandler(topic, c.handlers.find(topic, Route[M]{})); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
+	if len(topics) == 0 { // The empty name stands for all topics that the options do not list.
+		topics = slices.AppendSeq([]string{""}, maps.Keys(c.rules))
+	}
+	for _, h := range c.UnroutedHandlers() {
+		suits := func(topic string) bool { return c.CheckHandler(topic, h) == nil }
+		if !slices.ContainsFunc(topics, suits) {
+			return c.CheckHandler(topics[0], h)
+		}
+	}
+	return nil
+}
 
 // SharesTx reports whether the handler of a topic takes several messages in one transaction.
 func (c *Consumer[M]) SharesTx(topic string) bool {
@@ -92,12 +110,12 @@ func (c *Consumer[M]) SharesTx(topic string) bool {
 	return h != nil && h.TxBatch != nil
 }
 
-// mayHaveTx reports whether the topic has a transaction handler or, if its handler is not known yet, can get one.
-func (c *Consumer[M]) mayHaveTx(topic string) bool {
-	if h := c.handlers.find(topic, Route[M]{}); h != nil {
-		return h.Tx != nil
-	}
-	return c.expectsTx.Load()
+// hasHandler reports whether any handler matches, whether its topic is known or not.
+func (c *Consumer[M]) hasHandler(matches func(*Handler[M]) bool) bool {
+	all := c.UnroutedHandlers()
+	c.handlers.mu.RLock()
+	defer c.handlers.mu.RUnlock()
+	return slices.ContainsFunc(slices.AppendSeq(all, maps.Values(c.handlers.byTopic)), matches)
 }
 
 // SetHandler makes h the handler of a topic. It is cheap enough to be called for every message.
@@ -115,6 +133,7 @@ func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {
 		s.byTopic = map[string]*Handler[M]{}
 	}
 	s.byTopic[topic] = h
+	delete(s.unrouted, h)
 }
 
 // AddHandler registers a handler whose topics may not be known yet. As long as it is the only one, it gets the
@@ -123,6 +142,10 @@ func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	s := &c.handlers
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.unrouted == nil {
+		s.unrouted = map[*Handler[M]]bool{}
+	}
+	s.unrouted[h] = true
 	s.added++
 	s.fallback = h
 	if s.added > 1 {
@@ -130,11 +153,18 @@ func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	}
 }
 
-// HandlerCount returns how often AddHandler was called.
-func (c *Consumer[M]) HandlerCount() int {
+// RemoveHandler forgets a handler from AddHandler whose subscription was refused.
+func (c *Consumer[M]) RemoveHandler(h *Handler[M]) {
+	c.handlers.mu.Lock()
+	defer c.handlers.mu.Unlock()
+	delete(c.handlers.unrouted, h)
+}
+
+// UnroutedHandlers returns the handlers from AddHandler that have not been passed to SetHandler.
+func (c *Consumer[M]) UnroutedHandlers() []*Handler[M] {
 	c.handlers.mu.RLock()
 	defer c.handlers.mu.RUnlock()
-	return c.handlers.added
+	return slices.Collect(maps.Keys(c.handlers.unrouted))
 }
 
 // DisableFallback limits every handler to the topics that were passed to SetHandler with it.

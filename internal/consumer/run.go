@@ -41,7 +41,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	if w := c.newHeadWatcher(); w != nil {
 		w.readRequests(ctx) // A dead-letter request from before a restart must apply to the first delivery.
 	}
-	tasks.Go(func() { _ = c.Watch(background) }) // It fails only for a store that has nothing to watch.
+	tasks.Go(func() { _ = c.watch(background) }) // It fails only for a store that has nothing to watch.
 	if c.sweeper != nil {
 		tasks.Go(func() { _ = c.sweeper.Run(background) }) // It fails only if it is running already.
 	}
@@ -53,18 +53,17 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 }
 
 func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
-	allowsTx := func(topic string) bool { return c.CheckTx(topic) == nil }
-	if c.expectsTx.Load() && len(topics) > 0 && !slices.ContainsFunc(topics, allowsTx) {
-		return c.CheckTx(topics[0])
+	if err := c.checkHandlers(topics); err != nil {
+		return err
 	}
-	if err := c.checkStore(ctx, topics); err != nil {
+	if err := c.checkStore(ctx); err != nil {
 		return fmt.Errorf("check the store: %w", err)
 	}
 	return c.Health.CheckKeys(ctx, topics...)
 }
 
 // checkStore tests the server and, if a topic needs that, whether the store lets a batch share a transaction.
-func (c *Consumer[M]) checkStore(ctx context.Context, topics []string) error {
+func (c *Consumer[M]) checkStore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
 	defer cancel()
 	if s, ok := store.As[store.Checker](c.store); ok {
@@ -72,7 +71,8 @@ func (c *Consumer[M]) checkStore(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
-	if s, ok := c.store.(store.Transactor); ok && slices.ContainsFunc(topics, c.SharesTx) {
+	sharesTx := func(h *Handler[M]) bool { return h.TxBatch != nil }
+	if s, ok := c.store.(store.Transactor); ok && c.hasHandler(sharesTx) {
 		_, err := s.TransactBatch(ctx, nil, nil)
 		return err
 	}
@@ -82,18 +82,19 @@ func (c *Consumer[M]) checkStore(ctx context.Context, topics []string) error {
 // warnOfUnusedFilter logs a warning if the store has a filter and no topic has a transaction handler. That is no error,
 // because another listener on the same store, or a topic that is added later, may use the filter.
 func (c *Consumer[M]) warnOfUnusedFilter(topics []string) {
+	hasTx := func(h *Handler[M]) bool { return h.Tx != nil }
 	s, ok := store.As[store.Gauger](c.store)
-	if !ok || len(topics) == 0 || slices.ContainsFunc(topics, c.mayHaveTx) {
+	if !ok || len(topics) == 0 || c.hasHandler(hasTx) {
 		return
 	}
 	if slices.ContainsFunc(s.Gauges(), func(g store.Gauge) bool { return g.Name == "filter_bytes" }) {
 		c.Log.Warn("dedup: this listener has no transaction handler, so it does not use the store's filter: "+
-			"use SubscribeTx, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
+			"use one, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
 	}
 }
 
-// Watch detects lost records and saves counts and settings for dedupctl until ctx ends; see [dedup.Guard.Watch].
-func (c *Consumer[M]) Watch(ctx context.Context) error {
+// watch detects lost records and saves counts and settings for dedupctl until ctx ends; see [dedup.Guard.Watch].
+func (c *Consumer[M]) watch(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var tasks backport.WaitGroup
 	defer tasks.Wait()

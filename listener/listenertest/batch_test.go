@@ -50,7 +50,7 @@ func batchOf(check func(order string, charges int) error) func(*listenertest.Run
 			charge := func(ctx context.Context, m *primitive.MessageExt) error {
 				return r.Effect(ctx, "charge "+m.GetKeys(), func() error { l.add(m.GetKeys()); return nil })
 			}
-			return d.Subscribe(c, "orders", consumer.MessageSelector{}, charge)
+			return c.Subscribe("orders", consumer.MessageSelector{}, d.Each(charge))
 		})
 		r.Deliver(order("1"), order("2"), order("3"))
 		var errs []error

@@ -45,10 +45,7 @@ type batch struct {
 	originals, copies []*primitive.MessageExt
 }
 
-var (
-	_ listener.Subscriber = (*Consumer)(nil)
-	_ listener.Stopper    = (*Consumer)(nil)
-)
+var _ listener.Stopper = (*Consumer)(nil)
 
 // Subscribe delivers the messages of topic to f. The selector is ignored.
 func (c *Consumer) Subscribe(topic string, _ consumer.MessageSelector, f func(context.Context,

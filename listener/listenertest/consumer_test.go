@@ -229,7 +229,7 @@ func TestAStoppedConsumerIgnoresAnswers(t *testing.T) {
 		answer := make(chan listenertest.Answer, 1)
 		go func() { answer <- c.Deliver(m) }()
 		synctest.Wait()
-		if err := c.Shutdown(); err != nil { // not l.Shutdown, which waits
+		if err := c.Shutdown(); err != nil { // not l.Close, which waits
 			t.Error(err)
 		}
 		if a := <-answer; a.Disposition != listenertest.Unanswered {
@@ -238,7 +238,7 @@ func TestAStoppedConsumerIgnoresAnswers(t *testing.T) {
 		if a := c.Deliver(m); a.Disposition != listenertest.Unanswered || a.Err == nil {
 			t.Errorf("a delivery after the shutdown: got %v", a)
 		}
-		if err := l.Shutdown(t.Context(), c); err != nil {
+		if err := errors.Join(l.Attach(t.Context(), c), l.Close()); err != nil {
 			t.Error(err)
 		}
 	})

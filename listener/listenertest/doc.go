@@ -6,7 +6,7 @@
 // that the broker and the client set, and calls the callback as the client does:
 //
 //	var c listenertest.Consumer
-//	err := l.Subscribe(&c, "orders", consumer.MessageSelector{}, charge)
+//	err := c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge))
 //	m := c.Message(primitive.NewMessage("orders", body))
 //	first := c.Deliver(m)                 // Acknowledged, SentBack, DeadLettered or Unanswered
 //	again := c.Deliver(m)                 // as a rebalance does

@@ -16,13 +16,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// The program under test: consume is what main calls, with a real consumer and a
-// real store, and charge what it does with each message.
+// The program under test: consume makes the listener and subscribes with the handler that calls payments.
 type payments interface {
 	Charge(ctx context.Context, order string) error
 }
 
-func consume(c listener.Subscriber, records store.Store, pay payments) error {
+func consume(c *listenertest.Consumer, records store.Store, pay payments) error {
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
 		Topics: []key.Topic{{
 			Name: "orders", Key: key.JSON("order"), MissingKey: key.MissingDeadLetter,
@@ -32,10 +31,10 @@ func consume(c listener.Subscriber, records store.Store, pay payments) error {
 	if err != nil {
 		return err
 	}
-	return l.Subscribe(c, "orders", consumer.MessageSelector{}, func(ctx context.Context, m *primitive.MessageExt) error {
+	return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 		running, _ := dedup.FromContext(ctx)
 		return pay.Charge(ctx, running.Key.ID)
-	})
+	}))
 }
 
 // bank is the test's double of the payment service. It marks its effect.

@@ -55,7 +55,7 @@ func (w *world) listen(c *listenertest.Consumer, records store.Store) error {
 	if err != nil {
 		return err
 	}
-	return l.Subscribe(c, "orders", consumer.MessageSelector{}, w.handler)
+	return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(w.handler))
 }
 
 func (w *world) handle(do func(context.Context) error) {

@@ -10,7 +10,7 @@
 //	…
 //	err = out.Start(ctx, p, "shipments")
 //	…
-//	err = l.SubscribeTx(c, "orders", selector, out.Wrap(p, book))
+//	err = c.Subscribe("orders", selector, l.Tx(out.Wrap(p, book)))
 //
 // Use the same producer group in all processes of the consumer group, and nowhere else: when a sender has died, the
 // broker asks another member of the producer group. Give each producer its own instance name.

@@ -39,10 +39,10 @@ func ExamplePublisher() {
 		next := primitive.NewMessage("shipments", []byte("ship it")).WithKeys([]string{m.GetKeys()})
 		return []*primitive.Message{next}, nil
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers)...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers))
 	check(err)
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, book)))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, book))))
+	check(l.Run(ctx))
 }
 
 func check(err error) {

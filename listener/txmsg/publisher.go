@@ -92,7 +92,7 @@ func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProd
 	return err
 }
 
-// Wrap returns a handler for [listener.DedupConcurrentListener.SubscribeTx] that runs h and sends its messages
+// Wrap returns a handler for [listener.DedupConcurrentListener.Tx] that runs h and sends its messages
 // through producer before the commit. If the broker refuses one of them, nothing is committed and h runs again. A
 // duplicate sends nothing.
 //
@@ -104,7 +104,7 @@ func (p *Publisher) Wrap(producer rocketmq.TransactionProducer, h Handler) liste
 	return wrap(p, producer, h)
 }
 
-// WrapBatch is [Publisher.Wrap] for [listener.DedupConcurrentListener.SubscribeTxBatch]. The messages that h returns
+// WrapBatch is [Publisher.Wrap] for [listener.DedupConcurrentListener.TxBatch]. The messages that h returns
 // are published if the transaction of that call is committed.
 func (p *Publisher) WrapBatch(
 	producer rocketmq.TransactionProducer,

@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
@@ -30,10 +29,10 @@ func main() {
 	check(err)
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, charge))
-	check(l.Run(ctx, c)) // until Ctrl-C; running charges can finish
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge)))
+	check(l.Run(ctx)) // until Ctrl-C; running charges can finish
 }
 
 func check(err error) {

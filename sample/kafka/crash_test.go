@@ -54,7 +54,7 @@ func subscribe(c *listenertest.Consumer, records store.Store, charge kafkalisten
 	if err != nil {
 		return err
 	}
-	return l.Subscribe(c, "orders", consumer.MessageSelector{}, func(ctx context.Context, m *primitive.MessageExt) error {
+	return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 		return charge(ctx, &kgo.Record{Topic: m.Topic, Value: m.Body})
-	})
+	}))
 }

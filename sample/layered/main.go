@@ -14,8 +14,6 @@ import (
 	_ "github.com/go-sql-driver/mysql" // registers the driver
 	"github.com/redis/go-redis/v9"
 
-	"github.com/apache/rocketmq-client-go/v2"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -54,10 +52,10 @@ func main() {
 		MissingKey: key.MissingDeadLetter,
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, charge))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge)))
+	check(l.Run(ctx))
 }
 
 func check(err error) {

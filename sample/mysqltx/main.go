@@ -13,8 +13,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/apache/rocketmq-client-go/v2"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -46,10 +44,10 @@ func main() {
 		MissingKey: key.MissingDeadLetter, // a message without one is not saved
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(saveOrder)))
+	check(l.Run(ctx))
 }
 
 // openDatabase returns the pool that the store and the handlers share.

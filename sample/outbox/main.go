@@ -59,10 +59,10 @@ func main() {
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
 
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, out.Wrap(p, saveOrder)))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, saveOrder))))
+	check(l.Run(ctx))
 	check(p.Shutdown()) // last, because running handlers need the producer
 }
 

@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	_ "github.com/jackc/pgx/v5/stdlib" // lib/pq works, too
@@ -48,10 +47,10 @@ func main() {
 		MissingKey: key.MissingDeadLetter, // a message without one is not saved
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.SubscribeTx(c, "orders", consumer.MessageSelector{}, saveOrder))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(saveOrder)))
+	check(l.Run(ctx))
 }
 
 func check(err error) {

@@ -76,9 +76,9 @@ func main() {
 		Policy:     dedup.Policy{Verifier: s.verify},
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, s.saveOrder))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(s.saveOrder)))
 
 	r, err := reconcile.New(records, reconcile.Options{Application: "billing", Verifier: s.verify, Retry: s.resend})
 	check(err)
@@ -88,7 +88,7 @@ func main() {
 		defer wg.Done()
 		check(r.Run(ctx))
 	}()
-	check(l.Run(ctx, c))
+	check(l.Run(ctx))
 	wg.Wait()
 	check(s.producer.Shutdown())
 }

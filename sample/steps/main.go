@@ -12,7 +12,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/go-sql-driver/mysql"
@@ -137,10 +136,10 @@ func main() {
 		Key: key.JSON("order.no"), MissingKey: key.MissingDeadLetter,
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{"127.0.0.1:9876"})...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
-	check(l.Subscribe(c, "orders", consumer.MessageSelector{}, handler))
-	check(l.Run(ctx, c))
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(handler)))
+	check(l.Run(ctx))
 }
 
 func openStore(ctx context.Context, db *sql.DB) store.Store {

@@ -19,7 +19,7 @@ type batchTransaction struct {
 
 // errNoConnector refuses a batch whose handler could commit the done records of messages that it has not reached.
 var errNoConnector = fmt.Errorf("mysqlstore: %w: a transaction for a batch needs mysqlstore.Connector: open the pool"+
-	" with sql.OpenDB(mysqlstore.Connector(c)) and put other driver wrappers outside it, or use SubscribeTx",
+	" with sql.OpenDB(mysqlstore.Connector(c)) and put other driver wrappers outside it, or use Tx or SubscribeTx",
 	store.ErrInvalid)
 
 // checkConnector returns errNoConnector unless a Connector sees all statements, including prepared ones.

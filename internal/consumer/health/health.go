@@ -95,6 +95,13 @@ func NewReporter(application, group string, s store.Store, log *slog.Logger) *Re
 	return r
 }
 
+// SetApplication changes the application of the reports and of the key check. Call it after ProtectKeys, and before
+// either is used.
+func (r *Reporter) SetApplication(application string) {
+	r.application = application
+	r.keys.application = application
+}
+
 // Reset logs and counts an offset that was out of range, and saves it in the store for dedupctl doctor.
 // It fills in Application and Group, and waits up to three seconds for the store.
 func (r *Reporter) Reset(ctx context.Context, reset report.Reset) {

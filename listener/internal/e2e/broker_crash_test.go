@@ -55,11 +55,11 @@ func (p deployment) joinAndHang() error {
 	}
 	o := listener.Options{Policy: dedup.Policy{Lease: lease}}
 	_, err = newMember(p, "victim", records, o, func(m *member) error {
-		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
-			func(_ context.Context, m *primitive.MessageExt) error {
+		return m.client.Subscribe(p.Topic, consumer.MessageSelector{},
+			m.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				fmt.Println(string(m.Body))
 				select {}
-			})
+			}))
 	})
 	return err
 }
@@ -179,10 +179,10 @@ func (p deployment) joinAndReport() error {
 	}
 	o := listener.Options{Guard: dedup.Options{Observer: dedup.ObserverFunc(killtest.Observe)}}
 	_, err = newMember(p, "reporter", records, o, func(m *member) error {
-		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
-			func(_ context.Context, m *primitive.MessageExt) error {
+		return m.client.Subscribe(p.Topic, consumer.MessageSelector{},
+			m.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				return killtest.Handle(m.Body, m.Queue.QueueId, m.QueueOffset)
-			})
+			}))
 	}, consumer.WithConsumeGoroutineNums(8))
 	return err
 }

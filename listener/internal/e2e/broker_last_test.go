@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -51,14 +52,14 @@ func (s *testEnv) occupy(key store.Key) (release func(error)) {
 // afterCallback is a subscriber that does something between the return of a callback
 // and what the client makes of it.
 type afterCallback struct {
-	listener.Subscriber
+	rocketmq.PushConsumer
 	do func()
 }
 
 // Subscribe puts the interlude behind f.
 func (i afterCallback) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return i.Subscriber.Subscribe(topic, selector,
+	return i.PushConsumer.Subscribe(topic, selector,
 		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			defer i.do()
 			return f(ctx, msgs...)
@@ -93,8 +94,8 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 							once.Do(func() { taken <- s.occupy(failed[0].Key) })
 						}
 					}}
-					return m.Subscribe(watched{before, &s.recorder, m.name}, s.Topic, consumer.MessageSelector{},
-						s.counted(m.name, failingFirst(c.failures)))
+					return watched{before, &s.recorder, m.name}.Subscribe(s.Topic, consumer.MessageSelector{},
+						m.Each(s.counted(m.name, failingFirst(c.failures))))
 				})
 				s.send("order")
 				wait.Until(t, "the copy is busy", func() bool { return s.count(because(dedup.ErrBusy)) > 0 })
@@ -130,7 +131,8 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, inProcess, 1)
-	o := listener.Options{MaxReconsumeTimes: 2, LastWait: 50 * time.Millisecond, Policy: dedup.Policy{Lease: lease}}
+	o := listener.Options{MaxReconsumeTimes: 2, Policy: dedup.Policy{Lease: lease}}
+	o.ConsumeTimeout = 4 * time.Second // Each of the last two deliveries waits for half of it.
 	stalls := wait.WatchStalls(t.Context())
 	s.join(o, func(context.Context, *primitive.MessageExt) error { return dedup.NotStarted(errBoom) })
 	s.send("order")

@@ -36,6 +36,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	}
 	a := s.join(o, taking(5*time.Millisecond))
 	b := s.join(o, taking(5*time.Millisecond))
+	o.DrainTimeout = min(5*time.Second, d/10) // less than what is held has still to wait
 	leaver := s.join(o, taking(5*time.Millisecond))
 	f := s.startFlow("order", 10*time.Millisecond)
 	s.work(a, b, leaver)
@@ -43,8 +44,8 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	server.Kill()
 	down := time.Now()
 	wait.Until(t, "messages are held", func() bool { return min(a.held(), b.held(), leaver.held()) > 0 })
-	time.Sleep(d/2 - time.Since(down))                      // what is tested is an outage of that length
-	drained := s.drainsIn(leaver, min(5*time.Second, d/10)) // less than what is held has still to wait
+	time.Sleep(d/2 - time.Since(down)) // what is tested is an outage of that length
+	drained := s.drainsIn(leaver, o.DrainTimeout)
 	time.Sleep(d - time.Since(down))
 	held := s.inside(leaver.name)
 	server.Restart()
@@ -75,7 +76,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 func (s *testEnv) drainsIn(m *member, limit time.Duration) (took time.Duration) {
 	s.t.Helper()
 	began := time.Now()
-	err := m.drain(limit)
+	err := m.drain()
 	took = time.Since(began)
 	if took > 2*limit || errors.Is(err, dedup.ErrDraining) {
 		s.t.Errorf("the drain took %v, want about %v at most and nothing running: %v", took, limit, err)

@@ -15,7 +15,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -48,6 +47,7 @@ func newMember(
 	o.Policy.Lease = cmp.Or(o.Policy.Lease, lease)
 	o.Namespace = p.Namespace
 	o.NoSweep = true
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, wait.Limit)
 	o.Guard.Logger = slog.New(slog.DiscardHandler)
 	l, err := listener.NewDedupConcurrentListener(p.Group, records, o)
 	if err != nil {
@@ -67,33 +67,27 @@ func newMember(
 	if p.Alone {
 		options = append(options, consumer.WithStrategy(allQueues))
 	}
-	if !p.ClientConsumer {
-		options = l.ConsumerOptions(nil, options...)
+	switch {
+	case p.ClientConsumer:
+		m.client, err = rocketmq.NewPushConsumer(options...)
+	case p.OwnStart:
+		m.client, err = rocketmq.NewPushConsumer(l.ConsumerOptions(options...)...)
+	default:
+		m.client, err = l.NewPushConsumer(options...)
 	}
-	m.client, err = rocketmq.NewPushConsumer(options...)
 	if err != nil {
 		return nil, err
 	}
 	if err := subscribe(m); err != nil {
 		return nil, err
 	}
-	if p.ClientConsumer || p.OwnStart {
-		return m, m.client.Start()
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- l.Run(context.Background(), m.client) }() // Shutdown ends it.
-	select {
-	case <-l.Ready():
-		return m, nil
-	case err := <-ended:
-		return nil, err
-	}
+	return m, m.client.Start()
 }
 
 // withLongTimeouts fills in the timeouts and the lease that a test has not chosen.
 func withLongTimeouts(o listener.Options) listener.Options {
 	if o.Policy.Lease == 0 {
-		o.Policy.Lease = 90 * time.Second // It must be less than the default LastWait.
+		o.Policy.Lease = 90 * time.Second
 		// The takeover of an expired claim can wait for two call timeouts, so this one is well below wait.Limit.
 		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, 20*time.Second)
 		// A busy duplicate asks for a delay that outlasts the lease. With only the short delays, it returns in seconds.
@@ -135,8 +129,8 @@ func (s *testEnv) joinWith(o listener.Options, subscribe func(*member) error, mo
 
 // subscribe has m run h for the messages of topic and the recorder see them.
 func (s *testEnv) subscribe(m *member, topic string, h listener.Handler) error {
-	return m.Subscribe(watched{m.client, &s.recorder, m.name}, topic, consumer.MessageSelector{},
-		s.counted(m.name, h))
+	return watched{m.client, &s.recorder, m.name}.Subscribe(topic, consumer.MessageSelector{},
+		m.Each(s.counted(m.name, h)))
 }
 
 // leave drains m, once.
@@ -145,21 +139,16 @@ func (s *testEnv) leave(m *member) {
 	if m.left {
 		return
 	}
-	if err := m.drain(wait.Limit); err != nil {
+	if err := m.drain(); err != nil {
 		s.t.Errorf("%s leaves: %v", m.name, err)
 	}
 }
 
-// drain stops the client too, but not under the race detector: its Shutdown
-// races with its own rebalance.
-func (m *member) drain(limit time.Duration) error {
+// drain waits for the member's handlers and stops its client.
+func (m *member) drain() error {
 	m.left = true
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	if tier.Race {
-		return m.Shutdown(ctx, pushtest.StopFunc(func() {})) // what the client leaves behind only fails to connect
-	}
-	return m.Shutdown(ctx, m.client)
+	pushtest.DisableRacyShutdown(m.client)
+	return pushtest.Drain(m, m.client)
 }
 
 // failingFirst fails the first runs of every message.

@@ -33,8 +33,8 @@ func (p deployment) joinAndDie() error {
 	}
 	o := listener.Options{BatchSize: 16, BatchParallel: 1, Policy: dedup.Policy{MaxAttempts: poisonAttempts}}
 	_, err = newMember(p, "martyr", records, o, func(m *member) error {
-		return m.Subscribe(m.client, p.Topic, consumer.MessageSelector{},
-			func(_ context.Context, m *primitive.MessageExt) error {
+		return m.client.Subscribe(p.Topic, consumer.MessageSelector{},
+			m.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				fmt.Println(string(m.Body))
 				if string(m.Body) == "poison" {
 					// A broker that handles a heartbeat after the death holds the queue for two minutes.
@@ -44,7 +44,7 @@ func (p deployment) joinAndDie() error {
 					select {}
 				}
 				return nil
-			})
+			}))
 	})
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 func TestBrokerAConsumerLeavesUnderLoadWithoutATrace(t *testing.T) {
@@ -56,7 +57,7 @@ func TestBrokerARebalanceUnderLoadLosesNothingAndRunsNothingTwice(t *testing.T) 
 		s.work(a, b)
 		c := s.join(listener.Options{}, taking(50*time.Millisecond))
 		s.work(a, b, c)
-		if err := a.client.Shutdown(); err != nil {
+		if err := pushtest.ClientOf(a.client).Shutdown(); err != nil {
 			t.Error(err)
 		}
 		s.work(b, c)

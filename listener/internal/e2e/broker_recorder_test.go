@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -83,7 +84,7 @@ func (l *recorder) Observe(_ context.Context, e dedup.Event) {
 
 // watched is a subscriber that notes what the client delivers.
 type watched struct {
-	listener.Subscriber
+	rocketmq.PushConsumer
 	ledger *recorder
 	by     string
 }
@@ -91,7 +92,7 @@ type watched struct {
 // Subscribe puts the recorder between the client and f.
 func (w watched) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return w.Subscriber.Subscribe(topic, selector, w.ledger.watching(w.by, f))
+	return w.PushConsumer.Subscribe(topic, selector, w.ledger.watching(w.by, f))
 }
 
 func (l *recorder) watching(by string, cb listener.Callback) listener.Callback {

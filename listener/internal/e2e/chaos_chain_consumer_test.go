@@ -40,7 +40,7 @@ func bookedBy(booking string) (process int) {
 
 // joinChain joins the groups of both steps, the second one first, and leaves them
 // the other way round.
-func (s *chaosWorker) joinChain() (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinChain() (leave func() error, err error) {
 	records, _, err := s.Place.openMySQL()
 	if err != nil {
 		return nil, err
@@ -53,10 +53,10 @@ func (s *chaosWorker) joinChain() (leave func(context.Context) error, err error)
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) error { return errors.Join(stopBooking(ctx), stopShipping(ctx)) }, nil
+	return func() error { return errors.Join(stopBooking(), stopShipping()) }, nil
 }
 
-func (s *chaosWorker) joinBooking(records store.Store) (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinBooking(records store.Store) (leave func() error, err error) {
 	var p rocketmq.TransactionProducer
 	stop, err := s.register(s.Place, s.unreliable(records), s, func(m *member) error {
 		out, err := txmsg.New(m.DedupConcurrentListener)
@@ -71,17 +71,17 @@ func (s *chaosWorker) joinBooking(records store.Store) (leave func(context.Conte
 		if err := out.Start(ctx, p, s.Place.Next); err != nil {
 			return err
 		}
-		return m.SubscribeTx(m.client, s.Place.Topic, consumer.MessageSelector{}, out.Wrap(p, s.handOver))
+		return m.client.Subscribe(s.Place.Topic, consumer.MessageSelector{}, m.Tx(out.Wrap(p, s.handOver)))
 	})
-	return func(ctx context.Context) error { return errors.Join(stop(ctx), p.Shutdown()) }, err
+	return func() error { return errors.Join(stop(), p.Shutdown()) }, err
 }
 
-func (s *chaosWorker) joinShipping(records store.Store) (leave func(context.Context) error, err error) {
+func (s *chaosWorker) joinShipping(records store.Store) (leave func() error, err error) {
 	p := s.Place
 	p.Group += "-next"
 	return s.register(p, records, nil, func(m *member) error {
 		client := recordingSubscriber{m.client, func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }}
-		return m.SubscribeTx(client, s.Place.Next, consumer.MessageSelector{}, s.ship)
+		return client.Subscribe(s.Place.Next, consumer.MessageSelector{}, m.Tx(s.ship))
 	})
 }
 

@@ -79,9 +79,7 @@ func rescueChain(t *testing.T, s *testEnv) *countingProducer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		if err := leave(ctx); err != nil {
+		if err := leave(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -69,13 +69,11 @@ func (s *chaosWorker) serve() (err error) {
 		return err
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
-	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
-	defer cancel()
-	return leave(ctx)
+	return leave()
 }
 
 // join joins the group and returns how to leave it.
-func (s *chaosWorker) join() (leave func(context.Context) error, err error) {
+func (s *chaosWorker) join() (leave func() error, err error) {
 	records, err := s.Place.openRecords()
 	if err != nil {
 		return nil, err
@@ -83,26 +81,26 @@ func (s *chaosWorker) join() (leave func(context.Context) error, err error) {
 	everything := consumer.MessageSelector{}
 	if s.Place.Transact { // a claim is no more than a part of the transaction
 		return s.register(s.Place, records, s, func(m *member) error {
-			return m.SubscribeTx(m.client, s.Place.Topic, everything, s.book)
+			return m.client.Subscribe(s.Place.Topic, everything, m.Tx(s.book))
 		})
 	}
 	return s.register(s.Place, loggingStore{records, s}, s, func(m *member) error {
-		return m.Subscribe(m.client, s.Place.Topic, everything, s.handle)
+		return m.client.Subscribe(s.Place.Topic, everything, m.Each(s.handle))
 	})
 }
 
 // register adds the process to the group at p.
 func (s *chaosWorker) register(
 	p deployment, records store.Store, o dedup.Observer, subscribe func(*member) error,
-) (leave func(context.Context) error, err error) {
+) (leave func() error, err error) {
 	p.OwnStart = true // The store may be down.
 	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
-		listener.Options{BatchSize: 32, Guard: dedup.Options{Observer: o}}, subscribe,
+		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, subscribe,
 		consumer.WithConsumeGoroutineNums(8))
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) error { return m.Shutdown(ctx, m.client) }, nil
+	return m.drain, nil
 }
 
 func (s *chaosWorker) note(kind byte, run int, key string) {

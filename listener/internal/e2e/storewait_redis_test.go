@@ -79,7 +79,8 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	server := testserver.Redis(t)
-	r := onRedis(t, server, listener.Options{})
+	const limit = 3 * time.Second
+	r := onRedis(t, server, listener.Options{DrainTimeout: limit})
 	started := make(chan struct{})
 	finish := make(chan struct{})
 	cb := r.Each(func(context.Context, *primitive.MessageExt) error {
@@ -94,8 +95,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	answered.Go(func() { consume(t, cb, orders("held")...) })
 	wait.Until(t, "one is held", func() bool { return r.Stats().WaitingForStore == 1 })
 	began := time.Now()
-	const limit = 3 * time.Second
-	err := pushtest.ShutdownAfter(r, limit, pushtest.StopFunc(func() { close(finish) }))
+	err := pushtest.Drain(r, pushtest.StopFunc(func() { close(finish) }))
 	if took := time.Since(began); took > 10*limit || !errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("took %v, %v; want the limit, because one callback would not stop", took, err)
 	}
@@ -120,7 +120,7 @@ func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
 	}
 	server.Restart()
 	wait.Until(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })
-	if err := pushtest.ShutdownAfter(r, time.Minute, pushtest.StopFunc(func() {})); err != nil {
+	if err := pushtest.Drain(r, pushtest.StopFunc(func() {})); err != nil {
 		t.Errorf("shutdown: got %v, want nothing left", err)
 	}
 	r.wantRuns(t, 1, "body of 1", "body of 2")

@@ -188,7 +188,7 @@ func (p deployment) consumeBatches() error {
 	var batch orderBatch
 	var saved atomic.Int64
 	var c callbackKeeper
-	err = l.SubscribeTxBatch(&c, "orders", listener.Tags(), func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+	err = c.Subscribe("orders", listener.Tags(), l.TxBatch(func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
 		for _, m := range msgs {
 			if err := s.order(ctx, tx, m); err != nil {
 				return err
@@ -203,7 +203,7 @@ func (p deployment) consumeBatches() error {
 			}
 		})
 		return err
-	})
+	}))
 	if err != nil {
 		return err
 	}

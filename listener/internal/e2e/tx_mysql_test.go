@@ -240,7 +240,9 @@ func TestTxWithoutTransactionsAcknowledgesNothing(t *testing.T) {
 			t.Errorf("got %v, %v, want the message back", result, err)
 		}
 	}
-	if err := l.SubscribeTx(nil, "orders", consumer.MessageSelector{}, ran); !errors.Is(err, dedup.ErrTxUnsupported) {
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:1"}))
+	must(t, err)
+	if err := c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(ran)); !errors.Is(err, dedup.ErrTxUnsupported) {
 		t.Errorf("subscribe: got %v, want %v", err, dedup.ErrTxUnsupported)
 	}
 }

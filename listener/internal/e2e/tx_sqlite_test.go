@@ -85,10 +85,10 @@ func TestAStepTxWritesOneRowAtEveryPoint(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return l.Subscribe(c, "orders", consumer.MessageSelector{}, func(ctx context.Context, _ *primitive.MessageExt) error {
+			return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(ctx context.Context, _ *primitive.MessageExt) error {
 				_, err := dedup.StepTx(ctx, "insert", insert)
 				return err
-			})
+			}))
 		})
 		r.Deliver(primitive.NewMessage("orders", []byte("7")))
 		rows := 0

@@ -114,9 +114,9 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 			c.t.Cleanup(func() { _ = p.Shutdown() }) // all is sent
 		}
 		if c.options.BatchSize > 1 {
-			return m.SubscribeTxBatch(m.client, c.Topic, consumer.MessageSelector{}, out.WrapBatch(p, forEachMessage(h)))
+			return m.client.Subscribe(c.Topic, consumer.MessageSelector{}, m.TxBatch(out.WrapBatch(p, forEachMessage(h))))
 		}
-		return m.SubscribeTx(m.client, c.Topic, consumer.MessageSelector{}, out.Wrap(p, h))
+		return m.client.Subscribe(c.Topic, consumer.MessageSelector{}, m.Tx(out.Wrap(p, h)))
 	})
 }
 
@@ -194,10 +194,10 @@ func (c *chain) ships() {
 	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return m.SubscribeTx(recordingSubscriber{m.client, c.note}, c.next, consumer.MessageSelector{},
-			func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+		return recordingSubscriber{m.client, c.note}.Subscribe(c.next, consumer.MessageSelector{},
+			m.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
-			})
+			}))
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -241,13 +241,13 @@ func (c *chain) shipped(ids ...string) {
 
 // recordingSubscriber is a consumer whose deliveries are noted.
 type recordingSubscriber struct {
-	listener.Subscriber
+	rocketmq.PushConsumer
 	note func(*primitive.MessageExt)
 }
 
 func (n recordingSubscriber) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
 	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return n.Subscriber.Subscribe(topic, selector,
+	return n.PushConsumer.Subscribe(topic, selector,
 		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			for _, m := range msgs {
 				n.note(m)

@@ -81,7 +81,7 @@ func (d *publisherTask) join() error {
 		if err != nil {
 			return err
 		}
-		return m.SubscribeTx(m.client, d.Place.Topic, consumer.MessageSelector{}, out.Wrap(p, c.book))
+		return m.client.Subscribe(d.Place.Topic, consumer.MessageSelector{}, m.Tx(out.Wrap(p, c.book)))
 	})
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
@@ -46,7 +47,7 @@ func (c *chain) rescues() {
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() {
-		if err := stop(context.Background()); err != nil {
+		if err := stop(); err != nil {
 			c.t.Error(err)
 		}
 	})
@@ -106,7 +107,7 @@ func (p *flakyProducer) SendSync(ctx context.Context, msgs ...*primitive.Message
 // joinRescue starts a consumer of what the broker has given up of the first step.
 func (p deployment) joinRescue(
 	records store.Store, to rocketmq.Producer, name string,
-) (stop func(context.Context) error, err error) {
+) (stop func() error, err error) {
 	l, err := listener.NewDedupConcurrentListener(p.Group, records, listener.Options{
 		Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 	})
@@ -128,10 +129,10 @@ func (p deployment) joinRescue(
 	if err == nil {
 		err = c.Start()
 	}
-	return func(ctx context.Context) error {
+	return func() error {
 		if tier.Race { // its Shutdown races with its own rebalance
 			return nil
 		}
-		return l.Shutdown(ctx, c)
+		return pushtest.Drain(l, c)
 	}, err
 }

@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -78,14 +78,8 @@ func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lossObserver, heartb
 		Key: key.Keys(), Guard: dedup.Options{Observer: l, Logger: slog.New(slog.DiscardHandler)},
 	})
 	must(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := l.Watch(ctx); err != nil {
-			t.Errorf("watch: %v", err)
-		}
-	})
-	t.Cleanup(func() { cancel(); running.Wait() })
+	must(t, l.Attach(t.Context(), pushtest.StopFunc(func() {})))
+	t.Cleanup(func() { must(t, l.Close()) })
 	return l, func() int { return int(l.records.answered.Load()) }
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
@@ -58,14 +58,8 @@ func watchedOver(t *testing.T, client redis.UniversalClient) *lossObserver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := l.Watch(ctx); err != nil {
-			t.Errorf("watch: %v", err)
-		}
-	})
-	t.Cleanup(func() { cancel(); running.Wait() })
+	must(t, l.Attach(t.Context(), pushtest.StopFunc(func() {})))
+	t.Cleanup(func() { must(t, l.Close()) })
 	l.awaitHeartbeats(t, 3)
 	return l
 }

@@ -21,6 +21,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
+// ErrSecondConsumer says that two consumers were made for one listener.
+var ErrSecondConsumer = errors.New("its listener serves another consumer: give each consumer a listener of its own")
+
 // Consumer starts and stops a push consumer that was made with [Factory.Options], and keeps its offsets valid.
 type Consumer struct {
 	settings *clientSettings
@@ -73,7 +76,7 @@ func (c *Consumer) Start(
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopMonitor != nil || c.stopped {
-		return errors.New("the consumer was started or stopped before: make a new one, and call only Run, not its Start")
+		return errors.New("the consumer was started or stopped before: make a new one")
 	}
 	if err := c.prepareAll(ctx, topics); err != nil {
 		return err
@@ -89,13 +92,28 @@ func (c *Consumer) Start(
 	return nil
 }
 
-// CheckNewTopic vets a new subscription: it fails if the consumer's settings are unsupported. If the consumer is
-// already running, it also checks the topic's key setting and selector, and commits its initial offsets.
+// Prepare is Start for a consumer that a framework starts, before or after this call. It commits the group's initial
+// offsets and creates its retry topic.
+func (c *Consumer) Prepare(ctx context.Context, topics map[string]consumer.MessageSelector) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped || len(topics) == 0 {
+		return nil
+	}
+	if err := c.prepareAll(ctx, topics); err != nil {
+		return err
+	}
+	c.ensureMonitor()
+	return nil
+}
+
+// CheckNewTopic checks the key setting and the selector of a new subscription, and commits its initial offsets. It does
+// nothing before the start, which does all that for every topic.
 func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil || c.stopMonitor == nil {
-		return c.err
+	if c.stopMonitor == nil {
+		return nil
 	}
 	if err := c.brokers.Health.CheckKeys(context.Background(), topic); err != nil {
 		return err
@@ -105,8 +123,6 @@ func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector
 
 // Shutdown stops the push consumer, and then the offset monitor. The monitor goes last because the consumer's final
 // commit can overwrite an offset that the monitor has corrected. Afterwards Start fails.
-//
-// Client bug: the client panics in Shutdown if it has not started (TestClientPanicsInShutdownBeforeStart).
 func (c *Consumer) Shutdown(push Stopper) error {
 	c.mu.Lock()
 	c.stopped = true
@@ -114,12 +130,6 @@ func (c *Consumer) Shutdown(push Stopper) error {
 	c.mu.Unlock()
 	if stopMonitor != nil {
 		defer stopMonitor()
-	}
-	// A start subscribes the consumer to its retry topic.
-	all := Subscriptions(push)
-	_, started := all[rmq.RetryPrefix+rmq.InNamespace(c.settings.Namespace, c.settings.GroupName)]
-	if all != nil && !started {
-		return nil
 	}
 	return Shutdown(push)
 }
@@ -131,7 +141,8 @@ func (c *Consumer) subscriptions() map[string]consumer.MessageSelector {
 	return Subscriptions(c.push)
 }
 
-func (c *Consumer) isRunning() bool {
+// IsRunning reports whether the consumer has started and has not been shut down.
+func (c *Consumer) IsRunning() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stopMonitor != nil && !c.stopped
@@ -151,10 +162,10 @@ func (c *Consumer) assign(group, id string, all []*primitive.MessageQueue, ids [
 	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
 }
 
-// ensurePrepared commits a topic's initial offsets if Start has not, as when the user starts the consumer directly.
+// ensurePrepared commits a topic's initial offsets if Start has not, as when a framework starts the consumer.
 func (c *Consumer) ensurePrepared(topic string) error {
 	if c.current.Load() != c {
-		return errors.New("its listener serves another consumer: give each consumer a listener of its own")
+		return ErrSecondConsumer
 	}
 	if _, prepared := c.monitor.topics.Load(topic); prepared {
 		return nil
@@ -164,10 +175,15 @@ func (c *Consumer) ensurePrepared(topic string) error {
 	if c.err != nil || c.stopped {
 		return cmp.Or(c.err, errors.New("the listener was shut down"))
 	}
+	c.ensureMonitor()
+	return c.prepareLater(topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
+}
+
+// ensureMonitor starts the offset monitor unless it is running. The caller must hold mu.
+func (c *Consumer) ensureMonitor() {
 	if c.stopMonitor == nil {
 		c.stopMonitor = c.monitor.start()
 	}
-	return c.prepareLater(topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
 }
 
 // prepareAll prepares the topics of a start, and then the retry topic. The names have no namespace.

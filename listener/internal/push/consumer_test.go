@@ -154,7 +154,7 @@ func TestAConsumerThatMayNotRunGetsNoQueues(t *testing.T) {
 		},
 		"broadcasting": func(m *member) {
 			m.configure(consumer.WithConsumerModel(consumer.BroadCasting))
-			wantError(m.t, m.CheckNewTopic("orders", allTags), "broadcasting")
+			wantError(m.t, m.Err(), "broadcasting")
 		},
 	} {
 		withMember(t, func(t *testing.T, m *member) {

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -9,17 +10,21 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Factory makes the options of a listener's push consumer, and so installs the work-arounds in it. Set all exported
-// fields before the first use. It is safe for concurrent use.
+// fields before the first use. Make one consumer at a time; the methods are otherwise safe for concurrent use.
 type Factory struct {
 	Listener rmq.Settings
 	Limits   Limits
 	Sender   *Sender
+
+	// Adopt gets the limits of each new consumer. It returns the settings that the listener has with those limits, or
+	// an error if the listener cannot work with them.
+	Adopt func(Limits) (rmq.Settings, error)
 
 	HandledTopics func() []string                   // returns the topics that have a handler, without the namespace
 	Decompress    func(*primitive.MessageExt) error // works in place
@@ -29,12 +34,20 @@ type Factory struct {
 	current atomic.Pointer[Consumer]
 }
 
-// Limits are the numbers on which the listener and the client must agree.
+// Limits are the values on which the listener and the client must agree.
 type Limits struct {
-	BatchSize                int
-	ConsumeTimeout           time.Duration
-	MaxReconsumeTimes        int32
-	DefaultMaxReconsumeTimes int32 // the meaning of WithMaxReconsumeTimes(-1)
+	Namespace         string
+	BatchSize         int
+	ConsumeTimeout    time.Duration
+	MaxReconsumeTimes int32
+}
+
+// DefaultMaxReconsumeTimes returns the number of retries that the client gives a message unless it is told otherwise.
+func DefaultMaxReconsumeTimes(orderly bool) int32 {
+	if orderly {
+		return math.MaxInt32
+	}
+	return 16
 }
 
 // Current returns the consumer that the listener serves, or nil if none was made with Options. A new consumer replaces
@@ -42,35 +55,59 @@ type Limits struct {
 func (f *Factory) Current() *Consumer { return f.current.Load() }
 
 // Options returns the options for rocketmq.NewPushConsumer, including the user's own in more.
+func (f *Factory) Options(more []consumer.Option) []consumer.Option {
+	quietBuiltInLogger()
+	return slices.Concat([]consumer.Option{withSettings(f.defaults)}, more, []consumer.Option{afterAllOptions(f.attach)})
+}
+
+// defaults returns an option with the listener's value for each setting that still has the client's default. So an
+// option that a framework has put before those of the listener is not overwritten.
 //
 // Client bug: the default instance name is the process ID, so containers on a host network get the same client ID and
-// the same queues (TestClientNamesItselfByItsProcessID). The client also refuses a name server that is given by its
-// host name (TestClientRefusesHostNames).
-func (f *Factory) Options(nameServers []string, more []consumer.Option) []consumer.Option {
-	quietBuiltInLogger()
-	options := []consumer.Option{
-		consumer.WithGroupName(f.Listener.Group),
-		consumer.WithNamespace(f.Listener.Namespace),
-		consumer.WithConsumeMessageBatchMaxSize(f.Limits.BatchSize),
-		consumer.WithMaxReconsumeTimes(f.Limits.MaxReconsumeTimes),
-		consumer.WithConsumeTimeout(f.Limits.ConsumeTimeout),
-		consumer.WithInstance("dedup-consumer-" + store.NewOwner().String()[:16]),
-		consumer.WithConsumerOrder(f.Listener.Orderly),
-		consumer.WithNsResolver(resolver.New(nameServers)),
+// the same queues (TestClientNamesItselfByItsProcessID).
+func (f *Factory) defaults(s *clientSettings) (options []consumer.Option) {
+	add := func(unset bool, o consumer.Option) {
+		if unset {
+			options = append(options, o)
+		}
 	}
-	return slices.Concat(options, more, []consumer.Option{afterAllOptions(f.attach)})
+	add(s.GroupName == "DEFAULT_CONSUMER", consumer.WithGroupName(f.Listener.Group))
+	add(s.InstanceName == "DEFAULT", consumer.WithInstance("dedup-consumer-"+store.NewOwner().String()[:16]))
+	add(s.Namespace == "", consumer.WithNamespace(f.Limits.Namespace))
+	add(s.ConsumeMessageBatchMaxSize == 0, consumer.WithConsumeMessageBatchMaxSize(f.Limits.BatchSize))
+	add(s.MaxReconsumeTimes == -1, consumer.WithMaxReconsumeTimes(f.Limits.MaxReconsumeTimes))
+	add(s.ConsumeTimeout == settings.RocketMQConsumeTimeout, consumer.WithConsumeTimeout(f.Limits.ConsumeTimeout))
+	add(!s.ConsumeOrderly, consumer.WithConsumerOrder(f.Listener.Orderly))
+	return options
+}
+
+// adopt checks the settings of a new consumer, and makes its limits those of the listener.
+func (f *Factory) adopt(given *clientSettings) error {
+	if err := given.validate(f.Listener); err != nil {
+		return err
+	}
+	limits := given.limits()
+	listener, err := f.Adopt(limits)
+	if err != nil || limits == f.Limits {
+		return err
+	}
+	f.Listener = listener
+	f.Limits = limits
+	f.Sender.group = listener.QualifiedGroup()
+	f.Sender.maxReconsumeTimes = limits.MaxReconsumeTimes
+	return nil
 }
 
 // attach runs while NewPushConsumer builds a consumer. It creates the matching [Consumer], and returns the options that
 // must override the user's.
 func (f *Factory) attach(given *clientSettings) []consumer.Option {
+	err := f.adopt(given)
 	log := f.Listener.Log.With("consumerGroup", f.Listener.Group)
 	brokers := rmq.NewGroupClient(given.client(), f.Listener)
 	c := &Consumer{
-		settings: given, err: given.validate(f.Listener, f.Limits), brokers: brokers, monitor: newMonitor(brokers),
-		log: log, current: &f.current,
+		settings: given, err: err, brokers: brokers, monitor: newMonitor(brokers), log: log, current: &f.current,
 	}
-	if earlier := f.Current(); earlier == nil || !earlier.isRunning() {
+	if earlier := f.Current(); earlier == nil || !earlier.IsRunning() {
 		f.current.Store(c)
 		f.Sender.Use(brokers.Send)
 		f.OnAttach()

@@ -109,16 +109,15 @@ func TestSomeOptionsAreRefusedOnlyForAnOrderlyListener(t *testing.T) {
 
 func TestARetryLimitOfMinusOneMeansTheClientsDefault(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
-		m.factory.Limits.DefaultMaxReconsumeTimes = 16
 		m.configure(consumer.WithMaxReconsumeTimes(-1))
-		wantError(t, m.Err(), "WithMaxReconsumeTimes is '16', but the listener has '3'")
+		wantEqual(t, "retries", m.factory.Sender.maxReconsumeTimes, 16)
 	})
 }
 
 func TestAClientWithOtherOptionsIsRefused(t *testing.T) {
 	var s clientSettings
 	s.err = s.copyFrom(reflect.ValueOf(struct{}{}))
-	wantError(t, s.validate(rmq.Settings{}, Limits{}), "not supported")
+	wantError(t, s.validate(rmq.Settings{}), "not supported")
 }
 
 func TestRequestsUseTheClientsCredentialsAndTLS(t *testing.T) {
@@ -136,7 +135,7 @@ func TestRequestsUseTheClientsCredentialsAndTLS(t *testing.T) {
 func TestEachConsumerHasItsOwnInstanceName(t *testing.T) {
 	f := &Factory{Listener: rmq.Settings{Group: "billing", Log: discard}, Sender: new(Sender), OnAttach: func() {}}
 	instance := func() string {
-		c, err := consumer.NewPushConsumer(f.Options([]string{"127.0.0.1:1"}, nil)...)
+		c, err := consumer.NewPushConsumer(f.Options([]consumer.Option{consumer.WithNameServer([]string{"127.0.0.1:1"})})...)
 		must(t, err)
 		return *PrivateField[string](c, "defaultConsumer", "option", "ClientOptions", "InstanceName")
 	}

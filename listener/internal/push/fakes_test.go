@@ -338,8 +338,9 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		settings.Health = health.NewReporter("app", "billing", m.records, settings.Log)
 		m.factory = &Factory{
 			Listener:      settings,
-			Limits:        Limits{BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
+			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
 			Sender:        NewSender(settings, 3, func(int32) int { return 3 }),
+			Adopt:         func(Limits) (rmq.Settings, error) { return m.factory.Listener, nil },
 			HandledTopics: func() []string { return []string{"orders"} },
 			Decompress:    func(*primitive.MessageExt) error { return nil },
 			OnAttach:      func() { m.attached++ },
@@ -358,9 +359,11 @@ func (m *member) configure(more ...consumer.Option) {
 	}
 	defaults := []consumer.Option{
 		consumer.WithConsumerModel(consumer.Clustering), consumer.WithAutoCommit(true),
-		consumer.WithStrategy(consumer.AllocateByAveragely),
+		consumer.WithStrategy(consumer.AllocateByAveragely), consumer.WithGroupName("DEFAULT_CONSUMER"),
+		consumer.WithMaxReconsumeTimes(-1), consumer.WithConsumeTimeout(15 * time.Minute),
+		consumer.WithNameServer([]string{m.broker.address}),
 	}
-	for _, o := range slices.Concat(defaults, m.factory.Options([]string{m.broker.address}, more)) {
+	for _, o := range slices.Concat(defaults, m.factory.Options(more)) {
 		reflect.ValueOf(o).Call([]reflect.Value{options})
 	}
 	options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver).Resolve()

@@ -34,15 +34,6 @@ func Subscriptions(c any) map[string]consumer.MessageSelector {
 	return selectors
 }
 
-// ModelOf returns the message model of a push consumer. It returns false for other types.
-func ModelOf(c any) (model string, ok bool) {
-	client, ok := c.(interface{ GetModel() string })
-	if !ok {
-		return "", false
-	}
-	return client.GetModel(), true
-}
-
 // privateField follows a path of field names, and returns the last field as if it were exported. It returns the zero
 // Value if a field is missing.
 func privateField(root any, path ...string) reflect.Value {

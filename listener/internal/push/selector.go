@@ -21,7 +21,7 @@ func checkSelector(s consumer.MessageSelector) error {
 	working, err := BrokerSelector(s)
 	if err == nil && working != s {
 		return fmt.Errorf("the client would miss messages with the tags %q: subscribe with the selector of "+
-			"listener.Tags, or with the listener's Subscribe", s.Expression)
+			"listener.Tags, or use the listener's NewPushConsumer", s.Expression)
 	}
 	return err
 }

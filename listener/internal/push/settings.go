@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -30,6 +32,7 @@ var (
 // clientSettings is a copy of the RocketMQ client's unexported options, filled by reflection on field names.
 type clientSettings struct {
 	GroupName                  string
+	InstanceName               string
 	Namespace                  string
 	Resolver                   primitive.NsResolver
 	Credentials                primitive.Credentials
@@ -52,39 +55,69 @@ type clientSettings struct {
 	err         error // a field is missing in this version of the client
 }
 
-// afterAllOptions returns an option that calls override with the client's final settings, and applies the options
-// that it returns. So the listener also sees options that the user has appended to those of ConsumerOptions.
-//
-// The client has no hook for this, so override runs inside a wrapped name-server resolver, which the client calls
-// after applying all options and before using them. Reflection is needed because its options struct is unexported.
-func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.Option {
+// newOption returns an option that calls change with a pointer to the client's options. Reflection is needed because
+// their struct is unexported.
+func newOption(change func(options reflect.Value)) consumer.Option {
 	option := func(arguments []reflect.Value) []reflect.Value {
-		var given clientSettings
-		given.err = given.copyFrom(arguments[0].Elem())
-		apply := func(o consumer.Option) { reflect.ValueOf(o).Call(arguments) }
-		resolver := given.Resolver
-		apply(consumer.WithNsResolver(hookedResolver{resolver, sync.OnceFunc(func() {
-			given.err = given.copyFrom(arguments[0].Elem())
-			given.Resolver = resolver
-			if server, ok := resolver.(*primitive.HttpResolver); ok { // Our wrapper hides it from a later WithUnitName.
-				server.DomainWithUnit(given.UnitName)
-			}
-			for _, o := range override(&given) {
-				apply(o)
-			}
-		})}))
+		change(arguments[0])
 		return nil
 	}
 	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), option).Interface().(consumer.Option)
 }
 
+func apply(o consumer.Option, options reflect.Value) {
+	reflect.ValueOf(o).Call([]reflect.Value{options})
+}
+
+// withSettings returns an option that calls more with the client's settings so far, and applies the options that more
+// returns.
+func withSettings(more func(*clientSettings) []consumer.Option) consumer.Option {
+	return newOption(func(options reflect.Value) {
+		var given clientSettings
+		given.err = given.copyFrom(options.Elem())
+		for _, o := range more(&given) {
+			apply(o, options)
+		}
+	})
+}
+
+// afterAllOptions is withSettings for the client's final settings. So the listener also sees options that a framework
+// has appended to those of ConsumerOptions.
+//
+// The client has no hook for this, so override runs inside a wrapped name-server resolver, which the client calls
+// after applying all options and before using them.
+func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.Option {
+	return newOption(func(options reflect.Value) {
+		given, _ := options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver)
+		nameServers := withHostNames(given)
+		last := withSettings(func(s *clientSettings) []consumer.Option {
+			s.Resolver = nameServers
+			if server, ok := given.(*primitive.HttpResolver); ok { // Our wrapper hides it from a later WithUnitName.
+				server.DomainWithUnit(s.UnitName)
+			}
+			return override(s)
+		})
+		hook := sync.OnceFunc(func() { apply(last, options) })
+		apply(consumer.WithNsResolver(hookedResolver{nameServers, hook}), options)
+	})
+}
+
+// withHostNames replaces a fixed list of name servers by a resolver that looks up their host names. It returns other
+// resolvers unchanged.
+//
+// Client bug: the client refuses a name server that is given by its host name (TestClientRefusesHostNames).
+func withHostNames(r primitive.NsResolver) primitive.NsResolver {
+	if reflect.TypeOf(r) == reflect.TypeOf(primitive.NewPassthroughResolver(nil)) {
+		return resolver.New(r.Resolve())
+	}
+	return r
+}
+
 // withOnlyInterceptor returns an option that replaces all interceptors. The client's own option can only add one.
 func withOnlyInterceptor(i primitive.Interceptor) consumer.Option {
-	option := func(arguments []reflect.Value) []reflect.Value {
-		arguments[0].Elem().FieldByName("Interceptors").Set(reflect.ValueOf([]primitive.Interceptor{i}))
-		return nil
-	}
-	return reflect.MakeFunc(reflect.TypeFor[consumer.Option](), option).Interface().(consumer.Option)
+	return newOption(func(options reflect.Value) {
+		options.Elem().FieldByName("Interceptors").Set(reflect.ValueOf([]primitive.Interceptor{i}))
+	})
 }
 
 // hookedResolver calls a function before it resolves the name servers.
@@ -126,7 +159,7 @@ func IsOldClient() bool {
 //
 // Client bug: an orderly consumer ignores WithLimiter (TestClientIgnoresTheLimiterIfOrderly), and with
 // WithAutoCommit(false) it skips a suspended message (TestClientSkipsASuspendedMessageWithoutAutoCommit).
-func (s *clientSettings) validate(l rmq.Settings, limits Limits) error {
+func (s *clientSettings) validate(l rmq.Settings) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -136,18 +169,11 @@ func (s *clientSettings) validate(l rmq.Settings, limits Limits) error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	same := func(option string, got, want any, field string) {
-		refuse(got != want, "%s is '%v', but the listener has '%v': leave the option out and set %s",
-			option, got, want, field)
-	}
-	if s.MaxReconsumeTimes == -1 {
-		s.MaxReconsumeTimes = limits.DefaultMaxReconsumeTimes
-	}
-	same("WithGroupName", s.GroupName, l.Group, "the group of NewDedupConcurrentListener or NewDedupOrderlyListener")
-	same("WithNamespace", s.Namespace, l.Namespace, "Options.Namespace")
-	same("WithConsumeMessageBatchMaxSize", s.ConsumeMessageBatchMaxSize, limits.BatchSize, "Options.BatchSize")
-	same("WithMaxReconsumeTimes", s.MaxReconsumeTimes, limits.MaxReconsumeTimes, "Options.MaxReconsumeTimes")
-	same("WithConsumeTimeout", s.ConsumeTimeout, limits.ConsumeTimeout, "Options.ConsumeTimeout")
+	refuse(s.GroupName != l.Group, "WithGroupName is %q, but the listener was made for the group %q: "+
+		"leave the option out, or give both the same", s.GroupName, l.Group)
+	refuse(s.MaxReconsumeTimes == 0, "with WithMaxReconsumeTimes(0) a message that only finds its key taken becomes a "+
+		"dead letter: leave it out, and set Policy.MaxAttempts to 1")
+	refuse(s.ConsumeTimeout <= 0, "WithConsumeTimeout is %v, want more than 0", s.ConsumeTimeout)
 	refuse(s.ConsumerModel != consumer.Clustering, "%w", ErrBroadcasting)
 	refuse(s.ConsumeOrderly && !l.Orderly, "%w", ErrOrderlyConsumer)
 	refuse(!s.ConsumeOrderly && l.Orderly, "%w", ErrConcurrentConsumer)
@@ -156,6 +182,43 @@ func (s *clientSettings) validate(l rmq.Settings, limits Limits) error {
 	refuse(s.FromWhere == consumer.ConsumeFromTimestamp, "ConsumeFromTimestamp skips messages of the retry topic "+
 		"and of new queues: leave it out, and set the offsets with mqadmin resetOffsetByTime")
 	return errors.Join(errs...)
+}
+
+// CheckPlain returns an error if a push consumer that was made without [Factory.Options] does not suit the listener.
+// The caller compares the group. For other types it returns nil.
+func CheckPlain(c any, l rmq.Settings, want Limits) error {
+	options := privateField(c, "defaultConsumer", "option")
+	if !options.IsValid() {
+		return nil
+	}
+	var s clientSettings
+	s.err = s.copyFrom(options)
+	s.GroupName = l.Group // The client has put the namespace in front of it.
+	if err := s.validate(l); err != nil {
+		return err
+	}
+	if got := s.limits(); got != want {
+		return fmt.Errorf("the consumer has %+v, but the listener has %+v: give your framework the listener's "+
+			"ConsumerOptions, or set these fields in listener.Options", got, want)
+	}
+	for topic, selector := range Subscriptions(c) {
+		if err := checkSelector(selector); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
+	return nil
+}
+
+// limits returns the client's limits with its defaults filled in.
+func (s *clientSettings) limits() Limits {
+	limits := Limits{
+		Namespace: s.Namespace, BatchSize: cmp.Or(s.ConsumeMessageBatchMaxSize, 1),
+		ConsumeTimeout: s.ConsumeTimeout, MaxReconsumeTimes: s.MaxReconsumeTimes,
+	}
+	if limits.MaxReconsumeTimes == -1 {
+		limits.MaxReconsumeTimes = DefaultMaxReconsumeTimes(s.ConsumeOrderly)
+	}
+	return limits
 }
 
 // client returns a remoting client with the push consumer's name servers, credentials and TLS setting.

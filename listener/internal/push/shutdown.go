@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // heartbeatTimeout is how long the RocketMQ client waits for the answer to a heartbeat.
@@ -41,7 +45,15 @@ func StopPulling(c Stopper) {
 func AwaitOffsets() { time.Sleep(100 * time.Millisecond) }
 
 // Shutdown stops a push consumer, and makes the brokers give its queues to the other members at once.
+//
+// Client bug: the client panics in Shutdown if it has not started (TestClientPanicsInShutdownBeforeStart).
 func Shutdown(c Stopper) error {
+	all := Subscriptions(c)
+	isRetryTopic := func(topic string) bool { return strings.HasPrefix(topic, rmq.RetryPrefix+GroupOf(c)) }
+	started := slices.ContainsFunc(slices.Collect(maps.Keys(all)), isRetryTopic) // A start subscribes to that topic.
+	if all != nil && !started {
+		return nil
+	}
 	endHeartbeats(c)
 	errCommit := commitOffsets(c)
 	errShutdown := c.Shutdown()

@@ -26,7 +26,10 @@ func (s Settings) QualifiedGroup() string { return InNamespace(s.Namespace, s.Gr
 // become a part of the listener's API.
 type Configured interface{ listenerSettings() Settings }
 
-func (s Settings) listenerSettings() Settings { return s }
+// SettingsFunc is a function that implements Configured.
+type SettingsFunc func() Settings
 
-// SettingsOf returns the settings of a listener.
+func (f SettingsFunc) listenerSettings() Settings { return f() }
+
+// SettingsOf returns the settings of a listener. From then on, the listener does not change them.
 func SettingsOf(l Configured) Settings { return l.listenerSettings() }

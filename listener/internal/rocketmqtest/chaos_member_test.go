@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
@@ -66,13 +65,13 @@ func runProcess(settings string) error {
 	if err != nil {
 		return err
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{p.Endpoint},
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{p.Endpoint}),
 		consumer.WithCredentials(p.Credentials), consumer.WithInstance(p.Instance), consumer.WithStrategy(p.share),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	if err != nil {
 		return err
 	}
-	if err := l.Subscribe(c, p.Name, listener.Tags(), handle); err != nil {
+	if err := c.Subscribe(p.Name, listener.Tags(), l.Each(handle)); err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -86,7 +85,7 @@ func runProcess(settings string) error {
 			event{what: ready, instance: p.Instance}.print(os.Stdout)
 		}
 	}()
-	return l.Run(ctx, c)
+	return l.Run(ctx)
 }
 
 // tombstone returns the name of a file that exists from the kill of an instance until its next start.

@@ -20,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -413,19 +412,19 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nil, append(options, d.more...)...)...)
+	c, err := l.NewPushConsumer(append(options, d.more...)...)
 	if err != nil {
 		return nil, err
 	}
 	handle := func(ctx context.Context, m *primitive.MessageExt) error {
 		return h(ctx, brokertest.Message{Body: m.Body, Headers: m.GetProperties()})
 	}
-	if err := l.Subscribe(c, d.name, d.selector, handle); err != nil {
+	if err := c.Subscribe(d.name, d.selector, l.Each(handle)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- l.Run(ctx, c) }()
+	go func() { ended <- l.Run(ctx) }()
 	select {
 	case <-l.Ready():
 		return member{l, sync.OnceValue(func() error {

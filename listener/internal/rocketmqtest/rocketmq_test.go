@@ -252,7 +252,7 @@ func onlyFailedIsDead(f *brokertest.Fixture, d *driver) {
 func busyOnLastTry(f *brokertest.Fixture, d *driver) {
 	f.Options.Retries = 1
 	f.Options.Policy.Lease = time.Second
-	d.change = func(o *listener.Options) { o.LastWait = 2 * time.Second }
+	d.change = func(o *listener.Options) { o.ConsumeTimeout = 20 * time.Second } // The listener waits for half of it.
 	f.Create(orders, 1)
 	f.Consume()
 	_, err := single.Of(f.Store).Claim(f.Context(), store.Claim{

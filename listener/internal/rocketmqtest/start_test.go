@@ -45,8 +45,7 @@ func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
 				finished.Store(ctx.Err() == nil)
 				return nil
 			}
-			d.must(l.Subscribe(c, d.name, d.selector, handle))
-			pushtest.WantError(t, l.Subscribe(c, d.name, d.selector, handle), "subscribe once")
+			d.must(c.Subscribe(d.name, d.selector, l.Each(handle)))
 			pushtest.WantError(t, c.Subscribe(d.name, d.selector, l.Each(handle)), "subscribe once")
 			d.must(c.Start())
 			d.Send(brokertest.Orders, brokertest.Message{Body: []byte(`{"no":1}`)})

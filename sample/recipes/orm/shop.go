@@ -14,7 +14,7 @@ import (
 )
 
 // Shop books orders and takes their item out of stock, in two tables of the database
-// that has the records. Each of its Book methods is a handler for SubscribeTx.
+// that has the records. Each of its Book methods is a handler for the listener's Tx.
 type Shop struct {
 	Orders, Stock string // the names of the tables
 

@@ -102,7 +102,7 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 	if !b.s.is("client hook", "none") {
 		options = append(options, consumer.WithInterceptor(b.intercept))
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{b.server.NameServer()}, options...)...)
+	c, err := l.NewPushConsumer(append(options, consumer.WithNameServer([]string{b.server.NameServer()}))...)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
-	return l.Run(ctx, c)
+	return l.Run(ctx)
 }
 
 func (b *rocketMQ) intercept(ctx context.Context, request, reply any, next primitive.Invoker) error {
@@ -140,15 +140,15 @@ func (b *rocketMQ) subscribe(l listener.Listener, c rocketmq.PushConsumer, topic
 	}
 	switch {
 	case b.s.is("handler", "batch transaction"):
-		return l.SubscribeTxBatch(c, topic, listener.Tags(), forEach(handle))
+		return c.Subscribe(topic, listener.Tags(), l.TxBatch(forEach(handle)))
 	case b.s.inTx():
-		return l.SubscribeTx(c, topic, listener.Tags(), handle)
+		return c.Subscribe(topic, listener.Tags(), l.Tx(handle))
 	case b.s.is("handler", "batch"):
 		return c.Subscribe(topic, listener.Tags(), l.Wrap(batch))
 	}
-	return l.Subscribe(c, topic, listener.Tags(), func(ctx context.Context, m *primitive.MessageExt) error {
+	return c.Subscribe(topic, listener.Tags(), l.Each(func(ctx context.Context, m *primitive.MessageExt) error {
 		return handle(ctx, nil, m)
-	})
+	}))
 }
 
 func (b *rocketMQ) deadLetters() (all []message) {

@@ -32,9 +32,9 @@ var refusals = []struct {
 		func(c testCase) bool { return c.inTx() && c.is("OnStoreDown", "run") },
 	},
 	{
-		"`SubscribeTxBatch`, and a batch size of 1, the orderly listener or Kafka's order by partition",
-		"`SubscribeTxBatch`，搭配批大小 1、顺序监听器或 Kafka 的分区顺序",
-		"SubscribeTxBatch needs batches: use SubscribeTx",
+		"`TxBatch` / `SubscribeTxBatch`, and a batch size of 1, the orderly listener or Kafka's order by partition",
+		"`TxBatch` / `SubscribeTxBatch`，搭配批大小 1、顺序监听器或 Kafka 的分区顺序",
+		"a transaction handler for a slice needs batches",
 		func(c testCase) bool {
 			return c.is("handler", "batch transaction") && !c.batches() && (c.rocketMQ() || c.is("listener", "Kafka by partition"))
 		},

@@ -83,7 +83,11 @@ func (s *simulation) join() error {
 	if err != nil {
 		return err
 	}
-	m.client, err = rocketmq.NewPushConsumer(
+	newPushConsumer := rocketmq.NewPushConsumer
+	if m.dedup != nil {
+		newPushConsumer = m.dedup.NewPushConsumer
+	}
+	m.client, err = newPushConsumer(
 		consumer.WithGroupName(s.name),
 		consumer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),
 		consumer.WithInstance(m.instance), // clients in one process need different instance names
@@ -129,19 +133,10 @@ func (m *member) Observe(_ context.Context, e dedup.Event) {
 }
 
 // leave shuts the consumer down gracefully. With deduplication, running callbacks finish first.
-func (m *member) leave(ctx context.Context) error {
-	if m.dedup == nil {
-		return m.stop()
+func (m *member) leave() error {
+	if m.dedup == nil { // The plain client can panic if a pull returns during its shutdown.
+		m.client.Suspend()
+		time.Sleep(100 * time.Millisecond) // the client does not signal the end of a pull
 	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	return m.dedup.Shutdown(ctx, m.client)
-}
-
-// stop suspends the RocketMQ client and then shuts it down. The client can panic if a pull returns during its
-// shutdown.
-func (m *member) stop() error {
-	m.client.Suspend()
-	time.Sleep(100 * time.Millisecond) // the client does not signal the end of a pull
 	return m.client.Shutdown()
 }

@@ -56,7 +56,7 @@ func (s *simulation) run(ctx context.Context) (Result, error) {
 	took := time.Since(s.began)
 	cancel(nil)
 	producer.Wait()
-	err = errors.Join(err, s.stopConsumers(ctx))
+	err = errors.Join(err, s.stopConsumers())
 	r := s.ledger.result() // read last, because a consumer can still charge an order while it stops
 	r.Seconds = float64(took.Milliseconds()) / 1000
 	return r, err
@@ -77,7 +77,7 @@ func (s *simulation) runEvents(ctx context.Context) error {
 		do      func() error
 	}{
 		{25, "a consumer joins", s.join},
-		{50, "a consumer is stopped", func() error { return s.removeOldest().leave(ctx) }},
+		{50, "a consumer is stopped", func() error { return s.removeOldest().leave() }},
 		{75, "a consumer is cut off", s.crashOldest},
 		{100, "done", func() error { return nil }},
 	} {
@@ -106,15 +106,16 @@ func (s *simulation) crashOldest() error {
 	if s.broker.local != nil { // the connections to a real broker end when the client stops
 		s.broker.local.CutConnections(m.instance)
 	}
-	return m.stop()
+	// The listener stops its client at once, and then tries in vain to reach the store. Nobody waits for a dead process.
+	go func() { _ = m.leave() }()
+	return nil
 }
 
-// stopConsumers shuts down the remaining consumers, even if ctx has ended.
-func (s *simulation) stopConsumers(ctx context.Context) error {
-	ctx = context.WithoutCancel(ctx)
+// stopConsumers shuts down the remaining consumers.
+func (s *simulation) stopConsumers() error {
 	var errs []error
 	for _, m := range s.alive {
-		errs = append(errs, m.leave(ctx))
+		errs = append(errs, m.leave())
 	}
 	close(s.ended)
 	return errors.Join(errs...)

@@ -64,14 +64,14 @@ func main() {
 		Guard: dedup.Options{Observer: dedup.ObserverFunc(observe)},
 	})
 	check(err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(nameServers, consumer.WithStrategy(allQueues))...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers), consumer.WithStrategy(allQueues))
 	check(err)
-	check(l.Subscribe(c, *name, consumer.MessageSelector{}, charge))
+	check(c.Subscribe(*name, consumer.MessageSelector{}, l.Each(charge)))
 	go func() {
 		<-l.Ready()
 		send(ctx, nameServers)
 	}()
-	check(l.Run(ctx, c))
+	check(l.Run(ctx))
 }
 
 func send(ctx context.Context, nameServers []string) {

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
@@ -151,17 +150,17 @@ func (s *shop) startConsumer() (f keyFilter, stop func()) {
 		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit},
 	})
 	must(s, err)
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{s.broker.NameServer()},
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{s.broker.NameServer()}),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	must(s, err)
-	must(s, l.SubscribeTx(c, "orders", consumer.MessageSelector{},
-		func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+	must(s, c.Subscribe("orders", consumer.MessageSelector{},
+		l.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 			s.handled.Add(1)
 			_, err := tx.ExecContext(ctx, "INSERT INTO "+s.runs+" (id) VALUES (?)", m.GetKeys())
 			return err
-		}))
+		})))
 	stopFilter := start(s, f.Run)
-	stopListener := start(s, func(ctx context.Context) error { return l.Run(ctx, c) })
+	stopListener := start(s, func(ctx context.Context) error { return l.Run(ctx) })
 	return f, func() {
 		stopListener()
 		stopFilter()

@@ -6,7 +6,7 @@ import (
 )
 
 var errMayEndTx = errors.New("mysqlstore: this statement could end the transaction that a batch shares:" +
-	" use single SELECT, INSERT, UPDATE and DELETE statements, or use SubscribeTx")
+	" use single SELECT, INSERT, UPDATE and DELETE statements, or use Tx or SubscribeTx")
 
 // BeginSharedHandler marks the transaction as shared by several messages. A watched connection then refuses any
 // statement that could end the transaction. After such a refusal, it treats the transaction as aborted.

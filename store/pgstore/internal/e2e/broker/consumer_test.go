@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -110,20 +109,20 @@ func consume(text string) error {
 	if err != nil {
 		return err
 	}
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions([]string{s.NameServer}, consumer.WithStrategy(allQueues),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{s.NameServer}), consumer.WithStrategy(allQueues),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	if err != nil {
 		return err
 	}
 	if s.Batches {
-		err = l.SubscribeTxBatch(c, s.Topic, consumer.MessageSelector{}, s.handleBatch)
+		err = c.Subscribe(s.Topic, consumer.MessageSelector{}, l.TxBatch(s.handleBatch))
 	} else {
-		err = l.SubscribeTx(c, s.Topic, consumer.MessageSelector{}, s.handle)
+		err = c.Subscribe(s.Topic, consumer.MessageSelector{}, l.Tx(s.handle))
 	}
 	if err != nil {
 		return err
 	}
-	return l.Run(ctx, c)
+	return l.Run(ctx)
 }
 
 func (s settings) open(ctx context.Context) (*pgstore.Store, error) {

@@ -1,0 +1,71 @@
+package listener
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// adopt makes the limits of a new consumer those of the listener, and repeats the constructor's checks with them. After
+// an error the listener is unchanged.
+func (l *base) adopt(limits push.Limits) (rmq.Settings, error) {
+	if err := l.checkChange(limits); err != nil {
+		return rmq.Settings{}, err
+	}
+	if limits != l.options.limits() {
+		o := l.options
+		o.Namespace = limits.Namespace
+		o.BatchSize = limits.BatchSize
+		o.ConsumeTimeout = limits.ConsumeTimeout
+		o.MaxReconsumeTimes = limits.MaxReconsumeTimes
+		if err := o.validate(l.group); err != nil {
+			return rmq.Settings{}, fmt.Errorf("with the values of the client's options: %w", err)
+		}
+		l.options = o
+		l.core.Reconfigure(l.broker(), o.shared(l.group))
+	}
+	l.fixLimits()
+	return l.sharedSettings(), nil
+}
+
+// checkChange returns an error for each limit that differs from one that the user has set or that is in use.
+func (l *base) checkChange(to push.Limits) error {
+	var errs []error
+	check := func(option, field string, got, have any, explicit bool) {
+		switch {
+		case got == have:
+		case explicit:
+			errs = append(errs, fmt.Errorf("%s is '%v', but Options.%s is '%v': leave one out", option, got, field, have))
+		case l.limitsFixed.Load():
+			errs = append(errs, fmt.Errorf("%s is '%v', but the listener already works with '%v': make a new listener",
+				option, got, have))
+		}
+	}
+	from := l.options.limits()
+	check("WithNamespace", "Namespace", to.Namespace, from.Namespace, l.explicit.Namespace != "")
+	check("WithConsumeMessageBatchMaxSize", "BatchSize", to.BatchSize, from.BatchSize, l.explicit.BatchSize != 0)
+	check("WithConsumeTimeout", "ConsumeTimeout", to.ConsumeTimeout, from.ConsumeTimeout, l.explicit.ConsumeTimeout != 0)
+	check("WithMaxReconsumeTimes", "MaxReconsumeTimes", to.MaxReconsumeTimes, from.MaxReconsumeTimes,
+		l.explicit.MaxReconsumeTimes != 0)
+	if len(errs) == 0 && to.Namespace != from.Namespace && l.namespaceFixed.Load() {
+		return fmt.Errorf("WithNamespace is '%s', but package txmsg or rmqadmin already uses the listener without a "+
+			"namespace: make the consumer first, or set Options.Namespace", to.Namespace)
+	}
+	return errors.Join(errs...)
+}
+
+// fixLimits keeps the limits from changing. The first call logs the policies that fit them badly.
+func (l *base) fixLimits() {
+	if l.limitsFixed.Load() { // Every message comes here, and a load is cheaper than a swap.
+		return
+	}
+	fixedBefore := l.limitsFixed.Swap(true)
+	if fixedBefore {
+		return
+	}
+	for _, w := range l.options.warnings(true) {
+		l.core.Log.Warn("dedup: "+w, "consumerGroup", l.group)
+	}
+}

@@ -1,0 +1,154 @@
+package listener
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+)
+
+// NewPushConsumer replaces rocketmq.NewPushConsumer, and takes the same options. Only the name servers are required,
+// such as consumer.WithNameServer([]string{"rocketmq:9876"}). One listener serves one consumer.
+//
+// Subscribe with a callback from Each, Wrap, Tx or TxBatch; your middleware may surround it. The consumer's Subscribe
+// refuses a plain callback, and a second subscription to a topic. Then call [DedupConcurrentListener.Run]. An existing
+// service can keep calling the consumer's Start and Shutdown: they are the listener's Start and Close.
+//
+// The listener takes the namespace, the batch size, the number of retries and the timeout from the options, and repeats
+// the checks of its constructor with them. It returns an error for a value that contradicts its own group or [Options],
+// for broadcasting, a contrary WithConsumerOrder and ConsumeFromTimestamp. docs/brokers.md lists the options that work
+// differently than with the plain client.
+//
+// Unlike a plain consumer, this one skips no message in silence:
+//
+//   - ConsumeFromLastOffset, the default, applies only to the first start of the group on a topic. A queue
+//     that appears later is read from its oldest message.
+//   - The offsets are compared with the queues every five seconds, or once a minute while a queue is idle. One that
+//     is out of range is reported and moved, and a topic that was created again is read from its oldest message.
+//   - If an interceptor fails or panics, the messages that it has not passed on come again.
+//   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
+//     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
+//     retry gets all its retries again, up to 3 times. An orderly listener sends only dead letters.
+//
+// If the client's built-in logger still logs at the level info and ROCKETMQ_GO_LOG_LEVEL is not set, NewPushConsumer
+// logs one line through it and then limits it to errors, for the whole process. For more, call rlog.SetLogLevel
+// afterwards, or use [LogTo].
+func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
+	earlier := l.consumers.Current()
+	client, err := rocketmq.NewPushConsumer(l.consumers.Options(o)...)
+	managed := l.consumers.Current()
+	if managed == earlier {
+		return nil, fmt.Errorf("listener: new push consumer: %w", push.ErrSecondConsumer)
+	}
+	if err != nil {
+		err = fmt.Errorf("check consumer.WithNameServer: %w", err)
+	}
+	if err := errors.Join(err, managed.Err()); err != nil {
+		l.own.Store(nil)
+		return nil, fmt.Errorf("listener: new push consumer: %w", err)
+	}
+	c := &pushConsumer{PushConsumer: client, listener: l, managed: managed, replaces: earlier != nil}
+	l.own.Store(c)
+	return c, nil
+}
+
+// pushConsumer is a consumer that subscribes, starts and stops through its listener.
+type pushConsumer struct {
+	rocketmq.PushConsumer
+	listener *base
+	managed  *push.Consumer
+	replaces bool // the listener has made another consumer before, which can no longer start
+
+	mu            sync.Mutex // guards hasMiddleware, and is held during a subscription
+	hasMiddleware bool       // a function of the user was accepted, because it may call a callback of the listener
+}
+
+// Subscribe checks the callback and the selector, and tells the listener the topic of the handler.
+func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector, cb Callback) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known := callbackOf(cb)
+	if err := c.subscribe(topic, selector, cb); err != nil {
+		if known != nil {
+			known.listener.core.RemoveHandler(known.handler)
+		}
+		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
+	}
+	if known == nil {
+		c.hasMiddleware = true
+		return nil
+	}
+	c.listener.core.SetHandler(topic, known.handler)
+	return nil
+}
+
+func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector, cb Callback) error {
+	if c.isReplaced() {
+		return push.ErrSecondConsumer
+	}
+	selector, err := push.BrokerSelector(selector)
+	if err != nil {
+		return err
+	}
+	if _, subscribed := c.listener.subscribedTopics(c.PushConsumer)[topic]; subscribed {
+		return errors.New("the consumer has subscribed to this topic already, and would drop the messages of " +
+			"the first subscription: subscribe once, with tags such as \"created || paid\"")
+	}
+	if err := c.checkCallback(topic, cb); err != nil {
+		return err
+	}
+	if err := c.managed.CheckNewTopic(topic, selector); err != nil {
+		return err
+	}
+	return c.PushConsumer.Subscribe(topic, selector, cb)
+}
+
+// checkCallback refuses a handler that does not suit the topic, and a callback that cannot be protected. A function of
+// the user counts as middleware if the listener has made a callback that was not subscribed directly.
+func (c *pushConsumer) checkCallback(topic string, cb Callback) error {
+	l := c.listener
+	known := callbackOf(cb)
+	switch {
+	case cb == nil:
+		return errors.New("the callback is nil")
+	case known != nil && known.listener != l:
+		return errors.New("the callback belongs to another listener: take it from the one that has made this consumer")
+	case known != nil:
+		return l.core.CheckHandler(topic, known.handler)
+	case c.hasMiddleware || len(l.core.UnroutedHandlers()) > 0:
+		return nil
+	}
+	return errors.New("this callback would run duplicates: pass it through the listener's Wrap; if the topic must " +
+		"not skip duplicates, also set its Policy.Mode to dedup.Shadow")
+}
+
+// Start starts the listener. As with the plain client, a further call only looks up the topics of new subscriptions.
+func (c *pushConsumer) Start() error {
+	l := c.listener
+	if c.isReplaced() {
+		return fmt.Errorf("listener: start: %w", push.ErrSecondConsumer)
+	}
+	if !c.managed.IsRunning() {
+		return l.Start(context.Background())
+	}
+	if err := c.PushConsumer.Start(); err != nil { // The client has shut itself down.
+		return fmt.Errorf("listener: start: %w", errors.Join(err, l.Close()))
+	}
+	return nil
+}
+
+// Shutdown closes the listener, unless that serves another consumer by now.
+func (c *pushConsumer) Shutdown() error {
+	if c.isReplaced() {
+		return nil
+	}
+	return c.listener.Close()
+}
+
+// isReplaced reports whether the listener has made another consumer since this one.
+func (c *pushConsumer) isReplaced() bool { return c.listener.consumers.Current() != c.managed }
