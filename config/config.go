@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // Config is a whole configuration. Read it with [Load], or fill in [Default] and call
@@ -26,6 +25,7 @@ type Config struct {
 	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long a stop waits for running handlers
 	Log          Log           `yaml:"log"`
 
+	file         string   // from which Load has read it, or ""
 	loadWarnings Problems // warnings about the file or the environment, found by Load
 }
 
@@ -40,7 +40,7 @@ type RocketMQ struct {
 	SecretKeyFile string   `yaml:"secret_key_file"`
 	TLS           bool     `yaml:"tls"` // encrypts; the client does not verify the server
 
-	// Orderly keeps the order of each queue; see [listener.DedupOrderlyListener]. If it is set in a configuration file,
+	// Orderly keeps the order of each queue; see listener.DedupOrderlyListener. If it is set in a configuration file,
 	// BatchParallel defaults to 1 and MaxReconsumeTimes to math.MaxInt32. In Go code, set those two yourself.
 	Orderly bool `yaml:"orderly"`
 
@@ -147,8 +147,8 @@ func Default() Config {
 			ConsumeGoroutines:          20,
 			BatchParallel:              settings.RocketMQBatchParallel,
 			ConsumeTimeout:             settings.RocketMQConsumeTimeout,
-			MaxReconsumeTimes:          listener.DefaultMaxReconsumeTimes,
-			DelayLevels:                listener.DefaultDelayLevels(),
+			MaxReconsumeTimes:          settings.RocketMQMaxReconsumeTimes,
+			DelayLevels:                settings.RocketMQDelayLevels(),
 		},
 		Kafka: Kafka{
 			ConsumeFrom: "first", Order: "key", SessionTimeout: 45 * time.Second,
@@ -221,7 +221,7 @@ func (t Topic) ParseFingerprint() (key.Func, error) {
 	if t.Fingerprint == "" {
 		return nil, nil
 	}
-	return key.Parse(t.Fingerprint, key.MessageID()) // Validation refuses both message_id and default.
+	return key.Parse(t.Fingerprint, key.MessageID()) // The listeners refuse both message_id and default.
 }
 
 var modes = []dedup.Mode{dedup.Enforce, dedup.Shadow}

@@ -94,7 +94,7 @@ func TestLoadedValues(t *testing.T) {
 			Policy: config.Policy{Lease: time.Minute, MaxAttempts: 5, OnStoreDown: "run"},
 		},
 	}
-	if !reflect.DeepEqual(c, want) {
+	if c.String() != want.String() || c.Store.Redis.Password != want.Store.Redis.Password {
 		t.Errorf("got\n%v\nwant\n%v", c, want)
 	}
 }

@@ -1,16 +1,19 @@
 // Package config reads the settings of a consumer from a file and the environment,
-// and lists everything that is wrong with them at once. Use this when settings
+// and lists their mistakes. Use this when settings
 // should not be code. Package config/open builds the store and the listener from it;
 // dedupctl uses both.
 //
 // Start with [Load]. It reads a YAML file, connects to nothing, and
-// returns either a valid [Config] or [Problems]:
+// returns a [Config] or [Problems]:
 //
 //	consumer.yaml: defaults.lease: 10: needs a unit, e.g. 10s
 //	consumer.yaml: topics[0].nme: unknown key; did you mean "name"?
 //
 // Then log [Config.Warnings]: settings that work but are probably not what you want.
-// Servers and their settings are checked by package config/open.
+//
+// Stores and listeners check their own options, such as the name of a table, or whether the retention outlasts the
+// retries. Those problems come from the packages open and openkafka, in the same form. The command
+// "dedupctl config validate" finds both kinds without a server.
 //
 // # Strictness
 //
@@ -55,7 +58,7 @@
 //	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is
 //	                                                         never larger
 //	rocketmq.consume_goroutines              20              batches that run at once per topic, 1 to 100000
-//	rocketmq.batch_parallel                  16              messages of one batch that run at once, 1 to 1024
+//	rocketmq.batch_parallel                  16              messages of one batch that run at once, 1 or more
 //	rocketmq.consume_timeout                 15m             after this time the client sends a running message back
 //	rocketmq.max_reconsume_times             16              retries before a message goes to the dead-letter queue; -1
 //	                                                         means 16

@@ -23,29 +23,13 @@ func TestRecordsOfTheOriginalHaveItsNames(t *testing.T) {
 // neither may be taken unless somebody says so.
 func TestBesideTheOriginalEveryTopicNeedsAKeyThatBothCompute(t *testing.T) {
 	for key, want := range map[string]string{
-		"": "topics[0].key: missing; want the key",
-		", key: keys, fingerprint: 'json:amount'": `topics[0].fingerprint: "json:amount": leave it out: records that are shared`,
-		", key: default":                     `topics[0].key: "default": the Java consumers lack this key`,
-		", key: keys, key_without_tag: true": "topics[0].key_without_tag: true: leave it out: the Java consumers have the tag in their keys",
+		"":               "topics[0].key: missing; want the key",
+		", key: default": `topics[0].key: "default": the Java consumers lack this key`,
 	} {
 		text := strings.Replace(besideJava, ", key: message_id", key, 1)
 		if _, err := config.Load(write(t, "c.yaml", text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", key, err, want)
 		}
-	}
-	for _, w := range load(t, besideJava).Warnings() {
-		if w.Field == "topics[0].key" && strings.Contains(w.Text, "batch") {
-			return
-		}
-	}
-	t.Error("message_id: got no warning of batches")
-}
-
-func TestAPrefixFromTheEnvironmentDoesNotFitTheOriginal(t *testing.T) {
-	t.Setenv("DEDUP_STORE_REDIS_PREFIX", "dedup:")
-	_, err := config.Load(write(t, "c.yaml", besideJava))
-	if err == nil || !strings.HasPrefix(err.Error(), "environment DEDUP_STORE_REDIS_PREFIX: store.redis.prefix: ") {
-		t.Errorf("got %v, want a problem with the variable", err)
 	}
 }
 

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -68,19 +67,12 @@ func (k Kafka) check(r *report) {
 	}
 	r.oneOf("kafka.consume_from", k.ConsumeFrom, "first", "last")
 	r.oneOf("kafka.order", k.Order, "key", "partition", "none")
-	r.between("kafka.parallel", k.Parallel, 1, settings.MaxKafkaParallel)
-	r.between("kafka.window", k.Window, 1, settings.MaxKafkaWindow)
-	r.between("kafka.buffer_mb", k.BufferMB, 1, settings.MaxKafkaBufferMB)
+	r.notZero("kafka.parallel", k.Parallel)
+	r.notZero("kafka.window", k.Window)
+	r.notZero("kafka.buffer_mb", k.BufferMB)
 	r.atLeast("kafka.session_timeout", k.SessionTimeout, time.Second)
-	if len(k.Retries) > maxLevels {
-		r.wrong("kafka.retries", strconv.Itoa(len(k.Retries)), "want %d at most", maxLevels)
-	}
-	for field, name := range map[string]string{ // Kafka has one rule for the names of topics and instances
-		"retry_topic": k.RetryTopic, "dead_letter_topic": k.DeadLetterTopic, "instance_id": k.InstanceID,
-	} {
-		if name != "" && !settings.KafkaTopic.MatchString(name) {
-			r.wrong("kafka."+field, shown(name), "want 1 to 249 letters, digits and . _ -")
-		}
+	if k.InstanceID != "" && !settings.KafkaTopic.MatchString(k.InstanceID) { // Kafka names instances like topics.
+		r.wrong("kafka.instance_id", shown(k.InstanceID), "want %s", settings.KafkaTopicForm)
 	}
 }
 
@@ -103,11 +95,8 @@ func (s SASL) check(r *report) {
 
 // checkKafka reports topic settings that Kafka does not support, such as tags.
 func (t Topic) checkKafka(path string, r *report) {
-	if t.Name != "" && !settings.KafkaTopic.MatchString(t.Name) {
-		r.wrong(path+".name", shown(t.Name), "want 1 to 249 letters, digits and . _ -")
-	}
-	if t.Tags != "" || t.KeyWithoutTag {
-		r.wrong(path+".tags", shown(t.Tags), "Kafka has no tags: leave tags and key_without_tag out")
+	if t.Tags != "" {
+		r.wrong(path+".tags", shown(t.Tags), "Kafka has no tags: leave them out")
 	}
 	if t.Key == "message_id" || strings.Contains(t.Key, "{tag}") || strings.Contains(t.Key, "{message_id}") {
 		r.wrong(path+".key", shown(t.Key), "Kafka has no message ids and tags; want a key such as json:order.no")

@@ -46,19 +46,13 @@ func TestKafkaSettingsThatCannotWork(t *testing.T) {
 		"10.0.0.1:9092":              {"10.0.0.1", `kafka.brokers[0]: "10.0.0.1": want host:port, one per entry`},
 		"store:":                     {"rocketmq: {group: b}\nstore:", "kafka.brokers: the section rocketmq is there too; want one consumer in a file"},
 		"group:":                     {"order: random, group:", `kafka.order: "random": want key, partition or none`},
-		"group: ":                    {"retry_topic: a/b, group: ", `kafka.retry_topic: "a/b": want 1 to 249 letters, digits and . _ -`},
 		"billing":                    {"billing, instance_id: $(POD)", `kafka.instance_id: "$(POD)": want 1 to 249 letters, digits and . _ -`},
 		"{brokers":                   {"{sasl: {username: u}, brokers", "kafka.sasl.mechanism: missing; want plain, scram-sha-256 or scram-sha-512"},
 		" {brokers": {
 			" {sasl: {mechanism: plain, username: u}, brokers", "kafka.sasl.password: missing; set it, or kafka.sasl.password_file",
 		},
-		"brokers:":      {"buffer_mb: 70000, brokers:", "kafka.buffer_mb: 70000: want 1 to 65536"},
-		"shop.orders":   {"shop/orders", `topics[0].name: "shop/orders": want 1 to 249 letters, digits and . _ -`},
-		", key:":        {", tags: paid, key:", `topics[0].tags: "paid": Kafka has no tags: leave tags and key_without_tag out`},
+		", key:":        {", tags: paid, key:", `topics[0].tags: "paid": Kafka has no tags: leave them out`},
 		"json:order.no": {"message_id", `topics[0].key: "message_id": Kafka has no message ids and tags; want a key such as json:order.no`},
-		"name:": {"retention: 5m, name:", `topics[0].retention: 5m: want more than 19m16s, all kafka.retries and lease: ` +
-			`done records behind a failing one can be delivered again for that long`},
-		"key: json:order.no": {"key: keys, attempt_retention: 1m", `topics[0].attempt_retention: 1m: want 10m30s or more: the longest of kafka.retries and lease`},
 	} {
 		if !strings.Contains(minimalKafka, from) {
 			t.Errorf("%q is not in the configuration", from)

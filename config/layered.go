@@ -20,7 +20,6 @@ func (s Store) checkLayers(r *report) {
 	const path = "store.layered"
 	r.oneOf(path+".index", s.Layered.Index, "mysql", "postgres", "sqlite")
 	r.oneOf(path+".recent", s.Layered.Recent, "redis", "memory")
-	r.atLeast(path+".retention", s.Layered.Retention, time.Second)
 	s.Layered.checkFilter(r)
 	for kind, shares := range map[string]bool{"redis": s.Redis.JavaCompatible, "mysql": s.MySQL.JavaCompatible} {
 		if s.Uses(kind) && shares {
@@ -37,9 +36,10 @@ func (l Layered) checkFilter(r *report) {
 	if l.Filter == "redis" && l.Recent == "memory" {
 		r.wrong(kind, shown(l.Filter), "it uses the Redis of the cache: set store.layered.recent: redis, or use bloom")
 	}
-	if l.Filter != "none" {
-		r.between(keys, l.FilterKeys, 1, 130_000_000)
-	} else if l.FilterKeys != 0 {
+	if l.Filter != "none" && l.FilterKeys <= 0 {
+		r.wrong(keys, "", "missing; the filter needs the expected number of done keys")
+	}
+	if l.Filter == "none" && l.FilterKeys != 0 {
 		r.wrong(keys, strconv.Itoa(l.FilterKeys), "leave it out, or set %s to bloom, bitmap or redis", kind)
 	}
 }

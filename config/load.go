@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,111 +18,37 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// Load reads a YAML file (.yaml or .yml), the environment and the files with
-// secrets, and validates the result. It connects to nothing. The error is [Problems] and
-// lists everything that is wrong.
+// Load reads a YAML file (.yaml or .yml), the environment and the files with secrets, and validates the result. It
+// connects to nothing. Environment variables such as DEDUP_STORE_REDIS_ADDRS override the file. The values that stores
+// and listeners check themselves are refused when you open them; see the package comment.
 //
-// Environment variables such as DEDUP_STORE_REDIS_ADDRS override the file; see the package comment.
+// The error is [Problems]. With it, Load returns as much as it could read, for tools that need only some sections.
+// Never run a consumer with such a Config.
 func Load(file string) (Config, error) {
-	c, r, err := readConfig(file, func(tree map[string]any) map[string]any { return tree })
-	if err != nil {
-		return Config{}, err
-	}
+	c := Default()
+	c.file = file
+	r := newReport(c.source)
+	tree, err := parse(file)
+	known, _ := schema().known(tree, "", r).(map[string]any)
+	err = errors.Join(err, decode(known, &c, r))
+	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
 	warnOfUnknownVariables(r)
+	if err != nil {
+		r.wrong("", "", "%v", err)
+		return c, r.err()
+	}
 	c.check(r)
-	if err := r.err(); err != nil {
-		return Config{}, err
-	}
 	c.loadWarnings = r.warnings
-	return c, nil
-}
-
-// LoadStore is [Load] for tools that only look at records. It reads and checks only the
-// section store and its variables.
-func LoadStore(file string) (Store, error) {
-	c, r, err := readConfig(file, func(tree map[string]any) map[string]any {
-		return map[string]any{"store": tree["store"]}
-	})
-	if err != nil {
-		return Store{}, err
-	}
-	c.Store.check(r)
-	r.problems = slices.DeleteFunc(r.problems, func(p Problem) bool { return !strings.HasPrefix(p.Field+".", "store.") })
-	if err := r.err(); err != nil {
-		return Store{}, err
-	}
-	return c.Store, nil
-}
-
-// LoadWithoutBroker is [Load] for tools that manage the records of a consumer with any client. The file needs only
-// the section store. It may name the application or a group, and topics with their retention. Keys must be known and
-// values must have their type, but only the store is checked further.
-func LoadWithoutBroker(file string) (Config, error) {
-	c, r, err := readConfig(file, func(tree map[string]any) map[string]any { return tree })
-	if err != nil {
-		return Config{}, err
-	}
-	c.Store.check(r)
-	if err := r.err(); err != nil {
-		return Config{}, err
-	}
-	return c, nil
-}
-
-// LoadBroker is [Load] for tools that only read messages. It reads the sections rocketmq and kafka and the environment,
-// or only the environment if file is "". The result is not validated: complete it, then call [Config.Validate].
-func LoadBroker(file string) (Config, error) {
-	var data []byte
-	var err error
-	if file != "" {
-		data, err = readFile(file, maxFile)
-	}
-	if err != nil {
-		return Config{}, Problems{{Source: file, Text: err.Error()}}
-	}
-	c, r, err := decodeConfig(file, data, func(tree map[string]any) map[string]any {
-		return map[string]any{"rocketmq": tree["rocketmq"], "kafka": tree["kafka"]}
-	})
-	if err != nil {
-		return Config{}, err
-	}
 	return c, r.err()
 }
 
-// readConfig decodes the file and the environment without validating the result. The function part selects the
-// sections of the file to decode. The returned report lists the values that could not be decoded.
-func readConfig(file string, part func(tree map[string]any) map[string]any) (Config, *report, error) {
-	data, err := readFile(file, maxFile)
-	if err != nil {
-		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
+// source returns the environment variable or the file that sets a key, or "config" if no file was read.
+func (c Config) source(field string) string {
+	key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
+	if os.Getenv(envName(key)) != "" && schema().leaves("")[key] != nil {
+		return "environment " + envName(key)
 	}
-	return decodeConfig(file, data, part)
-}
-
-// decodeConfig is readConfig for a file that was read already. Without a file, both file and data are empty.
-func decodeConfig(file string, data []byte, part func(tree map[string]any) map[string]any) (Config, *report, error) {
-	unreadable := func(err error) (Config, *report, error) {
-		return Config{}, nil, Problems{{Source: file, Text: err.Error()}}
-	}
-	leaves := schema().leaves("")
-	r := newReport(func(field string) string {
-		key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
-		if leaves[key] != nil && os.Getenv(envName(key)) != "" {
-			return "environment " + envName(key)
-		}
-		return file
-	})
-	tree, err := parse(file, data)
-	if err != nil {
-		return unreadable(err)
-	}
-	known, _ := schema().known(part(tree), "", r).(map[string]any)
-	c := Default()
-	if err := decode(known, &c, r); err != nil {
-		return unreadable(err)
-	}
-	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
-	return c, r, nil
+	return cmp.Or(c.file, "config")
 }
 
 // readFile reads a regular file of at most limit bytes. It refuses devices and pipes, because opening or reading

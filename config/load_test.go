@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +32,7 @@ func TestEnvironmentSetsWhatTheFileDoesNotName(t *testing.T) {
 	want.Store.Redis.PoolSize = 50
 	want.Store.Redis.Addrs = []string{"10.0.0.7:6379", "10.0.0.8:6379"}
 	want.Defaults.Lease = 45 * time.Second
-	if !reflect.DeepEqual(c, want) || c.Store.Redis.Password.Reveal() != "hunter2" {
+	if c.String() != want.String() || c.Store.Redis.Password.Reveal() != "hunter2" {
 		t.Errorf("got\n%v\nwant\n%v", c, want)
 	}
 }
@@ -262,29 +261,12 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-func TestToolsLoadTheStoreAlone(t *testing.T) {
+func TestLoadReturnsWhatItCouldReadWithItsError(t *testing.T) {
 	t.Setenv("DEDUP_STORE_REDIS_DB", "3")
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "password"), []byte("hunter2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	load := func(text string) (config.Store, error) {
-		file := filepath.Join(dir, "consumer.yaml")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return config.LoadStore(file)
-	}
-	got, err := load("topics: [{nme: 7}]\nrocketmq: {secret_key_file: nowhere}\n" +
-		"store: {redis: {addrs: ['redis:6379'], password_file: password}}\n")
-	if err != nil || got.Redis.Password.Reveal() != "hunter2" || got.Redis.DB != 3 || got.Redis.Prefix != "dedup:" {
-		t.Errorf("got %+v, %v; want the store with its defaults, whatever else is wrong", got, err)
-	}
-	if _, err = load("store: {redis: {adrs: ['redis:6379'], db: -1}}\n"); err == nil ||
-		!strings.Contains(err.Error(), "store.redis.adrs: ") || !strings.Contains(err.Error(), "store.redis.addrs: ") {
-		t.Errorf("got %v, want both problems", err)
-	}
-	if _, err = load(""); err == nil || strings.Contains(err.Error(), "topics") {
-		t.Errorf("got %v, want problems of the store only", err)
+	c, err := config.Load(write(t, "c.yaml", "topics: [{nme: 7}]\nrocketmq: {secret_key_file: nowhere, tls: 1}\n"+
+		"store: {redis: {addrs: ['redis:6379'], password_file: "+write(t, "password", "hunter2\n")+"}}\n"))
+	got := c.Store.Redis
+	if err == nil || got.Password.Reveal() != "hunter2" || got.DB != 3 || got.Prefix != "dedup:" {
+		t.Errorf("got %+v, %v; want an error, and the store with its defaults", got, err)
 	}
 }

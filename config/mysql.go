@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // MySQL is the section of a MySQL or MariaDB database. Set a DSN, or Address, Database,
@@ -32,9 +30,6 @@ type MySQL struct {
 	Skew           time.Duration `yaml:"skew"`            // how far clocks of Java consumers may be from the server
 }
 
-// mysqlTable matches the table names that package mysqlstore accepts. The length is checked separately.
-var mysqlTable = regexp.MustCompile(`^[A-Za-z0-9_]{0,63}[A-Za-z_][A-Za-z0-9_]{0,63}$`)
-
 func (c MySQL) check(r *report) {
 	const path = "store.mysql"
 	login{c.DSN, c.Address, c.Database, c.Username, c.Password}.check(path, r)
@@ -46,13 +41,6 @@ func (c MySQL) check(r *report) {
 	r.atLeast(path+".max_lifetime", c.MaxLifetime, time.Second)
 	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
 	r.atLeast(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
-	if c.Table != "" && (len(c.Table) > 64 || !mysqlTable.MatchString(c.Table)) {
-		r.wrong(path+".table", shown(c.Table), "want 1 to 64 of letters, digits and _, not digits only")
-	}
-	r.within(path+".skew", c.Skew, time.Millisecond, time.Hour)
-	if !c.JavaCompatible && c.Skew != settings.MySQLSkew && r.valid(path+".java_compatible") {
-		r.wrong(path+".skew", "", "leave it out, or set store.mysql.java_compatible if Java consumers share the table")
-	}
 }
 
 // checkDSN validates the DSN. Its messages never quote the DSN, because the wrong part may be the password.

@@ -21,8 +21,12 @@ const (
 )
 
 // parse reads a YAML file. The YAML library refuses duplicate keys, cycles and aliases that expand too much.
-func parse(file string, data []byte) (map[string]any, error) {
-	if ext := strings.ToLower(filepath.Ext(file)); file != "" && ext != ".yaml" && ext != ".yml" {
+func parse(file string) (map[string]any, error) {
+	data, err := readFile(file, maxFile)
+	if err != nil {
+		return nil, err
+	}
+	if ext := strings.ToLower(filepath.Ext(file)); ext != ".yaml" && ext != ".yml" {
 		return nil, fmt.Errorf("ending %q: write the configuration in YAML, in a file that ends in .yaml or .yml", ext)
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Postgres is the section of a PostgreSQL database. Set a DSN, or Address, Database, Username and Password.
@@ -43,9 +42,7 @@ func (c Postgres) check(r *report) {
 	if c.DialTimeout < time.Second || c.DialTimeout%time.Second != 0 {
 		r.wrong(path+".dial_timeout", short(c.DialTimeout), "want whole seconds, 1s or more")
 	}
-	if !settings.PostgresTable.MatchString(c.Table) {
-		r.wrong(path+".table", shown(c.Table), "want %s", settings.PostgresTableForm)
-	}
+	r.notZero(path+".table", c.Table)
 }
 
 // checkDSN validates the DSN. Its messages never quote the DSN, because the wrong part may be the password.

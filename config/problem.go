@@ -23,7 +23,7 @@ func (p Problem) Error() string {
 	return strings.Join(parts, ": ")
 }
 
-// Problems is the error of [Load] and [Config.Validate]. It lists everything that is wrong.
+// Problems is the error of [Load], [Config.Validate] and [Config.Explain]. It lists all that they have found.
 // errors.As finds a single [Problem] in it.
 type Problems []Problem
 
@@ -102,8 +102,11 @@ func short(d time.Duration) string {
 // shown formats a value for an error message and hides what may be secret: whole lists and sections, the text before
 // an @ (redis://user:password@host), and the text after an = (redis://host?password=secret).
 func shown(v any) string {
+	if d, ok := v.(time.Duration); ok {
+		return short(d)
+	}
 	switch reflect.ValueOf(v).Kind() {
-	case reflect.Map, reflect.Slice, reflect.Struct:
+	case reflect.Invalid, reflect.Map, reflect.Slice, reflect.Struct:
 		return ""
 	}
 	text := fmt.Sprint(v)

@@ -1,30 +1,15 @@
 package config
 
 import (
-	"regexp"
 	"strconv"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
-
-// recordPrefix matches the prefixes that package redisstore accepts.
-var recordPrefix = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 
 func (c Redis) check(r *report) {
 	const path = "store.redis"
 	r.addresses(path+".addrs", c.Addrs)
-	switch {
-	case c.JavaCompatible && c.Prefix != "":
-		r.wrong(path+".prefix", shown(c.Prefix), "leave it out: with store.redis.java_compatible "+
-			"names begin with MSGDEDUP, as in the Java library")
-	case !c.JavaCompatible && !recordPrefix.MatchString(c.Prefix):
-		r.wrong(path+".prefix", shown(c.Prefix), "want 1 to 64 letters, digits and _ . : / -")
-	}
-	r.between(path+".compact", c.Compact, 0, settings.RedisMaxCompact)
-	if c.JavaCompatible && c.Compact > 0 {
-		r.wrong(path+".compact", strconv.Itoa(c.Compact), "leave it out: with store.redis.java_compatible "+
-			"the Java library must be able to read every record")
+	if !c.JavaCompatible {
+		r.notZero(path+".prefix", c.Prefix)
 	}
 	r.between(path+".db", c.DB, 0, 1<<31-1)
 	c.checkTopology(r)

@@ -15,8 +15,7 @@ func (s Store) SharesWithJava() bool {
 	return (s.Type == "redis" && s.Redis.JavaCompatible) || (s.Type == "mysql" && s.MySQL.JavaCompatible)
 }
 
-// Validate reports everything that is wrong with the section, as [Problems]. It
-// connects to nothing.
+// Validate is [Config.Validate] for this section alone.
 func (s Store) Validate() error {
 	r := newReport(func(string) string { return "config" })
 	s.check(r)
@@ -44,7 +43,7 @@ func (s Store) check(r *report) {
 		s.SQLite.check(r)
 	}
 	if s.usesSQL() {
-		s.Sweep.check(r)
+		r.notZero("store.sweep.batch", s.Sweep.Batch)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,26 +15,25 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Validate returns everything that is wrong, as [Problems]. A configuration from [Load] is
-// valid. It connects to nothing and reads only the TLS files.
+// Validate makes the checks of [Load] on a configuration that was written or changed in Go. Its error is [Problems].
+// It connects to nothing and reads only the TLS files.
 func (c Config) Validate() error {
-	r := newReport(func(string) string { return "config" })
+	r := newReport(c.source)
 	c.check(r)
 	return r.err()
 }
 
-// Warnings returns settings that work but are probably not what you want.
+// Warnings returns settings that work but are probably not what you want. The listeners log further warnings
+// about their own options.
 func (c Config) Warnings() []Problem {
-	r := newReport(func(string) string { return "config" })
+	r := newReport(c.source)
 	c.check(r)
 	found := slices.Clone(c.loadWarnings)
 	for _, w := range r.warnings {
-		same := func(f Problem) bool { return f.Field == w.Field && f.Text == w.Text }
-		if !slices.ContainsFunc(found, same) {
+		if !slices.Contains(found, w) {
 			found = append(found, w)
 		}
 	}
@@ -54,7 +54,6 @@ func (c Config) check(r *report) {
 	}
 	c.Store.check(r)
 	c.checkTopics(r)
-	r.atLeast("drain_timeout", c.DrainTimeout, time.Millisecond)
 	r.oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	r.oneOf("log.format", c.Log.Format, "text", "json")
 	c.checkCombinations(r)
@@ -73,36 +72,13 @@ func (m RocketMQ) check(r *report) {
 	}
 	m.checkNames(r)
 	r.oneOf("rocketmq.consume_from", m.ConsumeFrom, "first", "last")
-	r.between("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize, 1, 1024)
 	r.between("rocketmq.pull_batch_size", m.PullBatchSize, 1, 1024)
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)
-	r.between("rocketmq.batch_parallel", m.BatchParallel, 1, 1024)
-	if m.Orderly && m.BatchParallel > 1 && r.valid("rocketmq.batch_parallel") {
-		r.wrong("rocketmq.batch_parallel", strconv.Itoa(m.BatchParallel),
-			"want 1 with rocketmq.orderly; add queues to the topic for more throughput")
-	}
-	r.between("rocketmq.max_reconsume_times", m.MaxReconsumeTimes, 1, 1<<31-1) // the RocketMQ client takes an int32
-	r.atLeast("rocketmq.consume_timeout", m.ConsumeTimeout, time.Second)
-	m.checkDelays(r)
-}
-
-// maxLevels limits the number of delay levels or Kafka retries. A RocketMQ broker has 18 levels by default.
-const maxLevels = 100
-
-func (m RocketMQ) checkDelays(r *report) {
-	const field = "rocketmq.delay_levels"
-	if n := len(m.DelayLevels); n < 1 || n > maxLevels {
-		r.wrong(field, strconv.Itoa(n), "want 1 to %d levels, those of the broker's messageDelayLevel", maxLevels)
-	}
-	for i, d := range m.DelayLevels {
-		at := fmt.Sprintf("%s[%d]", field, i)
-		r.atLeast(at, d, time.Millisecond)
-		if i > 0 && r.valid(at) && d <= m.DelayLevels[i-1] {
-			r.wrong(at, short(d), "want more than the previous level, %s", short(m.DelayLevels[i-1]))
-		}
-		if !r.valid(at) {
-			r.bad[field] = true
-		}
+	r.notZero("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize)
+	r.notZero("rocketmq.batch_parallel", m.BatchParallel)
+	r.notZero("rocketmq.max_reconsume_times", m.MaxReconsumeTimes)
+	if n := m.MaxReconsumeTimes; int(int32(n)) != n {
+		r.wrong("rocketmq.max_reconsume_times", shown(n), "want a number that fits into the client's 32 bits")
 	}
 }
 
@@ -112,13 +88,8 @@ var (
 )
 
 func (m RocketMQ) checkNames(r *report) {
-	switch {
-	case m.Group == "":
+	if m.Group == "" {
 		r.wrong("rocketmq.group", "", "missing; want the consumer group")
-	case m.Group == "DEFAULT_CONSUMER":
-		r.wrong("rocketmq.group", shown(m.Group), "the client refuses this name; choose another")
-	case !settings.RocketMQGroup.MatchString(m.Group):
-		r.wrong("rocketmq.group", shown(m.Group), "want 1 to 255 letters, digits and %% | _ -")
 	}
 	if m.Namespace != "" && !namespace.MatchString(m.Namespace) {
 		r.wrong("rocketmq.namespace", shown(m.Namespace), "want 1 to 100 letters, digits, _ and -")
@@ -136,8 +107,7 @@ func (c Config) checkTopics(r *report) {
 	if len(c.Topics) == 0 {
 		r.wrong("topics", "", "missing; want at least one section with a name")
 	}
-	c.checkPolicy("defaults", Topic{}, r)
-	seen := map[string]bool{}
+	c.checkPolicy("", Topic{}, r)
 	for i, t := range c.Topics {
 		path := fmt.Sprintf("topics[%d]", i)
 		if !r.valid(path) {
@@ -149,12 +119,31 @@ func (c Config) checkTopics(r *report) {
 			t.checkRocketMQ(path, r)
 		}
 		t.check(path, r)
-		c.checkFingerprint(path+".fingerprint", t, r)
-		if t.Name != "" && seen[t.Name] {
-			r.wrong(path+".name", shown(t.Name), "this topic is there twice")
+		c.checkPolicy(settings.TopicPath(i, t.Name), t, r)
+	}
+}
+
+// redisTries is how often the Redis client sends a command that gets no answer.
+const redisTries = 4
+
+// checkPolicy has package dedup validate the policy of a topic, and compares its lease with the timeout of the Redis
+// client. where is the topic's path in Go, or "" for the defaults.
+func (c Config) checkPolicy(where string, t Topic, r *report) {
+	p := c.PolicyOf(t)
+	for _, e := range settings.FieldErrors(p.Validate()) {
+		name := strings.TrimPrefix(e.Field, "Policy.")
+		if t.has(name) || c.Defaults.has(name) { // A default is wrong only if it follows another wrong value.
+			c.reportOption(e.In(where), r)
 		}
-		seen[t.Name] = true
-		c.checkPolicy(path, t, r)
+	}
+	lease := c.keyOfOption(where + "Policy.Lease")
+	if !r.valid(lease, c.keyOfOption(where+"Policy.MaxConsumeTime")) {
+		return
+	}
+	if wait := c.Store.Redis.ReadTimeout * redisTries; c.Store.Type == "redis" && wait >= p.Lease/3 {
+		r.wrong("store.redis.read_timeout", short(c.Store.Redis.ReadTimeout),
+			"%d tries can take %s, want less than a third of the lease, %s: shorten this timeout or raise %s",
+			redisTries, short(wait), short(p.Lease), lease)
 	}
 }
 
@@ -183,18 +172,11 @@ func (t Topic) check(path string, r *report) {
 	if _, err := key.ParseMissing(t.MissingKey); err != nil {
 		r.wrong(path+".missing_key", shown(t.MissingKey), "%s", keyProblem(err))
 	}
+	if _, err := t.ParseFingerprint(); err != nil {
+		r.wrong(path+".fingerprint", shown(t.Fingerprint),
+			`want json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`)
+	}
 	t.Policy.check(path, r)
-}
-
-func (c Config) checkFingerprint(field string, t Topic, r *report) {
-	f, err := t.ParseFingerprint()
-	if err != nil {
-		r.wrong(field, shown(t.Fingerprint), `want json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`)
-		return
-	}
-	if err := consumer.CheckFingerprint(f, c.Store.SharesWithJava()); err != nil {
-		r.wrong(field, shown(t.Fingerprint), "%v", err)
-	}
 }
 
 // areTags reports whether text is a usable tag filter. It refuses a list with commas and a * beside other tags,
@@ -229,13 +211,16 @@ func (p Policy) check(path string, r *report) {
 	}
 }
 
-func (r *report) atLeast(field string, d, least time.Duration) {
-	r.within(field, d, least, store.MaxDuration)
+// notZero refuses 0 and "" for a key whose Go option would silently take them for its default.
+func (r *report) notZero(field string, value any) {
+	if reflect.ValueOf(value).IsZero() {
+		r.wrong(field, shown(value), "set another value, or leave the key out for its default")
+	}
 }
 
-func (r *report) within(field string, d, least, most time.Duration) {
-	if d < least || d > most {
-		r.wrong(field, short(d), "want %s to %s", short(least), short(most))
+func (r *report) atLeast(field string, d, least time.Duration) {
+	if d < least || d > store.MaxDuration {
+		r.wrong(field, short(d), "want %s to %s", short(least), short(store.MaxDuration))
 	}
 }
 

@@ -82,20 +82,6 @@ func TestSettingsThatCannotWork(t *testing.T) {
 	})
 }
 
-// These cases need two sections, so they do not fit into problems.txt.
-func TestAnOrderlyConsumerRefusesPoliciesThatBreakOrder(t *testing.T) {
-	orderly := with("rocketmq: {name_servers: [a:1], group: b, orderly: true}")
-	for policy, want := range map[string]string{
-		"on_store_down: run": `defaults.on_store_down: "run": this can repeat a message after its successors`,
-		"retention: 1m":      "defaults.retention: 1m",
-	} {
-		_, err := config.Load(write(t, "c.yaml", orderly+"defaults: {"+policy+"}\n"))
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: got %v, want %s", policy, err, want)
-		}
-	}
-}
-
 func TestSettingsThatAreWarnedOf(t *testing.T) {
 	judge(t, "testdata/warnings.txt", func(text string) string {
 		file := write(t, "c.yaml", text)

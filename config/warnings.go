@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// checkKey warns if a topic's "key" setting would miss duplicates or skip distinct messages. With records shared
+// checkKey warns if a topic's "key" setting is missing, so that duplicates would run. With records shared
 // with the Java library the setting is required: Java's default can lose messages, and Java cannot compute ours.
 func (c Config) checkKey(field string, t Topic, r *report) {
 	const fits = "want the key that the Java consumers use, such as keys; message_id, their default, " +
@@ -20,18 +20,11 @@ func (c Config) checkKey(field string, t Topic, r *report) {
 		r.wrong(field, shown(t.Key), "the Java consumers lack this key and would run finished messages again; %s", fits)
 	case t.Key == "":
 		r.warn(field, "not set: an order that the producer sends again runs again; set a key such as json:order.no")
-	case t.Key == "message_id":
-		r.warn(field, "message_id: set a business key if a Java producer sends batches: up to broker 5.3.3 all messages "+
-			"of a batch have the same id, so one runs and the others are skipped")
 	}
 }
 
 // checkCombinations reports settings that are valid alone but wrong or unwise together.
 func (c Config) checkCombinations(r *report) {
-	if c.Application != c.Group() && !c.Store.SharesWithJava() && r.valid("application", c.groupField()) {
-		r.warn("application", "%s: consumer groups with the same application and store skip each other's messages; "+
-			"leave it out unless they are to share the work", shown(c.Application))
-	}
 	hasFingerprint := func(t Topic) bool { return t.Fingerprint != "" }
 	if c.PolicyOf(Topic{}).OnConflict == dedup.SkipConflict && !slices.ContainsFunc(c.Topics, hasFingerprint) {
 		r.warn("defaults.on_conflict", "skip: has no effect, because no topic has a fingerprint; set one such as "+
@@ -43,10 +36,6 @@ func (c Config) checkCombinations(r *report) {
 		if !hasFingerprint(t) && c.PolicyOf(t).OnConflict != c.PolicyOf(Topic{}).OnConflict {
 			r.warn(path+".on_conflict", "%s: has no effect, because the topic has no fingerprint; set one such as "+
 				"json:order.amount", t.OnConflict)
-		}
-		if t.KeyWithoutTag && c.Store.SharesWithJava() {
-			r.wrong(path+".key_without_tag", "true", "leave it out: the Java consumers have the tag in their keys and would "+
-				"run finished messages again")
 		}
 	}
 	if m := c.RocketMQ; m.ConsumeMessageBatchMaxSize > m.PullBatchSize {

@@ -159,8 +159,8 @@ func (p Policy) Validate() error {
 	}
 	var errs []error
 	bad := func(field string, value any, format string, args ...any) {
-		invalid := settings.Invalid(field, value, format, args...)
-		errs = append(errs, fmt.Errorf("%w: Policy.%w", store.ErrInvalid, invalid))
+		invalid := settings.Invalid("Policy."+field, value, format, args...)
+		errs = append(errs, fmt.Errorf("%w: %w", store.ErrInvalid, invalid))
 	}
 	for _, f := range []struct {
 		name string

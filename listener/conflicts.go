@@ -1,32 +1,23 @@
 package listener
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Conflict is a setting of a topic that does not fit the others.
-type Conflict struct {
-	Field string        // the name of a field of dedup.Policy
-	Value time.Duration // the value of that field
-	Text  string        // what happens, and what to change
-	Fatal bool          // messages are lost or run twice once one fails or a consumer crashes
+// conflict is a field of a policy that does not fit the other settings.
+type conflict struct {
+	*settings.FieldError
+	fatal bool // messages are lost or run twice once one fails or a consumer crashes
 }
-
-// String returns the conflict in one sentence.
-func (c Conflict) String() string { return fmt.Sprintf("%s is %v: %s", c.Field, c.Value, c.Text) }
-
-// Conflicts compares the policy of a topic with the settings of the consumer.
-// [NewDedupConcurrentListener] returns the fatal ones as an error and logs the others.
-func (o Options) Conflicts(p dedup.Policy) []Conflict { return o.conflicts(p, true) }
 
 // conflicts lists the fields of a policy that do not fit the consumer's retry and timeout settings. canSend is false
 // for a consumer made without ConsumerOptions: the listener then cannot publish retries itself, so more rules apply.
-func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
+func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
 	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
 		return nil
 	}
@@ -37,49 +28,49 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 	}
 	table := levels(o.DelayLevels)
 	latest := table.longestRetryDelay(p.Lease, o.MaxReconsumeTimes)
-	conflict := func(when, fatal bool, field string, value time.Duration, format string, args ...any) {
+	add := func(when, fatal bool, field string, value time.Duration, format string, args ...any) {
 		if when {
-			found = append(found, Conflict{field, value, fmt.Sprintf(format, args...), fatal})
+			found = append(found, conflict{settings.Invalid(field, value, format, args...), fatal})
 		}
 	}
 	lastWait := o.lastWait(p.Lease)
 	crashWait := table.crashWait(o.MaxReconsumeTimes, lastWait)
 	budget := table.totalDelay(o.MaxReconsumeTimes)
-	conflict(p.Lease >= crashWait, true, "Lease", p.Lease,
+	add(p.Lease >= crashWait, true, "Lease", p.Lease,
 		"after a crash of its consumer a message is retried for %v at most, then it goes to the dead-letter queue "+
 			"without a run: shorten Lease or raise MaxReconsumeTimes", crashWait)
 	if !canSend && p.Lease < crashWait {
-		conflict(p.Lease >= lastWait, false, "Lease", p.Lease,
+		add(p.Lease >= lastWait, false, "Lease", p.Lease,
 			"if a consumer crashes at the last retry, its message waits only %v and goes to the dead-letter queue "+
 				"without another run: shorten Lease or raise ConsumeTimeout", lastWait)
-		conflict(p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime,
+		add(p.MaxConsumeTime+p.Lease > budget, false, "MaxConsumeTime", p.MaxConsumeTime,
 			"all retries take %v; if a message runs longer, its duplicate goes to the dead-letter queue: "+
 				"shorten MaxConsumeTime or raise MaxReconsumeTimes", budget)
 	}
 	if o.BatchSize > 1 { // the broker redelivers a whole batch for as long as one of its messages fails
 		stay := addTimes(addTimes(budget, latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
-		conflict(p.Retention <= stay, true, "Retention", p.Retention,
+		add(p.Retention <= stay, true, "Retention", p.Retention,
 			"while another message of its batch fails, a finished one comes again for up to %v, and runs again "+
 				"when its record has expired: raise Retention above that, or set BatchSize to 1", stay)
 		latest = addTimes(latest, p.MaxConsumeTime, 1)
 	} else {
-		conflict(p.Retention <= latest, true, "Retention", p.Retention,
+		add(p.Retention <= latest, true, "Retention", p.Retention,
 			"a retry can come after %v, when the record of its finished key has expired, and run again: "+
 				"raise Retention above that", latest)
 	}
 	needsAttempts := p.MaxAttempts > 0 || p.Verifier != nil
-	conflict(p.AttemptRetention < latest+p.Lease, needsAttempts, "AttemptRetention", p.AttemptRetention,
+	add(p.AttemptRetention < latest+p.Lease, needsAttempts, "AttemptRetention", p.AttemptRetention,
 		"a retry can come after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier "+
 			"is asked: want %v or more", latest+p.Lease)
 	endsInTime := p.MaxConsumeTime < o.ConsumeTimeout
-	conflict(!endsInTime, false, "MaxConsumeTime", p.MaxConsumeTime,
+	add(!endsInTime, false, "MaxConsumeTime", p.MaxConsumeTime,
 		"after ConsumeTimeout, %v, the client sends back a message that is still running: "+
 			"shorten MaxConsumeTime or raise ConsumeTimeout", o.ConsumeTimeout)
-	conflict(endsInTime && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout, false, "BusyWait", p.BusyWait,
+	add(endsInTime && p.MaxConsumeTime+p.BusyWait >= o.ConsumeTimeout, false, "BusyWait", p.BusyWait,
 		"with MaxConsumeTime, %v, that is more than ConsumeTimeout, %v; the client then sends back a "+
 			"message that is still running: shorten BusyWait or raise ConsumeTimeout", p.MaxConsumeTime, o.ConsumeTimeout)
 	cannotWait := p.OnStoreDown == dedup.WaitForStore && o.fitPolicy(p).OnStoreDown != dedup.WaitForStore
-	conflict(endsInTime && cannotWait, false, "StoreWait", p.StoreWait,
+	add(endsInTime && cannotWait, false, "StoreWait", p.StoreWait,
 		"messages do not wait while the store is down: ConsumeTimeout, %v, leaves no time beside MaxConsumeTime, "+
 			"Lease and BusyWait: raise it, shorten MaxConsumeTime, or set RetryLater if you want this", o.ConsumeTimeout)
 	return found
@@ -88,35 +79,50 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []Conflict) {
 // retains reports whether the Retention of a policy would be long enough if the broker had the given delay levels.
 func (o Options) retains(p dedup.Policy, delays []time.Duration) bool {
 	o.DelayLevels = delays
-	return !slices.ContainsFunc(o.Conflicts(p), func(c Conflict) bool { return c.Field == "Retention" })
+	return !slices.ContainsFunc(o.conflicts(p, true), func(c conflict) bool { return c.Field == "Retention" })
 }
 
 // warnOfPlainConsumer logs the warnings that apply only to a consumer that was made without ConsumerOptions.
 func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	logged := l.options.warnings(true)
 	for _, w := range l.options.warnings(false) {
-		if !slices.Contains(logged, w) {
-			l.core.Log.Warn("dedup: "+w+", or make the consumer with the listener's NewPushConsumer or ConsumerOptions",
-				"consumerGroup", l.group)
+		if !slices.ContainsFunc(logged, func(other *settings.FieldError) bool { return *other == *w }) {
+			l.core.Log.Warn("dedup: "+w.Error()+
+				", or make the consumer with the listener's NewPushConsumer or ConsumerOptions", "consumerGroup", l.group)
 		}
 	}
 }
 
-// warnings returns a log message for each policy field that fits the consumer's settings badly, but not fatally.
-func (o Options) warnings(canSend bool) (warnings []string) {
-	o.eachConflict(canSend, func(where string, c Conflict) {
-		if !c.Fatal {
-			warnings = append(warnings, where+": "+c.String())
+// warnings returns the policy fields that fit the consumer's settings badly, but not fatally.
+func (o Options) warnings(canSend bool) (warnings []*settings.FieldError) {
+	o.eachConflict(canSend, func(c conflict) {
+		if !c.fatal {
+			warnings = append(warnings, c.FieldError)
 		}
 	})
 	return warnings
 }
 
+// keyWarnings returns a warning for each key that is the message ID.
+func (o Options) keyWarnings() (warnings []*settings.FieldError) {
+	unsafeKey := settings.Invalid("Key", "message_id", "set a business key if a Java producer sends batches: up to "+
+		"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped")
+	if isMessageID(o.Key) {
+		warnings = append(warnings, unsafeKey.In("Options."))
+	}
+	for i, t := range o.Topics {
+		if isMessageID(t.Key) {
+			warnings = append(warnings, unsafeKey.In(settings.TopicPath(i, t.Name)))
+		}
+	}
+	return warnings
+}
+
 // eachConflict calls f for each field of the default and topic policies that clashes with the consumer options.
-func (o Options) eachConflict(canSend bool, f func(where string, c Conflict)) {
+func (o Options) eachConflict(canSend bool, f func(c conflict)) {
 	for where, policy := range o.shared("").Policies {
 		for _, c := range o.conflicts(policy, canSend) {
-			f(where, c)
+			f(conflict{c.In(where + "."), c.fatal})
 		}
 	}
 }
@@ -135,4 +141,22 @@ func (l levels) longestRetryDelay(lease time.Duration, attempts int32) time.Dura
 // dead letter. That is the longest delay for every retry but the last, plus lastWait.
 func (l levels) crashWait(attempts int32, lastWait time.Duration) time.Duration {
 	return addTimes(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
+}
+
+// minOrderlyRetention makes records last until another consumer has taken over the queue of a crashed one. That takes
+// up to 60 seconds for the queue's lock to expire, and up to 20 more for the next rebalance.
+const minOrderlyRetention = 2 * time.Minute
+
+// checkOrderly returns an error for each field of a policy with which an orderly consumer cannot keep order.
+func checkOrderly(p dedup.Policy) (errs []*settings.FieldError) {
+	if p.Retention < minOrderlyRetention {
+		errs = append(errs, settings.Invalid("Retention", p.Retention,
+			"want %v or more: after a crash, finished messages come "+
+				"again for that long, and would run after their successors", minOrderlyRetention))
+	}
+	if p.OnStoreDown == dedup.RunUnprotected {
+		errs = append(errs, settings.Invalid("OnStoreDown", p.OnStoreDown,
+			"RunUnprotected can repeat a message after its successors: leave it out for an orderly consumer"))
+	}
+	return errs
 }

@@ -87,9 +87,11 @@ func TestARetryBudgetDoesNotOverflow(t *testing.T) {
 	if got != "" {
 		t.Errorf("a message retried for ever whose record is kept for ever: got %s", got)
 	}
-	got = fmt.Sprint(listener.Options{
+	_, err := listener.NewDedupConcurrentListener("g", busy{}, listener.Options{
 		MaxReconsumeTimes: math.MaxInt32, DelayLevels: []time.Duration{time.Millisecond},
-	}.Conflicts(dedup.Policy{Lease: 600 * time.Hour}))
+		Policy: dedup.Policy{Lease: 600 * time.Hour},
+	})
+	got = fmt.Sprint(err)
 	if !strings.Contains(got, "is retried for 596h38m53.646s at most") { // 7m30s of them on its last delivery
 		t.Errorf("2^31-1 retries of a millisecond: got %q", got)
 	}

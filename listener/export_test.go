@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // SendWith replaces the requests with which a listener sends single messages.
@@ -13,13 +15,20 @@ func (l *base) SendWith(send func(context.Context, *primitive.Message, int32) er
 }
 
 // ClientConsumerWarnings are the warnings for a consumer that is made without ConsumerOptions.
-func (o Options) ClientConsumerWarnings() []string { return o.warnings(false) }
+func (o Options) ClientConsumerWarnings() []string { return texts(o.warnings(false)) }
 
 // Warnings are the conflicts that the constructor logs.
-func (o Options) Warnings() []string { return o.warnings(true) }
+func (o Options) Warnings() []string { return texts(o.warnings(true)) }
 
 // Drain shuts down a listener that was never started, with limit as its DrainTimeout.
 func (l *base) Drain(limit time.Duration, c Stopper) error {
 	l.core.Options.DrainTimeout = limit
 	return l.shutdown(c)
+}
+
+func texts(warnings []*settings.FieldError) (all []string) {
+	for _, w := range warnings {
+		all = append(all, w.Error())
+	}
+	return all
 }

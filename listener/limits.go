@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -62,10 +63,13 @@ func (l *base) fixLimits() {
 		return
 	}
 	fixedBefore := l.limitsFixed.Swap(true)
-	if fixedBefore {
-		return
+	if !fixedBefore && !l.hasAllLimits() {
+		core.LogWarnings(l.core.Log, l.group, l.options.warnings(true))
 	}
-	for _, w := range l.options.warnings(true) {
-		l.core.Log.Warn("dedup: "+w, "consumerGroup", l.group)
-	}
+}
+
+// hasAllLimits reports whether Options sets every limit that the policies must fit. The client's options cannot change
+// them then, so the constructor already logs the policies that fit badly.
+func (l *base) hasAllLimits() bool {
+	return l.explicit.BatchSize != 0 && l.explicit.ConsumeTimeout != 0 && l.explicit.MaxReconsumeTimes != 0
 }

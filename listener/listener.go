@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -139,8 +138,8 @@ type base struct {
 // NewDedupConcurrentListener returns a listener for a consumer group. Make the push consumer with
 // [DedupConcurrentListener.NewPushConsumer], subscribe, and call [DedupConcurrentListener.Run].
 //
-// The error lists every bad option, and settings that together would lose or repeat messages; see
-// [Options.Conflicts]. Settings that only fit badly are logged. The store is not contacted.
+// The error lists every bad option, and settings that together would lose or repeat messages.
+// Settings that only fit badly are logged. The store is not contacted.
 func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupConcurrentListener, error) {
 	l := new(DedupConcurrentListener)
 	if err := l.init(group, s, o, l.newCallback); err != nil {
@@ -179,10 +178,9 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 		return l.sharedSettings()
 	})
 	l.initPush()
-	if isMessageID(o.Key) || slices.ContainsFunc(o.Topics, func(t key.Topic) bool { return isMessageID(t.Key) }) {
-		l.core.Log.Warn("dedup: Key is the message ID: set a business key if a Java producer sends batches: up to "+
-			"broker 5.3.3 all messages of a batch have the same ID, so one runs and the others are skipped",
-			"consumerGroup", group)
+	core.LogWarnings(l.core.Log, group, o.keyWarnings())
+	if l.hasAllLimits() {
+		core.LogWarnings(l.core.Log, group, o.warnings(true))
 	}
 	if push.IsOldClient() {
 		l.core.Log.Warn("dedup: rocketmq-client-go v2.1.2 loses a message if the broker refuses to store its retry, and "+

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +20,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// DefaultMaxReconsumeTimes is how often RocketMQ retries a message unless it is told otherwise.
-const DefaultMaxReconsumeTimes = 16
+// groupPattern matches the consumer groups that the RocketMQ client accepts.
+var groupPattern = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,255}$`)
 
 // minLastWait is how long a message on its last retry waits at least for a busy key or for the store.
 const minLastWait = 100 * time.Second
@@ -123,34 +124,40 @@ func (o Options) lastWait(lease time.Duration) time.Duration {
 // validate reports every mistake in the options that are specific to RocketMQ. It expects their defaults filled in.
 func (o Options) validate(group string) error {
 	var errs []error
-	check := func(ok bool, format string, args ...any) {
+	refuse := func(err *settings.FieldError) { errs = append(errs, fmt.Errorf("listener: %w", err)) }
+	check := func(ok bool, field string, value any, format string, args ...any) {
 		if !ok {
-			errs = append(errs, fmt.Errorf("listener: "+format, args...))
+			refuse(settings.Invalid(field, value, format, args...))
 		}
 	}
-	check(group == "" || settings.RocketMQGroup.MatchString(group),
-		"the consumer group is %q, want 1 to 255 letters, digits and %% | _ -: replace other characters", group)
-	check(o.Namespace == "" || !strings.HasPrefix(group, o.Namespace+"%"),
-		"the consumer group %q begins with Options.Namespace: pass it without", group)
-	check(o.MaxReconsumeTimes > 0, "Options.MaxReconsumeTimes is %d, want 1 or more, or 0 for the default",
-		o.MaxReconsumeTimes)
-	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout is %v, want more than 0", o.ConsumeTimeout)
-	check(o.BatchSize >= 1 && o.BatchSize <= 1024, "Options.BatchSize is %d, want 1 to 1024", o.BatchSize)
-	check(o.BatchParallel >= 1, "Options.BatchParallel is %d, want 1 or more", o.BatchParallel)
-	check(len(o.DelayLevels) > 0, "Options.DelayLevels is empty, want the broker's messageDelayLevel")
+	const groupField = "the consumer group"
+	check(group == "" || groupPattern.MatchString(group), groupField, group,
+		"want 1 to 255 letters, digits and %% | _ -: replace other characters")
+	check(group != "DEFAULT_CONSUMER", groupField, group, "the client refuses this name; choose another")
+	check(o.Namespace == "" || !strings.HasPrefix(group, o.Namespace+"%"), groupField, group,
+		"it begins with Options.Namespace: pass it without")
+	check(o.MaxReconsumeTimes > 0, "Options.MaxReconsumeTimes", o.MaxReconsumeTimes, "want 1 or more")
+	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout", o.ConsumeTimeout, "want more than 0")
+	check(o.BatchSize >= 1 && o.BatchSize <= 1024, "Options.BatchSize", o.BatchSize, "want 1 to 1024")
+	check(o.BatchParallel >= 1, "Options.BatchParallel", o.BatchParallel, "want 1 or more")
+	check(len(o.DelayLevels) > 0, "Options.DelayLevels", nil, "the list is empty, want the broker's messageDelayLevel")
 	for i, d := range o.DelayLevels {
-		check(d > 0 && d <= store.MaxDuration, "Options.DelayLevels[%d] is %v, want more than 0, up to %v",
-			i, d, store.MaxDuration)
+		check(d > 0 && d <= store.MaxDuration, fmt.Sprintf("Options.DelayLevels[%d]", i), d,
+			"want more than 0, up to %v", store.MaxDuration)
 	}
-	check(!o.orderly || o.BatchParallel <= 1, "Options.BatchParallel is %d, but the messages of a queue run one at a "+
-		"time: leave it out, and add queues to the topic for more throughput", o.BatchParallel)
-	for where, p := range o.shared("").Policies {
-		for _, err := range settings.CheckOrderly(p.WithDefaults().Retention, p.OnStoreDown.String()) {
-			check(!o.orderly, "%s.%w", where, err)
+	if o.orderly {
+		check(o.BatchParallel <= 1, "Options.BatchParallel", o.BatchParallel, "an orderly consumer runs the messages "+
+			"of a queue one at a time: leave it out, and add queues to the topic for more throughput")
+		for where, p := range o.shared("").Policies {
+			for _, err := range checkOrderly(p.WithDefaults()) {
+				refuse(err.In(where + "."))
+			}
 		}
 	}
-	o.eachConflict(true, func(where string, c Conflict) {
-		check(!c.Fatal, "%s.%v", where, c)
+	o.eachConflict(true, func(c conflict) {
+		if c.fatal {
+			refuse(c.FieldError)
+		}
 	})
 	return errors.Join(errs...)
 }

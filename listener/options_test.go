@@ -30,14 +30,14 @@ func TestEveryBadOptionIsReportedAtOnce(t *testing.T) {
 		"consumer group is empty", "store is nil", "MaxReconsumeTimes is -2",
 		"ConsumeTimeout is -1ns", "BatchSize is 2000", "BatchParallel is -1", "DelayLevels[0] is 0s",
 		"Options.Policy: store: invalid argument: Policy.Lease", "Topics[0].Name is empty",
-		"Topics[1] (a): Policy: store: invalid argument: Policy.Retention", `Topics[2]: topic "a" is there twice`,
+		"Topics[1] (a): Policy: store: invalid argument: Policy.Retention", `Topics[2] (a): Name is "a": this topic is there twice`,
 	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not say %q:\n%v", part, err)
 		}
 	}
 	_, err = listener.NewDedupConcurrentListener("g", nil, listener.Options{DelayLevels: []time.Duration{}})
-	if err == nil || !strings.Contains(err.Error(), "DelayLevels is empty") {
+	if err == nil || !strings.Contains(err.Error(), "DelayLevels: the list is empty") {
 		t.Errorf("no delay levels: got %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	defaults "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
@@ -112,7 +113,7 @@ func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, re
 	t.running <- struct{}{}
 	result, err := t.callback(ctx, batch...)
 	<-t.running
-	if (err == nil && result == consumer.ConsumeSuccess) || batch[0].ReconsumeTimes == listener.DefaultMaxReconsumeTimes {
+	if (err == nil && result == consumer.ConsumeSuccess) || batch[0].ReconsumeTimes == defaults.RocketMQMaxReconsumeTimes {
 		return
 	}
 	for _, m := range batch {

@@ -84,8 +84,12 @@ func (fl *analyzeFlags) run(ctx context.Context, op *operator) (err error) {
 
 // configuration describes a consumer of the topic, so that keys are computed as they would be after adoption.
 func (fl *analyzeFlags) configuration(file string) (config.Config, error) {
-	given, err := config.LoadBroker(file)
-	if err != nil {
+	given, _, unread := loadPartly(file)
+	sections := []string{"rocketmq", "kafka"}
+	if file != "" { // Without a file, the environment can still set these sections.
+		sections = append(sections, wholeFile)
+	}
+	if err := inSections(unread, sections...); err != nil {
 		return given, err
 	}
 	if len(fl.nameServers)+len(fl.kafka) > 0 {
@@ -114,13 +118,13 @@ func (fl *analyzeFlags) configuration(file string) (config.Config, error) {
 		c.RocketMQ.AccessKey = m.AccessKey
 		c.RocketMQ.SecretKey = m.SecretKey
 	}
-	if err := c.Validate(); err != nil {
-		return c, usageError(inAnalyzeFlags.Replace(err.Error()))
+	if problems, _ := checkListener(c); problems != nil {
+		return c, usageError(inAnalyzeFlags.Replace(problems.Error()))
 	}
 	return c, nil
 }
 
 // inAnalyzeFlags rewrites the configuration keys in an error text as flags: topics[0].key as --key.
 var inAnalyzeFlags = strings.NewReplacer("config: ", "analyze: ", "topics[0].name", "--topic",
-	"topics[0].tags", "--key-without-tag", "topics[0].", "--",
+	"topics[0].key_without_tag", "--key-without-tag", "topics[0].", "--",
 	"rocketmq.name_servers", "--name-server", "kafka.brokers", "--kafka")

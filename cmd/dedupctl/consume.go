@@ -70,7 +70,7 @@ func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if s.grace, err = graceFor(c, s.grace); err != nil {
 		return err
 	}
-	if err := checkConsumer(c); err != nil {
+	if _, err := checkConsumer(c); err != nil {
 		return err
 	}
 	cmd, err := newCommand(s.line, s.grace, t)

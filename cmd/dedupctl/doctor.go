@@ -63,7 +63,7 @@ func (op *operator) checkFile(context.Context) (all []diag.Finding) {
 				If(true, level, why, "change that, then run dedupctl config validate "+shellQuote(op.file)))
 		}
 	}
-	problems, _ := errors.AsType[config.Problems](op.incomplete)
+	list(storeadmin.Validate(op.config), diag.Problem, "consumers refuse to start")
 	switch {
 	case op.noBroker:
 		all = append(all, diag.Found(check, "it names no broker").
@@ -73,23 +73,16 @@ func (op *operator) checkFile(context.Context) (all []diag.Finding) {
 		if op.config.Group() == "" { // the file was checked by RocketMQ's rules, but the consumer may use Kafka
 			level = diag.Warning
 		}
-		others := slices.DeleteFunc(slices.Clone(problems), isOptionalWithoutBroker)
+		others, _ := checkListener(withAnyBroker(op.config))
 		list(others, level, "consumers would refuse this setting")
-	case problems != nil:
-		list(problems, diag.Problem, "consumers refuse to start")
+	case op.incomplete != nil:
+		list(problemsOf(op.incomplete), diag.Problem, "consumers refuse to start")
 	default:
 		all = append(all, diag.Passed(check, "lease, retention and retries fit together in this file"))
-		list(op.config.Warnings(), diag.Warning, "consumers start, but may not do what you expect")
+		_, warnings := checkListener(op.config)
+		list(append(op.config.Warnings(), warnings...), diag.Warning, "consumers start, but may not do what you expect")
 	}
 	return all
-}
-
-// isOptionalWithoutBroker reports whether p is about an empty setting that may be left out when the configuration file
-// names no broker.
-func isOptionalWithoutBroker(p config.Problem) bool {
-	return p.Value == "" && slices.Contains([]string{
-		"rocketmq.name_servers", "rocketmq.group", "kafka.brokers", "kafka.group", "application", "topics",
-	}, p.Field)
 }
 
 func (op *operator) checkStore(ctx context.Context) []diag.Finding {

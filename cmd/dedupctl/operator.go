@@ -104,19 +104,26 @@ func refuseEmpty(c *cobra.Command, _ []string) (err error) {
 	return err
 }
 
-func (op *operator) load() (err error) {
+func (op *operator) load() error {
 	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
-	op.config, op.incomplete = config.Load(op.file)
-	if op.incomplete != nil {
-		op.config, err = config.LoadWithoutBroker(op.file)
-		op.noBroker = err == nil && len(op.config.RocketMQ.NameServers)+len(op.config.Kafka.Brokers) == 0
+	c, problems, unread := loadPartly(op.file)
+	if err := inSections(problems, wholeFile, "store"); err != nil {
+		return err
 	}
-	if op.incomplete != nil && !op.noBroker {
+	if problems == nil {
+		problems, _ = checkListener(c)
+	}
+	if problems != nil {
+		op.incomplete = problems
+	}
+	op.config = c
+	op.noBroker = unread == nil && len(c.RocketMQ.NameServers)+len(c.Kafka.Brokers) == 0
+	if problems != nil && !op.noBroker {
 		op.config = config.Default()
-		op.config.Store, err = config.LoadStore(op.file)
+		op.config.Store = c.Store
 	}
 	op.application = cmp.Or(op.application, op.config.KeyApplication())
-	return err
+	return nil
 }
 
 // consumes reports whether the key's application, topic and tag match the configured consumer.
@@ -166,6 +173,7 @@ func (op *operator) openStore(ctx context.Context) (store.Store, error) {
 	if op.records == nil && op.storeErr == nil {
 		var closeRecords func() error
 		op.records, closeRecords, op.storeErr = storeadmin.Open(ctx, op.config.Store)
+		op.storeErr = op.config.Explain(op.storeErr)
 		if op.storeErr == nil {
 			op.closers = append(op.closers, closeRecords)
 		}

@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	_ "github.com/jackc/pgx/v5/stdlib" // Package open uses the PostgreSQL driver that the program has registered.
@@ -34,19 +32,29 @@ func (t *tool) validate(_ context.Context, args []string) error {
 		return err
 	}
 	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
-	if err := checkConsumer(c); err != nil {
+	warnings, err := checkConsumer(c)
+	if err != nil {
 		return err
 	}
-	for _, w := range c.Warnings() {
+	for _, w := range warnings {
 		fmt.Fprintln(t.stderr, "warning: "+w.Error())
 	}
 	_, err = fmt.Fprintln(t.stdout, "ok")
 	return err
 }
 
-// checkConsumer builds the configured consumer on an in-memory store, without starting it. That finds the settings
-// that the listeners and clients refuse before they contact a server.
-func checkConsumer(c config.Config) error {
+// checkConsumer finds the settings that the stores, the listeners and the clients refuse before they contact a server.
+func checkConsumer(c config.Config) (warnings config.Problems, err error) {
+	problems, warnings := checkListener(c)
+	problems = append(problems, storeadmin.Validate(c)...)
+	if len(problems) > 0 {
+		return nil, problems
+	}
+	return append(c.Warnings(), warnings...), checkClient(c)
+}
+
+// checkClient builds the broker's client for a listener on an in-memory store, without starting it.
+func checkClient(c config.Config) error {
 	records, err := memstore.New(memstore.Options{})
 	if err != nil {
 		return err
@@ -61,15 +69,11 @@ func checkConsumer(c config.Config) error {
 		c.RocketMQ.InstanceName = ""
 		err = checkPushConsumer(c, records, guard)
 	}
-	if err := errors.Join(err, storeadmin.Validate(c)); err != nil {
-		return usageError(inKeys.Replace(err.Error()))
+	if err != nil {
+		return usageError(err.Error())
 	}
 	return nil
 }
-
-// inKeys rewrites Go option names in an error text as configuration keys: Options.RetryTopic as kafka.retry_topic.
-var inKeys = strings.NewReplacer("kafkalistener: ", "", "Options.RetryTopic", "kafka.retry_topic",
-	"Options.DeadLetterTopic", "kafka.dead_letter_topic", "DeadLetterTopic", "kafka.dead_letter_topic")
 
 // load reads the configuration and sets up logging from its log section.
 func (t *tool) load(file string) (config.Config, error) {

@@ -95,9 +95,14 @@ func (op *operator) printSizes(fl sizeFlags, given func(flag string) bool) error
 // configuredRecord describes the records of the selected topic. Without a file, it uses defaults and example names.
 func (op *operator) configuredRecord(fl sizeFlags) (r sizing.Record, err error) {
 	if op.file != "" {
-		if op.config, err = config.LoadWithoutBroker(op.file); err != nil {
+		c, problems, unread := loadPartly(op.file)
+		if unread != nil {
+			return r, unread
+		}
+		if err := inSections(problems, "store"); err != nil {
 			return r, err
 		}
+		op.config = c
 	}
 	c := op.config
 	var topic config.Topic

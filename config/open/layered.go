@@ -2,8 +2,6 @@ package open
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,9 +13,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -43,9 +38,9 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 	o := layeredstore.Options{Retention: layers.Retention}
 	stopFilter := func() {}
 	if layers.Filter != "none" {
-		f, err := newFilter(c, index.(layeredstore.Index), client)
+		f, err := connect.NewFilter(c, index.(layeredstore.Index), client)
 		if err != nil {
-			return nil, nil, errors.Join(fmt.Errorf("open: store.layered.filter_keys: %w", err), closeCache(), closeIndex())
+			return nil, nil, errors.Join(fmt.Errorf("open: %w", err), closeCache(), closeIndex())
 		}
 		o.Filter = f
 		stopFilter = inBackground(f.Run)
@@ -62,26 +57,6 @@ func layeredStore(ctx context.Context, c config.Config) (store.Store, func() err
 		_ = s.Wait(ctx) // a key missing from the cache only costs one database query
 		return errors.Join(closeCache(), closeIndex())
 	}, nil
-}
-
-// keyFilter is a filter of any kind.
-type keyFilter interface {
-	Seen(store.Key) bool
-	Run(context.Context) error
-}
-
-// newFilter returns the filter that store.layered.filter names. Only the filter in Redis needs the client.
-func newFilter(c config.Config, index layeredstore.Index, client redis.UniversalClient) (keyFilter, error) {
-	keys := uint64(c.Store.Layered.FilterKeys)
-	switch c.Store.Layered.Filter {
-	case "bitmap":
-		return bitmapfilter.New(index, keys, filter.ManagerOptions{})
-	case "redis":
-		// Consumers that share cached keys share a filter. The name is a hash, because it allows only some characters.
-		name := sha256.Sum256([]byte(c.Store.Redis.Prefix + c.KeyApplication()))
-		return redisfilter.New(client, hex.EncodeToString(name[:8]), index, keys, redisfilter.Options{})
-	}
-	return filter.NewManager(index, keys, filter.ManagerOptions{})
 }
 
 // openCache opens the cache of a layered store. If the Redis server fails its check, it only logs an error, because

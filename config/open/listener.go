@@ -38,7 +38,7 @@ func Listener(c config.Config, s store.Store, o Options) (listener.Listener, err
 		l, err = listener.NewDedupConcurrentListener(c.RocketMQ.Group, s, settings)
 	}
 	if err != nil {
-		return nil, err // Returning l would give the caller a non-nil interface that holds a nil pointer.
+		return nil, c.Explain(err) // Returning l would give a non-nil interface that holds a nil pointer.
 	}
 	return l, nil
 }

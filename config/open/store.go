@@ -34,7 +34,8 @@ func Store(ctx context.Context, c config.Config) (s store.Store, closeStore func
 	for _, w := range c.Warnings() {
 		slog.WarnContext(ctx, "dedup: "+w.Error())
 	}
-	return storeOfType(ctx, c)
+	s, closeStore, err = storeOfType(ctx, c)
+	return s, closeStore, c.Explain(err)
 }
 
 // storeOfType opens the store that store.type names in a valid configuration.

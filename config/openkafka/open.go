@@ -57,7 +57,7 @@ func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listene
 		client = append(client, kgo.InstanceID(c.Kafka.InstanceID))
 	}
 	l, err := kafkalistener.New(c.Kafka.Group, s, settings)
-	return l, client, err
+	return l, client, c.Explain(err)
 }
 
 func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) {

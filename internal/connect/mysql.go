@@ -50,7 +50,7 @@ func NewMySQL(c config.MySQL, changes ...func(*mysql.Config)) (*sql.DB, *mysqlst
 
 func storeOptions(c config.MySQL) mysqlstore.Options {
 	o := mysqlstore.Options{Table: c.Table}
-	if c.JavaCompatible {
+	if c.JavaCompatible || c.Skew != settings.MySQLSkew { // The store refuses a skew that would have no effect.
 		o.Skew = c.Skew
 	}
 	return o

@@ -92,9 +92,7 @@ type Consumer[M any] struct {
 func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	o.Guard.Logger = cmp.Or(o.Logger, o.Guard.Logger, slog.Default())
 	c := &Consumer[M]{Log: o.Guard.Logger, store: s}
-	for _, warning := range o.warnings(s) {
-		c.Log.Warn("dedup: "+warning, "consumerGroup", o.Group)
-	}
+	LogWarnings(c.Log, o.Group, o.warnings(s))
 	c.configure(b, o)
 	o = c.Options
 	c.handlerContext, c.cancelHandlers = context.WithCancelCause(context.Background())

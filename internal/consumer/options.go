@@ -49,15 +49,16 @@ func (o Options) Validate(listener string, s store.Store) error {
 	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
 	refuse(o.Logger != nil && o.Guard.Logger != nil && o.Logger != o.Guard.Logger,
 		"Options.Logger and Options.Guard.Logger differ: set only Options.Logger")
+	withJava := store.SharesWithJava(s)
 	validateTopic := func(where string, t key.Topic) {
 		_, err := t.Key.Expression()
 		refuse(err != nil, "%sKey: %w", where, err)
 		refuse(t.MissingKey > key.MissingDeadLetter,
 			"%sMissingKey is %v, want key.MissingDefault, key.MissingRetry or key.MissingDeadLetter", where, t.MissingKey)
-		refuse(t.KeyWithoutTag && store.SharesWithJava(s), "%sKeyWithoutTag: leave it out: the Java consumers that share "+
-			"the records have the tag in their keys, and would run finished messages again", where)
-		err = CheckFingerprint(t.Fingerprint, store.SharesWithJava(s))
-		refuse(err != nil, "%sFingerprint: %w", where, err)
+		refuse(t.KeyWithoutTag && withJava, "%w", settings.Invalid(where+"KeyWithoutTag", nil, "leave it out: the Java "+
+			"consumers that share the records have the tag in their keys, and would run finished messages again"))
+		err = checkFingerprint(t.Fingerprint, withJava)
+		refuse(err != nil, "%w", settings.Invalid(where+"Fingerprint", nil, "%v", err))
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
 	}
@@ -68,10 +69,11 @@ func (o Options) Validate(listener string, s store.Store) error {
 	seen := map[string]bool{}
 	for i, t := range o.Topics {
 		refuse(t.Name == "", "Options.Topics[%d].Name is empty", i)
-		refuse(seen[t.Name], "Options.Topics[%d]: topic %q is there twice", i, t.Name)
+		where := settings.TopicPath(i, t.Name)
+		refuse(seen[t.Name], "%w", settings.Invalid(where+"Name", t.Name, "this topic is there twice"))
 		seen[t.Name] = true
 		t.Policy = t.Policy.Over(o.Policy)
-		validateTopic(fmt.Sprintf("Options.Topics[%d] (%s): ", i, t.Name), t)
+		validateTopic(where, t)
 	}
 	return errors.Join(errs...)
 }
@@ -90,9 +92,9 @@ func (o Options) inherit(t key.Topic) key.Topic {
 	return t
 }
 
-// CheckFingerprint returns an error if a topic cannot have this fingerprint function, which may be nil. withJava says
+// checkFingerprint returns an error if a topic cannot have this fingerprint function, which may be nil. withJava says
 // that the store shares its records with the Java library.
-func CheckFingerprint(f key.Func, withJava bool) error {
+func checkFingerprint(f key.Func, withJava bool) error {
 	expression, err := f.Expression()
 	switch {
 	case f != nil && withJava:
@@ -109,23 +111,32 @@ func (o Options) Policies(yield func(field string, p dedup.Policy) bool) {
 		return
 	}
 	for i, t := range o.Topics {
-		if !yield(fmt.Sprintf("Options.Topics[%d] (%s): Policy", i, t.Name), t.Policy.Over(o.Policy)) {
+		if !yield(settings.TopicPath(i, t.Name)+"Policy", t.Policy.Over(o.Policy)) {
 			return
 		}
 	}
 }
 
-// warnings returns a sentence for each setting that works but is probably a mistake.
-func (o Options) warnings(s store.Store) (warnings []string) {
+// warnings returns the settings that work but are probably mistakes.
+func (o Options) warnings(s store.Store) (warnings []*settings.FieldError) {
 	if o.Application != "" && o.Application != o.Group && !store.SharesWithJava(s) {
-		warnings = append(warnings, "Options.Application is not the consumer group: groups with the same Application "+
-			"and store skip each other's messages; leave it empty unless they are to share the work")
+		warnings = append(warnings, settings.Invalid("Options.Application", o.Application, "consumer groups with the same "+
+			"Application and store skip each other's messages; leave it out unless they are to share the work"))
 	}
 	if topic := o.TopicWithoutKey(); topic != "" {
-		warnings = append(warnings, topic+": Key is not set: an order that the producer sends again runs again; "+
-			"only redeliveries are recognised: set Key, or set it to DefaultKey() if you want this")
+		warnings = append(warnings, settings.Invalid(topic, nil,
+			"Key is not set: an order that the producer sends again runs again; "+
+				"only redeliveries are recognised: set Key, or set it to DefaultKey() if you want this"))
 	}
 	return warnings
+}
+
+// LogWarnings logs unwise settings. The attribute "option" holds the warning itself, so that dedupctl can show it under
+// its configuration key.
+func LogWarnings(log *slog.Logger, group string, warnings []*settings.FieldError) {
+	for _, w := range warnings {
+		log.Warn("dedup: "+w.Error(), "consumerGroup", group, "option", w)
+	}
 }
 
 // TopicWithoutKey names the first topic for which no key function is set, or returns "".

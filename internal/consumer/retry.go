@@ -3,6 +3,7 @@ package consumer
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -93,7 +94,7 @@ func (o Options) MaxRetryAfter(
 func (o Options) MaxPause(pauses []time.Duration) time.Duration {
 	candidates := append(settings.RocketMQDelayLevels(), pauses...)
 	return o.MaxRetryAfter(candidates, pauses, func(p dedup.Policy, raised []time.Duration) bool {
-		return len(settings.CheckKafkaRetries(raised, p.Lease, p.Retention, p.AttemptRetention)) == 0
+		return len(checkRetentions(raised, p)) == 0
 	})
 }
 
@@ -108,9 +109,27 @@ func (o Options) ValidateRetries(listener string, pauses []time.Duration) error 
 	}
 	for where, p := range o.Policies {
 		p = p.WithDefaults()
-		for _, err := range settings.CheckKafkaRetries(pauses, p.Lease, p.Retention, p.AttemptRetention) {
-			errs = append(errs, fmt.Errorf("%s: %s.%w", listener, where, err))
+		for _, err := range checkRetentions(pauses, p) {
+			errs = append(errs, fmt.Errorf("%s: %w", listener, err.In(where+".")))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkRetentions returns an error for each retention of a policy that would end while messages are
+// still being retried with the given pauses.
+func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.FieldError) {
+	if len(retries) > 0 && p.AttemptRetention < slices.Max(retries)+p.Lease {
+		errs = append(errs, settings.Invalid("AttemptRetention", p.AttemptRetention,
+			"want %v or more: the longest of Retries and Lease", slices.Max(retries)+p.Lease))
+	}
+	total := p.Lease
+	for _, pause := range retries {
+		total += pause
+	}
+	if p.Retention <= total {
+		errs = append(errs, settings.Invalid("Retention", p.Retention, "want more than %v, all Retries and Lease: "+
+			"done records behind a failing one can be delivered again for that long", total))
+	}
+	return errs
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -113,12 +112,12 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 	if err := l.consumer.CheckHandler(topic, h); err != nil {
 		return fmt.Errorf("kafkalistener: subscribe to %s: %w", topic, err)
 	}
+	if err := l.options.checkTopic(topic); err != nil {
+		return fmt.Errorf("kafkalistener: subscribe to %q: %w", topic, err)
+	}
 	switch {
 	case l.started.Load():
 		return fmt.Errorf("kafkalistener: subscribe to %s: Run was called before", topic)
-	case !settings.KafkaTopic.MatchString(topic) || topic == l.options.RetryTopic || topic == l.options.DeadLetterTopic:
-		return fmt.Errorf("kafkalistener: subscribe to %q: want a topic of letters, digits and . _ - that is neither "+
-			"Options.RetryTopic nor DeadLetterTopic", topic)
 	case slices.Contains(l.consumer.Topics(), topic):
 		return fmt.Errorf("kafkalistener: subscribe to %s: it has a handler already", topic)
 	}

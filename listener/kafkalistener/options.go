@@ -136,40 +136,50 @@ func (o Options) ownTopics() []string {
 // validate reports every invalid Kafka-specific option.
 func (o Options) validate() error {
 	var errs []error
-	refuse := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("kafkalistener: "+format, args...))
+	refuse := func(field string, value any, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("kafkalistener: %w", settings.Invalid(field, value, format, args...)))
 	}
-	if o.Order > OrderNone {
-		refuse("Options.Order is %v, want OrderKey, OrderPartition or OrderNone", o.Order)
-	}
-	if o.Parallel < 1 || o.Parallel > settings.MaxKafkaParallel {
-		refuse("Options.Parallel is %d, want 1 to %d, or 0 for %d",
-			o.Parallel, settings.MaxKafkaParallel, settings.KafkaParallel)
-	}
-	if o.Window < 1 || o.Window > settings.MaxKafkaWindow {
-		refuse("Options.Window is %d, want 1 to %d, or 0 for %d",
-			o.Window, settings.MaxKafkaWindow, settings.KafkaWindow)
-	}
-	if o.BufferMB < 1 || o.BufferMB > settings.MaxKafkaBufferMB {
-		refuse("Options.BufferMB is %d, want 1 to %d, or 0 for %d",
-			o.BufferMB, settings.MaxKafkaBufferMB, settings.KafkaBufferMB)
-	}
-	for _, t := range []struct{ field, name string }{
-		{"RetryTopic", o.RetryTopic}, {"DeadLetterTopic", o.DeadLetterTopic},
-	} {
-		if !settings.KafkaTopic.MatchString(t.name) {
-			refuse("Options.%s is %q, want 1 to 249 of letters, digits and . _ -", t.field, t.name)
+	checkCount := func(field string, n, limit int) {
+		if n < 1 || n > limit {
+			refuse(field, n, "want 1 to %d", limit)
 		}
 	}
+	if o.Order > OrderNone {
+		refuse("Options.Order", o.Order, "want OrderKey, OrderPartition or OrderNone")
+	}
+	checkCount("Options.Parallel", o.Parallel, 10_000)
+	checkCount("Options.Window", o.Window, 1_000_000)
+	checkCount("Options.BufferMB", o.BufferMB, 65_536)
+	if !settings.KafkaTopic.MatchString(o.RetryTopic) {
+		refuse("Options.RetryTopic", o.RetryTopic, "want %s", settings.KafkaTopicForm)
+	}
+	if !settings.KafkaTopic.MatchString(o.DeadLetterTopic) {
+		refuse("Options.DeadLetterTopic", o.DeadLetterTopic, "want %s", settings.KafkaTopicForm)
+	}
 	if o.RetryTopic == o.DeadLetterTopic {
-		refuse("Options.RetryTopic and DeadLetterTopic are both %q, want two topics", o.RetryTopic)
+		refuse("Options.RetryTopic", o.RetryTopic, "want another topic than DeadLetterTopic")
 	}
 	for i, t := range o.Topics {
+		where := settings.TopicPath(i, t.Name)
+		if err := o.checkTopic(t.Name); err != nil {
+			refuse(where+"Name", t.Name, "%v", err)
+		}
 		if t.KeyWithoutTag {
-			refuse("Options.Topics[%d] (%s): KeyWithoutTag: leave it out, because Kafka has no tags", i, t.Name)
+			refuse(where+"KeyWithoutTag", nil, "leave it out, because Kafka has no tags")
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkTopic returns an error if a handler cannot subscribe to the topic.
+func (o Options) checkTopic(name string) error {
+	switch {
+	case !settings.KafkaTopic.MatchString(name):
+		return errors.New("want " + settings.KafkaTopicForm)
+	case name == o.RetryTopic, name == o.DeadLetterTopic:
+		return errors.New("want a topic that is neither Options.RetryTopic nor DeadLetterTopic")
+	}
+	return nil
 }
 
 // noBatches returns the remedy if the listener cannot pass several records to a handler, or else "".

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -189,7 +190,7 @@ func (c *Consumer) disposition(a Answer, b *batch) Disposition {
 	c.mu.Unlock()
 	limit := c.MaxReconsumeTimes
 	if limit == 0 || limit == -1 {
-		limit = listener.DefaultMaxReconsumeTimes
+		limit = settings.RocketMQMaxReconsumeTimes
 	}
 	exhausted := func(m *primitive.MessageExt) bool { return m.ReconsumeTimes >= limit }
 	switch {

@@ -87,8 +87,8 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 	}
 	o.Retention = cmp.Or(o.Retention, settings.CacheRetention)
 	if o.Retention < maxWriteDelay || o.Retention > store.MaxDuration {
-		errs = append(errs, fmt.Errorf("Options.Retention is %v, want %v to %v, or 0 for %v",
-			o.Retention, maxWriteDelay, store.MaxDuration, settings.CacheRetention))
+		errs = append(errs, settings.Invalid("Options.Retention", o.Retention,
+			"want %v to %v", maxWriteDelay, store.MaxDuration))
 	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -29,7 +30,7 @@ type javaFormat struct {
 
 func (javaFormat) validateSkew(skew time.Duration) error {
 	if skew < 0 || skew > maxSkew {
-		return fmt.Errorf("Options.Skew is %v, want up to %v, or 0 for %v", skew, maxSkew, defaultSkew)
+		return settings.Invalid("Options.Skew", skew, "want more than 0, up to %v", maxSkew)
 	}
 	return nil
 }

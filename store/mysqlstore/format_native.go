@@ -1,9 +1,9 @@
 package mysqlstore
 
 import (
-	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -13,7 +13,7 @@ type nativeFormat struct{}
 
 func (nativeFormat) validateSkew(skew time.Duration) error {
 	if skew != 0 {
-		return fmt.Errorf("Options.Skew is %v: leave it out, or use NewJavaCompatible to share the table with Java", skew)
+		return settings.Invalid("Options.Skew", skew, "leave it out, or use NewJavaCompatible to share the table with Java")
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"regexp"
 	"time"
 
@@ -42,7 +41,7 @@ func (o Options) withDefaults(table string) Options {
 func (o Options) validate(f format) error {
 	var errTable error
 	if len(o.Table) > 64 || !tablePattern.MatchString(o.Table) {
-		errTable = fmt.Errorf("Options.Table is %q, want 1 to 64 of letters, digits and _, not digits only", o.Table)
+		errTable = settings.Invalid("Options.Table", o.Table, "want 1 to 64 of letters, digits and _, not digits only")
 	}
 	return errors.Join(errTable, f.validateSkew(o.Skew))
 }

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -45,10 +46,15 @@ type table struct {
 	sizeClass      atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
 }
 
+// tablePattern matches the optional schema and the name of a table. It leaves room for the suffix of the index,
+// because PostgreSQL cuts names after 63 bytes.
+var tablePattern = regexp.MustCompile(`^(?:([\w-]{1,63})\.)?([\w-]{1,52})$`)
+
 func newTable(name string) (*table, error) {
-	parts := settings.PostgresTable.FindStringSubmatch(name)
+	parts := tablePattern.FindStringSubmatch(name)
 	if parts == nil {
-		return nil, fmt.Errorf("Options.Table is %q, want %s", name, settings.PostgresTableForm)
+		return nil, settings.Invalid("Options.Table", name,
+			"want name or schema.name, of letters, digits, _ and -, with at most 52 characters in the name")
 	}
 	quoted := `"` + strings.Replace(name, ".", `"."`, 1)
 	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, notes: quoted + `_notes"`}

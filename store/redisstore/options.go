@@ -58,20 +58,21 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+const maxCompact = 2_000_000_000 // done keys
+
 var prefixPattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 
 func (o Options) validate() error {
 	var errs []error
 	if !prefixPattern.MatchString(o.Prefix) {
-		errs = append(errs, fmt.Errorf(
-			"Options.Prefix is %q, want 1 to 64 of letters, digits and _ . : / -", o.Prefix))
+		errs = append(errs, settings.Invalid("Options.Prefix", o.Prefix, "want 1 to 64 letters, digits and _ . : / -"))
 	}
 	if o.MinLease < time.Millisecond {
 		errs = append(errs, fmt.Errorf("Options.MinLease is %v, want 1 ms or more, or 0 for 30 s", o.MinLease))
 	}
-	if o.Compact < 0 || o.Compact > settings.RedisMaxCompact {
-		errs = append(errs, fmt.Errorf("Options.Compact is %d, want the expected number of done keys, at most %d,"+
-			" or 0 for off", o.Compact, settings.RedisMaxCompact))
+	if o.Compact < 0 || o.Compact > maxCompact {
+		errs = append(errs, settings.Invalid("Options.Compact", o.Compact,
+			"want the expected number of done keys, at most %d, or 0 for off", maxCompact))
 	}
 	return errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
@@ -58,10 +59,12 @@ func New(client redis.UniversalClient, o Options) (*Store, error) {
 func NewJavaCompatible(client redis.UniversalClient, o Options) (*Store, error) {
 	var errPrefix, errCompact error
 	if o.Compact != 0 {
-		errCompact = errors.New("redisstore: Options.Compact is set, leave it 0: the original cannot read compact records")
+		errCompact = fmt.Errorf("redisstore: %w", settings.Invalid("Options.Compact", o.Compact,
+			"leave it out: the Java library cannot read compact records"))
 	}
 	if o.Prefix != "" {
-		errPrefix = fmt.Errorf("redisstore: Options.Prefix is %q, leave it empty: the names are the original's", o.Prefix)
+		errPrefix = fmt.Errorf("redisstore: %w", settings.Invalid("Options.Prefix", o.Prefix,
+			"leave it out: records that are shared with the Java library have that library's names"))
 	}
 	o.Prefix = conn.JavaPrefix
 	o = o.withDefaults()

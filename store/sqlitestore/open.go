@@ -12,6 +12,7 @@ import (
 
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
@@ -30,7 +31,7 @@ func Open(ctx context.Context, path string, o Options) (*Store, error) {
 	o = o.withDefaults()
 	var pathErr error
 	if path == "" || path == ":memory:" || strings.ContainsRune(path, 0) {
-		pathErr = fmt.Errorf("path is %q, want the path of a file; for records in memory use memstore", path)
+		pathErr = settings.Invalid("path", path, "want the path of a file; for records in memory use memstore")
 	}
 	if err := errors.Join(pathErr, o.validate()); err != nil {
 		return nil, fmt.Errorf("sqlitestore: open: %w", err)

@@ -39,8 +39,8 @@ var tablePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 func (o Options) validate() error {
 	var errs []error
 	if !tablePattern.MatchString(o.Table) || strings.HasPrefix(strings.ToLower(o.Table), "sqlite_") {
-		errs = append(errs, fmt.Errorf(
-			"Options.Table is %q, want a letter or _, then up to 63 letters, digits and _, and not sqlite_…", o.Table))
+		errs = append(errs, settings.Invalid("Options.Table", o.Table,
+			"want a letter or _, then up to 63 letters, digits and _, and not sqlite_…"))
 	}
 	if o.Synchronous != "FULL" && o.Synchronous != "NORMAL" {
 		errs = append(errs, fmt.Errorf("Options.Synchronous is %q, want FULL or NORMAL", o.Synchronous))

@@ -28,7 +28,7 @@ func (o Options) withDefaults() Options {
 
 func (o Options) validate() error {
 	if o.Batch < 1 || o.Batch > settings.MaxSweepBatch {
-		return fmt.Errorf("sweep: Options.Batch is %d, want 1 to %d (0 takes the default)", o.Batch, settings.MaxSweepBatch)
+		return fmt.Errorf("sweep: %w", settings.Invalid("Options.Batch", o.Batch, "want 1 to %d", settings.MaxSweepBatch))
 	}
 	return nil
 }

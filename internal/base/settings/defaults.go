@@ -1,25 +1,20 @@
-// Package settings has what the Go options and the configuration file must agree on: their defaults, the
-// error that names a wrong field, and the rules for Kafka's retries. Package config cannot import the store
-// drivers or the Kafka listener, so both sides import this package.
+// Package settings has what the Go options and the configuration file must agree on: their defaults, and the
+// error that names a wrong field. Package config does not import the stores and the listeners, so both sides import
+// this package.
 package settings
 
-import (
-	"regexp"
-	"time"
-)
+import "time"
 
 // Defaults of the engine and the listeners.
 const (
 	MaxPendingWrites = 10_000
 	DrainTimeout     = 30 * time.Second
 
-	RocketMQBatchSize      = 1
-	RocketMQBatchParallel  = 16
-	RocketMQConsumeTimeout = 15 * time.Minute
+	RocketMQBatchSize         = 1
+	RocketMQBatchParallel     = 16
+	RocketMQMaxReconsumeTimes = 16
+	RocketMQConsumeTimeout    = 15 * time.Minute
 )
-
-// RocketMQGroup matches the consumer groups that the RocketMQ client accepts.
-var RocketMQGroup = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,255}$`)
 
 // RocketMQDelayLevels returns the retry delays of a broker with the default messageDelayLevel.
 func RocketMQDelayLevels() []time.Duration {
@@ -61,7 +56,6 @@ const (
 	JavaTable         = "t_rocketmq_dedup" // the table of the Java library
 	MySQLSkew         = 10 * time.Second
 	RedisPrefix       = "dedup:"
-	RedisMaxCompact   = 2_000_000_000 // done keys
 	RedisReadTimeout  = time.Second
 	SQLiteBusyTimeout = 5 * time.Second
 	CacheRetention    = 15 * time.Minute // of the cache in a layered store
@@ -86,6 +80,9 @@ const (
 	ReplayDepth     = 100_000          // messages of each queue
 	ReplayWait      = 45 * time.Second // proxies in front of the console often time out after a minute
 )
+
+// BlockedAfter is how long an ordered queue must wait for one message before dedupctl stuck and the page list it.
+const BlockedAfter = 10 * time.Second
 
 // SearchTimeout is how long dedupctl get and the console search the broker for the messages of a key.
 const SearchTimeout = 10 * time.Second

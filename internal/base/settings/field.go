@@ -1,12 +1,15 @@
 package settings
 
-import "fmt"
+import (
+	"fmt"
+	"log/slog"
+)
 
-// FieldError says that one field of an options struct has a wrong value. Package config shows it under the
-// key of that field.
+// FieldError says that an option or an argument of a constructor has a wrong or unwise value. Package config shows it
+// under the key that has set the value.
 type FieldError struct {
-	Field string // the Go name, such as Lease
-	Value any
+	Field string // as in Go, such as Options.Table or Policy.Lease
+	Value any    // nil if it is not worth showing
 	Text  string // what is allowed, or what to change
 }
 
@@ -15,7 +18,24 @@ func Invalid(field string, value any, format string, args ...any) *FieldError {
 	return &FieldError{field, value, fmt.Sprintf(format, args...)}
 }
 
-func (e *FieldError) Error() string { return fmt.Sprintf("%s is %v: %s", e.Field, e.Value, e.Text) }
+// TopicPath returns the path to the fields of Options.Topics[i], for [FieldError.In].
+func TopicPath(i int, name string) string { return fmt.Sprintf("Options.Topics[%d] (%s): ", i, name) }
+
+// In returns a copy of e that has path in front of its field.
+func (e *FieldError) In(path string) *FieldError { return &FieldError{path + e.Field, e.Value, e.Text} }
+
+func (e *FieldError) Error() string {
+	switch e.Value.(type) {
+	case nil:
+		return e.Field + ": " + e.Text
+	case string:
+		return fmt.Sprintf("%s is %q: %s", e.Field, e.Value, e.Text)
+	}
+	return fmt.Sprintf("%s is %v: %s", e.Field, e.Value, e.Text)
+}
+
+// LogValue makes slog show only the field. The message of such a log line has the rest.
+func (e *FieldError) LogValue() slog.Value { return slog.StringValue(e.Field) }
 
 // FieldErrors returns every FieldError that err wraps or joins.
 func FieldErrors(err error) (all []*FieldError) {

@@ -47,7 +47,7 @@ func DefaultMaxReconsumeTimes(orderly bool) int32 {
 	if orderly {
 		return math.MaxInt32
 	}
-	return 16
+	return settings.RocketMQMaxReconsumeTimes
 }
 
 // Current returns the consumer that the listener serves, or nil if none was made with Options. A new consumer replaces

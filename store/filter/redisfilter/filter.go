@@ -90,7 +90,7 @@ func New(client redis.UniversalClient, name string, index Index, keys uint64, o 
 	bytes, err := filter.Plan(keys, o.Rate)
 	errs = append(errs, err)
 	if bytes > o.MaxBytes {
-		errs = append(errs, fmt.Errorf("%d keys need %d bytes, and Options.MaxBytes is %d", keys, bytes, o.MaxBytes))
+		errs = append(errs, bloom.TooLarge(keys, bytes, o.MaxBytes))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("redisfilter: %w: %w", store.ErrInvalid, err)

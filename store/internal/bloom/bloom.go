@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -48,10 +49,15 @@ func New(keys uint64, rate float64, maxBytes uint64) (*Filter, error) {
 			store.ErrInvalid, maxBytes, uint64(sizeLimit), DefaultMaxBytes)
 	}
 	if bytes > min(maxBytes, math.MaxInt) {
-		return nil, fmt.Errorf("filter: %w: the filter takes %d bytes, MaxBytes allows %d: raise it, or plan fewer keys",
-			store.ErrInvalid, bytes, maxBytes)
+		return nil, fmt.Errorf("filter: %w: %w", store.ErrInvalid, TooLarge(keys, bytes, maxBytes))
 	}
 	return OfSize(bytes), nil
+}
+
+// TooLarge returns the error for a number of keys whose filter would take more than maxBytes.
+func TooLarge(keys, bytes, maxBytes uint64) error {
+	return settings.Invalid("keys", keys,
+		"the filter takes %d bytes, MaxBytes allows %d: raise it in Go, or plan fewer keys", bytes, maxBytes)
 }
 
 // OfSize returns an empty filter of about this many bytes.

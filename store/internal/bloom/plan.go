@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -19,8 +20,8 @@ const (
 func Plan(keys uint64, rate float64) (bytes uint64, err error) {
 	switch {
 	case keys < 1 || keys > maxKeys:
-		return 0, fmt.Errorf("filter: %w: keys is %d, want 1 to %.0f: as many as the store keeps at a time",
-			store.ErrInvalid, keys, maxKeys)
+		return 0, fmt.Errorf("filter: %w: %w", store.ErrInvalid,
+			settings.Invalid("keys", keys, "want 1 to %.0f: as many as the store keeps at a time", maxKeys))
 	case !(rate >= minRate && rate < 1): // refuses NaN, too
 		return 0, fmt.Errorf("filter: %w: rate is %v, want %f to below 1: 0.001 suits most",
 			store.ErrInvalid, rate, minRate)
