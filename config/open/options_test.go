@@ -67,7 +67,7 @@ func TestOneKeyMakesAConsumerOrderly(t *testing.T) {
 		"": math.MaxInt32, ", max_reconsume_times: -1": math.MaxInt32, ", max_reconsume_times: 16": 16,
 	} {
 		file := filepath.Join(t.TempDir(), "consumer.yaml")
-		must(t, os.WriteFile(file, []byte("rocketmq: {name_servers: [a:1], group: b, orderly: true"+more+"}\n"+
+		must(t, os.WriteFile(file, []byte("rocketmq: {name_servers: [127.0.0.1:1], group: b, orderly: true"+more+"}\n"+
 			"store: {type: memory}\ntopics: [{name: orders, key: keys}]"), 0o600))
 		c, err := config.Load(file)
 		must(t, err)
@@ -89,7 +89,7 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		for field, want := range map[string]any{
-			"GroupName":                  c.RocketMQ.Group,
+			"GroupName":                  strings.TrimPrefix(l.Namespace+"%"+c.RocketMQ.Group, "%"),
 			"Namespace":                  l.Namespace,
 			"MaxReconsumeTimes":          l.MaxReconsumeTimes,
 			"ConsumeTimeout":             l.ConsumeTimeout,

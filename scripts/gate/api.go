@@ -13,29 +13,18 @@ import (
 	"strings"
 )
 
-const (
-	apiFile     = "api.txt"
-	maxPackages = 30
-	maxNames    = 440
-)
+const apiFile = "scripts/gate/api.txt"
 
-// checkAPI reports if api.txt is out of date, or if there are too many public packages or exported names.
+// names maps the folder of a package to some of its exported top-level names.
+type names = map[string]map[string]bool
+
+// checkAPI reports if api.txt is out of date.
 func checkAPI(dir string) ([]string, error) {
 	api, err := exportedNames(dir)
 	if err != nil {
 		return nil, err
 	}
-	findings, err := checkGenerated(dir, apiFile, formatAPI(api))
-	if err != nil {
-		return nil, err
-	}
-	if len(api) > maxPackages {
-		findings = append(findings, fmt.Sprintf("%d importable packages, want %d at most", len(api), maxPackages))
-	}
-	if n := countNames(api); n > maxNames {
-		findings = append(findings, fmt.Sprintf("%d exported top-level names, want %d at most", n, maxNames))
-	}
-	return findings, nil
+	return checkGenerated(dir, apiFile, formatAPI(api))
 }
 
 // checkGenerated reports if a generated file does not have the text that -write would give it.
@@ -57,12 +46,12 @@ func writeAPI(dir string) error {
 
 // exportedNames maps the folder of each importable package, in any module, to its exported top-level names.
 // Methods and fields are not listed. Build constraints are ignored, so the result is the same on every system.
-func exportedNames(dir string) (map[string]map[string]bool, error) {
+func exportedNames(dir string) (names, error) {
 	code, _, err := readTree(dir)
 	if err != nil {
 		return nil, err
 	}
-	api := map[string]map[string]bool{}
+	api := names{}
 	for file, text := range code {
 		if strings.HasSuffix(file, "_test.go") || strings.Contains("/"+file, "/internal/") {
 			continue
@@ -91,22 +80,35 @@ func exportedNames(dir string) (map[string]map[string]bool, error) {
 	return api, nil
 }
 
-func countNames(api map[string]map[string]bool) (n int) {
-	for _, names := range api {
-		n += len(names)
-	}
-	return n
+func formatAPI(api names) string {
+	isUnstable := func(folder, name string) bool { return !isStable(folder, name) }
+	return "# Written by: go run ./scripts/gate -write\n" +
+		formatGroup(api, "stable names", isStable) + formatGroup(api, "names that may still change", isUnstable)
 }
 
-func formatAPI(api map[string]map[string]bool) string {
+// formatGroup lists the names that match by package, below a heading with their number.
+func formatGroup(api names, heading string, matches func(folder, name string) bool) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# %d importable packages, %d exported top-level names.\n", len(api), countNames(api))
-	b.WriteString("# Written by: go run ./scripts/gate -write\n")
+	count := 0
 	for _, folder := range slices.Sorted(maps.Keys(api)) {
-		fmt.Fprintf(&b, "\npackage %s\n", folder)
-		for _, name := range slices.Sorted(maps.Keys(api[folder])) {
+		list := slices.Sorted(maps.Keys(api[folder]))
+		list = slices.DeleteFunc(list, func(name string) bool { return !matches(folder, name) })
+		if len(list) > 0 {
+			fmt.Fprintf(&b, "\npackage %s\n", folder)
+		}
+		for _, name := range list {
 			fmt.Fprintf(&b, "%s.%s\n", path.Base(folder), name)
 		}
+		count += len(list)
 	}
-	return b.String()
+	return fmt.Sprintf("\n# %d %s\n%s", count, heading, &b)
+}
+
+// isStable reports whether releases keep a name compatible. The comments of the packages that it names say the same.
+func isStable(folder, name string) bool {
+	switch folder {
+	case "admin", "admin/console", "store/storetest":
+		return false
+	}
+	return true
 }

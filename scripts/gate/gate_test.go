@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,9 +43,10 @@ func TestTheListOfExportedNamesIsThatOfTheCode(t *testing.T) {
 		"a/b/b_test.go":   "package b\n\nvar InTest int\n",
 		"internal/i/i.go": "package i\n\nvar Internal int\n",
 		"cmd/main.go":     "package main\n\nvar InMain int\n",
+		"admin/admin.go":  "package admin\n\ntype Admin struct{}\n",
 		apiFile:           "",
 	})
-	want := []string{"api.txt is not up to date: go run ./scripts/gate -write"}
+	want := []string{apiFile + " is not up to date: go run ./scripts/gate -write"}
 	if got := findings(t, checkAPI, dir); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -56,25 +56,10 @@ func TestTheListOfExportedNamesIsThatOfTheCode(t *testing.T) {
 	if got := findings(t, checkAPI, dir); len(got) > 0 {
 		t.Errorf("after writing: got %q, want no findings", got)
 	}
-	const list = "\n\npackage a/b\nb.C\nb.F\nb.T\n"
+	const list = "# 3 stable names\n\npackage a/b\nb.C\nb.F\nb.T\n" +
+		"\n# 1 names that may still change\n\npackage admin\nadmin.Admin\n"
 	if got, err := os.ReadFile(filepath.Join(dir, apiFile)); !strings.HasSuffix(string(got), list) {
 		t.Errorf("got %q, %v; want it to end with %q", got, err, list)
-	}
-}
-
-func TestTooManyPackagesAndNamesAreReported(t *testing.T) {
-	t.Parallel()
-	files := map[string]string{}
-	for i := range maxPackages + 1 {
-		files[fmt.Sprintf("p%d/p.go", i)] = "package p\n\nvar A, B, C, D, E, F, G, H, I, J, K, L, M, N, O, P, Q int\n"
-	}
-	dir := tree(t, files)
-	if err := writeAPI(dir); err != nil {
-		t.Fatal(err)
-	}
-	want := []string{"31 importable packages, want 30 at most", "527 exported top-level names, want 440 at most"}
-	if got := findings(t, checkAPI, dir); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

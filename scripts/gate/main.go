@@ -1,7 +1,7 @@
 // Command gate checks the rules of this repository that golangci-lint does not know. Run it in the root folder:
 //
-//   - api.txt lists the exported names, and there are not too many.
-//   - options.txt lists the option fields, configuration keys, flags and metrics, and a page names each.
+//   - api.txt lists the exported names, the stable ones first.
+//   - options.txt lists the option fields, configuration keys, flags and metrics.
 //   - The public API shows no internal or unexported type.
 //   - One statement does one thing.
 //   - The tests, files and headings that Markdown files cite exist.

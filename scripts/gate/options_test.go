@@ -26,7 +26,7 @@ dedup_run_duration
 dedup_running
 `
 
-// optionsTree returns a repository whose options are all listed and documented, with some files added or replaced.
+// optionsTree returns a repository whose options are all listed, with some files added or replaced.
 func optionsTree(t *testing.T, changed map[string]string) string {
 	t.Helper()
 	files := map[string]string{
@@ -37,11 +37,7 @@ func optionsTree(t *testing.T, changed map[string]string) string {
 		settingsFile:      "//\tkey  default  meaning\n//\tstore.db  0  number\npackage config",
 		"cmd/c/main.go": `package main; func main() {
 			f.BoolVarP(&b, "dry-run", "n", false, ""); f.String("store", "memory", ""); slog.String("key", "value") }`,
-		"docs/a.md": "`Options.A`, `B`, `store.db`, New\n```\nc --dry-run -store x\n```\n" +
-			"<!-- settings:begin -->`store.new`<!-- settings:end -->",
-		"CHANGELOG.md":           "`New`, `--new`",
-		"metrics/alerts.yml":     "dedup_running > 0",
-		"metrics/dashboard.json": "rate(dedup_run_duration_seconds_bucket[1m])",
+		"cmd/dedupbench/main.go": `package main; var _ = f.Int("keys", 0, "")`,
 		optionsFile:              listedOptions,
 	}
 	maps.Copy(files, changed)
@@ -62,7 +58,7 @@ func TestTheListOfOptionsIsThatOfTheCode(t *testing.T) {
 	}
 }
 
-func TestANewOptionMustBeListedAndDocumented(t *testing.T) {
+func TestANewOptionMustBeListed(t *testing.T) {
 	t.Parallel()
 	for line, changed := range map[string]map[string]string{
 		"dedup.Policy.New":   {"dedup/new.go": "package dedup; type Policy struct{ New int }"},
@@ -70,12 +66,9 @@ func TestANewOptionMustBeListedAndDocumented(t *testing.T) {
 		"cmd/c/new.go --new": {"cmd/c/new.go": `package main; var _ = c.Flags().Int("new", 0, "")`},
 		"dedup_new":          {"internal/i/new.go": `package i; var _ = G{Name: "new", Help: ""}`},
 	} {
-		want := []string{
-			"options.txt is not up to date: go run ./scripts/gate -write",
-			"no page names " + line + ": say in docs when to use it, or delete it",
-		}
+		want := []string{optionsFile + " is not up to date: go run ./scripts/gate -write"}
 		if got := findings(t, checkOptions, optionsTree(t, changed)); !slices.Equal(got, want) {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 	}
 	deps := listPackages(t, `{{join .Deps " "}}`)
 	testImports := listPackages(t, `{{join .TestImports " "}} {{join .XTestImports " "}}`)
-	for line := range strings.Lines(string(readFile(t, "../../api.txt"))) {
+	for line := range strings.Lines(string(readFile(t, "../gate/api.txt"))) {
 		folder, isPackage := strings.CutPrefix(strings.TrimSpace(line), "package ")
 		if !isPackage {
 			continue

@@ -1,0 +1,59 @@
+// Package rocketmqdedup is a tour of this module, and has no code. The module makes message consumers idempotent: a
+// handler runs once for each business key, such as an order number, although brokers and producers send duplicates.
+//
+// # A consumer
+//
+// You choose three things: a store for the records, a key, and the listener for your broker. This is a whole RocketMQ
+// consumer, with errors left out:
+//
+//	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
+//	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
+//	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
+//	err = c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge))
+//	err = l.Run(ctx)
+//
+// The handler returns nil when its work is done, an error to get the message again, or dedup.Permanent(err) to send
+// it to the dead-letter queue:
+//
+//	func charge(ctx context.Context, m *primitive.MessageExt) error
+//
+// # Where to begin
+//
+// Begin with the listener for your broker. All paths are below this module's, and a star marks a module of its own.
+//
+//	listener                    RocketMQ with rocketmq-client-go/v2, also for an existing consumer
+//	listener/kafkalistener *    Kafka with franz-go
+//	listener/anylistener        any other client, such as Sarama, kafka-go, RabbitMQ or JetStream
+//
+// Package dedup/key finds the business key of a message. Then choose a store:
+//
+//	store/redisstore            the usual choice for several machines
+//	store/mysqlstore            MySQL and MariaDB
+//	store/pgstore               PostgreSQL; for a pgxpool, store/pgstore/pgxstore *
+//	store/sqlitestore           one machine, no server
+//	store/memstore              tests
+//
+// # If the process crashes in a handler
+//
+// A crash between the work and its record runs the handler again. If the work is in your SQL database, keep the records
+// there too, and subscribe with the listener's Tx (on Kafka, SubscribeTx): your rows and the record are then committed
+// together. Otherwise pass the business key to the service that you call, and use dedup.Step to skip the parts of a
+// handler that have finished.
+//
+// # Other packages
+//
+//	dedup                       errors and steps for handlers; Guard.Do for work that is not a message
+//	listener/listenertest       tests your handler with duplicates and crashes
+//	listener/rmqadmin           creates RocketMQ topics
+//	listener/txmsg              publishes RocketMQ messages if a handler's transaction commits
+//	config, config/open         make the store and the listener from a YAML file; for Kafka, config/openkafka *
+//	metrics/prommetrics *       metrics for Prometheus; for OpenTelemetry, metrics/otelmetrics *
+//	store/layeredstore          puts Redis and a Bloom filter in front of a database
+//	cmd/dedupctl *              shows and replays orders; package admin does the same from Go
+//
+// # What is stable
+//
+// The listeners, keys, steps, the stores' constructors, the configuration file, the metrics and the stored formats are
+// stable. The contract for writing a store, the methods of dedup.Guard for listeners, and package admin may still
+// change. scripts/gate/api.txt lists the names of both groups.
+package rocketmqdedup
