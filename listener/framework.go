@@ -59,7 +59,7 @@ func (l *base) prepareAttached(ctx context.Context, c Stopper) error {
 		return l.core.Health.CheckKeys(ctx, l.sharedSettings().Topics...)
 	}
 	if managed := l.consumers.Current(); managed != nil {
-		return managed.Prepare(ctx, l.subscribedTopics(c))
+		return managed.Prepare(ctx, c, l.subscribedTopics(c))
 	}
 	return nil
 }

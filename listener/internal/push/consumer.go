@@ -34,9 +34,9 @@ type Consumer struct {
 	current  *atomic.Pointer[Consumer] // the only consumer of the listener that may get queues
 	pulled   pulledMessages
 
-	mu          sync.Mutex            // guards the fields below, and is held while a topic is prepared
-	stopMonitor func()                // nil until the consumer has started
-	push        rocketmq.PushConsumer // nil unless Start has started it
+	mu          sync.Mutex // guards the fields below, and is held while a topic is prepared
+	stopMonitor func()     // nil until the consumer has started
+	push        Stopper    // the push consumer; nil until Start or Prepare
 	stopped     bool
 }
 
@@ -94,9 +94,10 @@ func (c *Consumer) Start(
 
 // Prepare is Start for a consumer that a framework starts, before or after this call. It commits the group's initial
 // offsets and creates its retry topic.
-func (c *Consumer) Prepare(ctx context.Context, topics map[string]consumer.MessageSelector) error {
+func (c *Consumer) Prepare(ctx context.Context, push Stopper, topics map[string]consumer.MessageSelector) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.push = push
 	if c.stopped || len(topics) == 0 {
 		return nil
 	}
@@ -134,7 +135,7 @@ func (c *Consumer) Shutdown(push Stopper) error {
 	return Shutdown(push)
 }
 
-// subscriptions returns the selectors by topic, or nil unless Start has started the consumer.
+// subscriptions returns the selectors by topic, or nil before Start or Prepare.
 func (c *Consumer) subscriptions() map[string]consumer.MessageSelector {
 	c.mu.Lock()
 	defer c.mu.Unlock()

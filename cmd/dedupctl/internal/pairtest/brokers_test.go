@@ -78,11 +78,8 @@ func (b *rocketMQ) listener(topics []string) (listener.Listener, error) {
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 	}
-	if b.s.is("BatchSize", "8") {
-		o.BatchSize = 8
-	}
-	if !b.s.is("listener", "orderly with defaults") {
-		o.MaxReconsumeTimes = retries
+	if b.s.is("push consumer", "limits in Options") {
+		o.BatchSize, o.MaxReconsumeTimes = b.limits()
 	}
 	if b.s.orderly() {
 		return listener.NewDedupOrderlyListener(b.s.group, b.s.records, o)
@@ -90,19 +87,40 @@ func (b *rocketMQ) listener(topics []string) (listener.Listener, error) {
 	return listener.NewDedupConcurrentListener(b.s.group, b.s.records, o)
 }
 
+func (b *rocketMQ) limits() (batchSize int, maxReconsumeTimes int32) {
+	if b.s.is("BatchSize", "8") {
+		batchSize = 8
+	}
+	if b.s.is("listener", "orderly with defaults") {
+		return batchSize, -1
+	}
+	return batchSize, retries
+}
+
 func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 	l, err := b.listener(topics)
 	if err != nil {
 		return err
 	}
-	options := []consumer.Option{consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)}
+	options := []consumer.Option{
+		consumer.WithNameServer([]string{b.server.NameServer()}), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+	}
 	if b.s.is("listener", "orderly") {
 		options = append(options, consumer.WithSuspendCurrentQueueTimeMillis(retryPause))
 	}
 	if !b.s.is("client hook", "none") {
 		options = append(options, consumer.WithInterceptor(b.intercept))
 	}
-	c, err := l.NewPushConsumer(append(options, consumer.WithNameServer([]string{b.server.NameServer()}))...)
+	if !b.s.is("push consumer", "limits in Options") {
+		batchSize, maxReconsumeTimes := b.limits()
+		options = append(options, consumer.WithConsumeMessageBatchMaxSize(batchSize), consumer.WithMaxReconsumeTimes(maxReconsumeTimes))
+	}
+	newPushConsumer := l.NewPushConsumer
+	if b.s.is("push consumer", "framework") {
+		options = l.ConsumerOptions(options...)
+		newPushConsumer = rocketmq.NewPushConsumer
+	}
+	c, err := newPushConsumer(options...)
 	if err != nil {
 		return err
 	}
@@ -111,7 +129,16 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
-	return l.Run(ctx)
+	if !b.s.is("push consumer", "framework") {
+		return l.Run(ctx)
+	}
+	if err := l.Attach(context.WithoutCancel(ctx), c); err != nil {
+		return err
+	}
+	if err = c.Start(); err == nil {
+		<-ctx.Done()
+	}
+	return errors.Join(err, l.Close())
 }
 
 func (b *rocketMQ) intercept(ctx context.Context, request, reply any, next primitive.Invoker) error {

@@ -30,6 +30,7 @@ var dimensions = map[string][]string{
 		"any client", "one try",
 	},
 	"subject":       {"first in its queue", "claimed early"},
+	"push consumer": {"limits in Options", "limits in the client's options", "framework"},
 	"client hook":   {"none", "passes", "fails once"},
 	"BatchSize":     {"1", "8"},
 	"topics":        {"one", "two", "one is added", "one is dropped"},
