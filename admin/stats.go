@@ -53,6 +53,7 @@ type Counts struct {
 	Skipped   int64 `json:"skipped"`
 	Deferred  int64 `json:"deferred"`
 	Failed    int64 `json:"failed"`
+	Dead      int64 `json:"dead"`
 	Prevented int64 `json:"duplicates_prevented"` // the duplicates that would have run without this library
 	Shadow    int64 `json:"shadow,omitempty"`     // deliveries in shadow mode, where prevented duplicates do run
 }
@@ -99,7 +100,7 @@ func (s *Stats) count(r *report.Report) {
 	first := int(r.Hour.Sub(s.Minutes[0].Start) / time.Minute)
 	for i, n := range r.Minutes {
 		if at := first + i; at >= 0 && at < len(s.Minutes) {
-			s.Minutes[at].add(report.Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3]})
+			s.Minutes[at].add(report.Counts{Ran: n[0], Prevented: n[1], Deferred: n[2], Failed: n[3], Dead: n[4]})
 		}
 	}
 	if r.Hour.Before(s.Since) {

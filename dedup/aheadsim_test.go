@@ -198,7 +198,7 @@ func (s *orderSim) deliverHead(p *stepProcess, m *queuedMessage, d dedup.Deliver
 		return s.handle(ctx, p, m)
 	}, func() *dedup.Delivery { return next })
 	s.note("result", p, d.Message, d.Key.ID, r.Outcome, r.Err)
-	if r.Dead() && p.guard.RecordDead(p.ctx, d, r) == nil {
+	if r.Outcome == dedup.Dead && p.guard.RecordDead(p.ctx, d, r) == nil {
 		s.note("dead", d.Message)
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -106,8 +106,7 @@ func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (
 		switch first := &b.results[dup.first]; {
 		case first.Outcome.Finished() && b.deliveries[dup.index].Fingerprint == b.deliveries[dup.first].Fingerprint:
 			result = Result{Outcome: Skipped, Conflict: first.Conflict}
-		case first.Outcome == Deferred && first.Attempt == 0 && !first.Dead(),
-			first.Outcome == Failed && first.RetryAfter > 0:
+		case first.Outcome == Deferred && first.Attempt == 0, first.Outcome == Failed && first.RetryAfter > 0:
 			result = Result{Outcome: Deferred, Err: first.Err, RetryAfter: first.RetryAfter}
 		default:
 			pending = append(pending, dup.index)

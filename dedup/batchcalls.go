@@ -72,7 +72,7 @@ func (b *batch) finish(ctx context.Context, runs []*run) {
 	}
 	for _, r := range runs {
 		if b.results[r.index].Outcome != 0 {
-			b.setResult(r.index, g.reporter.report(ctx, &r.attempt))
+			b.setResult(r.index, g.reporter.report(ctx, &r.attempt, b.deliveries[r.index].Pending))
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (b *batch) shareTransaction(ctx context.Context, runs []*run) (leftOut, sin
 			continue
 		}
 		r.claimTime = cmp.Or(x.claimed, g.now()) - r.machine.Began
-		b.setResult(r.index, g.reporter.report(ctx, &r.attempt))
+		b.setResult(r.index, g.reporter.report(ctx, &r.attempt, b.deliveries[r.index].Pending))
 	}
 	return leftOut, single
 }

@@ -167,7 +167,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			}
 			for _, r := range l.DeliverBatch(t.Context(), ds, dedup.BatchOptions{TxBatchHandler: together}) {
 				outcomes += r.Outcome.String()[:1]
-				if r.Outcome == dedup.Failed && r.Dead() {
+				if r.HandlerFailed && r.Outcome == dedup.Dead {
 					t.Errorf("%s: one delivery has used up two attempts", name)
 				}
 			}

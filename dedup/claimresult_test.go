@@ -24,7 +24,7 @@ func TestEveryClaimResultHasItsOutcome(t *testing.T) {
 	}{
 		{"busy", store.ClaimResult{State: store.Busy, LeaseLeft: time.Minute, ExpiryRestored: true}, dedup.Deferred, dedup.ErrBusy},
 		{"done", store.ClaimResult{State: store.Done, ExpiryRestored: true}, dedup.Skipped, nil},
-		{"dead", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, dedup.Deferred, dedup.ErrDeadLettered},
+		{"dead", store.ClaimResult{State: store.DeadLettered, ExpiryRestored: true}, dedup.Dead, dedup.ErrDeadLettered},
 		{"corrupt", store.ClaimResult{State: store.Corrupt}, dedup.Deferred, dedup.ErrCorrupt},
 		{"claimed", store.ClaimResult{State: store.Claimed, Attempt: 1, ExpiryRestored: true}, dedup.Ran, nil},
 		{"unheard of", store.ClaimResult{State: 77}, dedup.Deferred, nil},
@@ -113,8 +113,8 @@ func TestADeadLetterCallIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 		f.Next(storetest.DeadLetter, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		fatal := func(context.Context) error { return dedup.Permanent(errBoom) }
-		want(t, b.Deliver(t.Context(), d, fatal), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+		want(t, b.Deliver(t.Context(), d, fatal), dedup.Dead, errBoom)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 		if got := f.Calls(storetest.DeadLetter); got != 4 {
 			t.Errorf("parks: got %d, want 4", got)
 		}

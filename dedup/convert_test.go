@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
@@ -11,6 +12,7 @@ func TestThePublicOutcomesAreThoseOfTheStateMachine(t *testing.T) {
 	t.Parallel()
 	for outcome, want := range map[protocol.Outcome]Outcome{
 		protocol.Ran: Ran, protocol.Skipped: Skipped, protocol.Deferred: Deferred, protocol.Failed: Failed,
+		protocol.Dead: Dead,
 	} {
 		if got := Outcome(outcome); got != want {
 			t.Errorf("%v: got %d, want %d", outcome, got, want)
@@ -28,7 +30,8 @@ func TestConvertingAResultKeepsEveryField(t *testing.T) {
 			}
 		}
 		public := publicResult(&want)
-		if got := protocolResult(&public); got != want || reflect.ValueOf(public).FieldByName(field.Name).IsZero() {
+		name := strings.Replace(field.Name, "CompleteResult", "completion", 1)
+		if got := protocolResult(&public); got != want || reflect.ValueOf(public).FieldByName(name).IsZero() {
 			t.Errorf("%s: got %+v and then %+v, want %+v", field.Name, public, got, want)
 		}
 	}

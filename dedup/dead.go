@@ -22,8 +22,8 @@ const markPause = 200 * time.Millisecond
 // same ID, such a claim is never refused as busy.
 var deadLetterOwner = store.Owner{1}
 
-// MarkDead reports a dead letter: it logs an error, tells a [DeadLetterObserver], and lists the message for dedupctl
-// and the live page for 14 days. Call it once before you move a message to the dead-letter queue, with its last result.
+// MarkDead logs a dead letter as an error, and lists it for dedupctl and the live page for 14 days. Call it once
+// before you move a message to the dead-letter queue, with its last result. It counts no delivery.
 //
 // It also marks the key as dead, for Policy.Retention or until the key is claimed again. Saved steps last at least 14
 // days. The mark does not prevent any message from running, unless [Delivery].Ordered is set. The key is not marked if

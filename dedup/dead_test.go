@@ -244,7 +244,7 @@ func TestAnOrderedDeadLetterStaysDeadAfterADuplicateHasFailed(t *testing.T) {
 			s.guard.MarkDead(t.Context(), d, failedOnce)
 			want(t, s.guard.Deliver(t.Context(), orderedMessage(8), fail), dedup.Failed, errBoom)
 			s.faults[refused] = inTurn(errRefused)
-			want(t, s.guard.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+			want(t, s.guard.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 			s.wantState(t, d.Key, "dead for 168h, message 7, runs 1")
 		})
 	}

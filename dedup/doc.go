@@ -4,11 +4,24 @@
 //
 // Start with [New] and [Guard.Do]. The guard claims the key in a store, runs the handler and renews the claim
 // meanwhile. After a success it records the key as done; after a failure it releases the key. A duplicate of a
-// done key is skipped. A duplicate of a running key is deferred: have it delivered again later.
+// done key is skipped. A duplicate of a running key is deferred: have it delivered again later. With the outcome
+// [Dead], no retry can help: store the message as a dead letter before you acknowledge it.
 //
 // No message is lost, only one consumer processes a key at a time, and a done key does not run again until
 // Retention has passed. A handler that failed or crashed half way runs again, but each [Step] that has returned is
 // skipped. A handler that ignores its cancelled context can overlap with the next run.
+//
+// # Stability
+//
+// [New], [Guard.Do], [Guard.DoTx] and the steps are stable. So is everything that handlers, Verifiers and observers
+// use, and the methods that keep a guard running: Watch, Healthy, Stats, Gauges, StopWaiting and Flush.
+//
+// These names are for listeners, and may still change:
+//
+//   - the types [Delivery], [BatchOptions] and [PendingEvent];
+//   - [Guard.Deliver], [Guard.DeliverBatch] and [Guard.DeliverAndClaimNext];
+//   - [Guard.MarkDead], [Guard.RecordDead] and [Guard.IsDeadLetter];
+//   - [Guard.Cancel] and [Guard.Transacts].
 //
 // DESIGN.md in this folder has a tour of the code, the file map, the state diagrams and the invariants.
 package dedup

@@ -57,9 +57,9 @@ func TestEachMessageOfABatchHasItsOwnOutcome(t *testing.T) {
 			}
 			return nil
 		})
-		wantOutcomes(t, results, dedup.Skipped, dedup.Ran, dedup.Failed, dedup.Failed, dedup.Failed, dedup.Failed)
+		wantOutcomes(t, results, dedup.Skipped, dedup.Ran, dedup.Failed, dedup.Failed, dedup.Failed, dedup.Dead)
 		again := deliverEach(t.Context(), b, ds, 4, func(context.Context, int) error { return nil })
-		wantOutcomes(t, again, dedup.Skipped, dedup.Skipped, dedup.Ran, dedup.Ran, dedup.Ran, dedup.Deferred)
+		wantOutcomes(t, again, dedup.Skipped, dedup.Skipped, dedup.Ran, dedup.Ran, dedup.Ran, dedup.Dead)
 	})
 }
 

@@ -41,6 +41,9 @@ func (e *Event) Property(name string) string {
 // Observer gets every delivery once, when it has ended and before the caller gets the
 // result. Observe must be quick, because messages wait for it, and safe for concurrent
 // use. Its panics are logged and change no outcome.
+//
+// A listener reports a delivery that has not finished its message when it knows whether the outcome is [Dead]. That
+// may be after the rest of its batch, or after the dead letter is stored.
 type Observer interface {
 	Observe(ctx context.Context, e Event)
 }
@@ -61,15 +64,6 @@ type StepObserver interface {
 	// derived from it. The function end is called when the step has ended. ran is false if the step was refused or its
 	// saved result was used.
 	ObserveStep(ctx context.Context, name string) (_ context.Context, end func(ran bool, err error))
-}
-
-// DeadLetterObserver is an [Observer] that is also told about each dead letter. Observe cannot count them, because the
-// listener decides only after a delivery whether to give the message up.
-type DeadLetterObserver interface {
-	Observer
-	// ObserveDeadLetter is called once by [Guard.MarkDead], with the result of the last delivery and without its
-	// durations. The rules of Observe apply.
-	ObserveDeadLetter(ctx context.Context, e Event)
 }
 
 // ObserverFunc is a function as an [Observer].
@@ -95,14 +89,6 @@ type observers []Observer
 func (l observers) Observe(ctx context.Context, e Event) {
 	for _, o := range l {
 		o.Observe(ctx, e)
-	}
-}
-
-func (l observers) ObserveDeadLetter(ctx context.Context, e Event) {
-	for _, o := range l {
-		if o, ok := o.(DeadLetterObserver); ok {
-			o.ObserveDeadLetter(ctx, e)
-		}
 	}
 }
 

@@ -71,7 +71,7 @@ func TestTheLogLevelFitsTheEvent(t *testing.T) {
 			dedup.Result{Outcome: dedup.Deferred, Err: fmt.Errorf("x: %w", dedup.ErrBusy), RetryAfter: time.Second},
 			"DEBUG deferred retry_after=1s error=…",
 		},
-		"dead":        {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered}, "WARN deferred error=… remedy=…"},
+		"dead":        {dedup.Result{Outcome: dedup.Dead, Err: dedup.ErrDeadLettered}, "WARN dead error=… remedy=…"},
 		"corrupt":     {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, "ERROR deferred error=… remedy=…"},
 		"exhausted":   {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrExhausted}, "ERROR deferred error=…"},
 		"failed":      {dedup.Result{Outcome: dedup.Failed, Err: errBoom}, "WARN failed error=…"},
@@ -90,7 +90,7 @@ func TestTheLogLevelFitsTheEvent(t *testing.T) {
 		},
 		"dead conflict": {
 			dedup.Result{Outcome: dedup.Deferred, Conflict: true, Err: dedup.ErrConflict},
-			"ERROR deferred error=… conflict=true remedy=…",
+			"ERROR dead error=… conflict=true remedy=…",
 		},
 		"skipped conflict": {
 			dedup.Result{Outcome: dedup.Skipped, Conflict: true}, "WARN skipped conflict=true remedy=…",
@@ -125,7 +125,7 @@ func TestTheLogLevelFitsTheEvent(t *testing.T) {
 
 func TestTheLogNamesTheCommandThatLetsAKeyRunAgain(t *testing.T) {
 	for _, result := range []dedup.Result{
-		{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, {Outcome: dedup.Deferred, Err: dedup.ErrDeadLettered},
+		{Outcome: dedup.Deferred, Err: dedup.ErrCorrupt}, {Outcome: dedup.Dead, Err: dedup.ErrDeadLettered},
 		{Outcome: dedup.Failed, Err: dedup.Permanent(errBoom)},
 	} {
 		var out bytes.Buffer

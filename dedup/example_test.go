@@ -45,10 +45,10 @@ func ExampleFingerprintOf() {
 	for _, amount := range []string{"10.00", "10.00", "99.00"} {
 		d := dedup.Delivery{Key: key, Fingerprint: dedup.FingerprintOf(amount)}
 		r := guard.Deliver(context.Background(), d, func(context.Context) error { return nil })
-		fmt.Println(amount, r.Outcome, "conflict:", r.Conflict, "dead letter:", r.Dead())
+		fmt.Println(amount, r.Outcome, "conflict:", r.Conflict)
 	}
 	// Output:
-	// 10.00 ran conflict: false dead letter: false
-	// 10.00 skipped conflict: false dead letter: false
-	// 99.00 deferred conflict: true dead letter: true
+	// 10.00 ran conflict: false
+	// 10.00 skipped conflict: false
+	// 99.00 dead conflict: true
 }

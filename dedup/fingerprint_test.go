@@ -217,7 +217,7 @@ func TestAChangedAmountIsNoticedOnEveryPathToDone(t *testing.T) {
 			outcome       dedup.Outcome
 			err           error
 		}{
-			{"dead letter", "10", "99", 0, true, dedup.Deferred, dedup.ErrConflict},
+			{"dead letter", "10", "99", 0, true, dedup.Dead, dedup.ErrConflict},
 			{"skip", "10", "99", dedup.SkipConflict, true, dedup.Skipped, nil},
 			{"the same amount", "10", "10", 0, false, dedup.Skipped, nil},
 			{"a record without fingerprint", "", "99", 0, false, dedup.Skipped, nil},
@@ -238,7 +238,7 @@ func TestAChangedAmountIsNoticedOnEveryPathToDone(t *testing.T) {
 					began := time.Now()
 					b, r := path(t, first, second)
 					want(t, r, c.outcome, c.err)
-					if r.Conflict != c.conflict || r.Dead() != (c.err != nil) || time.Since(began) >= time.Hour {
+					if r.Conflict != c.conflict || (r.Outcome == dedup.Dead) != (c.err != nil) || time.Since(began) >= time.Hour {
 						t.Errorf("got %+v after %v, want Conflict %v", r, time.Since(began), c.conflict)
 					}
 					reported := false
@@ -271,7 +271,7 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 			change(&second)
 			b.Deliver(t.Context(), first, saveAStepAndFail)
 			r := b.Deliver(t.Context(), second, mustNotRun(t))
-			if want(t, r, dedup.Deferred, dedup.ErrConflict); !r.Conflict || !r.Dead() {
+			if want(t, r, dedup.Dead, dedup.ErrConflict); !r.Conflict || r.Outcome != dedup.Dead {
 				t.Errorf("got %+v, want a conflict that is a dead letter", r)
 			}
 			b.MarkDead(t.Context(), second, r)
@@ -288,7 +288,7 @@ func TestSavedStepsRefuseAnotherFingerprint(t *testing.T) {
 }
 
 func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testing.T) {
-	for message, outcome := range map[uint64]dedup.Outcome{7: dedup.Ran, 0: dedup.Deferred} { // 0 names no message
+	for message, outcome := range map[uint64]dedup.Outcome{7: dedup.Ran, 0: dedup.Dead} { // 0 names no message
 		b := newFixture(t, nil)
 		before := payment("10", realTime())
 		after := payment("10/CNY", realTime())
@@ -296,7 +296,7 @@ func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testi
 		after.Message = message
 		b.Deliver(t.Context(), before, saveAStepAndFail)
 		b.Deliver(t.Context(), payment("10", realTime()), fail) // The record now names a duplicate, and the steps do not.
-		want(t, b.Deliver(t.Context(), payment("99/CNY", realTime()), mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+		want(t, b.Deliver(t.Context(), payment("99/CNY", realTime()), mustNotRun(t)), dedup.Dead, dedup.ErrConflict)
 		r := b.Deliver(t.Context(), after, func(ctx context.Context) error {
 			_, err := dedup.Step(ctx, "charge", func(ctx context.Context) (int, error) { return 0, mustNotRun(t)(ctx) })
 			return err
@@ -319,7 +319,7 @@ func TestNothingRunsWhileTheFingerprintOfStepsIsUnknown(t *testing.T) {
 		b := newFixture(t, func(s store.Store) store.Store { return unreadableSteps{s} })
 		b.Deliver(t.Context(), payment("10", short()), saveAStepAndFail)
 		r := b.Deliver(t.Context(), payment("99", short()), mustNotRun(t))
-		if want(t, r, dedup.Deferred, errBoom); r.Dead() {
+		if want(t, r, dedup.Deferred, errBoom); r.Outcome == dedup.Dead {
 			t.Errorf("got %+v, want a retry", r)
 		}
 		wantRecord(t, b, store.StatusRetrying, 0)
@@ -345,7 +345,7 @@ func TestAVerifierCanReportAConflict(t *testing.T) {
 		return dedup.Happened, nil
 	}
 	b.Deliver(t.Context(), payment("10", p), fail)
-	if r := b.Deliver(t.Context(), payment("99", p), mustNotRun(t)); !r.Conflict || !r.Dead() {
+	if r := b.Deliver(t.Context(), payment("99", p), mustNotRun(t)); !r.Conflict || r.Outcome != dedup.Dead {
 		t.Errorf("got %+v, want a conflict that is a dead letter", r)
 	}
 	want(t, b.Deliver(t.Context(), payment("10", p), mustNotRun(t)), dedup.Skipped, nil)
@@ -353,9 +353,9 @@ func TestAVerifierCanReportAConflict(t *testing.T) {
 
 func TestAConflictIsLoggedWithoutItsFingerprint(t *testing.T) {
 	for level, p := range map[string]dedup.Policy{
-		"ERROR msg=\"dedup: delivery deferred": {},
-		"WARN msg=\"dedup: delivery skipped":   {OnConflict: dedup.SkipConflict},
-		"WARN msg=\"dedup: delivery ran":       {Mode: dedup.Shadow},
+		"ERROR msg=\"dedup: delivery dead":   {},
+		"WARN msg=\"dedup: delivery skipped": {OnConflict: dedup.SkipConflict},
+		"WARN msg=\"dedup: delivery ran":     {Mode: dedup.Shadow},
 	} {
 		var log strings.Builder
 		s, _ := memstore.New(memstore.Options{})
@@ -426,7 +426,7 @@ func TestAConflictWithStepsChangesNothingInTheRecord(t *testing.T) {
 						r = b.Deliver(t.Context(), second, mustNotRun(t))
 					}
 					b.MarkDead(t.Context(), second, r)
-					if got, err := b.store.Get(t.Context(), first.Key); got != before || err != nil || !r.Dead() {
+					if got, err := b.store.Get(t.Context(), first.Key); got != before || err != nil || r.Outcome != dedup.Dead {
 						t.Errorf("got %+v and the record\n%+v, %v; want a dead letter and\n%+v", r, got, err, before)
 					}
 				})
@@ -452,7 +452,7 @@ func TestAConflictThatAVerifierFindsLeavesTheKeyToTheFirstMessage(t *testing.T) 
 					return fmt.Sprint(r.Status, r.Owner.IsDead(), r.Owner.Message(), r.ExpiresIn, err)
 				}
 				before := describe()
-				want(t, b.Deliver(t.Context(), second, mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+				want(t, b.Deliver(t.Context(), second, mustNotRun(t)), dedup.Dead, dedup.ErrConflict)
 				if got := describe(); got != before {
 					t.Errorf("got the record %s, want %s", got, before)
 				}
@@ -468,7 +468,11 @@ func TestSavedStepsAreProtectedIfTheirRecordCannotBeRead(t *testing.T) {
 			p := dedup.Policy{OnStoreDown: dedup.RetryLater}
 			s.guard.Deliver(t.Context(), payment("10", p), saveAStepAndFail)
 			s.on("get", key("1"), returning(errGet))
-			want(t, s.guard.Deliver(t.Context(), payment("99", p), mustNotRun(t)), dedup.Deferred, wantErr)
+			outcome := dedup.Deferred
+			if wantErr == dedup.ErrConflict {
+				outcome = dedup.Dead
+			}
+			want(t, s.guard.Deliver(t.Context(), payment("99", p), mustNotRun(t)), outcome, wantErr)
 		})
 	}
 }
@@ -482,7 +486,7 @@ func TestARecordThatCannotBeRestoredAfterAConflictIsLogged(t *testing.T) {
 			s.on("claim", key("1"), hang)
 			return dedup.Unknown, dedup.ErrConflict
 		}
-		want(t, s.guard.Deliver(t.Context(), second, mustNotRun(t)), dedup.Deferred, dedup.ErrConflict)
+		want(t, s.guard.Deliver(t.Context(), second, mustNotRun(t)), dedup.Dead, dedup.ErrConflict)
 		if !strings.Contains(s.log.String(), "could not be restored") {
 			t.Errorf("got the log %q, want a warning", &s.log)
 		}

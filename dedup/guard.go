@@ -150,8 +150,12 @@ type Delivery struct {
 	Tx func(context.Context, *sql.Tx) error
 
 	// Err, if set, says why the message cannot run, for example because it has no key. The delivery is
-	// deferred with this error, counted and logged; the store is not called. It may come from [RetryAfter].
+	// Deferred with this error, or Dead if it is [Permanent]. The store is not called. It may come from [RetryAfter].
 	Err error
+
+	// Pending is for a caller that decides by itself whether a message becomes a dead letter. If it is set and the
+	// delivery does not finish the message, the guard leaves the event there. Then call [PendingEvent.Report].
+	Pending *PendingEvent
 
 	wait  keyWait
 	early *earlyClaim // set by DeliverAndClaimNext
@@ -159,7 +163,7 @@ type Delivery struct {
 
 // Do runs fn unless k is done or another consumer is running it. It returns when fn has returned and its
 // result is recorded; [Result].Unrecorded has the exceptions. Acknowledge the message only if
-// [Outcome.Finished] is true. The error is [Result].Err.
+// [Outcome.Finished] is true, or after you have stored a [Dead] one as a dead letter. The error is [Result].Err.
 //
 // The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim ends early.
 // Do then still waits for fn, because only fn knows what it has done. fn runs in its own goroutine, so that
@@ -185,7 +189,7 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 		}
 		if a.machine.Result.Outcome != protocol.Deferred || !g.waitForKey(ctx, &d, &a.machine) {
 			a.waitTime = d.wait.total
-			return g.reporter.report(ctx, a)
+			return g.reporter.report(ctx, a, d.Pending)
 		}
 	}
 }

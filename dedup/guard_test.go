@@ -262,16 +262,26 @@ func TestALostLeaseCancelsTheHandler(t *testing.T) {
 	})
 }
 
+func TestADeadLetterMustNotBeAcknowledgedAsFinished(t *testing.T) {
+	b := newFixture(t, nil)
+	for range 2 {
+		outcome, err := b.Do(t.Context(), key("1"), dedup.Policy{}, returning(dedup.Permanent(errBoom)))
+		if outcome != dedup.Dead || outcome.Finished() || err == nil {
+			t.Errorf("got %v, %v, want a dead letter that is not finished and has an error", outcome, err)
+		}
+	}
+}
+
 func TestPermanentMakesADeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, nil)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(context.Context) error { return dedup.Permanent(errBoom) })
-		want(t, r, dedup.Failed, errBoom)
+		want(t, r, dedup.Dead, errBoom)
 		if !dedup.IsPermanent(r.Err) || dedup.IsPermanent(errBoom) || dedup.Permanent(nil) != nil {
 			t.Error("permanence is not told by IsPermanent")
 		}
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 	})
 }
 
@@ -283,7 +293,7 @@ func TestAKeyThatKeepsFailingIsDeadLetteredAfterMaxAttempts(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: p}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 	})
 }
 

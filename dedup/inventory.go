@@ -40,14 +40,14 @@ func (rp *reporter) listUnfinished(e *Event, message uint64, c *protocol.Config)
 	}
 	entry := rp.entryOf(e.Key, message, c.Fingerprint, &e.Result)
 	retention := c.AttemptRetention
-	if e.Dead() { // It is shown as dead even if nobody calls MarkDead.
+	if e.isFinal() { // It is shown as dead even if nobody calls MarkDead.
 		entry.Died = time.Now()
 		retention = c.Retention
 	}
 	rp.inventory.AddRetrying(entry, cmp.Or(retention, settings.Retention))
 }
 
-// reportDead passes a dead letter to the log, the observer and the inventory.
+// reportDead passes a dead letter to the log and the inventory.
 func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, record deadRecord) {
 	entry := rp.entryOf(d.Key, d.Message, d.Fingerprint, r)
 	entry.MessageID = d.MessageID
@@ -55,19 +55,12 @@ func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, reco
 	entry.Steps = record.hasSteps
 	entry.StepsUnknown = record.unknown
 	rp.inventory.AddDead(entry)
-	if w := rp.reports.Load(); w != nil && record.hasSteps && r.Outcome == Failed {
+	if w := rp.reports.Load(); w != nil && record.hasSteps && r.HandlerFailed {
 		rp.saveError(w, d.Key, r.Err, record.retention(d.Policy))
 	}
 	rp.logger.log(ctx, slog.LevelError, "dedup: a message goes to the dead-letter queue",
 		slog.String("key", d.Key.String()), slog.String("msgId", d.MessageID), slog.Any("error", r.Err),
 		slog.String("remedy", "to list, replay or dismiss it: dedupctl stuck"))
-	if o, ok := rp.observer.(DeadLetterObserver); ok {
-		e := Event{Key: d.Key, Redelivered: d.Redelivered, Fallback: d.Fallback, Result: *r, properties: d.Properties}
-		if d.Tx != nil {
-			e.Attempt = 0
-		}
-		rp.callObserver(ctx, func() { o.ObserveDeadLetter(ctx, e) })
-	}
 	if err := rp.inventory.TrySend(ctx); err != nil {
 		rp.logger.logLimited(ctx, slog.LevelWarn, lineKind{watchProblem, store.ErrorClassOf(err)},
 			"dedup: a dead letter is not yet listed in the store; trying again later", slog.Any("error", err))
@@ -100,7 +93,7 @@ func resultClass(r *Result) string {
 	_, classed := backport.AsType[*classedError](r.Err)
 	_, ofStore := backport.AsType[*store.Error](r.Err)
 	switch {
-	case classed, r.Outcome == Failed:
+	case classed, r.HandlerFailed:
 	case wasDeadBefore(r):
 		return ""
 	case errors.Is(r.Err, ErrDeadLettered):
@@ -121,5 +114,5 @@ func resultClass(r *Result) string {
 
 // wasDeadBefore reports whether the store has refused the message because it was a dead letter already.
 func wasDeadBefore(r *Result) bool {
-	return r.Outcome == Deferred && r.Attempt == 0 && errors.Is(r.Err, ErrDeadLettered)
+	return !r.HandlerFailed && r.Attempt == 0 && errors.Is(r.Err, ErrDeadLettered)
 }

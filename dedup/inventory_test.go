@@ -18,13 +18,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// inventoried is a guard that watches, together with its store and its observer.
+// inventoried is a guard that watches, together with its store.
 type inventoried struct {
 	*memstore.Store
 	t     *testing.T
 	guard *dedup.Guard
 	log   lines
-	dead  int
 
 	down, corrupt atomic.Bool
 	hangs         atomic.Bool  // heartbeats fail; reads of records and writes of metadata fail after a second
@@ -33,14 +32,11 @@ type inventoried struct {
 
 func newInventoried(t *testing.T) *inventoried {
 	s := &inventoried{Store: must(memstore.New(memstore.Options{})), t: t}
-	s.guard = watchedBy(t, s, s, &s.log)
+	s.guard = watchedBy(t, s, nil, &s.log)
 	go s.guard.Watch(t.Context(), key("1").Application)
 	synctest.Wait()
 	return s
 }
-
-func (s *inventoried) Observe(context.Context, dedup.Event)           {}
-func (s *inventoried) ObserveDeadLetter(context.Context, dedup.Event) { s.dead++ }
 
 func (s *inventoried) Claim(ctx context.Context, claims []store.Claim) {
 	s.calls.Add(1)
@@ -181,8 +177,8 @@ func TestEveryKindOfDeadLetterIsCountedLoggedAndListed(t *testing.T) {
 				got += fmt.Sprintf("%s %s %s%s;", e.MessageID, e.State, e.Error, e.ErrorText)
 			}
 			logged := strings.Count(s.log.String(), `level=ERROR msg="dedup: a message goes to the dead-letter queue"`)
-			if n := strings.Count(c.want, ";"); got != c.want || s.dead != n || logged != n {
-				t.Errorf("got %q, %d counted, %d logged, want %q", got, s.dead, logged, c.want)
+			if n := strings.Count(c.want, ";"); got != c.want || logged != n {
+				t.Errorf("got %q, %d logged, want %q", got, logged, c.want)
 			}
 			open := float64(strings.Count(c.want, "open"))
 			gauges := s.guard.Gauges()
@@ -242,7 +238,7 @@ func TestADeadLetterAndItsStepsLastTwoWeeks(t *testing.T) {
 				time.Sleep(14*24*time.Hour - time.Minute)
 				r := g.Deliver(t.Context(), numbered(4), pay)
 				entries := must(inventory.Read(t.Context(), s, "")).Entries
-				if r.Outcome != dedup.Failed || payments != 1 || len(entries) != 1 || !entries[0].Steps {
+				if !r.HandlerFailed || payments != 1 || len(entries) != 1 || !entries[0].Steps {
 					t.Errorf("got %v, %d payments and %+v, want a run, one payment and an entry with steps", r.Outcome, payments, entries)
 				}
 			})

@@ -146,7 +146,7 @@ func (e *Event) attrs() []slog.Attr {
 	case e.Conflict: // The log has no fingerprints, because an amount can be guessed from its hash.
 		attrs = append(attrs, slog.Bool("conflict", true),
 			slog.String("remedy", "to compare its messages: dedupctl get --body "+e.Key.String()))
-	case (e.Dead() || errors.Is(e.Err, ErrCorrupt)) && e.Key.ID != "":
+	case (e.Outcome == Dead || errors.Is(e.Err, ErrCorrupt)) && e.Key.ID != "":
 		attrs = append(attrs, replayRemedy(e.Key))
 	}
 	if p, ok := backport.AsType[*PanicError](e.Err); ok {

@@ -168,8 +168,8 @@ func TestWhatKillsTheProcessIsDeadLetteredAfterItHasRunThatOften(t *testing.T) {
 					dead.Store(true)
 					return errBoom
 				})
-				if r.Outcome == dedup.Deferred {
-					want(t, r, dedup.Deferred, dedup.ErrDeadLettered)
+				if r.Outcome == dedup.Dead && !r.HandlerFailed {
+					want(t, r, dedup.Dead, dedup.ErrDeadLettered)
 					break
 				}
 			}
@@ -187,13 +187,14 @@ func TestWhatIsSentAgainAfterADeadLetterRuns(t *testing.T) {
 		for _, c := range []struct {
 			message uint64
 			fail    error
-		}{{1, dedup.Permanent(errBoom)}, {2, errBoom}} {
+			outcome dedup.Outcome
+		}{{1, dedup.Permanent(errBoom), dedup.Dead}, {2, errBoom, dedup.Failed}} {
 			d.Message = c.message
-			want(t, b.Deliver(t.Context(), d, func(context.Context) error { return c.fail }), dedup.Failed, errBoom)
 			if c.message == 2 {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 			}
-			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+			want(t, b.Deliver(t.Context(), d, returning(c.fail)), c.outcome, errBoom)
+			want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 		}
 		d.Message = 3
 		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
@@ -270,8 +271,10 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 			"others were given up before": func(b *fixture, _ dedup.Delivery) {
 				want(t, b.Deliver(t.Context(), sent(3, most), func(context.Context) error {
 					return dedup.Permanent(errBoom)
-				}), dedup.Failed, errBoom)
-				want(t, b.Deliver(t.Context(), sent(4, most), fail), dedup.Failed, errBoom)
+				}), dedup.Dead, errBoom)
+				if r := b.Deliver(t.Context(), sent(4, most), fail); !r.HandlerFailed {
+					t.Errorf("got %v, %v, want a run that fails", r.Outcome, r.Err)
+				}
 			},
 		} {
 			t.Run(fmt.Sprint(name, most), func(t *testing.T) {
@@ -280,12 +283,12 @@ func TestACorrectedMessageHasAllItsAttempts(t *testing.T) {
 					wrong := sent(1, most)
 					corrected := sent(2, most)
 					before(b, corrected)
-					for r := (dedup.Result{}); r.Outcome != dedup.Deferred; {
+					for r := (dedup.Result{}); r.Outcome != dedup.Dead; {
 						r = b.Deliver(t.Context(), wrong, fail)
 					}
 					for range most - 1 {
 						want(t, b.Deliver(t.Context(), corrected, fail), dedup.Failed, errBoom)
-						want(t, b.Deliver(t.Context(), wrong, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+						want(t, b.Deliver(t.Context(), wrong, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 					}
 					want(t, b.Deliver(t.Context(), corrected, succeed), dedup.Ran, nil)
 				})
@@ -329,7 +332,7 @@ func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
 			want(t, b.Deliver(ctx, d, func(context.Context) error { stop(); return errBoom }), dedup.Failed, errBoom)
 		}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Deferred, dedup.ErrDeadLettered)
+		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
 	})
 }
 

@@ -135,7 +135,8 @@ func plainPolicy(p dedup.Policy) string {
 func TestNamesOfOutcomesAndPolicies(t *testing.T) {
 	for got, want := range map[string]string{
 		dedup.Ran.String(): "ran", dedup.Failed.String(): "failed", dedup.Outcome(0).String(): "invalid",
-		dedup.Outcome(5).String(): "Outcome(5)", dedup.RunUnprotected.String(): "run", dedup.RetryLater.String(): "retry",
+		dedup.Outcome(6).String(): "Outcome(6)", dedup.RunUnprotected.String(): "run", dedup.RetryLater.String(): "retry",
+		dedup.Dead.String():               "dead",
 		dedup.WaitForStore.String():       "wait",
 		dedup.StoreDownAction(9).String(): "OnStoreDown(9)",
 	} {

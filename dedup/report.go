@@ -38,42 +38,85 @@ func newReporter(s store.Store, o *Options, l *logger, waiters *keywait.Waiters)
 	}
 }
 
-// report passes an ended attempt to the counters, the observer and the log, wakes the deliveries that wait for its
-// key, and returns its result.
-func (rp *reporter) report(ctx context.Context, a *attempt) Result {
+// PendingEvent holds the event of a delivery until a listener knows whether the message is a dead letter; see
+// [Delivery].Pending. The zero value is empty. It is not safe for concurrent use.
+type PendingEvent struct {
+	reporter  *reporter       // nil while it is empty
+	ctx       context.Context // for the observer and the log
+	event     Event           // Its outcome is never Dead.
+	retention time.Duration
+}
+
+// Report passes the event to the counters, the observer and the log, and empties p. The outcome is Dead if dead is set,
+// and otherwise Failed or Deferred. Report does nothing if p is empty.
+func (p *PendingEvent) Report(dead bool) {
+	rp := p.reporter
+	if rp == nil {
+		return
+	}
+	p.reporter = nil
+	e := &p.event
+	if dead {
+		e.Outcome = Dead
+		e.RetryAfter = 0
+	}
+	if w := rp.reports.Load(); w != nil {
+		w.Count(e.Key, e.counts(), p.retention)
+	}
+	if rp.observer != nil {
+		rp.callObserver(p.ctx, func() { rp.observer.Observe(p.ctx, *e) })
+	}
+	rp.logEvent(p.ctx, e)
+}
+
+// report reports the event of an ended attempt, wakes the deliveries that wait for its key, and returns its result. If
+// the message is not finished and pending is not nil, it leaves the event there.
+func (rp *reporter) report(ctx context.Context, a *attempt, pending *PendingEvent) Result {
+	p := PendingEvent{reporter: rp, ctx: ctx, event: a.event(), retention: a.machine.Config.Retention}
+	e := &p.event
+	if a.observerCtx != nil {
+		p.ctx = context.WithoutCancel(a.observerCtx)
+	}
+	if e.Prevented {
+		rp.duplicates.Add(1)
+	}
+	if w := rp.reports.Load(); w != nil {
+		rp.saveCause(w, e, p.retention)
+		if !e.Outcome.Finished() && inventory.MayRetry(ctx) {
+			w.Count(e.Key, report.Counts{}, p.retention) // dedupctl needs the topic and the tag while the event waits.
+			rp.listUnfinished(e, a.message, &a.machine.Config)
+		}
+	}
+	result := e.Result
+	if result.isFinal() {
+		result.Outcome = Dead
+	}
+	e.Attempt = a.number()
+	if pending == nil || e.Outcome.Finished() {
+		p.Report(result.Outcome == Dead)
+	} else {
+		*pending = p
+	}
+	rp.waiters.Notify(&a.key)
+	return result
+}
+
+// event describes an attempt that has ended.
+func (a *attempt) event() Event {
 	e := Event{
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: publicResult(&a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
 		SettleTime: a.settleTime, properties: a.properties,
 	}
-	if e.Outcome == Failed && !e.Dead() {
+	e.HandlerFailed = e.Outcome == Failed
+	if e.HandlerFailed && !e.isFinal() {
 		e.RetryAfter = a.cappedDelay(e.Err)
 	}
 	if e.Outcome == Deferred && e.Attempt > 0 && hasMark[notStarted](e.Err) {
 		e.Err = NotStarted(e.Err) // The guard may have joined the handler's error with a reason such as ErrDraining.
 	}
 	e.Prevented = e.Duplicate()
-	if e.Prevented {
-		rp.duplicates.Add(1)
-	}
-	if w := rp.reports.Load(); w != nil {
-		rp.countEvent(w, &e, a.machine.Config.Retention)
-		if !e.Outcome.Finished() && inventory.MayRetry(ctx) {
-			rp.listUnfinished(&e, a.message, &a.machine.Config)
-		}
-	}
-	result := e.Result
-	e.Attempt = a.number()
-	if rp.observer != nil {
-		observerCtx := ctx
-		if a.observerCtx != nil {
-			observerCtx = context.WithoutCancel(a.observerCtx)
-		}
-		rp.callObserver(ctx, func() { rp.observer.Observe(observerCtx, e) })
-	}
-	rp.waiters.Notify(&a.key)
-	rp.logEvent(ctx, &e)
-	return result
+	return e
 }
 
 // reportUnclaimed logs and counts a delivery that ends without a new claim, such as a duplicate within a batch.
@@ -82,7 +125,7 @@ func (rp *reporter) reportUnclaimed(ctx context.Context, d *Delivery, r Result) 
 	a.describe(d)
 	a.machine.Config.Fingerprint = d.Fingerprint
 	a.machine.Result = protocolResult(&r)
-	return rp.report(ctx, &a)
+	return rp.report(ctx, &a, d.Pending)
 }
 
 // observeRun tells a RunObserver that the run's handler is about to start, and returns the handler's context.
@@ -122,9 +165,8 @@ func (rp *reporter) callObserver(ctx context.Context, observe func()) {
 	observe()
 }
 
-// countEvent adds a delivery to the counters that dedupctl shows. After a conflict, a failure or too many crashes, it
-// also notes the kind of failure for that key, to be kept for retention.
-func (rp *reporter) countEvent(w *report.Writer, e *Event, retention time.Duration) {
+// counts returns what a delivery adds to the counters that dedupctl shows.
+func (e *Event) counts() report.Counts {
 	var c report.Counts
 	switch e.Outcome {
 	case Ran:
@@ -133,6 +175,8 @@ func (rp *reporter) countEvent(w *report.Writer, e *Event, retention time.Durati
 		c.Skipped = 1
 	case Failed:
 		c.Failed = 1
+	case Dead:
+		c.Dead = 1
 	default:
 		c.Deferred = 1
 	}
@@ -142,7 +186,11 @@ func (rp *reporter) countEvent(w *report.Writer, e *Event, retention time.Durati
 	if e.Shadow {
 		c.Shadow = 1
 	}
-	w.Count(e.Key, c, retention)
+	return c
+}
+
+// saveCause notes the kind of failure for a key after a conflict, a failure or too many crashes.
+func (rp *reporter) saveCause(w *report.Writer, e *Event, retention time.Duration) {
 	switch {
 	case e.Conflict && e.Attempt > 0: // The key is unfinished, and keeps the error of the message that has run.
 	case retention > 0 && e.Conflict:
@@ -173,10 +221,11 @@ func (rp *reporter) logEvent(ctx context.Context, e *Event) {
 // level returns the log level of an event: error if an operator must act, warning for other problems, info for a
 // duplicate that shadow mode let run, and debug otherwise.
 func (e *Event) level() slog.Level {
+	notRun := !e.Outcome.Finished() && !e.HandlerFailed
 	switch {
-	case e.Outcome == Deferred && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
+	case notRun && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
 		return slog.LevelError
-	case e.Conflict && e.Dead():
+	case e.Conflict && e.isFinal():
 		return slog.LevelError
 	case e.Conflict:
 		return slog.LevelWarn
@@ -186,7 +235,7 @@ func (e *Event) level() slog.Level {
 		return slog.LevelDebug
 	case e.Unrecorded && !e.Unprotected, e.ExpiryRestored, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
 		return slog.LevelError
-	case e.Outcome == Failed, e.Unprotected, e.Cancelled, errors.Is(e.Err, protocol.ErrGapLocked),
+	case e.Outcome == Failed, e.Outcome == Dead, e.Unprotected, e.Cancelled, errors.Is(e.Err, protocol.ErrGapLocked),
 		e.Outcome == Deferred && !errors.Is(e.Err, ErrBusy):
 		return slog.LevelWarn
 	}

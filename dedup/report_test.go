@@ -45,14 +45,14 @@ func TestOperatorsSeeTheCountsAndTheLastErrorOfAKey(t *testing.T) {
 			for range 2 {
 				b.Deliver(t.Context(), first, returning(dedup.Permanent(bug)))
 			}
-		}, report.Counts{Failed: 1, Deferred: 1}, "error=bug"},
+		}, report.Counts{Dead: 2}, "error=bug"},
 		"a handler does not start": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, returning(dedup.NotStarted(bug)))
 		}, report.Counts{Deferred: 1}, ""},
 		"a conflict with a done key": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, succeed)
 			b.Deliver(t.Context(), changed, succeed)
-		}, report.Counts{Ran: 1, Deferred: 1}, "error=conflict"},
+		}, report.Counts{Ran: 1, Dead: 1}, "error=conflict"},
 		"a conflict with saved steps": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, func(ctx context.Context) error {
 				return dedup.WithClass("bug", saveAStepAndFail(ctx))
@@ -60,7 +60,7 @@ func TestOperatorsSeeTheCountsAndTheLastErrorOfAKey(t *testing.T) {
 			if r := b.Deliver(t.Context(), changed, succeed); r.Attempt != 2 {
 				t.Errorf("got attempt %d, want 2", r.Attempt)
 			}
-		}, report.Counts{Failed: 1, Deferred: 1}, "error=bug"},
+		}, report.Counts{Failed: 1, Dead: 1}, "error=bug"},
 		"duplicates in a batch leave the error alone": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, returning(bug))
 			b.Report(t.Context(), first, dedup.Result{Outcome: dedup.Failed, Err: errBoom})
@@ -71,7 +71,7 @@ func TestOperatorsSeeTheCountsAndTheLastErrorOfAKey(t *testing.T) {
 				abandon(t, b.store, []dedup.Delivery{first}, true)
 			}
 			b.Deliver(t.Context(), first, succeed)
-		}, report.Counts{Deferred: 1}, "dead=crashed too often"},
+		}, report.Counts{Dead: 1}, "dead=crashed too often"},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			b := newFixture(t, nil)

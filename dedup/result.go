@@ -21,13 +21,21 @@ const (
 	Ran      Outcome = iota + 1 // the handler ran and succeeded: acknowledge
 	Skipped                     // the work was done before: acknowledge
 	Deferred                    // nothing ran, or nothing is recorded: try again later, do not acknowledge
-	Failed                      // the handler ran and failed: do not acknowledge
+	Failed                      // the handler ran and failed: try again later, do not acknowledge
+
+	// Dead says that the message gets no more retries. The causes are [Permanent], Policy.MaxAttempts and a conflict. A
+	// listener adds used-up retries, a message that it cannot read, and an operator's request. With MaxAttempts, the
+	// last run may still be Failed; the next delivery is then Dead without a run.
+	//
+	// A listener moves the message to the dead-letter queue. A [Guard] keeps no message, so its caller must store a
+	// dead letter, and may acknowledge the message only after that.
+	Dead
 )
 
 // String is the outcome in lower case, as in events and metrics.
 func (o Outcome) String() string { return protocol.Outcome(o).String() }
 
-// Finished reports whether the message may be acknowledged.
+// Finished reports whether the work is done, so that the message may be acknowledged. It is false for Dead.
 func (o Outcome) Finished() bool { return protocol.Outcome(o).Finished() }
 
 // Result describes how one delivery ended.
@@ -36,9 +44,11 @@ func (o Outcome) Finished() bool { return protocol.Outcome(o).Finished() }
 // claimed, and in an [Event] it is always 0.
 type Result struct {
 	Outcome    Outcome
-	Err        error         // why it was deferred or failed; with Ran, why the success is not recorded
+	Err        error         // why it was deferred, failed or dead; with Ran, why it is not recorded
 	RetryAfter time.Duration // the wait that [RetryAfter] asked for, or the rest of another lease; 0: unknown
 	Attempt    int           // number of this attempt, from 1; 0: the key was not claimed
+
+	HandlerFailed bool // the handler ran and failed; the Outcome is Failed or Dead
 
 	Unprotected bool // ran without a claim, because of RunUnprotected or shadow mode
 	Shadow      bool // in shadow mode, which skips nothing
@@ -51,7 +61,7 @@ type Result struct {
 	Cancelled      bool // the handler's context was cancelled because its claim had ended
 	ExpiryRestored bool // the record had lost its expiry and was given a new one
 
-	// Conflict says that another message with this key had a different fingerprint. The delivery is Deferred with
+	// Conflict says that another message with this key had a different fingerprint. The delivery is Dead with
 	// [ErrConflict], or Skipped because of [SkipConflict]. Only in shadow mode has the handler run.
 	Conflict bool
 
@@ -68,8 +78,11 @@ func (r *Result) Duplicate() bool {
 	return r.Outcome == Skipped || (r.Shadow && r.Overtaken())
 }
 
-// Dead reports whether no retry can help, so that the message belongs in the dead-letter queue.
-func (r *Result) Dead() bool {
+// isFinal reports whether no retry can help, so that the message belongs in the dead-letter queue.
+func (r *Result) isFinal() bool {
+	if r.Outcome.Finished() {
+		return false
+	}
 	return IsPermanent(r.Err) || errors.Is(r.Err, ErrDeadLettered) || (r.Conflict && errors.Is(r.Err, ErrConflict))
 }
 
@@ -100,7 +113,7 @@ var (
 	ErrMaxConsumeTime = protocol.ErrMaxConsumeTime
 )
 
-// Reasons for which a delivery is deferred or failed, in [Result].Err.
+// Reasons for which a delivery is deferred, failed or dead, in [Result].Err.
 var (
 	// ErrBusy is wrapped when another consumer is running the key, or a lock in the database holds up its record.
 	ErrBusy = protocol.ErrBusy

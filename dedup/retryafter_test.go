@@ -33,7 +33,7 @@ func TestRetryAfterReachesTheResult(t *testing.T) {
 		"wrapped":           {err: dedup.WithClass("limit", fmt.Errorf("pay: %w", after(m))), outcome: dedup.Failed, want: m},
 		"joined":            {err: errors.Join(after(m), after(3*m), after(2*m)), outcome: dedup.Failed, want: 3 * m},
 		"inside another":    {err: dedup.RetryAfter(after(2*m), m), outcome: dedup.Failed, want: 2 * m},
-		"permanent":         {err: dedup.RetryAfter(dedup.Permanent(errBoom), m), outcome: dedup.Failed},
+		"permanent":         {err: dedup.RetryAfter(dedup.Permanent(errBoom), m), outcome: dedup.Dead},
 		"already done":      {err: dedup.AlreadyDone(after(m)), outcome: dedup.Skipped},
 		"not started":       {err: dedup.NotStarted(after(m)), outcome: dedup.Failed, want: m},
 		"the last delivery": {after(m), dedup.Delivery{MaxWait: m}, dedup.Failed, m},
@@ -74,7 +74,7 @@ func TestRetryAfterOfAStepCountsAsAnAttempt(t *testing.T) {
 			t.Errorf("got %v after %v, want failed after a minute", r.Outcome, r.RetryAfter)
 		}
 	}
-	if r := b.Deliver(t.Context(), d, handler); !r.Dead() || calls != 2 {
+	if r := b.Deliver(t.Context(), d, handler); r.Outcome != dedup.Dead || calls != 2 {
 		t.Errorf("got %v after %d calls, want a dead letter after 2", r.Err, calls)
 	}
 }

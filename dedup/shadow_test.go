@@ -108,7 +108,7 @@ func TestShadowModeHurtsNothing(t *testing.T) {
 			for range 3 {
 				want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 			}
-			want(t, b.Deliver(t.Context(), d, func(context.Context) error { return dedup.Permanent(errBoom) }), dedup.Failed, errBoom)
+			want(t, b.Deliver(t.Context(), d, func(context.Context) error { return dedup.Permanent(errBoom) }), dedup.Dead, errBoom)
 			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
 		})
 	})

@@ -271,7 +271,7 @@ func TestAResultThatCannotBeSavedCausesNoSecondEffect(t *testing.T) {
 			}
 			r := o.run(handler)
 			wantStepError(o.t, r.Err, "big", words)
-			if lost := errors.Is(r.Err, dedup.ErrStepResultLost); !r.Dead() || lost == (kind == "StepTx") {
+			if lost := errors.Is(r.Err, dedup.ErrStepResultLost); r.Outcome != dedup.Dead || lost == (kind == "StepTx") {
 				o.t.Errorf("got %v, want a permanent error, and a lost result unless the step is rolled back", r.Err)
 			}
 		})
@@ -366,7 +366,7 @@ func TestAResultThatNoLongerDecodesIsAnErrorUntilTheTypeIsMended(t *testing.T) {
 		})
 		for _, r := range []dedup.Result{o.run(replayAs[int](o.t)), o.run(replayAs[renamed](o.t))} {
 			wantStepError(o.t, r.Err, "lock", "does not decode")
-			if r.Dead() {
+			if r.Outcome == dedup.Dead {
 				o.t.Errorf("got the permanent error %v, want time for a deploy", r.Err)
 			}
 		}
@@ -772,7 +772,7 @@ func TestInShadowModeEveryStepJustRuns(t *testing.T) {
 				_, err := o.call(ctx, step, "pay", nil, c.err)
 				return err
 			})
-			if r.Outcome != c.want || r.Dead() || o.db.loads+o.db.saves > 0 {
+			if r.Outcome != c.want || r.Outcome == dedup.Dead || o.db.loads+o.db.saves > 0 {
 				o.t.Errorf("got %+v, %d loads, %d saves; want %v only", r, o.db.loads, o.db.saves, c.want)
 			}
 			o.wantCalls("lock", "pay")

@@ -197,7 +197,7 @@ func (s *stepSim) deliver(k *simKey, message uint64, delay time.Duration) {
 				s.want(everyEnd, step, "has returned when its key is done", func() bool { return step.returned != 0 })
 			}
 			return
-		case r.Dead():
+		case r.Outcome == dedup.Dead:
 			s.note("dead", k.ID)
 			return
 		}

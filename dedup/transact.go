@@ -44,7 +44,7 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 
 // DoTx runs fn in a transaction, unless the key is done or another consumer is running
 // it. The changes that fn makes through tx and the record are committed together. After the
-// outcome Ran both are there, after Failed or Deferred neither is, even if the process or
+// outcome Ran both are there, after Failed, Deferred or Dead neither is, even if the process or
 // the database crashes. The store must be a [store.Transactor].
 //
 // There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as the server

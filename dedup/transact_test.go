@@ -101,7 +101,7 @@ func TestAHandlerThatFailsInATransactionLeavesNothing(t *testing.T) {
 			t.Errorf("got %+v, want the panic as an error", r)
 		}
 		r = l.deliver(t, short(), func(context.Context) error { return dedup.Permanent(errBoom) })
-		if r.Outcome != dedup.Failed || !dedup.IsPermanent(r.Err) {
+		if r.Outcome != dedup.Dead || !dedup.IsPermanent(r.Err) {
 			t.Errorf("got %+v, want a permanent failure", r)
 		}
 		if r = l.deliver(t, short(), succeed); r.Attempt != 1 {
@@ -135,7 +135,7 @@ func TestMaxAttemptsLimitsTheFailuresOfATransaction(t *testing.T) {
 				for range 14 {
 					r = l.Deliver(t.Context(), d, nil)
 				}
-				if runs != c.runs || r.Dead() != (c.runs < 14) {
+				if runs != c.runs || (r.Outcome == dedup.Dead) != (c.runs < 14) {
 					t.Errorf("%s: got %d runs and %v, want %d", name, runs, r.Err, c.runs)
 				}
 			}
@@ -288,28 +288,27 @@ func TestOnlyItsOwnFailureUsesUpTheLastAttemptOfATransaction(t *testing.T) {
 	for name, c := range map[string]struct {
 		handler func(s *scripted, shutDown func()) error
 		outcome dedup.Outcome
-		dead    bool
 	}{
-		"it succeeds": {func(*scripted, func()) error { return nil }, dedup.Ran, false},
+		"it succeeds": {func(*scripted, func()) error { return nil }, dedup.Ran},
 		"its commit is refused": {func(s *scripted, _ func()) error {
 			s.db.commit = func() error { return errUnsent }
 			return nil
-		}, dedup.Failed, true},
+		}, dedup.Dead},
 		"a shutdown interrupts it": {func(_ *scripted, shutDown func()) error {
 			shutDown()
 			return context.Canceled
-		}, dedup.Failed, false},
+		}, dedup.Failed},
 		"a shutdown follows its failure": {func(s *scripted, shutDown func()) error {
 			s.on("claim", counter, func(ctx context.Context) error {
 				shutDown()
 				return ctx.Err()
 			})
 			return errBoom
-		}, dedup.Failed, true},
+		}, dedup.Dead},
 		"the store is down": {func(s *scripted, _ func()) error {
 			s.on("claim", counter, hang)
 			return errBoom
-		}, dedup.Failed, false},
+		}, dedup.Failed},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			s := newScripted()
@@ -318,10 +317,10 @@ func TestOnlyItsOwnFailureUsesUpTheLastAttemptOfATransaction(t *testing.T) {
 			d := dedup.Delivery{Key: key("1"), Message: 7, Policy: keptForAWeek}
 			d.Policy.MaxAttempts = 1
 			d.Tx = func(context.Context, *sql.Tx) error { return c.handler(s, shutDown) }
-			if r := s.guard.Deliver(ctx, d, nil); r.Outcome != c.outcome || r.Dead() != c.dead {
-				t.Errorf("got %+v, want %v and dead: %t", r, c.outcome, c.dead)
+			if r := s.guard.Deliver(ctx, d, nil); r.Outcome != c.outcome {
+				t.Errorf("got %+v, want %v", r, c.outcome)
 			}
-			if c.dead {
+			if c.outcome == dedup.Dead {
 				s.wantState(t, d.Key, "dead for 168h, message 7, marked")
 				if got := must(s.Get(t.Context(), counter)); got.AttemptRetention != d.Policy.AttemptRetention {
 					t.Errorf("got the counter %+v, want it to be kept for AttemptRetention", got)

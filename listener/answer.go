@@ -41,10 +41,10 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 // returns push.DeadLetterLevel if all messages are dead. It returns the level that the handler has set if all open
 // messages have failed and none has asked for a delay.
 func (l *DedupConcurrentListener) level(ctx context.Context, items, open []*item) int {
-	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || !it.Result.Dead() }) {
+	if !slices.ContainsFunc(items, func(it *item) bool { return it.Finished() || it.Result.Outcome != dedup.Dead }) {
 		return push.DeadLetterLevel
 	}
-	deferred := func(it *item) bool { return it.Result.Outcome != dedup.Failed }
+	deferred := func(it *item) bool { return !it.Result.HandlerFailed }
 	chosen := push.HandlersLevel(ctx)
 	if !slices.ContainsFunc(open, deferred) && (chosen < 0 || !slices.ContainsFunc(open, isDelayed)) {
 		return chosen

@@ -84,6 +84,7 @@ func TestADeadLetterIsListedWhenItLeavesItsBatch(t *testing.T) {
 	wantClasses("")
 	want(t, cb, retry, -1, undecodable)
 	wantClasses(":cannot be decoded;")
+	r.wantOutcomes(t, "failed failed dead")
 }
 
 func TestADeadLetterThatCannotLeaveItsBatchIsNotReportedYet(t *testing.T) {
@@ -96,6 +97,18 @@ func TestADeadLetterThatCannotLeaveItsBatchIsNotReportedYet(t *testing.T) {
 		if list, err := inventory.Read(t.Context(), r.store, ""); err != nil || len(list.Entries) != listed {
 			t.Errorf("got %+v, %v, want %d dead letters", list, err, listed)
 		}
+	}
+	r.wantOutcomes(t, "ran skipped failed skipped dead")
+}
+
+func (r *fixture) wantOutcomes(t *testing.T, want string) {
+	t.Helper()
+	var outcomes []string
+	for _, e := range r.events {
+		outcomes = append(outcomes, e.Outcome.String())
+	}
+	if got := strings.Join(outcomes, " "); got != want {
+		t.Errorf("got the outcomes %q, want %q", got, want)
 	}
 }
 
@@ -132,6 +145,7 @@ func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T
 	resent := delivered("orders", "from-a-dashboard", 0)
 	resent.Queue = &primitive.MessageQueue{}
 	want(t, cb, retry, 0, resent)
+	r.wantOutcomes(t, "ran dead failed failed dead dead")
 
 	a, _ := admin.New(r.store, admin.Options{})
 	dead, _, err := a.Select(t.Context(), admin.Selection{Status: admin.Dead})
@@ -143,7 +157,7 @@ func TestOnlyTheMessagesOfABatchThatGetNoRetryAreShownAsDeadLetters(t *testing.T
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 	want(t, cb, retry, 0, delivered("orders", "last", 2)) // as if the broker allowed more retries
-	if got := r.events[len(r.events)-1]; got.Outcome != dedup.Failed {
+	if got := r.events[len(r.events)-1]; !got.HandlerFailed {
 		t.Errorf("got %v, want the marked message to run again", got.Outcome)
 	}
 }

@@ -68,6 +68,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, dead []*item) {
 	var marking backport.WaitGroup
 	defer marking.Wait()
 	for _, it := range dead {
+		it.Report(true)
 		d := l.core.DeadDelivery(it)
 		d.Message = storedNumber(it.Source)
 		marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
@@ -76,11 +77,11 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, dead []*item) {
 
 // worthWaiting reports whether the handler did not run for a temporary reason, such as another consumer's claim.
 func worthWaiting(it *item) bool {
-	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil || it.Result.Conflict {
+	if it.Result.Outcome != dedup.Deferred || it.Delivery.Err != nil {
 		return false
 	}
 	err := it.Result.Err
-	for _, lasting := range []error{dedup.ErrDeadLettered, dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining} {
+	for _, lasting := range []error{dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining} {
 		if errors.Is(err, lasting) {
 			return false
 		}
@@ -110,7 +111,7 @@ func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) (dea
 	if l.draining(items) {
 		return nil
 	}
-	isDead := func(it *item) bool { return it.Result.Dead() }
+	isDead := func(it *item) bool { return it.Result.Outcome == dedup.Dead }
 	if len(items) > 1 {
 		dead = l.sendBack(ctx, items, isDead)
 	}

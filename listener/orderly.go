@@ -230,8 +230,8 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
 		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
 	}
-	if it.Delivery.Err != nil { // For example, the body cannot be decompressed. Waiting does not change that.
-		it.Result.Outcome = dedup.Failed
+	if it.Delivery.Err != nil && it.Result.Outcome == dedup.Deferred {
+		it.Result.Outcome = dedup.Failed // For example, the body cannot be decompressed. Waiting does not change that.
 	}
 	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run.
 	countsHere := it.Delivery.Err != nil
@@ -244,6 +244,11 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	h.due = time.Now().Add(pause)
 	h.Pause(pause, nil)
 	h.failures += failed
+	if action == core.DeadLetter {
+		h.deadEvent = l.core.TakeDeadEvent(it)
+	} else {
+		it.Report(false)
+	}
 }
 
 // deadLetter publishes a message to the dead-letter queue, and then records that, so that a rewind does not publish it
@@ -255,10 +260,16 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 		h.published = true
 	}
 	if !h.published {
-		if recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery); recorded || err != nil {
+		recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery)
+		if err != nil {
 			return err
 		}
+		if recorded {
+			h.deadEvent.Report(true)
+			return nil
+		}
 		if !l.sender.CanSend() {
+			h.deadEvent.Report(false)
 			return errors.New("to publish a dead letter, make the consumer with the listener's NewPushConsumer, " +
 				"or give your framework its ConsumerOptions")
 		}
@@ -268,6 +279,7 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 		l.sender.ReportBlocked(fmt.Sprint(it.Source.Queue))
 		return errors.New("the broker has not taken the dead letter")
 	}
+	h.deadEvent.Report(true)
 	if !it.Delivery.Ordered { // In shadow mode, a store outage must not block the queue.
 		l.core.Guard.MarkDead(ctx, l.core.DeadDelivery(it), it.Result)
 		return nil

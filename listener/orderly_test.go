@@ -90,9 +90,10 @@ type orderedQueue struct {
 	published func()      // if set, it is called after each dead letter
 	refuses   atomic.Bool // the broker takes no dead letter
 
-	mu     sync.Mutex // guards what follows
-	events []string
-	runs   map[string]int
+	mu       sync.Mutex // guards what follows
+	events   []string
+	runs     map[string]int
+	outcomes []string
 }
 
 func newOrderedQueue(t *testing.T) *orderedQueue {
@@ -101,8 +102,25 @@ func newOrderedQueue(t *testing.T) *orderedQueue {
 		t.Fatal(err)
 	}
 	q := &orderedQueue{T: t, store: &orderedStore{Store: mem}, runs: map[string]int{}}
-	q.options = listener.Options{Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}}
+	q.options = listener.Options{Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), Observer: q}}
 	return q
+}
+
+func (q *orderedQueue) Observe(_ context.Context, e dedup.Event) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.outcomes = append(q.outcomes, e.Outcome.String())
+}
+
+// wantDeadCounted checks that the outcome dead was reported once for each published dead letter.
+func (q *orderedQueue) wantDeadCounted() {
+	q.Helper()
+	want := strings.Count(q.history(), "dead:")
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if got := strings.Count(fmt.Sprint(q.outcomes), "dead"); got != want {
+		q.Errorf("got %d deliveries with the outcome dead, want %d", got, want)
+	}
 }
 
 func (q *orderedQueue) note(event string) int {
@@ -262,6 +280,7 @@ func TestAnOrderedQueueGoesOnOnlyAfterASuccessOrADeadLetter(t *testing.T) {
 					began := time.Now()
 					q.consume(first, c.ids)
 					q.want(c.want)
+					q.wantDeadCounted()
 					if took := time.Since(began).Round(time.Second); c.takes > 0 && took != c.takes {
 						t.Errorf("it took %v, want %v", took, c.takes)
 					}
@@ -309,15 +328,35 @@ func TestAnOrderedQueueWaitsWithoutUsingAnAttempt(t *testing.T) {
 				consuming.Go(func() { q.consume(cb, "a b c") })
 				time.Sleep(time.Hour)
 				q.want(c.during)
+				q.wantDeadCounted()
 				wantBlocked(t, l, time.Hour)
 				q.store.down.Store(false)
 				q.refuses.Store(false)
 				consuming.Wait()
 				q.want(c.want)
+				q.wantDeadCounted()
 				wantBlocked(t, l, 0)
 			})
 		})
 	}
+}
+
+func TestARefusedDeadLetterIsNotCountedAsDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		q.refuses.Store(true)
+		q.handle = func(string, int) error { return dedup.Permanent(errBoom) }
+		l, cb := q.member()
+		for range 2 { // The consumer loses the queue and gets it back.
+			msgs := pulled("a")
+			q.once(cb, msgs)
+			q.once(cb, msgs)
+		}
+		err := l.Drain(time.Hour, new(stopper))
+		if got, want := strings.Join(q.outcomes, " "), "failed deferred"; err != nil || got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	})
 }
 
 func TestAClaimWhoseAnswerAnOutageCutsOffDoesNotCountForMaxAttempts(t *testing.T) {

@@ -30,6 +30,7 @@ type head struct {
 	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message
 	action    core.Action                        // what to do next, as decided after its latest delivery
 	due       time.Time                          // when its pause ends
+	deadEvent *core.DeadEvent                    // nil unless action is DeadLetter
 	failures  int
 	published bool // it is in the dead-letter queue, but the store may not know that yet
 	logged    bool
@@ -48,6 +49,7 @@ func (s *orderedQueues) enter(name primitive.MessageQueue, first *primitive.Mess
 		s.byName[name] = q
 	}
 	if q.first != first {
+		q.head.deadEvent.Report(false)
 		q.head.Drop()
 		*q = orderedQueue{first: first, early: q.early}
 	}

@@ -61,7 +61,7 @@ groups:
 
       - alert: DedupDeadLetters
         expr: >-
-          sum by (consumer_group, topic) (increase(dedup_dead_lettered_total[10m])) > 0
+          sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="dead"}[10m])) > 0
           or on (consumer_group) max by (consumer_group) (dedup_open_dead_letters) > 0
         labels: {severity: warning}
         annotations:

@@ -45,7 +45,7 @@ var stepsChanges = []string{
 	}
 
 	func (observer) Observe(_ context.Context, e dedup.Event) {
-		if e.Outcome == dedup.Ran || e.Outcome == dedup.Failed {
+		if e.Outcome == dedup.Ran || e.HandlerFailed {
 			log.Printf("order %s: end(handler)", e.Key.ID)
 		}
 	}

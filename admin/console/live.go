@@ -30,7 +30,7 @@ func (c *console) storage(v *view) (err error) {
 // update is one server-sent event: the parts of the page to replace.
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element
-	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed
+	Chart [][]int64         `json:"chart,omitempty"` // times, ran, prevented, deferred, failed, dead
 
 	// Offset is how many seconds the page's time zone is ahead of UTC. The chart uses it instead of the browser's zone.
 	Offset int `json:"offset"`
@@ -80,9 +80,9 @@ func (c *console) counts(ctx context.Context, v *view) update {
 	}
 	u := c.parts(v, "health", "today", "topics", "state", "zone")
 	_, u.Offset = time.Now().Zone()
-	u.Chart = make([][]int64, 5)
+	u.Chart = make([][]int64, 6)
 	for _, m := range v.Stats.Minutes[:len(v.Stats.Minutes)-1] { // a minute that has just begun looks like an outage
-		for i, n := range []int64{m.Start.Unix(), m.Ran, m.Prevented, m.Deferred, m.Failed} {
+		for i, n := range []int64{m.Start.Unix(), m.Ran, m.Prevented, m.Deferred, m.Failed, m.Dead} {
 			u.Chart[i] = append(u.Chart[i], n)
 		}
 	}

@@ -35,7 +35,7 @@ func (c *counter) Observe(_ context.Context, e dedup.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.outcomes[e.Outcome]++
-	if e.Outcome == dedup.Ran || e.Outcome == dedup.Failed || dedup.IsNotStarted(e.Err) {
+	if e.Outcome == dedup.Ran || e.HandlerFailed || dedup.IsNotStarted(e.Err) {
 		c.running--
 		close(c.ended)
 		c.ended = make(chan struct{})
@@ -64,7 +64,7 @@ func (c *counter) wait(ctx context.Context) {
 func (c *counter) summary() (attrs []any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, o := range []dedup.Outcome{dedup.Ran, dedup.Skipped, dedup.Deferred, dedup.Failed} {
+	for _, o := range []dedup.Outcome{dedup.Ran, dedup.Skipped, dedup.Deferred, dedup.Failed, dedup.Dead} {
 		attrs = append(attrs, o.String(), c.outcomes[o])
 	}
 	return append(attrs, "seconds", math.Round(time.Since(c.began).Seconds()*1000)/1000)

@@ -40,7 +40,7 @@
 // The last line of the log, at any log.level, counts how the deliveries ended and for how
 // long it consumed:
 //
-//	msg="dedupctl: stopped" ran=95 skipped=30 deferred=2 failed=1 seconds=60.125 duplicates=30
+//	msg="dedupctl: stopped" ran=95 skipped=30 deferred=2 failed=1 dead=0 seconds=60.125 duplicates=30
 //
 // # The command of consume
 //

@@ -580,11 +580,11 @@ func (in stagedIncident) check(w *world) {
 	if w.consumer == nil {
 		return
 	}
-	samples := map[string]int{`dedup_dead_lettered_total (\d+)`: in.counted, `dedup_running (\d+)`: in.running}
+	samples := map[string]int{`dedup_deliveries_total_dead (\d+)`: in.counted, `dedup_running (\d+)`: in.running}
 	if tier.Current() == tier.Long { // Consumers update this gauge only once a minute.
 		samples[`dedup_open_dead_letters (\S+)`] = in.dead
 	}
-	expect("metrics", w.metrics, "dedup_dead_lettered_total", samples)
+	expect("metrics", w.metrics, "dedup_deliveries_total_dead", samples)
 }
 
 func (tr truth) auditCode() int {

@@ -56,10 +56,10 @@ func printStats(w io.Writer, s *admin.Stats) {
 		fmt.Fprintln(w, "No delivery was reported in that time; --since looks back up to 24h.")
 		return
 	}
-	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tPREVENTED\tDEFERRED\tFAILED\tRAN LAST MINUTE")
+	fmt.Fprintln(w, "\nAPPLICATION\tTOPIC\tRAN\tPREVENTED\tDEFERRED\tFAILED\tDEAD\tRAN LAST MINUTE")
 	for _, t := range s.Topics {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
-			t.Application, t.Name, t.Total.Ran, t.Total.Prevented, t.Total.Deferred, t.Total.Failed, t.LastMinute.Ran)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", t.Application, t.Name,
+			t.Total.Ran, t.Total.Prevented, t.Total.Deferred, t.Total.Failed, t.Total.Dead, t.LastMinute.Ran)
 	}
 }
 

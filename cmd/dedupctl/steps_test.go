@@ -89,7 +89,7 @@ func TestAStepWhoseResultCannotBeTakenDoesNotRunAgain(t *testing.T) {
 		s := newStepConsumer(t, "pay=echo pay >>$LOG; "+line, "ship=echo ship >>$LOG")
 		for range 2 {
 			r := s.deliver(t.Context())
-			if !r.Dead() || !errors.Is(r.Err, dedup.ErrStepResultLost) || dedup.ClassOf(r.Err) != "result lost in step pay" {
+			if r.Outcome != dedup.Dead || !errors.Is(r.Err, dedup.ErrStepResultLost) || dedup.ClassOf(r.Err) != "result lost in step pay" {
 				t.Errorf("%s: got %v, want a dead letter with a lost result", line, r)
 			}
 		}
@@ -144,7 +144,7 @@ func TestTheFilesOfStepsArePrivateAndRemoved(t *testing.T) {
 	}
 	t.Setenv("TMPDIR", ".")
 	r := s.deliver(t.Context())
-	if left, _ := os.ReadDir("."); !r.Dead() || len(left) > 0 || s.logged() != "lock\n-rw-------\ndrwx------\n" {
+	if left, _ := os.ReadDir("."); r.Outcome != dedup.Dead || len(left) > 0 || s.logged() != "lock\n-rw-------\ndrwx------\n" {
 		t.Errorf("got %v, %q and the files %v, want a dead letter, private files and none left", r, s.logged(), left)
 	}
 }

@@ -102,7 +102,7 @@ func (w *world) await(line, pattern string) []string {
 // republished three times, and then waits for 100 seconds.
 func (w *world) awaitCounted() {
 	deadline := time.Now().Add(3 * wait.Limit)
-	for !strings.Contains(w.metrics(), "dead_lettered_total 1") {
+	for !strings.Contains(w.metrics(), "deliveries_total_dead 1") {
 		if time.Now().After(deadline) {
 			w.t.Fatal("no dead letter was counted")
 		}
@@ -179,6 +179,7 @@ func (w *world) inBackground(run func(context.Context) error) (stop func()) {
 // metrics returns the consumer's samples without their labels.
 func (w *world) metrics() string {
 	text := visitor{T: w.t}.text(http.Get("http://" + w.consumer.address(w.t) + "metrics"))
+	text = regexp.MustCompile(`{.*outcome="(\w+)".*}`).ReplaceAllString(text, "_$1")
 	return regexp.MustCompile(`(?m)^(#|\w+_bucket).*\n|{.*}`).ReplaceAllString(text, "")
 }
 

@@ -51,25 +51,25 @@ func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 					leaveOnlyDigest(t, row.Store.Redis, order("10").Key)
 				}
 				for _, g := range []*dedup.Guard{first, other, other} {
-					wantResult(t, g.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+					wantResult(t, g.Deliver(t.Context(), order("99"), succeed), dedup.Dead, dedup.ErrConflict)
 					wantResult(t, g.Deliver(t.Context(), order("10"), succeed), dedup.Skipped, nil)
 				}
 				a := paymentsOf(t, row.Config, tx)
 				b := paymentsOf(t, row.Config, tx)
 				results := first.DeliverBatch(t.Context(), []dedup.Delivery{a("10"), b("20"), a("20"), b("20"), order("99")},
 					dedup.BatchOptions{Handler: func(context.Context, int) error { return nil }})
-				wantResult(t, results[2], dedup.Deferred, dedup.ErrConflict)
+				wantResult(t, results[2], dedup.Dead, dedup.ErrConflict)
 				wantResult(t, results[3], dedup.Skipped, nil)
-				wantResult(t, results[4], dedup.Deferred, dedup.ErrConflict)
+				wantResult(t, results[4], dedup.Dead, dedup.ErrConflict)
 			}
 			order := paymentsOf(t, row.Config, false)
 			first.Deliver(t.Context(), order("10"), func(ctx context.Context) error {
 				_, err := dedup.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
 				return errors.Join(err, errors.New("no stock"))
 			})
-			wantResult(t, other.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+			wantResult(t, other.Deliver(t.Context(), order("99"), succeed), dedup.Dead, dedup.ErrConflict)
 			wantResult(t, other.Deliver(t.Context(), order("10"), succeed), dedup.Ran, nil)
-			wantResult(t, first.Deliver(t.Context(), order("99"), succeed), dedup.Deferred, dedup.ErrConflict)
+			wantResult(t, first.Deliver(t.Context(), order("99"), succeed), dedup.Dead, dedup.ErrConflict)
 		})
 	}
 }

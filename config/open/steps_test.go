@@ -64,7 +64,7 @@ func TestAnOrderedDeadLetterOutlastsItsDuplicateInEveryStore(t *testing.T) {
 						d.Tx = func(ctx context.Context, _ *sql.Tx) error { return fail(ctx) }
 					}
 					r := g.Deliver(t.Context(), d, fail)
-					if r.Outcome != dedup.Failed && !r.Dead() {
+					if r.Outcome != dedup.Failed && r.Outcome != dedup.Dead {
 						t.Errorf("transaction %t: got %v, %v, want a failure or a dead letter", tx, r.Outcome, r.Err)
 					}
 					must(t, g.RecordDead(t.Context(), d, r))

@@ -73,6 +73,7 @@ type Consumer[M any] struct {
 	fallback   *key.Topic // for topics that are not in rules
 	handlers   handlers[M]
 	batches    sync.Pool // of *Batch[M]
+	deadEvents sync.Map  // see DeadEvent.waiting
 	deliveries pool.Slices[dedup.Delivery]
 	selectors  atomic.Pointer[func() map[string]history.Selector]
 	running    atomic.Bool

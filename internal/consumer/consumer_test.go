@@ -242,7 +242,7 @@ func TestAMessageWithoutAKeyOrAHandler(t *testing.T) {
 	} {
 		f := newFixture(t, consumer.Options{MissingKey: c.missing})
 		got := f.process(c.message)
-		if !errors.Is(got.Err, c.want) || got.Dead() != c.dead || (f.runs.Load() == 1) != (c.want == nil) {
+		if !errors.Is(got.Err, c.want) || (got.Outcome == dedup.Dead) != c.dead || (f.runs.Load() == 1) != (c.want == nil) {
 			t.Errorf("%s: got %+v after %d runs, want the error %v and dead=%v", name, got, f.runs.Load(), c.want, c.dead)
 		}
 		if text := f.log.String() + fmt.Sprint(got.Err); !strings.Contains(text, c.logged) {

@@ -103,6 +103,7 @@ func (it *Item[M]) AfterDelivery(h *Head) {
 		h.class = class
 		if h.request.DeadLetter && why == blocked.Corrupt { // No claim is granted, so no handler can fail.
 			r.Err = fmt.Errorf("%w: %w", errMovedDead, r.Err)
+			r.Outcome = dedup.Dead
 		}
 	})
 }
@@ -258,7 +259,7 @@ func whyUnfinished(d *dedup.Delivery, r *dedup.Result) string {
 		return blocked.NoKey
 	case d.Err != nil:
 		return blocked.CannotRun
-	case r.Outcome == dedup.Failed:
+	case r.HandlerFailed:
 		return blocked.Fails
 	case errors.As(r.Err, new(interface{ GapLocked() })): // No handler holds the key.
 		return blocked.Deferred

@@ -26,9 +26,9 @@ func TestTheHeadOfASuccessfulMessageAllocatesNothing(t *testing.T) {
 func TestOnlyAFailedOrDeferredHeadHasAnErrorClass(t *testing.T) {
 	noStock := dedup.WithClass("no stock", errors.New("sold out"))
 	for result, want := range map[dedup.Result]string{
-		{Outcome: dedup.Failed, Err: noStock}:         "no stock",
-		{Outcome: dedup.Deferred, Err: noStock}:       "no stock",
-		{Outcome: dedup.Deferred, Err: dedup.ErrBusy}: "",
+		{Outcome: dedup.Failed, HandlerFailed: true, Err: noStock}: "no stock",
+		{Outcome: dedup.Deferred, Err: noStock}:                    "no stock",
+		{Outcome: dedup.Deferred, Err: dedup.ErrBusy}:              "",
 	} {
 		c := &Consumer[int]{heads: new(heads)}
 		h := c.NewHead(Position{Topic: "orders"})

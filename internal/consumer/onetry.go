@@ -29,6 +29,7 @@ func (c *Consumer[M]) Try(ctx context.Context, it *Item[M], pauses []time.Durati
 		it.Result.Err = errors.Join(it.Result.Err, fmt.Errorf("%s: update the attempts: %w", c.broker.Name, err))
 		return Wait, max(RedeliveryPause, RequestedDelay(&it.Result))
 	}
+	it.Report(action == DeadLetter)
 	return action, pause
 }
 
@@ -38,7 +39,7 @@ func (c *Consumer[M]) concludeTry(
 	ctx context.Context, it *Item[M], pauses []time.Duration,
 ) (Action, time.Duration, error) {
 	r := &it.Result
-	if r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrDeadLettered) {
+	if r.Outcome == dedup.Dead && !r.HandlerFailed && errors.Is(r.Err, dedup.ErrDeadLettered) {
 		recorded, err := c.Guard.IsDeadLetter(ctx, it.Delivery)
 		if err != nil || (recorded && it.Delivery.Redelivered) {
 			return DeadLetter, 0, err
@@ -62,7 +63,7 @@ func (c *Consumer[M]) concludeTry(
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.storeTimeout())
 	defer cancel()
-	if !r.Dead() {
+	if r.Outcome != dedup.Dead {
 		used, err := c.usedAttempts(ctx, it)
 		if err != nil || used < it.Delivery.Policy.MaxAttempts {
 			return Retry, max(pauseAfter(used, pauses), RequestedDelay(r)), err

@@ -22,6 +22,7 @@ type Item[M any] struct {
 
 	message Message // It is part of the item so that decoding allocates nothing.
 	handler *Handler[M]
+	event   dedup.PendingEvent
 }
 
 // Finished reports whether the message may be acknowledged.
@@ -79,8 +80,11 @@ func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 	return b
 }
 
-// Release keeps the memory of a batch for the next one.
+// Release reports the deliveries of a batch that are not reported yet, and keeps its memory for the next one.
 func (c *Consumer[M]) Release(b *Batch[M]) {
+	for _, it := range b.Items {
+		it.Report(false)
+	}
 	clear(b.storage)
 	c.batches.Put(b)
 }
@@ -91,7 +95,7 @@ func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel in
 	if len(items) == 1 {
 		it := items[0]
 		handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
-		it.Result = c.Guard.Deliver(ctx, it.Delivery, handle)
+		it.Result = c.Guard.Deliver(ctx, it.nextDelivery(), handle)
 		return
 	}
 	c.processGroups(ctx, items, parallel)
@@ -103,7 +107,7 @@ func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel in
 func (c *Consumer[M]) ProcessAndClaimNext(ctx context.Context, it *Item[M], route Route[M], next M) *Batch[M] {
 	var following *Batch[M]
 	handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
-	it.Result = c.Guard.DeliverAndClaimNext(ctx, it.Delivery, handle, func() *dedup.Delivery {
+	it.Result = c.Guard.DeliverAndClaimNext(ctx, it.nextDelivery(), handle, func() *dedup.Delivery {
 		following = c.NewRoutedBatch(route, []M{next})
 		return &following.Items[0].Delivery
 	})
@@ -159,7 +163,7 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], paralle
 // FailedInOutage reports whether a handler has failed through no fault of its message: it lost its lease, or
 // its transaction or one of its steps failed while the store is down. It may ask the store.
 func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
-	if it.Result.Outcome != dedup.Failed || it.Result.Dead() || ctx.Err() != nil {
+	if it.Result.Outcome != dedup.Failed || ctx.Err() != nil {
 		return false
 	}
 	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, retry.ErrStep) && !it.Result.Shadow)
@@ -184,7 +188,7 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 	deliveries := c.deliveries.Take(len(items))
 	defer c.deliveries.Give(deliveries)
 	for i, it := range items {
-		(*deliveries)[i] = it.Delivery
+		(*deliveries)[i] = it.nextDelivery()
 	}
 	switch h := items[0].batchHandler(); {
 	case h == nil:

@@ -41,7 +41,7 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 		return Wait, shortPause
 	case r.Outcome.Finished():
 		return Acknowledge, 0
-	case r.Dead():
+	case r.Outcome == dedup.Dead:
 		return DeadLetter, 0
 	case interrupted, r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err), !countsAsFailure && r.Attempt > 0:
 		// The handler or the Verifier may have been called.

@@ -114,6 +114,7 @@ func (c *Consumer[M]) HandlerContext() context.Context { return c.handlerContext
 func (c *Consumer[M]) Drain(ctx context.Context, running func() int, idle ...<-chan struct{}) error {
 	c.consuming.Store(false)
 	c.Guard.StopWaiting()
+	defer c.reportUnstored()
 	for _, done := range idle {
 		select {
 		case <-done:

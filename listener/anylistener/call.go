@@ -21,8 +21,9 @@ type call struct {
 	message Message
 
 	// Only Handle uses these fields.
-	retries int
-	head    *consumer.Head
+	retries   int
+	head      *consumer.Head
+	deadEvent *consumer.DeadEvent
 
 	// Only Try uses these fields; see Delivery.
 	redelivered       bool

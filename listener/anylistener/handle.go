@@ -92,7 +92,9 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 			c.head.Publishing()
 			c.message.group = l.consumer.Options.Group
 			c.message.retries = c.retries
-			return l.deadLetter(ctx, c.message, cause)
+			err := l.deadLetter(ctx, c.message, cause)
+			c.deadEvent.Report(err == nil)
+			return err
 		}
 	}
 	return context.Cause(ctx)
@@ -108,6 +110,7 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 	interrupted := l.consumer.Interrupted(ctx, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
 	if action == consumer.DeadLetter {
+		c.deadEvent = l.consumer.TakeDeadEvent(it)
 		l.consumer.Guard.MarkDead(ctx, l.consumer.DeadDelivery(it), it.Result)
 	}
 	return action, pause

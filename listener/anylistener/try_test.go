@@ -109,6 +109,7 @@ func TestTry(t *testing.T) {
 				f.want(f.tries(m, fails, want), errTry)
 				f.want(stop(), nil)
 			}
+			f.wantOutcomes("failed failed dead")
 		},
 		"MaxAttempts repeats the last pause, and RetryAfter raises one": func(f *tryFixture) {
 			f.options.Policy.MaxAttempts = 5
@@ -116,7 +117,7 @@ func TestTry(t *testing.T) {
 			f.want(f.tries(delivery("A"), returns(dedup.RetryAfter(errTry, 9*time.Second)), "9s"), errTry)
 			f.want(f.tries(delivery("A"), func(context.Context) error { panic(errTry) }, "3s 3s 3s dead"), errTry)
 		},
-		"a redelivered dead letter is reported once and does not run": func(f *tryFixture) {
+		"a redelivered dead letter is listed once and does not run": func(f *tryFixture) {
 			stop := f.start()
 			f.want(f.tries(delivery("A"), returns(dedup.Permanent(errTry)), "dead"), errTry)
 			f.want(f.tries(redelivered, fails, "dead dead"), dedup.ErrDeadLettered)
@@ -125,6 +126,7 @@ func TestTry(t *testing.T) {
 			if got := strings.Count(f.log.String(), "dedup: a message goes to the dead-letter queue"); got != 1 {
 				f.Errorf("got %d dead letters in the log, want 1", got)
 			}
+			f.wantOutcomes("dead dead dead")
 		},
 		"runs that never report a result end in a dead letter": func(f *tryFixture) {
 			f.start()

@@ -231,24 +231,27 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 	it := delivered.Source
 	result := &delivered.Result
 	next, pause := r.options.nextAction(result, it, interrupted)
+	if next != deadLetter {
+		delivered.Report(false)
+	}
 	switch next {
 	case acknowledge:
 		r.scheduler.finish(it)
 	case retryInPlace:
 		r.scheduler.retryAfter(it, pause)
 	case retryInTopic:
-		go r.forward(it, forwardedRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause, nil))
+		go r.forward(it, forwardedRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause, nil), nil)
 	case deadLetter:
 		it.head.Publishing()
-		go r.forwardDead(it, delivered.Delivery, *result)
+		go r.forwardDead(it, delivered.Delivery, *result, r.consumer.TakeDeadEvent(delivered))
 	}
 }
 
 // forwardDead notes in the store that a record is a dead letter, and sends it to the dead-letter topic.
-func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result) {
+func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result, event *consumer.DeadEvent) {
 	d.MessageID = fmt.Sprintf("%d@%d", it.record.Partition, it.record.Offset)
 	r.consumer.Guard.MarkDead(context.Background(), d, result)
-	r.forward(it, forwardedRecord(it.record, r.group, r.options.DeadLetterTopic, it.retries, 0, result.Err))
+	r.forward(it, forwardedRecord(it.record, r.group, r.options.DeadLetterTopic, it.retries, 0, result.Err), event)
 }
 
 // revoked is the OnPartitionsRevoked callback. It waits for those partitions' running handlers and commits offsets.

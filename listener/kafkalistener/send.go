@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
 // requestPause is the pause before a request to Kafka is repeated.
@@ -18,7 +20,8 @@ const requestPause = time.Second
 
 // forward sends a retry or a dead letter until Kafka accepts it, and then lets the original's offset be committed.
 // It gives up only when the partition is revoked, so a failed send does not make the handler run again.
-func (r *run) forward(it *item, c *kgo.Record) {
+// event is nil for a retry.
+func (r *run) forward(it *item, c *kgo.Record, event *consumer.DeadEvent) {
 	p := it.partition
 	r.sending.RLock()
 	err := send(p.client, c)
@@ -37,6 +40,7 @@ func (r *run) forward(it *item, c *kgo.Record) {
 		err = send(p.client, c)
 		r.sending.Unlock()
 	}
+	event.Report(err == nil)
 	if err != nil {
 		r.scheduler.retryAfter(it, 0)
 		return

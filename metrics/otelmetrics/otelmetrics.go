@@ -59,11 +59,6 @@ func (o *Observer) Observe(ctx context.Context, e dedup.Event) {
 	}
 }
 
-// ObserveDeadLetter counts a dead letter.
-func (o *Observer) ObserveDeadLetter(_ context.Context, e dedup.Event) {
-	o.table.CountDeadLetter(e.Key.Topic)
-}
-
 // Gauges adds the gauges of a listener or a guard, which include those of its store. Call it once.
 func (o *Observer) Gauges(of store.Gauger) error {
 	err := o.register(of.Gauges(), func(observe observation) {

@@ -59,11 +59,6 @@ func (o *Observer) Observe(_ context.Context, e dedup.Event) {
 	}
 }
 
-// ObserveDeadLetter counts a dead letter.
-func (o *Observer) ObserveDeadLetter(_ context.Context, e dedup.Event) {
-	o.table.CountDeadLetter(e.Key.Topic)
-}
-
 // Gauges registers the gauges of a listener or a guard, which include those of its store. It returns an
 // error if they are registered already.
 func (o *Observer) Gauges(of store.Gauger) error {

@@ -82,7 +82,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 		k := dedup.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint("A", order)}
 		d := dedup.Delivery{Key: k, MessageID: fmt.Sprint("M", n)}
 		result := l.Deliver(ctx, d, func(context.Context) error { return charge(order) })
-		if result.Dead() {
+		if result.Outcome == dedup.Dead {
 			l.MarkDead(ctx, d, result)
 		}
 	}

@@ -23,7 +23,7 @@ const chart = new uPlot({
   ],
   series: [
     {label: labels[0], value: (_, seconds) => clock(seconds)},
-    ...['ran', 'prevented', 'deferred', 'failed'].map((name, i) =>
+    ...['ran', 'prevented', 'deferred', 'failed', 'dead'].map((name, i) =>
       ({label: labels[i + 1], stroke: colour(name), width: 2, points: {show: false}})),
   ],
 }, labels.map(() => []), box);

@@ -17,9 +17,10 @@ const (
 	Skipped
 	Deferred
 	Failed
+	Dead // The machine never returns it. The guard derives it from the error.
 )
 
-var outcomeNames = [...]string{"invalid", "ran", "skipped", "deferred", "failed"}
+var outcomeNames = [...]string{"invalid", "ran", "skipped", "deferred", "failed", "dead"}
 
 // String is the outcome in lower case, as in events and metrics.
 func (o Outcome) String() string {

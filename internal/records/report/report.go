@@ -21,6 +21,7 @@ type Counts struct {
 	Skipped   int64 `json:"skipped"`
 	Deferred  int64 `json:"deferred"`
 	Failed    int64 `json:"failed"`
+	Dead      int64 `json:"dead"`
 	Prevented int64 `json:"duplicates_prevented"` // see Event.Prevented of package dedup
 	Shadow    int64 `json:"shadow,omitempty"`     // deliveries in shadow mode, of any outcome
 }
@@ -28,8 +29,8 @@ type Counts struct {
 // Plus returns the sum of c and d.
 func (c Counts) Plus(d Counts) Counts {
 	return Counts{
-		c.Ran + d.Ran, c.Skipped + d.Skipped, c.Deferred + d.Deferred, c.Failed + d.Failed, c.Prevented + d.Prevented,
-		c.Shadow + d.Shadow,
+		c.Ran + d.Ran, c.Skipped + d.Skipped, c.Deferred + d.Deferred, c.Failed + d.Failed, c.Dead + d.Dead,
+		c.Prevented + d.Prevented, c.Shadow + d.Shadow,
 	}
 }
 
@@ -41,7 +42,7 @@ type Report struct {
 
 	Topics     map[string]Counts `json:"topics"`      // by topic, for the whole hour
 	LastMinute map[string]Counts `json:"last_minute"` // by topic, of the latest 60 seconds
-	Minutes    [60][4]int64      `json:"minutes"`     // ran, prevented, deferred and failed in each minute of the hour
+	Minutes    [60][5]int64      `json:"minutes"`     // ran, prevented, deferred, failed and dead in each minute
 	State
 
 	Hour time.Time     `json:"-"` // the start of the hour, by the clock of the process

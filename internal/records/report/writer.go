@@ -17,12 +17,12 @@ import (
 // Limits that keep a report below store.MaxMetadata, and memory use small while the store is down.
 const (
 	maxTopicBytes  = 5000 // for all topics together; a report lists each topic twice
-	topicBytes     = 110  // the JSON of one topic's counts, in bytes
+	topicBytes     = 125  // the JSON of one topic's counts, in bytes
 	maxKeyMetadata = 10_000
 	batchSize      = 500 // metadata entries in one store call
 )
 
-// OtherTopics is the name under which topics are counted once a report is full, after about 40 topics.
+// OtherTopics is the name under which topics are counted once a report is full, after about 35 topics.
 const OtherTopics = "(others)"
 
 // Writer collects the reports of one process. It is safe for concurrent use.
@@ -142,7 +142,7 @@ func (w *Writer) collect(now time.Time) {
 	if hour := now.Truncate(time.Hour); hour.After(r.Hour) { // a clock that is set back must not erase an hour
 		r.Hour = hour
 		r.Topics = map[string]Counts{}
-		r.Minutes = [60][4]int64{}
+		r.Minutes = [60][5]int64{}
 	}
 	w.recent = slices.DeleteFunc(w.recent, func(t sample) bool { return now.Sub(t.at) >= time.Minute })
 	minute := &r.Minutes[now.UTC().Minute()]
@@ -151,7 +151,9 @@ func (w *Writer) collect(now time.Time) {
 		if *c != (Counts{}) {
 			r.Topics[topic] = r.Topics[topic].Plus(*c)
 			w.recent = append(w.recent, sample{now, topic, *c})
-			*minute = [4]int64{minute[0] + c.Ran, minute[1] + c.Prevented, minute[2] + c.Deferred, minute[3] + c.Failed}
+			for i, n := range [...]int64{c.Ran, c.Prevented, c.Deferred, c.Failed, c.Dead} {
+				minute[i] += n
+			}
 			*c = Counts{}
 		}
 	}

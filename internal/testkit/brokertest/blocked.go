@@ -63,6 +63,7 @@ func FreeBlockedQueue(f *Fixture) {
 	f.Replay("hangs")
 	f.AwaitRuns(2, "pauses", "hangs")
 	f.AwaitRuns(1, "pay pauses", "pay hangs")
+	f.Await("two deliveries with the outcome dead", func() bool { return f.counts().Dead == 2 })
 }
 
 // awaitBlocked waits until the only blocked queue has the message with this key, for this reason.

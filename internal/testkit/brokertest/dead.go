@@ -21,6 +21,7 @@ import (
 func deadLetterScenarios() []scenario {
 	return []scenario{
 		{name: "a dead letter is shown, and runs when it is replayed or sent again", short: true, run: deadLettersAreShown},
+		{name: "each cause of a dead letter counts once, with the outcome dead", short: true, run: CountDeadLetters},
 		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
 		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
@@ -67,6 +68,55 @@ func deadLettersAreShown(f *Fixture) {
 	f.Replay("hangs")
 	f.AwaitRuns(2+f.Options.Retries, ids...)
 	awaitInventory(f)
+}
+
+// CountDeadLetters is the scenario that causes dead letters in several ways. Each delivery must have one outcome, and
+// only the last one of a dead letter has the outcome dead.
+func CountDeadLetters(f *Fixture) {
+	f.Options.Retries = 1
+	f.Options.MissingKey = key.MissingDeadLetter
+	f.Options.Fingerprint = key.JSON("amount")
+	f.Handle = func(_ context.Context, m Message, _ int) error {
+		switch m.Headers[IDHeader] {
+		case "permanent":
+			return dedup.Permanent(ErrHandler)
+		case "fails":
+			return ErrHandler
+		}
+		return nil
+	}
+	order := func(id, body string) Message { return Message{Body: []byte(body), Headers: Order(id).Headers} }
+	const body = `{"amount":10}`
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, order("conflict", body))
+	f.AwaitCounts(admin.Counts{Ran: 1})
+	f.Send(Orders, order("conflict", `{"amount":99}`), order("no JSON", "{"), Message{Body: []byte(body)},
+		order("permanent", body), order("fails", body))
+	f.Await("5 dead letters", func() bool { return len(f.Read(DeadLetters)) == 5 })
+	f.AwaitCounts(admin.Counts{Ran: 1, Failed: 1, Dead: 5})
+	if got := strings.Count(f.Logged(), "outcome=dead"); got != 5 {
+		f.Errorf("got %d deliveries with outcome=dead in the log, want 5", got)
+	}
+}
+
+// AwaitCounts waits until the consumers have saved as many deliveries as want has, and compares their outcomes.
+func (f *Fixture) AwaitCounts(want admin.Counts) {
+	f.Helper()
+	sum := func(c admin.Counts) int64 { return c.Ran + c.Skipped + c.Deferred + c.Failed + c.Dead }
+	f.Await("the deliveries to be counted", func() bool { return sum(f.counts()) >= sum(want) })
+	if got := f.counts(); got != want {
+		f.Errorf("got the counts %+v, want %+v", got, want)
+	}
+}
+
+// counts returns the totals that dedupctl stats shows.
+func (f *Fixture) counts() admin.Counts {
+	a, err := admin.New(f.Store, admin.Options{})
+	f.Must(err)
+	stats, err := a.Stats(f.Context(), time.Time{})
+	f.Must(err)
+	return stats.Total
 }
 
 // awaitInventory waits until the open dead letters have exactly these classes of errors, which must be sorted, and

@@ -157,6 +157,9 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 			if got := runs.Load(); got != c.runs {
 				t.Errorf("got %d runs, want %d", got, c.runs)
 			}
+			if got := s.count(outcome(dedup.Dead)); got != 1 {
+				t.Errorf("got %d deliveries with the outcome dead, want 1", got)
+			}
 		})
 	}
 }

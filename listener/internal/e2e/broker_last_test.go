@@ -88,7 +88,7 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 				s.ClientConsumer = !c.sends
 				var once sync.Once
 				taken := make(chan func(error), 1)
-				s.joinWith(o, func(m *member) error {
+				m := s.joinWith(o, func(m *member) error {
 					before := afterCallback{m.client, func() { // before the copy is on its way
 						if failed := s.find(outcome(dedup.Failed)); len(failed) == c.failures {
 							once.Do(func() { taken <- s.occupy(failed[0].Key) })
@@ -98,7 +98,7 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 						m.Each(s.counted(m.name, failingFirst(c.failures))))
 				})
 				s.send("order")
-				wait.Until(t, "the copy is busy", func() bool { return s.count(because(dedup.ErrBusy)) > 0 })
+				wait.Until(t, "the copy is busy", func() bool { return s.count(because(dedup.ErrBusy))+m.Stats().Waiting > 0 })
 				if key := s.find(outcome(dedup.Failed))[0].Key; key.Topic != s.Topic {
 					t.Errorf("key: got topic %s, want %s", key.Topic, s.Topic)
 				}
@@ -116,6 +116,9 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 				}
 				if runs := s.runs("order"); c.result == nil && runs != c.failures {
 					t.Errorf("got %d runs, want %d", runs, c.failures)
+				}
+				if n := s.count(because(dedup.ErrBusy)); !c.sends && n > 0 {
+					t.Errorf("got %d busy deliveries, want the one that has waited to count only as a run", n)
 				}
 				if n := len(s.deliveries("order")); !c.sends && n != c.failures+1 {
 					t.Errorf("got %d deliveries, want %d: it was to wait where it was", n, c.failures+1)

@@ -152,7 +152,7 @@ func (s *chaosWorker) Observe(_ context.Context, e dedup.Event) {
 		return // the witness tells when it is recorded
 	case e.Outcome == dedup.Skipped:
 		kind = skipped
-	case e.Outcome == dedup.Failed:
+	case e.HandlerFailed:
 		return // its run has told
 	}
 	s.note(kind, 0, e.Key.ID)

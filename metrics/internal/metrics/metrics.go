@@ -30,8 +30,8 @@ const (
 	skipped
 	deferred
 	failed
-	prevented
 	dead
+	prevented
 	storeErrors
 	unprotected
 	unrecorded
@@ -50,8 +50,8 @@ var counters = [...]Counter{
 	skipped:     deliveries("skipped"),
 	deferred:    deliveries("deferred"),
 	failed:      deliveries("failed"),
+	dead:        deliveries("dead"),
 	prevented:   {Name: "duplicates_prevented_total", Help: "Deliveries skipped because their key was done."},
-	dead:        {Name: "dead_lettered_total", Help: "Messages that this consumer has made dead letters."},
 	storeErrors: {Name: "store_errors_total", Help: "Deliveries that ended with an error of the store."},
 	unprotected: {Name: "unprotected_total", Help: "Runs without a claim, outside shadow mode."},
 	unrecorded:  {Name: "unrecorded_total", Help: "Successes that the store did not record within the store wait."},
@@ -117,6 +117,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(skipped, e.Outcome == dedup.Skipped)
 	count(deferred, e.Outcome == dedup.Deferred)
 	count(failed, e.Outcome == dedup.Failed)
+	count(dead, e.Outcome == dedup.Dead)
 	count(prevented, e.Prevented)
 	count(unprotected, e.Unprotected && !e.Shadow)
 	count(unrecorded, e.Unrecorded && !e.Unprotected && !e.Shadow && !errors.Is(e.Err, dedup.ErrDraining))
@@ -129,9 +130,6 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	}
 	return &r.own
 }
-
-// CountDeadLetter counts a dead letter of a topic.
-func (t *Table[T]) CountDeadLetter(topic string) { t.add(topic).counts[dead].Add(1) }
 
 func (t *Table[T]) add(topic string) *row[T] {
 	t.adding.Lock()

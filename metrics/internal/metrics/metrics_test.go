@@ -2,7 +2,6 @@ package metrics_test
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -36,25 +35,21 @@ func Example() {
 
 func TestEachEventHasItsCounters(t *testing.T) {
 	for want, r := range map[string]dedup.Result{
-		"ran":                          {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
-		"ran unprotected_total":        {Outcome: dedup.Ran, Unprotected: true},
-		"ran unrecorded_total":         {Outcome: dedup.Ran, Unrecorded: true},
-		"skipped":                      {Outcome: dedup.Skipped},
-		"deferred":                     {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
-		"deferred store_errors_total":  {Outcome: dedup.Deferred, Err: &store.Error{}},
-		"deferred dead_lettered_total": {Outcome: dedup.Deferred, Err: dedup.ErrExhausted},
-		"failed dead_lettered_total":   {Outcome: dedup.Failed},
-		"failed":                       {Outcome: dedup.Failed, Err: dedup.Permanent(errors.New("no"))},
-		"failed cancelled_total":       {Outcome: dedup.Failed, Cancelled: true},
-		"skipped conflicts_total":      {Outcome: dedup.Skipped, Conflict: true},
-		"deferred dead_lettered_total conflicts_total": {Outcome: dedup.Deferred, Err: dedup.ErrConflict, Conflict: true},
-		"ran keyless_total":                            {Outcome: dedup.Ran},
+		"ran":                         {Outcome: dedup.Ran, Unprotected: true, Shadow: true},
+		"ran unprotected_total":       {Outcome: dedup.Ran, Unprotected: true},
+		"ran unrecorded_total":        {Outcome: dedup.Ran, Unrecorded: true},
+		"skipped":                     {Outcome: dedup.Skipped},
+		"deferred":                    {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
+		"deferred store_errors_total": {Outcome: dedup.Deferred, Err: &store.Error{}},
+		"dead":                        {Outcome: dedup.Dead},
+		"failed":                      {Outcome: dedup.Failed},
+		"failed cancelled_total":      {Outcome: dedup.Failed, Cancelled: true},
+		"skipped conflicts_total":     {Outcome: dedup.Skipped, Conflict: true},
+		"dead conflicts_total":        {Outcome: dedup.Dead, Err: dedup.ErrConflict, Conflict: true},
+		"ran keyless_total":           {Outcome: dedup.Ran},
 	} {
 		table := metrics.NewTable(nothing)
 		table.Count(&dedup.Event{Key: store.Key{Topic: "t", ID: "1"}, Result: r, Fallback: strings.Contains(want, "keyless")})
-		if strings.Contains(want, "dead_lettered") {
-			table.CountDeadLetter("t")
-		}
 		var got []string
 		table.Each(func(_ string, c metrics.Counter, n int64) {
 			if n > 0 {

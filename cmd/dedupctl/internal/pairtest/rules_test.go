@@ -139,6 +139,9 @@ func (s *scenario) checkInventory(end ending) {
 	if logged != listed || (end == dead && listed == 0) {
 		s.t.Errorf("rule 5: %d dead letters are logged and %d are listed", logged, listed)
 	}
+	if counted := s.count(deadOutcomes); counted != listed {
+		s.t.Errorf("rule 5: %d dead letters are counted and %d are listed", counted, listed)
+	}
 }
 
 // unprotected reports whether on_store_down has let messages run without their records.

@@ -221,6 +221,7 @@ const (
 	refusedClaims = "refused claims"
 	stepCalls     = "calls of the step"
 	commits       = "commits that AfterTx has reported"
+	deadOutcomes  = "deliveries with the outcome dead"
 	keyCalls      = "calls of the key function"
 	verifierCalls = "calls of the Verifier"
 	hookCalls     = "calls of the client's hook"

@@ -131,7 +131,7 @@ func (failingStore) Check(context.Context) error { return nil }
 
 func (s failingStore) Claim(ctx context.Context, claims []store.Claim) {
 	if !s.down() {
-		s.Store.Claim(ctx, claims)
+		s.Store.Claim(context.WithoutCancel(ctx), claims) // A slow machine must not look like a second outage.
 		return
 	}
 	for i := range claims {

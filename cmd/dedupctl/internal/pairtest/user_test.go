@@ -97,6 +97,9 @@ func (s *scenario) observe(_ context.Context, e dedup.Event) {
 		s.record(outageAction + "run")
 		s.down.Store(false)
 	}
+	if e.Outcome == dedup.Dead {
+		s.record(deadOutcomes)
+	}
 	if e.Outcome.Finished() {
 		s.record(finished + e.Property("id"))
 		return

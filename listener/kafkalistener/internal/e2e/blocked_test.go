@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +20,18 @@ func TestAnOperatorFreesABlockedPartition(t *testing.T) {
 	d := newDriver(t)
 	d.order = kafkalistener.OrderPartition
 	brokertest.FreeBlockedQueue(brokertest.NewFixture(t, d))
+}
+
+func TestDeadLettersCountOnceInEachOrder(t *testing.T) {
+	t.Parallel()
+	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition} {
+		t.Run(fmt.Sprint(order), func(t *testing.T) {
+			t.Parallel()
+			d := newDriver(t)
+			d.order = order
+			brokertest.CountDeadLetters(brokertest.NewFixture(t, d))
+		})
+	}
 }
 
 func TestAPartitionClaimsItsNextRecordWhileASuccessIsRecorded(t *testing.T) {

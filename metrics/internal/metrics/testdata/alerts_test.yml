@@ -17,7 +17,7 @@ tests:
       - {series: 'dedup_sweep_lag_seconds{consumer_group="billing"}', values: 0+60x20 0+0x39}
       - {series: 'dedup_reconcile_failures_total{consumer_group="billing"}', values: 0+0x9 1+0x20 0+0x30}
       - {series: 'dedup_unprotected_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
-      - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
+      - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="dead"}', values: 0+0x60}
       - {series: 'dedup_cancelled_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_keyless_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
       - {series: 'dedup_conflicts_total{consumer_group="billing",topic="orders"}', values: 0+0x60}
@@ -65,7 +65,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'dedup_dead_lettered_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
+      - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="dead"}', values: 0+0x55 1+0x5}
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupDeadLetters"}', value: 1}]}
 
