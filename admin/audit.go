@@ -22,12 +22,7 @@ type AuditOptions struct {
 	Topic string    // "" for all topics of the consumer
 	Rate  int       // how many messages to read in a second; 0 means no limit
 
-	// Recheck is how long the audit waits before it checks a message without a record, retry or dead letter again, and
-	// reports it as unaccounted. Consumers need that time to save their failures. 0 means one minute.
-	Recheck time.Duration
-
-	Each     func(AuditedMessage)  // gets every message once, in no particular order
-	Progress func(read, total int) // the total grows if more has to be read
+	Each func(AuditedMessage) // gets every message once, in no particular order
 }
 
 // AuditedMessage says what has become of one message. Its JSON form is a line for dedupctl replay --from.
@@ -98,6 +93,7 @@ func (r *AuditReport) count(status, reason string) {
 // Audit reads the consumer's topics and finds out what has become of each message. It needs Options.Application and
 // Options.Broker, and changes nothing in the store or on the broker. docs/audit.md has the rules.
 //
+// It reports a message as unaccounted only after a minute, because consumers need time to save their failures.
 // An unaccounted message may have been handled without this library, as after a rollback; see [Change].NeverRan.
 //
 // A part of the broker that cannot be read is named in the report's Unseen. After an error, such as a store that is
@@ -110,8 +106,8 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 		return AuditReport{}, fmt.Errorf("%w: an audit needs Options.Application", store.ErrInvalid)
 	case o.Since.IsZero() || o.Since.After(time.Now()):
 		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Since must be a time in the past", store.ErrInvalid)
-	case o.Rate < 0 || o.Recheck < 0:
-		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Rate and Recheck must be 0 or more", store.ErrInvalid)
+	case o.Rate < 0:
+		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Rate must be 0 or more", store.ErrInvalid)
 	}
 	au := auditor{
 		options: o, broker: a.options.Broker, database: a.caches.database(), reader: a.reader,
@@ -149,11 +145,10 @@ type auditor struct {
 	reader   reader
 	limiter  sleep.Limiter
 
-	topics      map[string]*auditedTopic
-	report      AuditReport
-	undecided   []*auditItem
-	explained   int // how many of undecided count against maxExplained
-	read, total int
+	topics    map[string]*auditedTopic
+	report    AuditReport
+	undecided []*auditItem
+	explained int // how many of undecided count against maxExplained
 
 	openLetters map[inventory.ID]bool // the open dead letters that the store listed before the first pass
 }
@@ -196,7 +191,7 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 }
 
 func (au *auditor) run(ctx context.Context) error {
-	recheck := time.Now().Add(cmp.Or(au.options.Recheck, settings.AuditRecheck))
+	recheck := time.Now().Add(settings.AuditRecheckOf(ctx))
 	steps := []func(context.Context) error{
 		au.loadHistory, au.noteOmissions, au.loadOpenLetters, au.firstPass, au.checkEarlier, au.check,
 	}
@@ -275,21 +270,15 @@ func (au *auditor) noteUnseen(err error) {
 
 // readRanges reads messages at the audit's rate, and reports whether it could read all.
 func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Message) bool) (complete bool) {
-	for i, r := range ranges {
-		au.total += int(r.To - r.From)
+	for i := range ranges {
 		ranges[i].Optional = true
 	}
-	if au.read == au.total {
+	if !slices.ContainsFunc(ranges, func(r Range) bool { return r.From != r.To }) {
 		return true
 	}
 	err := au.broker.Read(ctx, ranges, func(m Message) bool {
-		au.read++
-		if au.options.Progress != nil {
-			au.options.Progress(au.read, au.total)
-		}
 		return visit(m) && au.limiter.Wait(ctx)
 	})
-	au.read = au.total // Not every offset is a message.
 	au.noteUnseen(err)
 	return err == nil && ctx.Err() == nil
 }

@@ -442,19 +442,17 @@ func TestAnAuditSaysThatAGapMayBeginEarlier(t *testing.T) {
 	}
 }
 
-func TestAnAuditKeepsItsRateAndReportsProgress(t *testing.T) {
+func TestAnAuditKeepsItsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newAuditedGroup(t)
 		for i := range 1200 {
 			g.complete(g.send(fmt.Sprint(i)), 1)
 		}
-		var progress string
 		g.options.Rate = 400
-		g.options.Progress = func(read, total int) { progress = fmt.Sprint(read, " of ", total) }
 		began := time.Now()
 		got, _ := g.audit()
-		if took := time.Since(began).Round(100 * time.Millisecond); took != 3*time.Second || got.Done != 1200 || progress != "1200 of 1200" {
-			t.Errorf("got %d done and the progress %s after %v, want 1200 after 3s", got.Done, progress, took)
+		if took := time.Since(began).Round(100 * time.Millisecond); took != 3*time.Second || got.Done != 1200 {
+			t.Errorf("got %d done after %v, want 1200 after 3s", got.Done, took)
 		}
 	})
 }

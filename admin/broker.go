@@ -47,8 +47,8 @@ type Broker interface {
 	KeySetting(topic string) string
 }
 
-// ErrNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.
-var ErrNoConsumer = errors.New("no consumer would run it")
+// errNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.
+var errNoConsumer = errors.New("no consumer would run it")
 
 // checkGroup sets an error on each key whose topic has no consumer in the group to receive a replayed message.
 func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyChange) {
@@ -63,7 +63,7 @@ func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyC
 			refusals[topic] = mf.broker.CheckGroup(ctx, topic, c.DryRun)
 		}
 		if refusals[topic] != nil {
-			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, refusals[topic])
+			s.Err = fmt.Errorf("%w: %w", errNoConsumer, refusals[topic])
 		}
 	}
 }
@@ -143,8 +143,8 @@ type Message struct {
 	Send func(ctx context.Context) error
 }
 
-// ErrNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
-var ErrNoMessage = errors.New("its message was not found")
+// errNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
+var errNoMessage = errors.New("its message was not found")
 
 // ErrIncomplete is wrapped when only some of the servers, queues or messages could be read. The messages that were
 // found can be replayed.
@@ -173,13 +173,13 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 	for _, s := range open {
 		switch {
 		case incomplete:
-			s.Err = fmt.Errorf("%w: %w", ErrNoMessage, err)
+			s.Err = fmt.Errorf("%w: %w", errNoMessage, err)
 		case s.message == nil:
 			s.Err = fmt.Errorf("%w among the latest %d of each queue: use dedupctl replay with --depth or --message-id",
-				ErrNoMessage, search.depth)
+				errNoMessage, search.depth)
 		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
 			s.Err = fmt.Errorf("%w, only another one with this key: to send that, use dedupctl replay with --message-id %q",
-				ErrNoMessage, s.MessageID)
+				errNoMessage, s.MessageID)
 		}
 	}
 	if incomplete {

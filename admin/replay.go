@@ -67,7 +67,7 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 		switch s := &changes[i]; {
 		case s.Err != nil, s.Skipped:
 		case len(mf.topics) > 0 && !slices.Contains(mf.topics, s.Entry.Key.Topic):
-			s.Err = fmt.Errorf("%w: %w", ErrNoConsumer, ErrOtherConsumer)
+			s.Err = fmt.Errorf("%w: %w", errNoConsumer, ErrOtherConsumer)
 		case s.Entry.Message == nil:
 			byKey = append(byKey, s)
 		case s.Entry.Message.Queue != "":
@@ -136,9 +136,9 @@ func checkFound(changes []*keyChange, errSearch error, where string) error {
 	for _, s := range changes {
 		switch {
 		case s.message == nil && errSearch != nil:
-			s.Err = fmt.Errorf("%w: %w", ErrNoMessage, errSearch)
+			s.Err = fmt.Errorf("%w: %w", errNoMessage, errSearch)
 		case s.message == nil:
-			s.Err = fmt.Errorf("%w %s: have the producer send it again", ErrNoMessage, where)
+			s.Err = fmt.Errorf("%w %s: have the producer send it again", errNoMessage, where)
 		case s.message.Err != nil: // Its text is left out, because a key function may quote the body.
 			s.Err = errNoKey
 		case s.Entry.Message.letter == "" && s.Entry.Key.String() != s.message.Key.String():

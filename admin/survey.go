@@ -5,8 +5,6 @@ import (
 	"context"
 	"slices"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
 )
 
 // Survey has the keys that are running or retrying.
@@ -50,37 +48,4 @@ func (g *Group) add(e Entry) {
 	g.Count++
 	at, _ := slices.BinarySearchFunc(g.Oldest, e, func(a, b Entry) int { return cmp.Compare(b.Age, a.Age) })
 	g.Oldest = slices.Insert(g.Oldest, at, e)[:min(len(g.Oldest)+1, maxOldest)]
-}
-
-// Census counts the records of a store.
-type Census struct {
-	Records map[Status]int `json:"records"`
-
-	// Estimates of the storage used: memory in Redis, or disk space in MySQL with random keys. SQLite is similar.
-	MemoryBytes int64 `json:"redis_bytes"`
-	DiskBytes   int64 `json:"sql_bytes"`
-
-	PostgresBytes int64 `json:"postgres_bytes"` // estimate of the disk space in PostgreSQL
-}
-
-// Census lists all records. It calls progress, if that is not nil, with the number so far.
-func (a *Admin) Census(ctx context.Context, progress func(int)) (Census, error) {
-	c := Census{Records: map[Status]int{}}
-	n := 0
-	err := a.reader.walk(ctx, Selection{}, func(e Entry) bool {
-		if e.Record.Status == 0 {
-			return true
-		}
-		r := sizing.Record{Key: e.Key}
-		c.Records[e.Status]++
-		c.MemoryBytes += int64(r.Redis()[0].Bytes)
-		c.DiskBytes += int64(r.MySQL(false)[0].Bytes)
-		c.PostgresBytes += int64(r.Postgres()[0].Bytes)
-		n++
-		if progress != nil {
-			progress(n)
-		}
-		return true
-	})
-	return c, err
 }

@@ -196,7 +196,7 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	for language, scheme := range map[string]string{"en": "light", "zh": "dark"} {
 		b.Emulate(360, scheme)
 		for path, last := range map[string]string{
-			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&results=1&q=" + key: ".group .body", "storage?": ".badge",
+			"?": "#dead .group", "keys?sort=oldest": ".badge", "find?body=1&results=1&q=" + key: ".group .body",
 			"change?action=release&key=" + key: ".badge", "configuration?": "pre",
 			"letters?": ".badge", "change?action=replay&message=all": ".badge", "find?q=missing": ".group",
 		} {

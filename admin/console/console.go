@@ -33,9 +33,6 @@ type Options struct {
 	// Configuration is shown as it is. The String of a config.Config has no secrets.
 	Configuration string
 
-	// Retention is how long a key stays done after "Mark as done" on the page; for 0, see admin.Change.Retention.
-	Retention time.Duration
-
 	// ShowBodies lets every visitor ask for the body of a message and the results of steps. Set it only if the page is
 	// behind a login.
 	ShowBodies bool
@@ -53,7 +50,6 @@ type console struct {
 	letters *cache[admin.DeadLetters]
 	blocked *cache[admin.Blocked]
 	lag     *cache[[]admin.Lag]
-	census  *cache[admin.Census]
 	lists   listCaches
 	slots   chan struct{} // semaphore for the requests that may scan the store
 
@@ -76,7 +72,6 @@ func New(a *admin.Admin, o Options) http.Handler {
 		stats:    newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, report.Today()) }),
 		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
 		lag:      newCache(a.Lag),
-		census:   newCache(func(ctx context.Context) (admin.Census, error) { return a.Census(ctx, nil) }),
 		blocked: newCache(func(ctx context.Context) (admin.Blocked, error) {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
 		}),
@@ -94,7 +89,6 @@ func New(a *admin.Admin, o Options) http.Handler {
 	mux.HandleFunc("GET /events", c.events)
 	mux.Handle("GET /{$}", c.page("home", c.home))
 	mux.Handle("GET /configuration", c.page("configuration", func(*view) error { return nil }))
-	mux.Handle("GET /storage", c.page("storage", c.withCoverage(c.storage)))
 	mux.HandleFunc("GET /find", c.lookUp)
 	mux.Handle("GET /letters", c.page("letters", c.withCoverage(letters)))
 	mux.Handle("GET /keys", c.page("keys", c.withCoverage(c.keys)))
@@ -164,7 +158,6 @@ type view struct {
 	Survey  admin.Survey
 	Letters admin.DeadLetters
 	Lag     []admin.Lag
-	Census  admin.Census
 	Blocked admin.Blocked
 	Entries []admin.Entry
 	List    list

@@ -165,7 +165,6 @@ func TestEveryPageSpeaksBothLanguagesAndEscapes(t *testing.T) {
 		for path, wants := range map[string][2]string{
 			"/": {"18,204", "已用 85 %"}, "/find": {"is a dead letter", "已进入死信队列"}, "/keys": {"%3Cevil", "死信"},
 			"/letters": {"queue was not read", "没有读取死信队列"},
-			"/storage": {"dead</span><dd>1", "死信</span><dd>1"},
 			"/change":  {"are removed", "会被删除"}, "/configuration": {"&lt;evil", "不含密码"}, "/events": {"1 × ", "删除记录"},
 		} {
 			for i, language := range []string{"en-GB", "zh-CN"} {

@@ -3,8 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 )
 
 // readCoverage finds out whether records may be missing for the key in the search box, or for the topic of a list.
@@ -23,6 +21,3 @@ func (c *console) withCoverage(fill func(*view) error) func(*view) error {
 		return c.queued(c.readCoverage)(v)
 	}
 }
-
-// OmitsDone reports whether the store keeps compact records, which cannot be counted.
-func (v *view) OmitsDone() bool { return v.admin.OmitsDone(v.request.Context(), admin.Selection{}) }

@@ -120,7 +120,7 @@ func (c *console) change(ctx context.Context, v *view) error {
 		return errStale
 	}
 	wanted := admin.Change{
-		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"), Retention: c.options.Retention,
+		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"),
 		Force: v.Form.Get("force") == "1", NeverRan: v.Form.Get("force") == "never-ran",
 	}
 	if err := wanted.Validate(); err != nil {

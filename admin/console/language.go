@@ -39,14 +39,12 @@ func (l language) funcs() template.FuncMap {
 	return template.FuncMap{
 		"t": l.text, "word": l.word, "span": l.span, "number": number,
 		"time": report.FormatTime, "shortTime": shortTime, "zone": report.Zone,
-		"lang":      func() language { return l },
-		"percent":   func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
-		"megabytes": func(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) },
-		"has":       func(gauges map[string]float64, name string) bool { _, ok := gauges[name]; return ok },
-		"full":      func(ratio float64) bool { return ratio >= settings.FilterAlarm },
-		"button":    func(a admin.Action) string { return l.word(buttons[a]) },
-		"statuses":  admin.Statuses,
-		"splitKey":  splitKey,
+		"lang":     func() language { return l },
+		"percent":  func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
+		"has":      func(gauges map[string]float64, name string) bool { _, ok := gauges[name]; return ok },
+		"full":     func(ratio float64) bool { return ratio >= settings.FilterAlarm },
+		"button":   func(a admin.Action) string { return l.word(buttons[a]) },
+		"splitKey": splitKey,
 	}
 }
 

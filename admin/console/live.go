@@ -22,11 +22,6 @@ func (c *console) home(v *view) error {
 	return nil
 }
 
-func (c *console) storage(v *view) (err error) {
-	v.Census, err = c.census.get(v.request.Context())
-	return err
-}
-
 // update is one server-sent event: the parts of the page to replace.
 type update struct {
 	Parts map[string]string `json:"parts"`           // HTML by the id of its element

@@ -30,8 +30,8 @@ const unaccountedDoubt = "unaccounted messages may have run without leaving a re
 // auditFlags holds the flags of dedupctl audit.
 type auditFlags struct {
 	admin.AuditOptions
-	since time.Duration
-	list  []string
+	since, recheck time.Duration
+	list           []string
 }
 
 func (t *tool) audit() *cobra.Command {
@@ -41,7 +41,7 @@ func (t *tool) audit() *cobra.Command {
 	f.DurationVar(&o.since, "since", time.Hour, "check the messages of this last `DURATION`")
 	f.StringVar(&o.Topic, "topic", "", "check only this `TOPIC` (default: all of the configuration)")
 	f.IntVar(&o.Rate, "rate", 0, "messages a second (default: no limit)")
-	f.DurationVar(&o.Recheck, "recheck", settings.AuditRecheck, "wait this long before a message is unaccounted")
+	f.DurationVar(&o.recheck, "recheck", settings.AuditRecheck, "wait this long before a message is unaccounted")
 	f.StringSliceVar(&o.list, "list", []string{"unaccounted"},
 		"list the messages with each `STATUS`: "+strings.Join(auditStatuses, ", "))
 	complete(c, "list", auditStatuses...)
@@ -50,7 +50,7 @@ func (t *tool) audit() *cobra.Command {
 
 func (o *auditFlags) validate(op *operator) error {
 	switch {
-	case o.since <= 0 || o.Recheck <= 0:
+	case o.since <= 0 || o.recheck <= 0:
 		return usageError("--since and --recheck want a duration above 0, such as 6h")
 	case o.Rate < 0:
 		return usageError("--rate wants 0 or more messages a second")
@@ -75,21 +75,21 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err := op.openBroker(ctx); err != nil {
 		return err
 	}
+	bar := newProgress(op.stderr)
+	op.broker = progressBroker{op.broker, bar}
 	a, err := op.admin(ctx)
 	if err != nil {
 		return err
 	}
-	bar := newProgress(op.stderr)
 	var errPrint error
 	o.Since = time.Now().Add(-o.since)
-	o.Progress = bar.show
 	o.Each = func(m admin.AuditedMessage) {
 		if slices.Contains(o.list, m.Status) || slices.Contains(o.list, "all") {
 			bar.clear()
 			errPrint = cmp.Or(errPrint, op.printAudited(m))
 		}
 	}
-	found, err := a.Audit(ctx, o.AuditOptions)
+	found, err := a.Audit(settings.WithAuditRecheck(ctx, o.recheck), o.AuditOptions)
 	bar.clear()
 	if err != nil {
 		found.Unseen = append(found.Unseen, "the audit has stopped early: "+err.Error())
@@ -99,6 +99,24 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 		op.warn(errors.New(unaccountedDoubt))
 	}
 	return errors.Join(errPrint, errSummary, auditVerdict(found))
+}
+
+// progressBroker shows how far each read of a broker has got.
+type progressBroker struct {
+	admin.Broker
+	bar *progress
+}
+
+func (b progressBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+	var read, total int
+	for _, r := range ranges {
+		total += int(r.To - r.From)
+	}
+	return b.Broker.Read(ctx, ranges, func(m admin.Message) bool {
+		read++
+		b.bar.show(read, total)
+		return visit(m)
+	})
 }
 
 func (op *operator) printAudited(m admin.AuditedMessage) error {

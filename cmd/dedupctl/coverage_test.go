@@ -77,7 +77,7 @@ func TestTheTimeOfALossOutlastsTheConsumer(t *testing.T) {
 					s.says(t, code, line, when)
 				}
 				v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
-				for _, page := range []string{"", "find?q=A42", "keys", "storage"} {
+				for _, page := range []string{"", "find?q=A42", "keys"} {
 					matches(t, v.text(http.Get(v.site+page)), when)
 				}
 			})
@@ -90,7 +90,7 @@ func TestAWrongNameIsNotTakenForAnEmptyResult(t *testing.T) {
 	s := newFixture(t)
 	s.chargeOne(t)
 	wrongPrefix := s.variant(t, "wrong.yaml", `prefix: "`, `prefix: "wrong`)
-	for _, line := range []string{"get A42 --timeout 0", "ls", "stuck", "stats", "stats --records"} {
+	for _, line := range []string{"get A42 --timeout 0", "ls", "stuck", "stats"} {
 		s.says(t, 0, line, "")
 		s.says(t, 4, line+" --application wrong", "no consumer of this application")
 		wrongPrefix.says(t, 4, line, "no consumer of this application")

@@ -56,6 +56,15 @@ func (s fixture) answers(t *testing.T, line string, patterns ...string) {
 	}, patterns...))
 }
 
+// awaitKeys waits until "dedupctl ls" lists n keys with these flags.
+func (s fixture) awaitKeys(t *testing.T, flags string, n int) {
+	t.Helper()
+	shows(t, func() string {
+		out, _ := exec.Command(binary, append(strings.Fields("ls "+flags), "-c", s.file)...).Output()
+		return string(out)
+	}, fmt.Sprintf(`\AKEY.*\n(.+\n){%d}\z`, n))
+}
+
 // charge has a bug for all keys R-…, always crashes for "poison", and hangs once for "hangs".
 const charge = `case $DEDUP_KEY in
 	R-*) test -e fixed || exit 65;;
@@ -96,7 +105,7 @@ func (s fixture) troubles(t *testing.T) {
 
 // solved wants every order charged once, A42 twice and the poison never.
 func (s fixture) solved(t *testing.T) {
-	s.answers(t, "stats --records", `done: +203\n`) // The consumer reports to stuck only once a second.
+	s.awaitKeys(t, "--status done", 203) // The consumer reports to stuck only once a second.
 	s.answers(t, "stuck --older-than 0s", "No dead letter is open")
 	charged := sortedLines(s.read("charged"))
 	if len(charged) != 203 || charged[1] != "A42" || slices.Contains(charged, "poison") || len(slices.Compact(charged)) != 202 {

@@ -69,11 +69,13 @@ func TestReplayFindsMessagesAndSendsThemToOneGroup(t *testing.T) {
 				s.consume(t, `no=$(cut -d'"' -f4); test -e fixed -o $no != x-K-3 || exit 65; echo $no >>got`)
 				s.variant(t, "other.yaml", "group: ", "group: other-", "key: "+key, "key: default").consume(t, "echo >>other")
 				s.produce(t, "K", "--count", "3", "--body", `{"no":"x-{key}"}`+strings.Repeat(" ", 5000))
-				s.answers(t, "stats --records", `done: +2\n`, `dead: +1\n`)
+				s.awaitKeys(t, "--status done", 2)
+				s.awaitKeys(t, "--status dead", 1)
 				s.write(t, "fixed", "")
 				s.says(t, 0, "replay -y --reason=r --force --status done", "2 of 2 done")
 				s.says(t, 0, "replay -y --reason=r --force --topic "+s.topic, "3 of 3 done; 2 of them not sent")
-				s.answers(t, "stats --records", `done: +3\n`, `retrying: +0\n`)
+				s.awaitKeys(t, "--status done", 3)
+				s.awaitKeys(t, "--status retrying", 0)
 				s.answers(t, "doctor", `ok +group: \S+ has 1 members`, `ok +subscriptions`)
 
 				first := strings.Fields(s.ctl(t, 0, "replay", "--force", "--status", "done", "--dry-run"))
@@ -157,7 +159,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
-			"get --id A1": 0, "ls": 0, "stuck": 4, "stats": 0, "stats --records": 0, "forget g:t::A1 --force -y --reason r": 1,
+			"get --id A1": 0, "ls": 0, "stuck": 4, "stats": 0, "forget g:t::A1 --force -y --reason r": 1,
 		} {
 			call(t, env, append(strings.Fields(line), "-c", f)...).exits(t, code)
 		}
@@ -238,7 +240,9 @@ func TestAClosedTerminalOrPipeLeavesNoKeyHalfChanged(t *testing.T) {
 	p.Stdout = writer
 	p.start(t)
 	p.exits(t, 0)
-	s.answers(t, "stats --records --application g", `dead: +0\n`, `retrying: +0\n`, `running: +0\n`)
+	s.awaitKeys(t, "--status dead --application g", 0)
+	s.awaitKeys(t, "--status retrying --application g", 0)
+	s.awaitKeys(t, "--status running --application g", 0)
 }
 
 func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {

@@ -77,18 +77,14 @@ func newProgress(out io.Writer) *progress { return &progress{out: out, terminal:
 
 const eraseLine = "\r\x1b[K"
 
-// show draws the bar, or only a count if total is 0.
+// show draws the bar.
 func (p *progress) show(n, total int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.terminal || time.Since(p.drawn) < 100*time.Millisecond {
+	if !p.terminal || total == 0 || time.Since(p.drawn) < 100*time.Millisecond {
 		return
 	}
 	p.drawn = time.Now()
-	if total == 0 {
-		fmt.Fprintf(p.out, "%s%d so far", eraseLine, n)
-		return
-	}
 	const width = 30
 	fmt.Fprintf(p.out, "%s[%-*s] %d of %d", eraseLine, width, strings.Repeat("#", width*n/total), n, total)
 }

@@ -120,7 +120,6 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 		code          int
 	}{
 		{"ls", "only those of the last 30 seconds", 4},
-		{"stats --records", "only those of the last 30 seconds", 4},
 		{"get A1 --topic t --timeout 0", "give the whole key", 4},
 		{"get g:t:paid:A1 --timeout 0", "will be skipped", 0},
 		{"forget --force -y --reason=test g:t:paid:A1", "was=done", 0},
@@ -132,7 +131,7 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 		}
 	}
 	v := visitor{t, "http://" + call(t, nil, "serve", "-c", f, "--listen", "127.0.0.1:0").address(t)}
-	matches(t, v.text(http.Get(v.site+"storage")), "only those of the last 30 seconds")
+	matches(t, v.text(http.Get(v.site+"keys")), "only those of the last 30 seconds")
 }
 
 func showsDeadLetters(t *testing.T, f string, s store.Store) {

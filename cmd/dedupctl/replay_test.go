@@ -61,7 +61,8 @@ func TestAReplayTellsHowTheRunOfADeadLetterEnded(t *testing.T) {
 		s.produce(t, "K")
 		s.answers(t, "stuck", `1 dead: exit status 3\n`, "dead letters")
 		s.answers(t, "get --id K", `expires: .*in 2[34]h`, "dead letter")
-		s.answers(t, "stats --records", `dead: +1\n`, `retrying: +0\n`)
+		s.awaitKeys(t, "--status dead", 1)
+		s.awaitKeys(t, "--status retrying", 0)
 		s.says(t, 1, replayK, "its run failed")
 		s.answers(t, "ls --status dead", "::K ")
 		if got := len(s.read("runs")); got != 4 {

@@ -40,7 +40,7 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	o := console.Options{Retention: op.longestRetention(), ShowBodies: password != ""}
+	o := console.Options{ShowBodies: password != ""}
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}

@@ -13,19 +13,15 @@ import (
 )
 
 func (t *tool) stats() *cobra.Command {
-	var records bool
 	var since time.Duration
-	c, _ := t.inspect("stats", "Count duplicates and deliveries, or the records",
+	c, _ := t.inspect("stats", "Count duplicates and deliveries",
 		func(ctx context.Context, op *operator, _ []string) error {
-			if since < 0 || since > report.MaxAge || (records && since != 0) {
-				return usageError("--since wants up to 24h, because counts are kept for a day, and no --records")
+			if since < 0 || since > report.MaxAge {
+				return usageError("--since wants up to 24h, because counts are kept for a day")
 			}
 			a, err := op.admin(ctx)
 			if err != nil {
 				return err
-			}
-			if records {
-				return op.census(ctx, a)
 			}
 			from := report.Today()
 			if since > 0 {
@@ -38,7 +34,6 @@ func (t *tool) stats() *cobra.Command {
 			err = op.print(stats, func(w io.Writer) { printStats(w, &stats) })
 			return verdict("", err, op.checkCoverage(ctx, a, "", ""))
 		})
-	c.Flags().BoolVar(&records, "records", false, "count the records and the storage they use; reads all of them")
 	c.Flags().DurationVar(&since, "since", 0, "count this far back, in whole hours up to 24h (default: since midnight)")
 	return c
 }
@@ -61,29 +56,4 @@ func printStats(w io.Writer, s *admin.Stats) {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", t.Application, t.Name,
 			t.Total.Ran, t.Total.Prevented, t.Total.Deferred, t.Total.Failed, t.Total.Dead, t.LastMinute.Ran)
 	}
-}
-
-func (op *operator) census(ctx context.Context, a *admin.Admin) error {
-	bar := newProgress(op.stderr)
-	c, err := a.Census(ctx, func(n int) { bar.show(n, 0) })
-	bar.clear()
-	if err != nil {
-		return err
-	}
-	err = op.print(c, func(w io.Writer) {
-		for _, status := range admin.Statuses() {
-			fmt.Fprintf(w, "%s:\t%d\n", status, c.Records[status])
-		}
-		bytes := c.DiskBytes
-		if op.config.Store.Uses("postgres") {
-			bytes = c.PostgresBytes
-		}
-		of := "disk"
-		if op.config.Store.Type == "redis" {
-			bytes = c.MemoryBytes
-			of = "memory"
-		}
-		fmt.Fprintf(w, "storage:\tabout %.1f MB of %s\n", float64(bytes)/1e6, of)
-	})
-	return verdict("", err, op.checkCoverage(ctx, a, "", ""), checkOmitted(ctx, a, admin.Selection{}))
 }

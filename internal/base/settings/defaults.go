@@ -87,9 +87,6 @@ const BlockedAfter = 10 * time.Second
 // SearchTimeout is how long dedupctl get and the console search the broker for the messages of a key.
 const SearchTimeout = 10 * time.Second
 
-// AuditRecheck is how long an audit waits before it reports a message as unaccounted.
-const AuditRecheck = time.Minute
-
 // FilterAlarm is the filter_fill_ratio from which dedupctl doctor and the console warn of a nearly full filter.
 const FilterAlarm = 0.8
 

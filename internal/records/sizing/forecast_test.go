@@ -23,14 +23,6 @@ func since(start time.Duration, perMinute int64) load {
 	}
 }
 
-// dailyPeak has 1,000 runs a minute on average, and three times as many in the four hours around now.
-func dailyPeak(age time.Duration) int64 {
-	if (age+2*time.Hour)%day < 4*time.Hour {
-		return 3000
-	}
-	return 600
-}
-
 // reportsOf returns what one process has saved about these topics up to now, which is at the end of a minute.
 func reportsOf(now time.Time, topics map[string]load) (all []report.Report) {
 	for hour := now.Truncate(time.Hour).Add(-day); hour.Before(now); hour = hour.Add(time.Hour) {
@@ -38,8 +30,7 @@ func reportsOf(now time.Time, topics map[string]load) (all []report.Report) {
 		for topic, ran := range topics {
 			r.LastMinute[topic] = report.Counts{Ran: ran(0), Skipped: 5000}
 			for i := range r.Minutes {
-				if age := now.Sub(hour.Add(time.Duration(i) * time.Minute)); age > 0 {
-					r.Minutes[i][0] += ran(age)
+				if age := now.Sub(hour.Add(time.Duration(i) * time.Minute)); age > 0 && ran(age) > 0 {
 					r.Topics[topic] = r.Topics[topic].Plus(report.Counts{Ran: ran(age), Skipped: 5000})
 				}
 			}
@@ -58,34 +49,26 @@ func TestForecast(t *testing.T) {
 	)
 	retentions := map[string]time.Duration{"day": day, "week": 7 * day, "short": 10 * time.Minute}
 	for name, c := range map[string]struct {
-		topics             map[string]load
-		used, limit, share float64
-		peak               float64
-		full               time.Duration
+		topics      map[string]load
+		used, share float64
+		want        float64
 	}{
-		"no consumers":                {nil, 500, 1000, 1, 500, 0},
-		"steady at 60 %":              {map[string]load{"day": since(always, 1000)}, aDay, aDay / 0.6, 1, aDay, 0},
-		"steady beside other data":    {map[string]load{"day": since(always, 1000)}, 9 * aDay, 9.2 * aDay, 1, 9 * aDay, 0},
-		"steady for a week":           {map[string]load{"week": since(always, 1000)}, 7 * aDay, 8 * aDay, 1, 7 * aDay, 0},
-		"steady with short retention": {map[string]load{"short": since(15*time.Minute, 1000)}, 10_000, 12_000, 1, 10_000, 0},
-		"at the daily peak":           {map[string]load{"day": dailyPeak}, aDay, aDay / 0.6, 1, 1.17 * aDay, 0},
-		"begun an hour ago":           {map[string]load{"day": since(time.Hour, 1000)}, 60_000, 21 * 60_000, 1, aDay, 20 * time.Hour},
-		"begun beside other data":     {map[string]load{"day": since(time.Hour, 1000)}, aDay + 60_000, 1.5 * aDay, 1, 2 * aDay, 11 * time.Hour},
-		"two days of a week":          {map[string]load{"week": since(2*day, 1000)}, 2 * aDay, 5 * aDay, 1, 7 * aDay, 3 * day},
-		"one of three masters":        {map[string]load{"day": since(time.Hour, 3000)}, 60_000, 1.1 * aDay, 1.0 / 3, aDay, 0},
+		"no consumers":                {nil, 500, 1, 500},
+		"steady":                      {map[string]load{"day": since(always, 1000)}, aDay, 1, aDay},
+		"steady beside other data":    {map[string]load{"day": since(always, 1000)}, 9 * aDay, 1, 9 * aDay},
+		"steady for a week":           {map[string]load{"week": since(always, 1000)}, 7 * aDay, 1, 7 * aDay},
+		"steady with short retention": {map[string]load{"short": since(always, 1000)}, 10_000, 1, 10_000},
+		"begun an hour ago":           {map[string]load{"day": since(time.Hour, 1000)}, 60_000, 1, aDay},
+		"begun beside other data":     {map[string]load{"day": since(time.Hour, 1000)}, aDay + 60_000, 1, 2 * aDay},
+		"two days of a week":          {map[string]load{"week": since(2*day, 1000)}, 2 * aDay, 1, 7 * aDay},
+		"one of three masters":        {map[string]load{"day": since(time.Hour, 3000)}, 60_000, 1.0 / 3, aDay},
 		"each topic has its retention": {
 			map[string]load{"day": since(time.Hour, 1000), "short": since(time.Hour, 9000)},
-			150_000, 1.2 * aDay, 1, aDay + 90_000, 0,
+			150_000, 1, aDay + 90_000,
 		},
 		"the rate has doubled": {
 			map[string]load{"day": func(age time.Duration) int64 { return 1000 + since(time.Hour, 1000)(age) }},
-			aDay + 60_000, 1.5 * aDay, 1, 2 * aDay, 11 * time.Hour,
-		},
-		"a past burst expires too late": {
-			map[string]load{"day": func(age time.Duration) int64 {
-				return since(2*time.Hour, 13_000)(age) - since(time.Hour, 12_000)(age)
-			}},
-			840_000, aDay, 1, 2_160_000, 10 * time.Hour,
+			aDay + 60_000, 1, 2 * aDay,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,9 +77,8 @@ func TestForecast(t *testing.T) {
 			f := sizing.NewForecast(reportsOf(now, c.topics), now, func(topic string) []sizing.Part {
 				return []sizing.Part{{Bytes: 1, Lifetime: retentions[topic]}}
 			})
-			peak, full := f.Peak(c.used, c.limit, c.share)
-			if math.Abs(peak-c.peak) > 0.02*c.peak || (full-c.full).Abs() > c.full/50 {
-				t.Errorf("got a peak of %.0f and full after %v, want %.0f and %v", peak, full, c.peak, c.full)
+			if got := f.Need(c.used, c.share); math.Abs(got-c.want) > 0.03*c.want {
+				t.Errorf("got %.0f bytes, want %.0f", got, c.want)
 			}
 		})
 	}

@@ -1,5 +1,5 @@
-// Package sizing estimates the memory and disk space that done records take in each store. "dedupctl size", the
-// memory check of "dedupctl doctor" and admin.Census use it. The tests in the folder calibration fill real stores, and
+// Package sizing estimates the memory and disk space that done records take in each store. "dedupctl size" and the
+// memory check of "dedupctl doctor" use it. The tests in the folder calibration fill real stores, and
 // fail if a constant no longer holds.
 package sizing
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -39,7 +40,8 @@ func auditAfterReset(f *Fixture) {
 	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
 	entries := f.awaitAudit(total-len(skipped), skipped...)
 
-	late, err := f.auditor().Audit(f.Context(), admin.AuditOptions{Since: afterGap, Recheck: time.Millisecond})
+	ctx := settings.WithAuditRecheck(f.Context(), time.Millisecond)
+	late, err := f.auditor().Audit(ctx, admin.AuditOptions{Since: afterGap})
 	if err != nil || len(late.Unseen) != 1 || !strings.Contains(late.Unseen[0], "may begin earlier") {
 		f.Errorf("an audit that begins too late: got %+v, %v; want that the gap may begin earlier", late, err)
 	}
@@ -71,7 +73,7 @@ func (f *Fixture) auditor() *admin.Admin {
 func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.Entry) {
 	f.Helper()
 	a := f.auditor()
-	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour), Recheck: time.Millisecond}
+	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour)}
 	o.Each = func(m admin.AuditedMessage) {
 		if m.Status == "unaccounted" {
 			k, err := store.ParseKey(m.Key)
@@ -84,7 +86,7 @@ func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.E
 	f.Await("an audit without pending messages", func() bool {
 		entries = nil
 		var err error
-		got, err = a.Audit(f.Context(), o)
+		got, err = a.Audit(settings.WithAuditRecheck(f.Context(), time.Millisecond), o)
 		f.Must(err)
 		return got.Pending == 0
 	})

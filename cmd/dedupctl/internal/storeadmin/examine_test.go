@@ -1,6 +1,7 @@
 package storeadmin_test
 
 import (
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -8,9 +9,16 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
+
+func TestMain(m *testing.M) {
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+	open.LogTo(nil)
+	m.Run()
+}
 
 func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 	t.Parallel()

@@ -51,9 +51,9 @@ func checkMemory(
 	ctx context.Context, client redis.UniversalClient, forecast sizing.Forecast, c config.Store,
 ) []diag.Finding {
 	if c.Redis.NoInfo {
-		peak, _ := forecast.Peak(0, 0, 1)
-		need := diag.Found("memory", "%.1f new records a second need %s", forecast.Rate(), sizing.Format(peak))
-		return []diag.Finding{need.If(true, diag.Unknown,
+		need := forecast.Need(0, 1)
+		found := diag.Found("memory", "%.1f new records a second need %s", forecast.Rate(), sizing.Format(need))
+		return []diag.Finding{found.If(true, diag.Unknown,
 			"maxmemory is not read, because store.redis.no_info is set", "compare the two yourself")}
 	}
 	masters, err := fromMasters(ctx, client, readMemory)
@@ -112,8 +112,9 @@ func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.
 // redisMemory is the memory of one master, in bytes.
 type redisMemory struct {
 	address     string
-	used, limit float64 // limit is 0 if the server shows none, as Kvrocks does, which keeps its keys on disk
+	used, limit float64 // limit is 0 if the server shows none
 	limitName   string
+	onDisk      bool // the server is Kvrocks, which keeps its keys on disk
 }
 
 func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) {
@@ -123,6 +124,7 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 		return float64(n)
 	}
 	m := redisMemory{address: master.Options().Addr, limit: bytes("maxmemory"), limitName: "maxmemory"}
+	m.onDisk = infoField(info, "kvrocks_version") != ""
 	m.used = bytes("used_memory") - bytes("mem_not_counted_for_evict") // the buffers for replicas and the AOF
 	if m.limit == 0 {
 		m.limit = bytes("total_system_memory")
@@ -133,22 +135,22 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 
 // check compares the master's limit with the forecast for its share of the records.
 func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) diag.Finding {
-	peak, full := forecast.Peak(m.used, m.limit, share)
+	need := forecast.Need(m.used, share)
 	what := fmt.Sprintf("%s uses %s, and up to %s at %.1f new records a second",
-		m.address, sizing.Format(m.used), sizing.Format(peak), share*forecast.Rate())
+		m.address, sizing.Format(m.used), sizing.Format(need), share*forecast.Rate())
 	if m.limit == 0 {
-		return diag.Passed("memory", "%s; it shows no limit", what)
+		return diag.Found("memory", "%s; it shows no limit", what).If(!m.onDisk, diag.Unknown,
+			"it may run out of memory unnoticed", "set maxmemory, or compare with the size of the instance yourself")
 	}
-	why := "then Redis refuses new keys and messages wait, or it evicts records and their keys run again"
+	why := "when it is full, Redis refuses new keys and messages wait, or it evicts records and their keys run again"
 	remedy := "shorten the retention"
 	switch {
 	case c.Type == "layered":
-		why = "then more duplicates go to the database"
+		why = "when it is full, more duplicates go to the database"
 		remedy = "shorten store.layered.retention"
 	case c.Redis.Compact == 0 && !c.Redis.JavaCompatible:
 		remedy += ", or set store.redis.compact to the records that dedupctl size shows"
 	}
-	why = fmt.Sprintf("it is full in about %v; %s", cmp.Or(full.Round(time.Minute), full.Round(time.Second)), why)
 	return diag.Found("memory", "%s; %s is %s", what, m.limitName, sizing.Format(m.limit)).
-		If(peak > m.limit, diag.Warning, why, "give this server more than "+sizing.Format(peak)+", or "+remedy)
+		If(need > m.limit, diag.Warning, why, "give this server more than "+sizing.Format(need)+", or "+remedy)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -82,7 +84,7 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 		want      string
 	}{
 		{"too small", small, nil, 20, day,
-			`^warning.* 1\.0 new records a second; maxmemory is 15 MB\|it is full in about (1[6-9]|20)h.*more than (1[89]|20) MB, or shorten.*compact`},
+			`^warning.* 1\.0 new records a second; maxmemory is 15 MB\|when it is full.*more than (1[89]|20) MB, or shorten.*compact`},
 		{"large enough", []string{"--maxmemory", "25000000"}, nil, 20, day, `^ok`},
 		{"long keys", []string{"--maxmemory", "25000000"}, nil, 200, day, `^warning`},
 		{"the records tell the retention", small, nil, 20, day / 2, `^ok`},
@@ -132,6 +134,36 @@ func TestTheDoctorForeseesAFullRedis(t *testing.T) {
 	}
 }
 
+// hideLimits makes INFO answer like a managed Redis that shows neither maxmemory nor the machine's memory.
+type hideLimits struct{ io.Writer }
+
+func (h hideLimits) Write(reply []byte) (int, error) {
+	return io.WriteString(h.Writer, strings.ReplaceAll(string(reply), "total_system_memory", "total_system_hidden"))
+}
+
+// See https://github.com/swisspost/vertx-redisques/issues/187.
+func TestAServerThatShowsNoLimitIsNotCalledFine(t *testing.T) {
+	t.Parallel()
+	address := testserver.Redis(t).Addr()
+	s := runKeys(t, at(address), 60, 20, time.Hour)
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer proxy.Close()
+	server, err := net.Dial("tcp", address)
+	must(t, err)
+	defer server.Close()
+	go func() {
+		if client, err := proxy.Accept(); err == nil {
+			defer client.Close()
+			go func() { _, _ = io.Copy(server, client) }()
+			_, _ = io.Copy(hideLimits{client}, server)
+		}
+	}()
+	c := at(proxy.Addr().String())
+	c.Store.Redis.ReadTimeout = wait.Limit
+	wantMemory(t, c, s, "app", `^unknown.*shows no limit`)
+}
+
 func asCache(t *testing.T, c *config.Config, retention time.Duration) {
 	c.Store.Type = "layered"
 	c.Store.SQLite.File = filepath.Join(t.TempDir(), "dedup.db")
@@ -172,10 +204,8 @@ func TestRecordsThatExpireMakeRoomForNewOnes(t *testing.T) {
 	var history []store.Metadata
 	now := time.Now()
 	for hour := now.Truncate(time.Hour).Add(-day); hour.Before(now); hour = hour.Add(time.Hour) {
-		r := report.Report{Application: "app", Node: "earlier", Topics: map[string]report.Counts{"t": {Ran: 1}}}
-		for i := 0; i < 60 && hour.Add(time.Duration(i+1)*time.Minute).Before(now); i++ {
-			r.Minutes[i][0] = perMinute
-		}
+		ran := perMinute * int64(min(now.Sub(hour), time.Hour)/time.Minute)
+		r := report.Report{Application: "app", Node: "earlier", Topics: map[string]report.Counts{"t": {Ran: ran}}}
 		text, err := json.Marshal(r)
 		must(t, err)
 		group := "hour " + hour.UTC().Format("2006-01-02T15")

@@ -1,0 +1,7 @@
+package admin
+
+// Tests check for these errors.
+var (
+	ErrNoConsumer = errNoConsumer
+	ErrNoMessage  = errNoMessage
+)
