@@ -121,7 +121,7 @@ func (s fixture) stored(t *testing.T, c config.Config) (n int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := rmqadmin.NewBroker(l, c.RocketMQ.NameServers, connect.AdminOptions(c.RocketMQ))
+	b := rmqadmin.NewBroker(l, c.RocketMQ.NameServers, rmqadmin.Options{Credentials: connect.Credentials(c.RocketMQ)})
 	queues, err := b.Queues(t.Context(), s.topic)
 	if err != nil {
 		t.Fatal(err)

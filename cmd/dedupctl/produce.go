@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 )
 
 // placeholder is the text in --body that is replaced by each message's business key.
@@ -91,7 +90,7 @@ type sender func(testMessage) error
 
 // rocketMQSender connects to RocketMQ for "dedupctl produce".
 func rocketMQSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
-	if err := connect.NameServers(ctx, c); err != nil {
+	if err := checkNameServers(ctx, c); err != nil {
 		return nil, nil, err
 	}
 	p, err := rocketMQProducer(c)

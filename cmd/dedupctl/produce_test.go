@@ -4,6 +4,7 @@ package main_test
 
 import (
 	"math/rand/v2"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -145,4 +146,17 @@ func TestTheBodyMayComeFromStandardInput(t *testing.T) {
 	}
 	c.signal(t, syscall.SIGTERM)
 	c.exits(t, 0)
+}
+
+func TestTLSToAPlainServerNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	plain := httptest.NewServer(nil)
+	defer plain.Close()
+	env := []string{"DEDUP_ROCKETMQ_TLS=true", "DEDUP_ROCKETMQ_NAME_SERVERS=" + plain.Listener.Addr().String()}
+	for _, line := range []string{"consume --exec true", "produce --key K --topic " + s.topic} {
+		p := call(t, env, append(strings.Fields(line), "-c", s.file)...)
+		p.exits(t, 1)
+		matches(t, p.stderr.String(), "rocketmq.tls: ")
+	}
 }

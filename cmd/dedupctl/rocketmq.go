@@ -1,6 +1,10 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -50,7 +54,26 @@ func rocketMQBroker(c config.Config, s store.Store) (admin.Broker, error) {
 	if len(addresses) == 0 {
 		addresses = c.RocketMQ.NameServers
 	}
-	return rmqadmin.NewBroker(l, addresses, connect.AdminOptions(c.RocketMQ)), nil
+	o := rmqadmin.Options{Credentials: connect.Credentials(c.RocketMQ)}
+	if c.RocketMQ.TLS {
+		o.TLS = &tls.Config{InsecureSkipVerify: true} // The RocketMQ client does not verify certificates either.
+	}
+	return rmqadmin.NewBroker(l, addresses, o), nil
+}
+
+// checkNameServers returns an error if no name server answers. A producer would only say that its topic has no route.
+func checkNameServers(ctx context.Context, c config.Config) error {
+	b, err := rocketMQBroker(c, nil)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := connect.WithStartTimeout(ctx)
+	defer cancel()
+	_, err = b.Queues(ctx, "dedupctl-no-such-topic") // A missing topic is an answer, and no broker is asked about it.
+	if errors.Is(err, admin.ErrIncomplete) {
+		return nil
+	}
+	return connect.ExplainRocketMQ(cmp.Or(errors.Unwrap(err), err)) // The outer error only names that topic.
 }
 
 // keysOnly returns a listener that computes keys and never consumes. The store may be nil.

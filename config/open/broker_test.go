@@ -4,7 +4,6 @@ package open_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"maps"
 	"net"
@@ -20,7 +19,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
@@ -159,27 +157,11 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 		{"a topic that does not exist", "topics", func(c *config.Config) {
 			c.Topics = []config.Topic{{Name: c.RocketMQ.Group + "-nowhere", Key: "keys"}}
 		}},
-		{"TLS", "rocketmq.tls", func(c *config.Config) {
-			c.RocketMQ.TLS = true
-			c.RocketMQ.NameServers = []string{chatty(t)}
-		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c := good
 			row.change(&c)
-			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
-			defer cancel()
-			err := connect.NameServers(ctx, c)
-			if ok := row.setting == "topics"; ok != (err == nil) || (!ok && !strings.HasPrefix(err.Error(), row.setting+": ")) {
-				t.Errorf("NameServers: got %v, want an error that begins with %s if it is about them", err, row.setting)
-			}
-			if c.RocketMQ.TLS { // a consumer would turn TLS on for the clients of all other tests
-				if _, ok := errors.AsType[tls.RecordHeaderError](err); !ok {
-					t.Errorf("got %v, want the cause to be wrapped", err)
-				}
-				return
-			}
-			err = start(t, c)
+			err := start(t, c)
 			if err == nil || !strings.HasPrefix(err.Error(), row.setting+": ") {
 				t.Errorf("got %v, want an error that begins with %s", err, row.setting)
 			}
@@ -188,25 +170,6 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 			}
 		})
 	}
-}
-
-// chatty answers everybody with something that is not TLS.
-func chatty(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			_, _ = c.Write([]byte("what do you want?")) // the client judges what it gets
-			c.Close()
-		}
-	}()
-	return l.Addr().String()
 }
 
 // start returns the error of a consumer that is expected not to start.

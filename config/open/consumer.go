@@ -25,9 +25,6 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 			return err
 		}
 	}
-	if err := connect.NameServers(ctx, c); err != nil && ctx.Err() == nil {
-		return err
-	}
 	err = l.Run(ctx)
 	select {
 	case <-l.Ready():

@@ -48,18 +48,6 @@ func CreateTopic(ctx context.Context, topic string, queues int, nameServers []st
 	return ensureTopic(ctx, rmq.InNamespace(o.Namespace, topic), queues, nameServers, o)
 }
 
-// CheckNameServers returns nil as soon as one of nameServers answers. Otherwise the error
-// has the reason for each of them; the client would only say that a topic has no route. Of
-// o, only TLS and Credentials count. It waits three seconds for each server, or until ctx
-// ends.
-func CheckNameServers(ctx context.Context, nameServers []string, o Options) error {
-	_, err := o.client(nameServers).AskNameServer(ctx, remoting.GetCluster, nil)
-	if err != nil && !rmq.HasCode(err, remoting.NotSupported) { // a proxy does not list the brokers
-		return fmt.Errorf("rmqadmin: no answer: %w", err)
-	}
-	return nil
-}
-
 func (o Options) client(nameServers []string) rmq.Client {
 	caller := remoting.Caller{Credentials: o.Credentials, TLS: o.TLS, Timeout: o.timeout}
 	return rmq.NewClient(caller, func() []string { return nameServers })
