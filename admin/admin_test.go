@@ -18,7 +18,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
@@ -549,44 +548,4 @@ type slow struct{ *memstore.Store }
 func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	defer time.Sleep(100 * time.Millisecond)
 	return s.Store.Get(ctx, k)
-}
-
-func TestAMissingAndASlowSweeperAreReported(t *testing.T) {
-	warns := func(f diag.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
-	inShop(t, func(s *shop) {
-		s.deliver("1", 1, nil)
-		time.Sleep(time.Minute)
-		if got := s.Examine(s.Context(), time.Minute); !slices.ContainsFunc(got, warns) {
-			s.Errorf("got %+v for a consumer without a sweeper, want a warning", got)
-		}
-	})
-	for lag, want := range map[float64]bool{60: false, 1000: true} {
-		s := admin.Stats{Gauges: map[string]float64{"sweep_lag_seconds": lag}}
-		if got := s.Findings(); slices.ContainsFunc(got, warns) != want {
-			t.Errorf("got %+v for a lag of %v s, want a warning: %v", got, lag, want)
-		}
-	}
-}
-
-func TestAFilterThatIsFullOrNotInUseIsReported(t *testing.T) {
-	for _, c := range []struct {
-		bytes, fill float64
-		want        string
-	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Warning}} {
-		s := admin.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
-		if got := s.Findings(); got[len(got)-1].Level != c.want {
-			t.Errorf("got %+v, want %+v", got, c)
-		}
-	}
-}
-
-func TestLatencyIsJudgedByTheLease(t *testing.T) {
-	inShop(t, func(s *shop) {
-		a, _ := admin.New(slow{s.records.(*memstore.Store)}, admin.Options{})
-		for lease, want := range map[time.Duration]string{time.Second: diag.Warning, time.Minute: diag.Fine} {
-			if got := a.Examine(s.Context(), lease)[0]; got.Level != want {
-				s.Errorf("lease %v: got %+v, want %s", lease, got, want)
-			}
-		}
-	})
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -93,21 +92,6 @@ func (c Coverage) Warning() string {
 			"consumer ran, or consumers first used it then"
 	}
 	return ""
-}
-
-// finding returns the result of the check for lost records. Its level is "problem" only if the store was emptied while
-// consumers ran, because only that loss is certain.
-func (c Coverage) finding() diag.Finding {
-	level := diag.Unknown
-	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
-		level = diag.Problem
-	}
-	fix := "ask your own database before you replay an older order; this finding ends after one retention"
-	if c.Since.IsZero() {
-		fix = "compare the file with the consumer's settings, or start a consumer"
-	}
-	return diag.Found("lost records", "%s", cmp.Or(c.Warning(), "none seen since "+report.FormatTime(c.Since))).
-		If(!c.Complete, level, "an order without a record may have run, and its duplicate would run again", fix)
 }
 
 // shadowTopics returns the topics that a running consumer has handled in shadow mode. If no running consumer has

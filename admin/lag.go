@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 )
 
 // Lag describes the messages of a topic after the consumer group's committed offsets. They include messages that the
@@ -119,31 +117,4 @@ func (l Lag) Age() time.Duration {
 		return 0
 	}
 	return max(time.Since(l.Oldest), 0).Round(time.Second)
-}
-
-// Finding returns a problem if messages wait without a consumer, and a warning if one has waited for five minutes.
-func (l Lag) Finding() diag.Finding {
-	const check = "lag"
-	topic := l.Topic
-	if topic == RetryTopic {
-		topic = "the retry topic"
-	}
-	if l.Messages == 0 {
-		return diag.Passed(check, "no message waits in %s", topic)
-	}
-	details := fmt.Sprint("the oldest for ", l.Age())
-	if l.Oldest.IsZero() {
-		details = "of unknown age (see the permissions in docs/brokers.md)"
-	}
-	if l.NoOffset {
-		details += ", counting whole queues in which the group has no offset"
-	}
-	found := diag.Found(check, "%d messages wait in %s, %s", l.Messages, topic, details)
-	if l.NoConsumer {
-		return found.If(true, diag.Problem, "no consumer reads them, and the broker deletes old messages",
-			"start a consumer of this topic")
-	}
-	late := l.Age().Seconds() > maxBlockedSeconds && l.Topic != RetryTopic // Kafka's retries wait there on purpose
-	return found.If(late, diag.Warning, "the consumers are too slow, or one message holds up the offset of its queue",
-		"free what dedupctl stuck lists; otherwise add consumers")
 }

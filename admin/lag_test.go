@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 )
 
@@ -63,7 +64,7 @@ func TestTheLagSaysWhatWaitsAndWhatIsUnknown(t *testing.T) {
 			lags, err := s.Lag(s.Context())
 			got := ""
 			for _, l := range lags {
-				got += l.Finding().Level + " " + l.Finding().What + ";"
+				got += doctor.Lag(l).Level + " " + doctor.Lag(l).What + ";"
 			}
 			if got += fmt.Sprint(err); !strings.HasPrefix(got, c.want) {
 				s.Errorf("got %q, want %q", got, c.want)

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 )
 
 func (t *tool) doctor() *cobra.Command {
@@ -92,7 +93,7 @@ func (op *operator) checkStore(ctx context.Context) []diag.Finding {
 		return append(all, diag.Unchecked("consumers", err))
 	}
 	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.config, op.records, a.Application()),
-		a.Examine(ctx, op.config.ShortestLease()))
+		doctor.Examine(ctx, a, op.records, op.config.ShortestLease()))
 }
 
 func (op *operator) checkBroker(ctx context.Context) []diag.Finding {
@@ -149,7 +150,7 @@ func (op *operator) checkLag(ctx context.Context) (all []diag.Finding) {
 	}
 	lags, err := a.Lag(ctx)
 	for _, l := range lags {
-		all = append(all, l.Finding())
+		all = append(all, doctor.Lag(l))
 	}
 	if err != nil {
 		all = append(all, diag.Unchecked("lag", err))

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 )
 
 // stuckFlags are the flags of "dedupctl stuck".
@@ -86,7 +87,7 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 	r.Complete = unseen == nil
 	err = op.print(r, func(w io.Writer) {
 		for _, l := range r.Lag {
-			printFinding(w, l.Finding())
+			printFinding(w, doctor.Lag(l))
 		}
 		op.printBlocked(w, r.Blocked)
 		op.printSurvey(w, r.Survey, len(r.Blocked.Queues) > 0)

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -272,7 +273,7 @@ func (f *Fixture) WantReset(c Consumer, t Topic, cause report.ResetCause, offset
 	}
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
-	f.wantFinding(f.admin().Examine(f.Context(), time.Minute), diag.Warning,
+	f.wantFinding(doctor.Examine(f.Context(), f.admin(), f.Store, time.Minute), diag.Warning,
 		f.Driver.Name(t), string(cause), fmt.Sprintf("by %d,", offsets))
 }
 

@@ -1,31 +1,36 @@
-package admin
+// Package doctor judges what package admin reads about consumers, for "dedupctl doctor". It lies outside cmd/dedupctl
+// because the test suite of the brokers checks its findings, too.
+package doctor
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Examine checks the latency of the store against the shortest lease, and what consumers report. It
-// changes nothing.
-func (a *Admin) Examine(ctx context.Context, lease time.Duration) []diag.Finding {
+// Examine checks the latency of the store against the shortest lease, and what consumers report. Pass the store
+// of a as records. It changes nothing, and only ctx limits its time.
+func Examine(ctx context.Context, a *admin.Admin, records store.Store, lease time.Duration) []diag.Finding {
+	all := []diag.Finding{latency(ctx, records, a.Application(), lease)}
 	s, err := a.Stats(ctx, report.Today())
 	if err != nil {
-		return []diag.Finding{a.latency(ctx, lease), diag.Unchecked("consumers", err)}
+		return append(all, diag.Unchecked("consumers", err))
 	}
-	return slices.Concat([]diag.Finding{a.latency(ctx, lease)}, s.Findings(), a.missingSweeper(s), a.resets(ctx))
+	return slices.Concat(all, consumers(s), missingSweeper(records, s), resets(ctx, records, a.Application()))
 }
 
 // missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
-func (a *Admin) missingSweeper(s Stats) []diag.Finding {
-	_, needed := store.As[store.Sweeper](a.store)
+func missingSweeper(records store.Store, s admin.Stats) []diag.Finding {
+	_, needed := store.As[store.Sweeper](records)
 	if _, found := s.Gauges["sweep_lag_seconds"]; found || !needed || len(s.Consumers) == 0 {
 		return nil
 	}
@@ -35,15 +40,14 @@ func (a *Admin) missingSweeper(s Stats) []diag.Finding {
 }
 
 // resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
-func (a *Admin) resets(ctx context.Context) (all []diag.Finding) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	resets, err := report.Resets(ctx, a.monitor)
+func resets(ctx context.Context, records store.Store, application string) (all []diag.Finding) {
+	monitor, _ := store.As[store.Monitor](records)
+	resets, err := report.Resets(ctx, monitor)
 	if err != nil {
 		return []diag.Finding{diag.Unchecked("offsets", err)}
 	}
 	for _, r := range resets {
-		if a.reader.covers(r.Application) {
+		if application == "" || r.Application == application {
 			why, fix := r.Advice()
 			at := report.FormatTime(time.Now().Add(-r.Age))
 			all = append(all, diag.Found("offsets", "at %s: %v", at, r).If(true, diag.Warning, why, fix))
@@ -52,12 +56,13 @@ func (a *Admin) resets(ctx context.Context) (all []diag.Finding) {
 	return all
 }
 
-func (a *Admin) latency(ctx context.Context, lease time.Duration) diag.Finding {
+func latency(ctx context.Context, records store.Store, application string, lease time.Duration) diag.Finding {
+	inspector, _ := store.As[store.Inspector](records)
 	times := make([]time.Duration, 9)
 	for i := range times {
-		k := store.Key{Application: cmp.Or(a.Application(), "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
+		k := store.Key{Application: cmp.Or(application, "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
 		began := time.Now()
-		if _, err := a.reader.record(ctx, k); err != nil {
+		if _, err := inspector.Get(ctx, k); err != nil && !errors.Is(err, store.ErrNoRecord) {
 			return diag.Unchecked("latency", err)
 		}
 		times[i] = time.Since(began).Round(time.Microsecond)
@@ -70,11 +75,11 @@ func (a *Admin) latency(ctx context.Context, lease time.Duration) diag.Finding {
 			fmt.Sprintf("move the store closer, or set lease: %v", (2*calls*usual).Round(time.Second)))
 }
 
-// Findings checks the gauges of the consumers, such as lost records and a full filter.
-func (s *Stats) Findings() []diag.Finding {
+// consumers checks the gauges of the consumers, such as lost records and a full filter.
+func consumers(s admin.Stats) []diag.Finding {
 	all := []diag.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
-			"start a consumer; in Go code use l.Run, or l.Attach with a framework"), s.Coverage.finding()}
+			"start a consumer; in Go code use l.Run, or l.Attach with a framework"), lostRecords(s.Coverage)}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
 			If(true, diag.Warning, "duplicates are counted, but they run", "set mode: enforce; see docs/rollout.md"))
@@ -134,4 +139,46 @@ func filterFinding(gauges map[string]float64) diag.Finding {
 	remedy := fmt.Sprintf("wait a few minutes for a larger one, or restart with store.layered.filter_keys: %.0f; "+
 		"if a bitmap stays full, set store.layered.filter: bloom", 2*gauges["filter_keys"])
 	return diag.Found("filter", "%.0f %% full", 100*fill).If(fill >= settings.FilterAlarm, diag.Warning, why, remedy)
+}
+
+// lostRecords checks for lost records. The level is "problem" only if the store was emptied while
+// consumers ran, because only that loss is certain.
+func lostRecords(c admin.Coverage) diag.Finding {
+	level := diag.Unknown
+	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
+		level = diag.Problem
+	}
+	fix := "ask your own database before you replay an older order; this finding ends after one retention"
+	if c.Since.IsZero() {
+		fix = "compare the file with the consumer's settings, or start a consumer"
+	}
+	return diag.Found("lost records", "%s", cmp.Or(c.Warning(), "none seen since "+report.FormatTime(c.Since))).
+		If(!c.Complete, level, "an order without a record may have run, and its duplicate would run again", fix)
+}
+
+// Lag returns a problem if messages wait without a consumer, and a warning if one has waited for five minutes.
+func Lag(l admin.Lag) diag.Finding {
+	const check = "lag"
+	topic := l.Topic
+	if topic == admin.RetryTopic {
+		topic = "the retry topic"
+	}
+	if l.Messages == 0 {
+		return diag.Passed(check, "no message waits in %s", topic)
+	}
+	details := fmt.Sprint("the oldest for ", l.Age())
+	if l.Oldest.IsZero() {
+		details = "of unknown age (see the permissions in docs/brokers.md)"
+	}
+	if l.NoOffset {
+		details += ", counting whole queues in which the group has no offset"
+	}
+	found := diag.Found(check, "%d messages wait in %s, %s", l.Messages, topic, details)
+	if l.NoConsumer {
+		return found.If(true, diag.Problem, "no consumer reads them, and the broker deletes old messages",
+			"start a consumer of this topic")
+	}
+	late := l.Age().Seconds() > maxBlockedSeconds && l.Topic != admin.RetryTopic // Kafka's retries wait there on purpose
+	return found.If(late, diag.Warning, "the consumers are too slow, or one message holds up the offset of its queue",
+		"free what dedupctl stuck lists; otherwise add consumers")
 }
