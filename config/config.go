@@ -46,7 +46,6 @@ type RocketMQ struct {
 
 	ConsumeFrom                string        `yaml:"consume_from"` // first or last, for a new group
 	ConsumeMessageBatchMaxSize int           `yaml:"consume_message_batch_max_size"`
-	PullBatchSize              int           `yaml:"pull_batch_size"`
 	ConsumeGoroutines          int           `yaml:"consume_goroutines"` // batches at once, per topic
 	BatchParallel              int           `yaml:"batch_parallel"`     // messages of one batch at once
 	ConsumeTimeout             time.Duration `yaml:"consume_timeout"`
@@ -143,7 +142,6 @@ func Default() Config {
 		RocketMQ: RocketMQ{
 			ConsumeFrom:                "last",
 			ConsumeMessageBatchMaxSize: settings.RocketMQBatchSize,
-			PullBatchSize:              32, // the most that a broker gives by default
 			ConsumeGoroutines:          20,
 			BatchParallel:              settings.RocketMQBatchParallel,
 			ConsumeTimeout:             settings.RocketMQConsumeTimeout,
@@ -166,15 +164,11 @@ func Default() Config {
 			MySQL: MySQL{
 				MaxOpen:     settings.MySQLMaxOpen,
 				MaxLifetime: settings.MySQLMaxLifetime,
-				DialTimeout: settings.MySQLDialTimeout,
-				ReadTimeout: settings.MySQLReadTimeout,
 				Skew:        settings.MySQLSkew,
 			},
-			Postgres: Postgres{
-				MaxOpen: 40, MaxLifetime: 30 * time.Minute, DialTimeout: 5 * time.Second, Table: settings.Table,
-			},
-			SQLite: SQLite{Table: settings.Table, Synchronous: "full", BusyTimeout: settings.SQLiteBusyTimeout},
-			Sweep:  Sweep{Enabled: true, Batch: settings.SweepBatch},
+			Postgres: Postgres{MaxOpen: 40, MaxLifetime: 30 * time.Minute, Table: settings.Table},
+			SQLite:   SQLite{Table: settings.Table},
+			Sweep:    Sweep{Enabled: true, Batch: settings.SweepBatch},
 		},
 		DrainTimeout: settings.DrainTimeout,
 		Log:          Log{Level: "info", Format: "text"},

@@ -176,7 +176,6 @@ func TestNoFormattingShowsASecret(t *testing.T) {
 	c.Store.MySQL.DSN = "u:hunter2@tcp(a:1)/d"
 	c.Store.MySQL.Password = "hunter2"
 	c.Store.Postgres.DSN = "password=hunter2"
-	c.Store.Postgres.Password = "hunter2"
 	var out bytes.Buffer
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d", "%T"} {
 		fmt.Fprintf(&out, verb+"\n", c)

@@ -25,7 +25,8 @@
 //
 // The variable DEDUP_ROCKETMQ_GROUP overrides the key rocketmq.group. Every key outside
 // the list of topics has such a variable. Separate lists by commas. An empty variable
-// counts as not set.
+// counts as not set. An unknown variable that begins with DEDUP_ROCKETMQ_, DEDUP_KAFKA_,
+// DEDUP_STORE_ or DEDUP_DEFAULTS_ is an error, and any other unknown DEDUP_ variable a warning.
 //
 // Put secrets into the environment, or into a file that you name in the key that ends in
 // _file; line ends at its end are cut off. The whole DSN of a database is a secret. Paths
@@ -50,13 +51,11 @@
 //	rocketmq.secret_key_file                 none            file that holds the secret
 //	rocketmq.tls                             false           encrypt the connection; the client does not verify the
 //	                                                         server
-//	rocketmq.orderly                         false           keep the order of each queue; parallel is then 1, and
+//	rocketmq.orderly                         false           keep the order of each queue; batch_parallel is then 1, and
 //	                                                         max_reconsume_times has no limit unless you set it
 //	rocketmq.consume_from                    last            first or last message of the topic: where a new group
 //	                                                         begins
 //	rocketmq.consume_message_batch_max_size  1               messages per batch, 1 to 1024
-//	rocketmq.pull_batch_size                 32              messages per request to the broker, 1 to 1024; a batch is
-//	                                                         never larger
 //	rocketmq.consume_goroutines              20              batches that run at once per topic, 1 to 100000
 //	rocketmq.batch_parallel                  16              messages of one batch that run at once, 1 or more
 //	rocketmq.consume_timeout                 15m             after this time the client sends a running message back
@@ -143,40 +142,21 @@
 //	store.mysql.tls.server_name  from address  name in the certificate of the server
 //	store.mysql.max_open         40            connections, 4 to 10000
 //	store.mysql.max_lifetime     30m           age at which a connection is replaced
-//	store.mysql.dial_timeout     5s            time to connect; timeout in the dsn has priority
-//	store.mysql.read_timeout     10s           time to wait for an answer, 2s or more; readTimeout in the dsn has
-//	                                           priority
 //	store.mysql.table            dedup_record  table of the records; t_rocketmq_dedup with java_compatible
 //	store.mysql.migrate          false         create or update the table at start
 //	store.mysql.java_compatible  false         share records with consumers that use the Java library
 //	store.mysql.skew             10s           allowed clock offset of Java consumers, up to 1h; needs java_compatible
 //
-//	store.postgres.dsn              none          postgres://user:password@host:port/database, or keyword=value pairs;
+//	store.postgres.dsn              required      postgres://user:password@host:port/database, or keyword=value pairs;
 //	                                              prefer the environment or a file
 //	store.postgres.dsn_file         none          file that holds the dsn
-//	store.postgres.address          required      host:port of the server; leave it and the next four out with a dsn
-//	store.postgres.database         required      database that holds the table
-//	store.postgres.username         required      user of the database
-//	store.postgres.password         none          its password; prefer the environment or a file
-//	store.postgres.password_file    none          file that holds the password
-//	store.postgres.tls.enabled      false         encrypt the connection and verify the server
-//	store.postgres.tls.insecure     false         encrypt, but do not verify the server
-//	store.postgres.tls.ca_file      the system's  PEM file with the authorities to trust
-//	store.postgres.tls.cert_file    none          PEM file with the certificate of this client; needs key_file
-//	store.postgres.tls.key_file     none          PEM file with its private key
-//	store.postgres.tls.server_name  from address  cannot be set, because the drivers have no such parameter
-//	store.postgres.pgbouncer        false         true behind PgBouncer in transaction mode
 //	store.postgres.max_open         40            connections, 4 to 10000
 //	store.postgres.max_lifetime     30m           age at which a connection is replaced
-//	store.postgres.dial_timeout     5s            whole seconds to connect; connect_timeout in the dsn has priority
 //	store.postgres.table            dedup_record  table of the records; may name its schema, such as billing.inbox
 //	store.postgres.migrate          false         create the table at start
 //
 //	store.sqlite.file          required      database file; created if it is missing
 //	store.sqlite.table         dedup_record  table of the records
-//	store.sqlite.synchronous   full          full survives a power cut; normal is faster and survives a crash of the
-//	                                         process
-//	store.sqlite.busy_timeout  5s            time to wait while another process writes, up to 1h
 //
 //	store.sweep.enabled  true  delete expired records; with mysql, postgres and sqlite
 //	store.sweep.batch    5000  most records examined at a time, 1 to 10000

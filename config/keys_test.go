@@ -49,7 +49,7 @@ var (
 
 	// explained are the values that a description names within its sentences.
 	explained = map[string]string{
-		"kafka.sasl.mechanism": "none", "kafka.order": "key partition none", "synchronous": "full normal",
+		"kafka.sasl.mechanism": "none", "kafka.order": "key partition none",
 		"mode": "enforce shadow", "on_store_down": "wait retry run", "missing_key": "default retry dead_letter",
 		"on_conflict": "dead_letter skip",
 	}
@@ -87,7 +87,7 @@ func (r keyRow) values(t *testing.T, typ reflect.Type) (values []string) {
 // around returns the other settings that are needed for key to be in use with this value.
 func around(key, value string) map[string]any {
 	s := map[string]any{"topics[].name": "orders", "topics[].key": "keys", "store.redis.addrs": "a:1",
-		"store.postgres.address": "a:1", "store.postgres.database": "d", "store.postgres.username": "u",
+		"store.postgres.dsn":  "host=a",
 		"store.mysql.address": "a:1", "store.mysql.database": "d", "store.mysql.username": "u", "store.sqlite.file": "f"}
 	section := strings.Split(key, ".")
 	if section[0] == "kafka" {

@@ -32,7 +32,7 @@ func Load(file string) (Config, error) {
 	known, _ := schema().known(tree, "", r).(map[string]any)
 	err = errors.Join(err, decode(known, &c, r))
 	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
-	warnOfUnknownVariables(r)
+	checkVariables(r)
 	if err != nil {
 		r.wrong("", "", "%v", err)
 		return c, r.err()
@@ -168,8 +168,12 @@ var foreignVariable = regexp.MustCompile(`^DEDUP_(TEST_.*|SERVICES_.*|TOPIC|TAG|
 // behindName matches the ":secret" in a mistyped variable name such as NAME:secret, so that warnings can hide it.
 var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 
-// warnOfUnknownVariables warns of DEDUP_ environment variables that match no configuration key.
-func warnOfUnknownVariables(r *report) {
+// sectionVariable matches a variable that is clearly meant as a setting, because it begins with a section.
+var sectionVariable = regexp.MustCompile(`^DEDUP_(ROCKETMQ|KAFKA|STORE|DEFAULTS)_`)
+
+// checkVariables reports the DEDUP_ environment variables that match no configuration key. It only warns of those that
+// may belong to the user's own program.
+func checkVariables(r *report) {
 	var known []string
 	for path := range schema().leaves("") {
 		known = append(known, envName(path))
@@ -183,10 +187,17 @@ func warnOfUnknownVariables(r *report) {
 			foreignVariable.MatchString(name) {
 			continue
 		}
-		w := Problem{Source: "environment " + behindName.ReplaceAllString(name, "…"), Text: "no such setting"}
-		if best := nearest(name, known); best != "" {
-			w.Text += "; did you mean " + best + "?"
+		p := Problem{Source: "environment " + behindName.ReplaceAllString(name, "…"), Text: "no such setting"}
+		if advice := substitute(name); advice != "" {
+			p.Text += "; " + advice
+		} else if best := nearest(name, known); best != "" {
+			p.Text += "; did you mean " + best + "?"
 		}
-		r.warnings = append(r.warnings, w)
+		if section := sectionVariable.FindStringSubmatch(name); section != nil {
+			p.Field = strings.ToLower(section[1])
+			r.problems = append(r.problems, p)
+		} else {
+			r.warnings = append(r.warnings, p)
+		}
 	}
 }

@@ -47,7 +47,7 @@ func TestEmptyVariableCountsAsNotSet(t *testing.T) {
 func TestVariableNamedLikeASectionHidesNothing(t *testing.T) {
 	t.Setenv("DEDUP_STORE", "memory")
 	t.Setenv("DEDUP_LOG", "debug")
-	t.Setenv("DEDUP_STORE_REDIS_PASWORD", "hunter2")
+	t.Setenv("DEDUP_STORE_SERVICE_HOST", "10.0.0.1")
 	t.Setenv("DEDUP_PASS:hunter2", "=")
 	t.Setenv("DEDUP_TOPIC", "orders") // dedupctl sets it for its commands
 	t.Setenv("DEDUP_REDIS_PORT_6379_TCP", "tcp://10.0.0.1:6379")
@@ -58,10 +58,33 @@ func TestVariableNamedLikeASectionHidesNothing(t *testing.T) {
 	got := config.Problems(c.Warnings()).Error()
 	want := "environment DEDUP_LOG: no such setting\n" +
 		"environment DEDUP_PASS…: no such setting\n" +
-		"environment DEDUP_STORE: no such setting\n" +
-		"environment DEDUP_STORE_REDIS_PASWORD: no such setting; did you mean DEDUP_STORE_REDIS_PASSWORD?"
+		"environment DEDUP_STORE: no such setting"
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestAnUnknownSettingIsRefusedInTheFileAndInTheEnvironment(t *testing.T) {
+	for key, want := range map[string]string{
+		"store.redis.pasword":          "did you mean",
+		"rocketmq.pull_batch_size":     "it follows rocketmq.consume_message_batch_max_size",
+		"store.watch":                  "leave it out",
+		"store.sqlite.synchronous":     "leave it out",
+		"store.mysql.read_timeout":     "readTimeout in store.mysql.dsn",
+		"store.postgres.password_file": "store.postgres.dsn_file",
+		"store.postgres.pgbouncer":     "default_query_exec_mode",
+		"store.postgres.tls.enabled":   "sslmode",
+	} {
+		t.Run(key, func(t *testing.T) {
+			_, inFile := config.Load(write(t, "c.yaml", nested(t, map[string]any{key: "hunter2"})))
+			t.Setenv("DEDUP_"+strings.ToUpper(strings.ReplaceAll(key, ".", "_")), "hunter2")
+			_, inEnvironment := config.Load(write(t, "c.yaml", minimal))
+			for _, err := range []error{inFile, inEnvironment} {
+				if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+					t.Errorf("got %s, want %q and no secret", got, want)
+				}
+			}
+		})
 	}
 }
 

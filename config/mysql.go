@@ -21,10 +21,8 @@ type MySQL struct {
 	TLS          TLS           `yaml:"tls"`
 	MaxOpen      int           `yaml:"max_open"`     // connections
 	MaxLifetime  time.Duration `yaml:"max_lifetime"` // of a connection
-	DialTimeout  time.Duration `yaml:"dial_timeout"` // a value in the DSN overrides this and the next one
-	ReadTimeout  time.Duration `yaml:"read_timeout"`
-	Table        string        `yaml:"table"`   // empty: the default of package mysqlstore
-	Migrate      bool          `yaml:"migrate"` // create or update the table at start
+	Table        string        `yaml:"table"`        // empty: the default of package mysqlstore
+	Migrate      bool          `yaml:"migrate"`      // create or update the table at start
 
 	JavaCompatible bool          `yaml:"java_compatible"` // share records with the Java library
 	Skew           time.Duration `yaml:"skew"`            // how far clocks of Java consumers may be from the server
@@ -32,15 +30,44 @@ type MySQL struct {
 
 func (c MySQL) check(r *report) {
 	const path = "store.mysql"
-	login{c.DSN, c.Address, c.Database, c.Username, c.Password}.check(path, r)
-	if c.DSN != "" {
-		c.checkDSN(r)
-	}
+	c.checkLogin(path, r)
 	c.TLS.check(path+".tls", r)
 	r.between(path+".max_open", c.MaxOpen, 4, 10_000)
 	r.atLeast(path+".max_lifetime", c.MaxLifetime, time.Second)
-	r.atLeast(path+".dial_timeout", c.DialTimeout, time.Millisecond)
-	r.atLeast(path+".read_timeout", c.ReadTimeout, 2*time.Second) // the server waits 1s for a locked row
+}
+
+// checkLogin requires either the DSN or the separate keys.
+func (c MySQL) checkLogin(path string, r *report) {
+	if c.DSN == "" {
+		c.checkFields(path, r)
+		return
+	}
+	c.checkDSN(r)
+	for key, value := range map[string]string{
+		"address": c.Address, "database": c.Database, "username": c.Username, "password": string(c.Password),
+	} {
+		if value != "" {
+			r.wrong(path+"."+key, "", "%s.dsn is set too; want one of the two", path)
+		}
+	}
+}
+
+func (c MySQL) checkFields(path string, r *report) {
+	if !r.valid(path+".dsn", path+".dsn_file") {
+		return // the user meant to set a DSN, so the separate fields are not missing
+	}
+	switch {
+	case c.Address == "":
+		r.wrong(path+".address", "", "missing; want host:port of the server, or %s.dsn instead", path)
+	case !isAddress(c.Address):
+		r.wrong(path+".address", shown(c.Address), "want host:port")
+	}
+	if c.Database == "" {
+		r.wrong(path+".database", "", "missing; want the database that the table is in")
+	}
+	if c.Username == "" {
+		r.wrong(path+".username", "", "missing; want the user of the database")
+	}
 }
 
 // checkDSN validates the DSN. Its messages never quote the DSN, because the wrong part may be the password.

@@ -20,12 +20,12 @@ topics: [{name: orders, key: keys}]
 func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 	for name, value := range map[string]string{
 		"MYSQL_ADDRESS": "db-2:3307", "MYSQL_DATABASE": "shop", "MYSQL_USERNAME": "u", "MYSQL_PASSWORD": "hunter2",
-		"MYSQL_MAX_OPEN": "32", "MYSQL_MAX_LIFETIME": "5m", "MYSQL_DIAL_TIMEOUT": "2s",
-		"MYSQL_READ_TIMEOUT": "3s", "MYSQL_TABLE": "done", "MYSQL_MIGRATE": "true",
+		"MYSQL_MAX_OPEN": "32", "MYSQL_MAX_LIFETIME": "5m",
+		"MYSQL_TABLE": "done", "MYSQL_MIGRATE": "true",
 		"MYSQL_JAVA_COMPATIBLE": "true", "MYSQL_SKEW": "1m", "MYSQL_TLS_ENABLED": "true",
 		"MYSQL_TLS_INSECURE": "true", "SQLITE_FILE": "records.db", "SQLITE_TABLE": "seen",
-		"SQLITE_SYNCHRONOUS": "normal", "SQLITE_BUSY_TIMEOUT": "1s", "SWEEP_ENABLED": "false",
-		"SWEEP_BATCH": "50", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
+		"SWEEP_ENABLED": "false",
+		"SWEEP_BATCH":   "50", "LAYERED_INDEX": "sqlite", "LAYERED_RECENT": "memory", "LAYERED_RETENTION": "5m",
 	} {
 		t.Setenv("DEDUP_STORE_"+name, value)
 	}
@@ -40,12 +40,10 @@ func TestEveryKeyOfADatabaseHasAVariable(t *testing.T) {
 		MySQL: config.MySQL{
 			Address: "db-2:3307", Database: "shop", Username: "u", Password: "hunter2",
 			TLS: config.TLS{Enabled: true, Insecure: true}, MaxOpen: 32, MaxLifetime: 5 * time.Minute,
-			DialTimeout: 2 * time.Second, ReadTimeout: 3 * time.Second,
 			Table: "done", Migrate: true, JavaCompatible: true, Skew: time.Minute,
 		},
 		SQLite: config.SQLite{
-			File: filepath.Join(filepath.Dir(file), "records.db"), Table: "seen", Synchronous: "normal",
-			BusyTimeout: time.Second,
+			File: filepath.Join(filepath.Dir(file), "records.db"), Table: "seen",
 		},
 		Sweep: config.Sweep{Enabled: false, Batch: 50},
 	}

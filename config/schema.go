@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -104,7 +105,8 @@ func (n *node) knownKeys(section map[string]any, path string, r *report) any {
 				"put a blank after each colon, and quotes around a value with commas")
 			continue
 		}
-		r.wrong(join(path, label(name)), "", "unknown key; %s", n.advice(name))
+		advice := cmp.Or(substitute(envName(join(path, name))), n.advice(name))
+		r.wrong(join(path, label(name)), "", "unknown key; %s", advice)
 	}
 	return clean
 }
@@ -138,6 +140,34 @@ func (n *node) advice(name string) string {
 		return "it belongs to " + strings.Join(paths, " or ")
 	}
 	return "want one of " + strings.Join(n.names(), ", ")
+}
+
+// substitutes has the advice for keys that users expect, because other sections or the clients have them.
+var substitutes = map[string]string{
+	"rocketmq.parallel":           "set rocketmq.batch_parallel or rocketmq.consume_goroutines",
+	"rocketmq.pull_batch_size":    "leave it out: it follows rocketmq.consume_message_batch_max_size",
+	"store.watch":                 "leave it out: the detection of lost records cannot be turned off",
+	"store.sqlite.synchronous":    "leave it out: every commit waits for the disk",
+	"store.sqlite.busy_timeout":   "leave it out: the time to wait for another writer is fixed",
+	"store.mysql.dial_timeout":    "set timeout in store.mysql.dsn",
+	"store.mysql.read_timeout":    "set readTimeout in store.mysql.dsn",
+	"store.postgres.address":      "set host and port in store.postgres.dsn",
+	"store.postgres.database":     "set dbname in store.postgres.dsn",
+	"store.postgres.username":     "set user in store.postgres.dsn",
+	"store.postgres.password":     "put the password into the DSN, and name its file in store.postgres.dsn_file",
+	"store.postgres.dial_timeout": "set connect_timeout in store.postgres.dsn",
+	"store.postgres.pgbouncer":    "set default_query_exec_mode=cache_describe in store.postgres.dsn",
+	"store.postgres.tls":          "set sslmode, sslrootcert, sslcert and sslkey in store.postgres.dsn",
+}
+
+// substitute returns the advice for the variable of a key that is one of the substitutes or begins with one, or "".
+func substitute(variable string) string {
+	for key, advice := range substitutes {
+		if strings.HasPrefix(variable, envName(key)) {
+			return advice
+		}
+	}
+	return ""
 }
 
 // nearest returns the candidate that is most similar to a misspelt name, or "" if none is close.

@@ -1,16 +1,11 @@
 package config
 
-import (
-	"path/filepath"
-	"time"
-)
+import "path/filepath"
 
 // SQLite is the section of an SQLite database.
 type SQLite struct {
-	File        string        `yaml:"file"`
-	Table       string        `yaml:"table"`
-	Synchronous string        `yaml:"synchronous"` // full survives a power cut, normal a crash of the process
-	BusyTimeout time.Duration `yaml:"busy_timeout"`
+	File  string `yaml:"file"`
+	Table string `yaml:"table"`
 }
 
 func (c SQLite) check(r *report) {
@@ -22,6 +17,4 @@ func (c SQLite) check(r *report) {
 		r.wrong(path+".file", shown(c.File), "want the path of a file; to keep records in memory, set store.type: memory")
 	}
 	r.notZero(path+".table", c.Table)
-	r.oneOf(path+".synchronous", c.Synchronous, "full", "normal")
-	r.atLeast(path+".busy_timeout", c.BusyTimeout, time.Millisecond)
 }

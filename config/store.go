@@ -74,7 +74,6 @@ func (s Store) usedSections() []storeSection {
 		{"store.mysql.dsn", "mysql", s.MySQL.DSN != ""},
 		{"store.mysql.address", "mysql", s.MySQL.Address != ""},
 		{"store.postgres.dsn", "postgres", s.Postgres.DSN != ""},
-		{"store.postgres.address", "postgres", s.Postgres.Address != ""},
 		{"store.sqlite.file", "sqlite", s.SQLite.File != ""},
 	}, func(section storeSection) bool { return !section.used })
 }

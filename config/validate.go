@@ -72,7 +72,6 @@ func (m RocketMQ) check(r *report) {
 	}
 	m.checkNames(r)
 	r.oneOf("rocketmq.consume_from", m.ConsumeFrom, "first", "last")
-	r.between("rocketmq.pull_batch_size", m.PullBatchSize, 1, 1024)
 	r.between("rocketmq.consume_goroutines", m.ConsumeGoroutines, 1, 100_000)
 	r.notZero("rocketmq.consume_message_batch_max_size", m.ConsumeMessageBatchMaxSize)
 	r.notZero("rocketmq.batch_parallel", m.BatchParallel)

@@ -38,10 +38,6 @@ func (c Config) checkCombinations(r *report) {
 				"json:order.amount", t.OnConflict)
 		}
 	}
-	if m := c.RocketMQ; m.ConsumeMessageBatchMaxSize > m.PullBatchSize {
-		r.warn("rocketmq.consume_message_batch_max_size", "%d: a batch never holds more than rocketmq.pull_batch_size, %d",
-			m.ConsumeMessageBatchMaxSize, m.PullBatchSize)
-	}
 	if c.RocketMQ.TLS {
 		r.warn("rocketmq.tls", "the client encrypts the connection but does not verify the server")
 	}

@@ -332,10 +332,10 @@ func TestFailuresToStart(t *testing.T) {
 		env   []string
 		wants string
 	}{
-		{"no Redis", []string{"DEDUP_STORE_REDIS_ADDRS=127.0.0.1:1"}, "store.redis.addrs: "},
+		{"no Redis", []string{"DEDUP_STORE_REDIS_ADDRS=127.0.0.1:1"}, "store.redis: "},
 		{"an unknown user", []string{"DEDUP_STORE_REDIS_USERNAME=nobody", "DEDUP_STORE_REDIS_PASSWORD=hunter2"},
-			"store.redis.password: "},
-		{"no name server", []string{"DEDUP_ROCKETMQ_NAME_SERVERS=127.0.0.1:1"}, "rocketmq.name_servers: "},
+			"store.redis: "},
+		{"no name server", []string{"DEDUP_ROCKETMQ_NAME_SERVERS=127.0.0.1:1"}, "rocketmq: "},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()

@@ -87,7 +87,7 @@ func TestADatabaseThatNobodyCanReachIsToldWithoutItsPassword(t *testing.T) {
 		if text := p.stdout.String() + p.stderr.String(); strings.Contains(text, "hunter2") {
 			t.Errorf("%s: it shows the password: %s", args, text)
 		}
-		if code == 1 && !strings.Contains(p.stderr.String(), "store.mysql.dsn: no server answers there") {
+		if code == 1 && !strings.Contains(p.stderr.String(), "store.mysql: ") {
 			t.Errorf("got %q, want the setting to look at", p.stderr.String())
 		}
 	}

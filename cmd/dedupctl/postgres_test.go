@@ -29,10 +29,10 @@ func inPostgres(t *testing.T) (section, reader string) {
 	}
 	run("CREATE SCHEMA NAME; CREATE USER NAME")
 	t.Cleanup(func() { run("DROP SCHEMA NAME CASCADE; DROP USER NAME") })
-	section = "postgres: {address: '" + address + "', database: dedup, username: postgres, migrate: true, table: " + name + ".inbox}"
+	section = "postgres: {dsn: '" + testserver.PostgresDSN(address) + "', migrate: true, table: " + name + ".inbox}"
 	inUse(t, "type: postgres, "+section)
 	run("GRANT USAGE ON SCHEMA NAME TO NAME; GRANT SELECT ON NAME.inbox, NAME.inbox_notes TO NAME")
-	return section, "DEDUP_STORE_POSTGRES_USERNAME=" + name
+	return section, "DEDUP_STORE_POSTGRES_DSN=" + testserver.PostgresDSN(address, "user="+name)
 }
 
 func openPostgres(t *testing.T, address string) *sql.DB {
@@ -66,29 +66,30 @@ func stalledPooler(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestAnErrorOfPostgresNamesTheSettingAndNoPassword(t *testing.T) {
+func TestAnErrorOfPostgresNamesTheSectionAndNoPassword(t *testing.T) {
 	t.Parallel()
 	addresses := strings.NewReplacer("SERVER", testserver.Shared(t, "DEDUP_TEST_POSTGRES"),
 		"POOLER", testserver.Shared(t, "DEDUP_TEST_PGBOUNCER"), "STALLED", stalledPooler(t))
-	const account = "database: dedup, username: postgres, password: hunter2, "
+	const dsn = "dsn: 'postgres://postgres:hunter2@"
 	for section, want := range map[string]string{
-		account + "address: '127.0.0.1:1'":                             "address: no server answers there",
-		account + "address: 'POOLER'":                                  "pgbouncer: set this to true",
-		account + "address: 'POOLER', pgbouncer: true, table: missing": "migrate: set this to true",
-		account + "address: 'SERVER', table: missing.t, migrate: true": "table: .*CREATE SCHEMA",
-		account + "address: 'SERVER', tls: {enabled: true}":            "tls.enabled: the server does not speak TLS",
-		"address: 'SERVER', database: missing, username: postgres":     "database: the server has no such database",
-		"address: 'SERVER', database: dedup, username: missing":        "username: the server does not admit",
-		"dsn: 'postgres://postgres:hunter2@SERVER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
-		"dsn: 'postgres://postgres:hunter2@POOLER/dedup?pool_size=1'":  "dsn: the server does not know a parameter",
-		"dsn: 'postgres://u:hunter2@STALLED?connect_timeout=1'":        "dsn: no server answers there",
-		`dsn: "port=x password='a\\' hunter2'"`:                        "dsn: the driver cannot read it",
+		dsn + "127.0.0.1:1'":  "connection refused",
+		dsn + "POOLER/dedup'": "add default_query_exec_mode=cache_describe",
+		dsn + "POOLER/dedup?binary_parameters=yes', table: missing": "migrate: set this to true",
+		dsn + "SERVER/dedup', table: missing.t, migrate: true":      "CREATE SCHEMA",
+		dsn + "SERVER/dedup?sslmode=verify-full'":                   "server refused TLS",
+		dsn + "SERVER/missing'":                                     "database .*missing.* does not exist",
+		dsn + "POOLER/dedup?pool_size=1'":                           "unsupported startup parameter",
+		dsn + "STALLED?connect_timeout=1'":                          "timeout",
+		`dsn: "port=x password='a\\' hunter2'"`:                     "dsn: the driver cannot read it",
+
+		// An option of pgx v4: https://github.com/jackc/pgx/issues/1463
+		dsn + "SERVER/dedup?statement_cache_mode=describe'": "unrecognized configuration parameter.*statement_cache_mode",
 	} {
 		section = "{type: postgres, postgres: {" + addresses.Replace(section) + "}}"
 		f := file(t, strings.Replace(valid, `{redis: {addrs: ["127.0.0.1:1"]}}`, section, 1))
 		p := call(t, nil, "consume", "-exec", "true", "-config", f)
 		<-p.ended
-		matches(t, p.stderr.String(), "store.postgres."+want)
+		matches(t, p.stderr.String(), "store.postgres.*"+want)
 		if strings.Contains(p.stderr.String(), "hunter2") {
 			t.Errorf("it shows the password: %s", p.stderr.String())
 		}

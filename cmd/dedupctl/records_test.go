@@ -254,8 +254,8 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 	}{
 		{"type: memory", "g:t::1", 1, "the consumer's own process"},
 		{"type: sqlite, sqlite: {file: '" + missing + "'}", "g:t::1", 1, "store.sqlite.file: "},
-		{"redis: {addrs: ['127.0.0.1:1']}", "g:t::1", 1, "store.redis.addrs: "},
-		{"type: mysql, mysql: {address: '127.0.0.1:1', database: d, username: u}", "g:t::1", 1, "store.mysql.address: "},
+		{"redis: {addrs: ['127.0.0.1:1']}", "g:t::1", 1, "store.redis: "},
+		{"type: mysql, mysql: {address: '127.0.0.1:1', database: d, username: u}", "g:t::1", 1, "store.mysql: "},
 		{"redis: {addr: x}", "g:t::1", 2, "store.redis.addr: "},
 		{"type: memory", "g:t::%", 2, "three colons"},
 		{"type: memory", "", 2, "KEY is missing"},

@@ -188,8 +188,7 @@ func everyStore() map[string]func(*testing.T) store.Store {
 	sqlite := func(t *testing.T) string { return "sqlite: {file: '" + t.TempDir() + "/records.db'}" }
 	mysql := func(t *testing.T) string {
 		address := testserver.SharedSQL(t)
-		return "type: mysql, mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, " +
-			"read_timeout: 2m, table: " +
+		return "type: mysql, mysql: {dsn: 'root@tcp(" + address + ")/dedup?readTimeout=2m', migrate: true, table: " +
 			newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	}
 	from := func(lowest tier.Tier, section func(*testing.T) string) func(*testing.T) store.Store {

@@ -26,16 +26,3 @@ func TestTheLogTellsOfLostRecords(t *testing.T) {
 	p.signal(t, syscall.SIGTERM)
 	p.exits(t, 0)
 }
-
-func TestTheWatchCanBeTurnedOff(t *testing.T) {
-	t.Parallel()
-	s := newFixture(t)
-	s.produce(t, "K")
-	p := call(t, []string{"DEDUP_STORE_WATCH=false"}, "consume", "-config", s.file, "-exec", "echo >'"+s.dir+"/done'")
-	wait.Until(t, "the command has run", func() bool { return s.read("done") != "" })
-	p.signal(t, syscall.SIGTERM)
-	p.exits(t, 0)
-	if names := client(t).Keys(t.Context(), s.prefix+"{heartbeat}*").Val(); len(names) != 0 {
-		t.Errorf("got the heartbeats %q, want none", names)
-	}
-}

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"maps"
 	"net"
-	"strings"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -143,18 +143,18 @@ func TestAConsumerFromAConfiguration(t *testing.T) {
 	}
 }
 
-func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
+func TestStartingSaysWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	good := onServers(t)
 	produce(t, good, nil)
 	for _, row := range []struct {
-		name, setting string
-		change        func(*config.Config)
+		name, want string
+		change     func(*config.Config)
 	}{
-		{"no name server there", "rocketmq.name_servers", func(c *config.Config) {
+		{"no name server there", "name server 127.0.0.1:1", func(c *config.Config) {
 			c.RocketMQ.NameServers = []string{"127.0.0.1:1"}
 		}},
-		{"a topic that does not exist", "topics", func(c *config.Config) {
+		{"a topic that does not exist", "rmqadmin.CreateTopic", func(c *config.Config) {
 			c.Topics = []config.Topic{{Name: c.RocketMQ.Group + "-nowhere", Key: "keys"}}
 		}},
 	} {
@@ -162,11 +162,8 @@ func TestStartingNamesTheSettingThatIsWrong(t *testing.T) {
 			c := good
 			row.change(&c)
 			err := start(t, c)
-			if err == nil || !strings.HasPrefix(err.Error(), row.setting+": ") {
-				t.Errorf("got %v, want an error that begins with %s", err, row.setting)
-			}
-			if row.setting == "topics" && !strings.Contains(err.Error(), "rmqadmin.CreateTopic") {
-				t.Errorf("got %v, want it to say how to create a topic", err)
+			if err == nil || !regexp.MustCompile("^rocketmq: .*"+row.want).MatchString(err.Error()) {
+				t.Errorf("got %v, want an error with %q", err, row.want)
 			}
 		})
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Run consumes every topic of c with h until ctx ends, and then drains; see [listener.DedupConcurrentListener.Run].
-// Make l with [Listener] from the same configuration. If the start fails, the error begins with the setting to check.
+// Make l with [Listener] from the same configuration. If the start fails, the error begins with "rocketmq".
 func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.Handler) error {
 	p, err := PushConsumer(c, l)
 	if err != nil {
@@ -49,6 +49,9 @@ func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, 
 	return p, nil
 }
 
+// defaultPullSize is how many messages the client asks a broker for by default. A batch is never larger than one pull.
+const defaultPullSize = 32
+
 // consumerOptions returns the RocketMQ client options that the listener does not set, such as the credentials.
 func consumerOptions(c config.Config) []consumer.Option {
 	m := c.RocketMQ
@@ -60,7 +63,7 @@ func consumerOptions(c config.Config) []consumer.Option {
 		consumer.WithNameServer(m.NameServers),
 		consumer.WithCredentials(connect.Credentials(m)),
 		consumer.WithConsumeFromWhere(from),
-		consumer.WithPullBatchSize(int32(m.PullBatchSize)),
+		consumer.WithPullBatchSize(int32(max(m.ConsumeMessageBatchMaxSize, defaultPullSize))),
 		consumer.WithConsumeGoroutineNums(m.ConsumeGoroutines),
 	}
 	if m.InstanceName != "" {

@@ -13,6 +13,6 @@
 //	err = closeRecords()
 //
 // Every function validates its configuration first and returns [config.Problems] if it
-// is wrong. An error of a server begins with the setting to check, such as
-// store.redis.password, and never holds a secret.
+// is wrong. An error of a server begins with its section, such as
+// store.redis, and never holds a secret.
 package open

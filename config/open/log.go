@@ -10,6 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -46,7 +47,7 @@ type failure struct {
 func newClientLog(l *slog.Logger) *clientLog { return &clientLog{log: l, kinds: map[string]failure{}} }
 
 func (l *clientLog) Printf(ctx context.Context, format string, v ...any) {
-	l.warn(ctx, format, "redis client: "+fmt.Sprintf(format, v...))
+	l.warn(ctx, format, "redis client: "+connect.WithoutArguments(fmt.Sprintf(format, v...)))
 }
 
 // Print implements the logger of the MySQL driver. The first argument, a source position, identifies repeats.

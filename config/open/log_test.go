@@ -22,7 +22,7 @@ func TestWhatTheRedisClientRepeatsIsLoggedNowAndThen(t *testing.T) {
 			l.Printf(t.Context(), "dial: attempt %d", i)
 			time.Sleep(time.Second)
 		}
-		l.Printf(t.Context(), "another failure")
+		l.Printf(t.Context(), "another failure, with args beginning with: '%s'", secret)
 		var got []string
 		for line := range strings.Lines(out.String()) {
 			_, text, _ := strings.Cut(line, "redis client: ")

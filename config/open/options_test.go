@@ -34,8 +34,7 @@ func unusual() config.Config {
 	c.RocketMQ.InstanceName = "one"
 	c.RocketMQ.AccessKey = "AK"
 	c.RocketMQ.SecretKey = secret
-	c.RocketMQ.ConsumeMessageBatchMaxSize = 7
-	c.RocketMQ.PullBatchSize = 21
+	c.RocketMQ.ConsumeMessageBatchMaxSize = 70
 	c.RocketMQ.ConsumeGoroutines = 3
 	c.RocketMQ.BatchParallel = 5
 	c.RocketMQ.ConsumeTimeout = 77 * time.Second
@@ -106,7 +105,7 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 			}
 		}
 		pull := client.FieldByName("PullBatchSize").Addr().Interface().(interface{ Load() int32 }).Load()
-		if want := int32(c.RocketMQ.PullBatchSize); pull != want {
+		if want := int32(max(32, c.RocketMQ.ConsumeMessageBatchMaxSize)); pull != want {
 			t.Errorf("%s: PullBatchSize: got %d, want %d", name, pull, want)
 		}
 		if !slices.Equal(l.DelayLevels, c.RocketMQ.DelayLevels) || l.Application != c.Application {

@@ -10,7 +10,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -18,7 +17,6 @@ func atFile(t *testing.T) config.Config {
 	t.Helper()
 	c := configured()
 	c.Store.Type = "sqlite"
-	c.Store.SQLite.BusyTimeout = wait.Limit
 	c.Store.SQLite.File = filepath.Join(t.TempDir(), "records.db")
 	return c
 }
@@ -26,7 +24,6 @@ func atFile(t *testing.T) config.Config {
 func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	t.Parallel()
 	c := atFile(t)
-	c.Store.SQLite.Synchronous = "normal"
 	works(t, c)
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
@@ -48,11 +45,11 @@ func TestFilesThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	nowhere := atFile(t)
 	nowhere.Store.SQLite.File = filepath.Join(t.TempDir(), "nowhere", "records.db")
-	fails(t, nowhere, "store.sqlite.file")
+	fails(t, nowhere, "store.sqlite: ")
 
 	text := atFile(t)
 	must(t, os.WriteFile(text.Store.SQLite.File, []byte("this is no database, but a text of some length"), 0o600))
-	fails(t, text, "store.sqlite.file")
+	fails(t, text, "store.sqlite: ")
 
 	other := atFile(t)
 	db, err := sql.Open("sqlite", other.Store.SQLite.File)
@@ -60,7 +57,7 @@ func TestFilesThatDoNotFit(t *testing.T) {
 	_, err = db.Exec("CREATE TABLE dedup_record (id INTEGER)")
 	must(t, err)
 	must(t, db.Close())
-	fails(t, other, "store.sqlite.table")
+	fails(t, other, "store.sqlite: .*table")
 	other.Store.SQLite.Table = "another"
 	works(t, other)
 }

@@ -21,8 +21,7 @@ import (
 // server's settings would lose records. Settings of the server that are only unwise, and
 // [config.Config.Warnings], are logged by slog.Default.
 //
-// With store.type layered it starts even if the cache cannot be used, and logs an
-// error that names the setting to check.
+// With store.type layered it starts even if the cache cannot be used, and logs an error.
 //
 // With store.mysql.migrate or store.postgres.migrate it creates or updates the table, for as long as ctx allows.
 // Expired records are deleted by the listener's Run, not by the store itself.
@@ -118,7 +117,7 @@ func postgresStore(ctx context.Context, c config.Postgres) (store.Store, func() 
 		err = s.Check(ctx)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(connect.ExplainPostgres(err, c), db.Close())
+		return nil, nil, errors.Join(connect.ExplainPostgres(err), db.Close())
 	}
 	return s, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

@@ -12,7 +12,7 @@ rocketmq:
   consumeTimeout: 15m
   consume_timeout: 0s
   consume_message_batch_max_size: 2000
-  pull_batch_size: 1.5
+  batch_parallel: 1.5
   consume_goroutines: many
   max_reconsume_times: 0
   delay_levels: [1s, 5s, 5s, 10]

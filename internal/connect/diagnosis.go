@@ -34,15 +34,15 @@ func Diagnose(server string, err error) (all []Diagnosis) {
 // describe returns a description of err and a suggested fix. If the server is unreachable, the fix names no setting.
 // After a timeout or a closed connection, it suggests checking the server before the setting.
 func describe(server string, err error) (what, fix string) {
-	known := &settingError{err: err}
+	known := &serverError{err: err}
 	errors.As(err, &known)
-	if known.why == noSentinel {
+	if sentinelsUnreachable(err) {
 		server = "every sentinel"
 	}
-	if known.why == noAnswer || known.why == noSentinel {
+	if known.why == "" && noAnswer(err) && !hasAnswered(err) {
 		what, fix = diag.Unreachable(server, err)
 		what = cmp.Or(what, server+" does not answer")
-		return what + ": " + known.err.Error(), cmp.Or(fix, "check that it is running")
+		return what + ": " + WithoutArguments(known.err.Error()), cmp.Or(fix, "check that it is running")
 	}
 	what, fix, _ = strings.Cut(err.Error(), "; ")
 	switch {
@@ -55,6 +55,9 @@ func describe(server string, err error) (what, fix string) {
 	}
 	return what, "check " + known.setting
 }
+
+// hasAnswered matches a refusal by the server that comes with an error of the network, or has the type of one.
+var hasAnswered = either(as[sqlStateError], hasText("tls: "))
 
 // serverStates are the errors of a server that is running but cannot work at the moment. No setting helps.
 var serverStates = []struct {

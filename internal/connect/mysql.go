@@ -5,10 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
@@ -103,8 +101,8 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	if encryption != nil {
 		o.TLS = encryption
 	}
-	o.Timeout = cmp.Or(o.Timeout, c.DialTimeout)
-	o.ReadTimeout = cmp.Or(o.ReadTimeout, c.ReadTimeout)
+	o.Timeout = cmp.Or(o.Timeout, settings.MySQLDialTimeout)
+	o.ReadTimeout = cmp.Or(o.ReadTimeout, settings.MySQLReadTimeout)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, settings.MySQLWriteTimeout)
 	o.Params = settings.MySQLSession(o.Params)
 	return o, nil
@@ -120,52 +118,6 @@ func refusedDSN(err error) error {
 	return config.Problems{{Source: "config", Field: "store.mysql.dsn", Text: text}}
 }
 
-// mysqlCauses explain the errors of MySQL. The first match is used. If a DSN is set, errors about the address or the
-// account point to store.mysql.dsn.
-func mysqlCauses(c config.MySQL) []cause {
-	const (
-		own        = "store.mysql."
-		encryption = "store.mysql.tls."
-	)
-	address := own + "address"
-	database := own + "database"
-	username := own + "username"
-	password := own + "password"
-	refused := "the server refused the user or the password"
-	if !c.TLS.Enabled {
-		refused += ", or wants TLS" // MariaDB returns the same error for both
-	}
-	if c.DSN != "" {
-		address = own + "dsn"
-		database = own + "dsn"
-		username = own + "dsn"
-		password = own + "dsn"
-	}
-	return append([]cause{
-		{sqlProblem("sql_select_limit"), own + "dsn", "queries could leave out records"},
-		{sqlProblem("autocommit"), own + "dsn", "autocommit is off, so nothing would be saved"},
-		{sqlProblem("read_only"), address, "the server is a replica"},
-		{sqlProblem("binlog_format"), address, "the server refuses every write"},
-		{sqlProblem("server"), address, "this server cannot be used"},
-		{both(sqlProblem("table "), hasText("; call Migrate")), own + "migrate", "set this to true to correct the table"},
-		{sqlProblem("table "), own + "table", "this table cannot be used"},
-		{hasErrorNumber(1044, 1049), database, "the server has no such database, or the user may not use it"},
-		{hasErrorNumber(1045, 1698, 1251, 1524, 1820, 1862), password, refused},
-		{hasErrorNumber(3118, 3955, 4151), username, "the account is locked"},
-		{hasErrorNumber(1142, 1143, 1227), username, "the user lacks a right; package mysqlstore lists the rights"},
-		{hasErrorNumber(1040, 1203), own + "max_open", "the server has too many connections"},
-		{hasErrorNumber(1193, 1231), own + "dsn", "the server does not know a parameter, or its value"},
-		{hasErrorNumber(3159, 4031), encryption + "enabled", "the server wants TLS"},
-		{is(mysql.ErrNoTLS), encryption + "enabled", "the server does not speak TLS"},
-		{either(as[tls.RecordHeaderError], hasText("unsupported protocol version", "protocol version not supported")),
-			encryption + "enabled", "the server's TLS is too old; upgrade the server, or turn on TLS 1.2 there"},
-	}, append(tlsCauses(encryption),
-		cause{as[*mysql.MySQLError], address, "the server refused the request"},
-		cause{either(is(context.DeadlineExceeded), is(mysql.ErrInvalidConn), is(driver.ErrBadConn), as[net.Error]),
-			address, noAnswer},
-	)...)
-}
-
 // hasErrorNumber matches MySQL server errors with one of the given error numbers.
 func hasErrorNumber(numbers ...uint16) func(error) bool {
 	return func(err error) bool {
@@ -174,5 +126,18 @@ func hasErrorNumber(numbers ...uint16) func(error) bool {
 	}
 }
 
-// ExplainMySQL adds the setting to check to an error of MySQL. It returns nil for nil.
-func ExplainMySQL(err error, c config.MySQL) error { return explained(err, mysqlCauses(c)) }
+// ExplainMySQL adds the section or the key to check to an error of MySQL. It returns nil for nil.
+func ExplainMySQL(err error, c config.MySQL) error {
+	hints := []hint{
+		migrateHint,
+		{as[tls.RecordHeaderError], "tls", "the server's TLS is too old; upgrade the server, or turn on TLS 1.2 there"},
+	}
+	if !c.TLS.Enabled { // MariaDB also says "Access denied" if it wants TLS.
+		account := "password"
+		if c.DSN != "" {
+			account = "dsn"
+		}
+		hints = append(hints, hint{hasErrorNumber(1045), account, "the server refused the login, or wants TLS"})
+	}
+	return explained("store.mysql", err, hints...)
+}

@@ -93,10 +93,23 @@ func PingRedis(ctx context.Context, client redis.UniversalClient, s *redisstore.
 	return ExplainRedis(err, encrypted)
 }
 
-// ExplainRedis adds the setting to check to an error of Redis. It returns nil for nil.
+var redisHints = []hint{
+	{both(sentinelsUnreachable, hasText("NOAUTH ", "WRONGPASS ", "ERR AUTH ", "ERR invalid password")),
+		"sentinel.password", "the sentinels refused the user or the password"},
+	{both(sentinelsUnreachable, hasText(redis.Nil.Error())),
+		"sentinel.master_name", "the sentinels do not know this master"},
+	{redisProblem("maxmemory-policy"), "allow_eviction", "the server may drop records when its memory is full"},
+	{redisProblem("INFO"), "no_info", "set this to true for a server without INFO"},
+	{redisProblem("client"), "cluster", "the server belongs to a cluster: set this to true"},
+	{hungUp, "tls.enabled", "the server hung up: only one side uses TLS, or it is a proxy whose Redis is down"},
+}
+
+// ExplainRedis adds the section or the key to check to an error of Redis. It returns nil for nil.
 func ExplainRedis(err error, encrypted bool) error {
-	if encrypted {
-		return explained(err, slices.Concat(failedHandshake, redisCauses))
+	hints := slices.Clone(redisHints)
+	if encrypted { // A server without TLS reads the handshake as the start of a long command, and never answers.
+		hints = append(hints,
+			hint{is(context.DeadlineExceeded), "tls.enabled", "no answer: the server is down, or does not speak TLS"})
 	}
-	return explained(err, redisCauses)
+	return explained("store.redis", err, hints...)
 }

@@ -29,5 +29,5 @@ func Credentials(m config.RocketMQ) primitive.Credentials {
 	return primitive.Credentials{AccessKey: m.AccessKey, SecretKey: m.SecretKey.Reveal()}
 }
 
-// ExplainRocketMQ adds the setting to check to an error of RocketMQ. It returns nil for nil.
-func ExplainRocketMQ(err error) error { return explained(err, rocketCauses) }
+// ExplainRocketMQ adds the section to an error of RocketMQ. It returns nil for nil.
+func ExplainRocketMQ(err error) error { return explained("rocketmq", err) }

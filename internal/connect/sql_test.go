@@ -41,23 +41,20 @@ func TestTheStartDoesNotWaitForADriverThatIgnoresItsContext(t *testing.T) {
 
 func TestEverySettingReachesThePostgresDriver(t *testing.T) {
 	for _, c := range []struct {
-		driver  string
-		section config.Postgres
-		want    string
+		driver string
+		dsn    config.Secret
+		want   string
 	}{
-		{"pgx/v5", config.Postgres{Address: "[::1]:1", Database: "d", Username: "u", Password: "p"},
-			"connect_timeout=2 dbname=d host=::1 password=p port=1 sslmode=disable user=u"},
-		{"pgx/v5", config.Postgres{DSN: "host=h", TLS: config.TLS{Enabled: true, CAFile: "a", CertFile: "c", KeyFile: "k"}},
-			"connect_timeout=2 host=h sslcert=c sslkey=k sslmode=verify-full sslrootcert=a"},
-		{"pgx/v5", config.Postgres{DSN: "connect_timeout=9", TLS: config.TLS{Enabled: true, Insecure: true}},
-			"connect_timeout=9 sslmode=require"},
-		{"pgx/v5", config.Postgres{DSN: "host=h", PgBouncer: true}, "connect_timeout=2 default_query_exec_mode=cache_describe host=h"},
-		{"pgx/v5", config.Postgres{DSN: "binary_parameters=yes"}, "connect_timeout=2 default_query_exec_mode=cache_describe"},
-		{"postgres", config.Postgres{DSN: "host=h", PgBouncer: true}, "binary_parameters=yes connect_timeout=2 host=h"},
-		{"postgres", config.Postgres{DSN: "binary_parameters=yes"}, "binary_parameters=yes connect_timeout=2"},
+		{"pgx/v5", "postgres://u:p@[::1]:1/d", "connect_timeout=5 dbname=d host=::1 password=p port=1 user=u"},
+		{"pgx/v5", "postgres://h?sslmode=verify-full&sslrootcert=a&passfile=f&connect_timeout=9",
+			"connect_timeout=9 host=h passfile=f sslmode=verify-full sslrootcert=a"},
+		{"pgx/v5", "binary_parameters=yes", "connect_timeout=5 default_query_exec_mode=cache_describe"},
+		{"pgx/v5", "default_query_exec_mode=exec", "connect_timeout=5 default_query_exec_mode=exec"},
+		{"postgres", "binary_parameters=yes", "binary_parameters=yes connect_timeout=5"},
+		{"postgres", "default_query_exec_mode=cache_describe", "binary_parameters=yes connect_timeout=5"},
+		{"postgres", "default_query_exec_mode=cache_statement", "connect_timeout=5"},
 	} {
-		c.section.DialTimeout = 2 * time.Second
-		if got := strings.ReplaceAll(postgresDSN(c.section, c.driver), "'", ""); got != c.want {
+		if got := strings.ReplaceAll(postgresDSN(config.Postgres{DSN: c.dsn}, c.driver), "'", ""); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.driver, got, c.want)
 		}
 	}
@@ -76,7 +73,7 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 		return o
 	}
 	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
-	if filled.Timeout != m.DialTimeout || filled.ReadTimeout != m.ReadTimeout || filled.WriteTimeout != 5*time.Second ||
+	if filled.Timeout != 5*time.Second || filled.ReadTimeout != 10*time.Second || filled.WriteTimeout != 5*time.Second ||
 		filled.Params["innodb_lock_wait_timeout"] != "1" || filled.Params["time_zone"] != "'+08:00'" ||
 		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 6 {
 		t.Errorf("got %v, %v, %v and %v, want what the configuration says", filled.Timeout, filled.ReadTimeout,

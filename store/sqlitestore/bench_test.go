@@ -30,25 +30,23 @@ func request(id string) store.Claim {
 
 // Claims on new keys.
 func BenchmarkClaim(b *testing.B) {
-	for _, mode := range []string{"FULL", "NORMAL"} {
-		for name, callers := range map[string]int{"1_caller": 1, "16_callers": 16, "64_callers": 64} {
-			b.Run(mode+"/"+name, func(b *testing.B) {
-				s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{Synchronous: mode})
-				inParallel(b, callers, func(i int) {
-					if v, err := single.Of(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
-						b.Error(v.State, err)
-					}
-				})
-				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "claims/s")
+	for name, callers := range map[string]int{"1_caller": 1, "16_callers": 16, "64_callers": 64} {
+		b.Run(name, func(b *testing.B) {
+			s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
+			inParallel(b, callers, func(i int) {
+				if v, err := single.Of(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
+					b.Error(v.State, err)
+				}
 			})
-		}
-		b.Run(mode+"/batch_of_32", func(b *testing.B) { benchmarkBatch(b, mode) })
+			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "claims/s")
+		})
 	}
+	b.Run("batch_of_32", benchmarkBatch)
 }
 
 // 32 claims on new keys in one call.
-func benchmarkBatch(b *testing.B, mode string) {
-	s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{Synchronous: mode})
+func benchmarkBatch(b *testing.B) {
+	s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
 	requests := make([]store.Claim, 32)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {

@@ -33,8 +33,8 @@ func (w *writer) check(o Options, now int64) error {
 	if err := checkAdditions(ctx, w.conn, o.Table); err != nil {
 		errs = append(errs, storeError("check", store.NotRetryable, err))
 	}
-	want := map[string]string{"FULL": "2", "NORMAL": "1"}
-	for pragma, want := range map[string]string{"journal_mode": "wal", "synchronous": want[o.Synchronous]} {
+	const full = "2"
+	for pragma, want := range map[string]string{"journal_mode": "wal", "synchronous": full} {
 		var got string
 		if err := w.conn.QueryRowContext(ctx, `PRAGMA `+pragma).Scan(&got); err != nil {
 			errs = append(errs, storeError("check", classify(err), err))

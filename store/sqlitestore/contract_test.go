@@ -1,7 +1,6 @@
 package sqlitestore_test
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -22,9 +21,9 @@ import (
 func TestContract(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
-	const table = "records" // the other tests use the default name and Synchronous
+	const table = "records" // the other tests use the default name
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{Synchronous: "NORMAL", Table: table})
+	s := open(t, path, sqlitestore.Options{Table: table})
 	storetest.Run(t, storetest.Harness{
 		NoHeartbeats: true,
 		New:          func(testing.TB) store.Store { return s },
@@ -91,7 +90,7 @@ func lock(t testing.TB, path string) (unlock func()) {
 
 func open(t testing.TB, path string, o sqlitestore.Options) *sqlitestore.Store {
 	t.Helper()
-	o.BusyTimeout = cmp.Or(o.BusyTimeout, wait.Limit)
+	o = o.WithBusyTimeout(wait.Limit)
 	s, err := sqlitestore.Open(t.Context(), path, o)
 	if err != nil {
 		t.Fatal(err)

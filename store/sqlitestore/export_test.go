@@ -1,5 +1,16 @@
 package sqlitestore
 
+import (
+	"cmp"
+	"time"
+)
+
+// WithBusyTimeout sets how long a call waits for another writer, unless that is set already.
+func (o Options) WithBusyTimeout(d time.Duration) Options {
+	o.busyTimeout = cmp.Or(o.busyTimeout, d)
+	return o
+}
+
 // Schema creates the tables.
 var Schema = schema
 

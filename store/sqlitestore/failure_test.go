@@ -75,7 +75,7 @@ func TestATableThatIsGoneIsAPermanentError(t *testing.T) {
 func TestCheckFindsNothingAndLeavesNothing(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{Synchronous: "NORMAL"})
+	s := open(t, path, sqlitestore.Options{})
 	if err := s.Check(t.Context()); err != nil {
 		t.Error(err)
 	}

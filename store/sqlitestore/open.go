@@ -63,7 +63,7 @@ func sourceName(path string, o Options) (string, error) {
 	if !strings.HasPrefix(path, "/") { // a Windows path, such as C:/data
 		path = "/" + path
 	}
-	busy := fmt.Sprintf("busy_timeout(%d)", o.BusyTimeout.Milliseconds())
+	busy := fmt.Sprintf("busy_timeout(%d)", o.busyTimeout.Milliseconds())
 	return (&url.URL{Scheme: "file", Path: path, RawQuery: url.Values{"_pragma": {busy}}.Encode()}).String(), nil
 }
 
@@ -105,7 +105,7 @@ func (s *Store) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.queue = newWriteQueue(w, s.options.BusyTimeout)
+	s.queue = newWriteQueue(w, s.options.busyTimeout)
 	s.records = sqlstore.Records{Driver: driverName, Read: s.read, Update: s.writeOne}
 	return nil
 }
@@ -124,7 +124,7 @@ func (s *Store) prepare(ctx context.Context, c *sql.Conn) error {
 		if mode != "wal" {
 			return fmt.Errorf("the journal mode is %q and cannot be \"wal\"; use a file on a local disk", mode)
 		}
-		if _, err := c.ExecContext(ctx, `PRAGMA synchronous = `+s.options.Synchronous); err != nil {
+		if _, err := c.ExecContext(ctx, `PRAGMA synchronous = FULL`); err != nil {
 			return err
 		}
 		return s.makeTables(ctx, c)
@@ -145,11 +145,11 @@ func (s *Store) makeTables(ctx context.Context, c *sql.Conn) error {
 	return err
 }
 
-// retryWhileBusy repeats a function while it fails because another connection has the lock, up to BusyTimeout.
+// retryWhileBusy repeats a function while it fails because another connection has the lock, up to busyTimeout.
 func (s *Store) retryWhileBusy(ctx context.Context, do func() error) error {
 	for since := time.Now(); ; {
 		err := do()
-		if !isBusy(err) || time.Since(since) > s.options.BusyTimeout {
+		if !isBusy(err) || time.Since(since) > s.options.busyTimeout {
 			return err
 		}
 		if !sleep.For(ctx, time.Millisecond) {

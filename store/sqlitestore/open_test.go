@@ -22,9 +22,9 @@ import (
 func TestEveryWrongOptionIsNamedAtOnce(t *testing.T) {
 	t.Parallel()
 	_, err := sqlitestore.Open(t.Context(), "", sqlitestore.Options{
-		Table: `x" (a); DROP TABLE y; --`, Synchronous: "OFF", BusyTimeout: -1,
+		Table: `x" (a); DROP TABLE y; --`,
 	})
-	for _, want := range []string{"path", "Options.Table", "Options.Synchronous", "Options.BusyTimeout"} {
+	for _, want := range []string{"path", "Options.Table"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to name %s", err, want)
 		}
@@ -73,7 +73,7 @@ func TestManyStoresOpenANewFileAtOnce(t *testing.T) {
 	for range 16 {
 		all.Go(func() {
 			<-start
-			s, err := sqlitestore.Open(context.Background(), path, sqlitestore.Options{BusyTimeout: wait.Limit})
+			s, err := sqlitestore.Open(context.Background(), path, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
 			if err != nil {
 				t.Error(err)
 				return

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	if !isChild {
 		os.Exit(m.Run())
 	}
-	s, err := sqlitestore.Open(context.Background(), os.Args[1], sqlitestore.Options{BusyTimeout: time.Minute})
+	s, err := sqlitestore.Open(context.Background(), os.Args[1], sqlitestore.Options{}.WithBusyTimeout(time.Minute))
 	if err == nil {
 		err = errors.Join(act(s), s.Close())
 	}

@@ -45,7 +45,7 @@ func TestACallCancelledWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{BusyTimeout: 20 * time.Millisecond})
+	s := open(t, path, sqlitestore.Options{}.WithBusyTimeout(20*time.Millisecond))
 	unlock := lock(t, path)
 	_, err := single.Of(s).Claim(t.Context(), request("1"))
 	if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "locked") {
@@ -123,7 +123,7 @@ func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 func TestCloseWaitsForTheCallsBefore(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{BusyTimeout: wait.Limit})
+	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 var _ store.Transactor = (*Store)(nil)
 
 // Transact runs do in a transaction that also writes the record. Your tables must be in the same database. Keep do
-// short: SQLite has one writer at a time, so all other calls that write wait for it, up to BusyTimeout. While another
+// short: SQLite has one writer at a time, so all other calls that write wait for it, up to 5 seconds. While another
 // connection writes, Transact can wait beyond the end of ctx, for as long as the busy_timeout of its connection.
 //
 // Nothing is saved if do ends the transaction, or goes on after an error that has ended it, such as a full disk. To
@@ -155,7 +155,7 @@ func (x *transaction) commit(ctx context.Context) error {
 
 // committed reports, after the transaction has ended, whether its done record was committed.
 func (x *transaction) committed(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.BusyTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.store.options.busyTimeout)
 	defer cancel()
 	row, _, err := x.store.find(ctx, x.store.db, x.key)
 	return err == nil && row.Status == rule.Consumed && row.Owner == x.owner, err

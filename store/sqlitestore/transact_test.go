@@ -34,7 +34,7 @@ func newShop(t *testing.T) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
-	s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{BusyTimeout: wait.Limit})
+	s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
 	if err != nil {
 		t.Fatal(err)
 	}

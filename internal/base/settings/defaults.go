@@ -52,13 +52,12 @@ func ClaimTimeoutFor(callTimeout time.Duration) time.Duration {
 
 // Defaults of the stores.
 const (
-	Table             = "dedup_record"     // in SQL databases
-	JavaTable         = "t_rocketmq_dedup" // the table of the Java library
-	MySQLSkew         = 10 * time.Second
-	RedisPrefix       = "dedup:"
-	RedisReadTimeout  = time.Second
-	SQLiteBusyTimeout = 5 * time.Second
-	CacheRetention    = 15 * time.Minute // of the cache in a layered store
+	Table            = "dedup_record"     // in SQL databases
+	JavaTable        = "t_rocketmq_dedup" // the table of the Java library
+	MySQLSkew        = 10 * time.Second
+	RedisPrefix      = "dedup:"
+	RedisReadTimeout = time.Second
+	CacheRetention   = 15 * time.Minute // of the cache in a layered store
 )
 
 // ReservedConns is how many connections of a pool transactions leave free, for renewals and other store calls.

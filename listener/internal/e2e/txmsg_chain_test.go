@@ -66,7 +66,7 @@ func openFileShop(t *testing.T) (*shop, *sqlitestore.Store) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // the file goes, too
-	records, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{BusyTimeout: wait.Limit})
+	records, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

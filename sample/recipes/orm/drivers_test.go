@@ -14,7 +14,6 @@ import (
 	"gorm.io/gorm/logger"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
@@ -95,7 +94,7 @@ func (d *database) openPostgres(t *testing.T) {
 func (d *database) openSQLite(t *testing.T) {
 	d.pool = must(sql.Open("sqlite", filepath.Join(t.TempDir(), "shop.db")+"?_pragma=busy_timeout(60000)"))
 	d.openGORM(t, postgres.New(postgres.Config{Conn: d.pool})) // GORM's own driver for SQLite needs cgo.
-	records := must(sqlitestore.New(t.Context(), d.pool, sqlitestore.Options{BusyTimeout: wait.Limit}))
+	records := must(sqlitestore.New(t.Context(), d.pool, sqlitestore.Options{}))
 	t.Cleanup(func() { records.Close() })
 	d.records = records
 }

@@ -68,7 +68,7 @@ func openStores(t *testing.T) map[string]backend {
 	must(t, postgres.Migrate(t.Context()))
 
 	path := filepath.Join(t.TempDir(), "records.db")
-	file, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{Synchronous: "NORMAL"})
+	file, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, file.Close()) })
 	fileDB, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(60000)")

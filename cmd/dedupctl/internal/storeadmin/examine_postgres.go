@@ -38,7 +38,7 @@ func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
 	commits := checkCommits(ctx, db)
 
 	err = s.Check(ctx)
-	all := server.findings(connect.ExplainPostgres(err, c))
+	all := server.findings(connect.ExplainPostgres(err))
 	if p, ok := errors.AsType[*store.Problem](err); ok && strings.HasPrefix(p.Field, "PgBouncer") {
 		return all // The other checks may have failed for the same reason.
 	}

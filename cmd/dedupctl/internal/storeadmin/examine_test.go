@@ -35,10 +35,7 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 	cluster := func(s *config.Store) { s.Redis.Cluster = true }
 	mysql := func(s *config.Store) {
 		s.Type = "mysql"
-		s.MySQL.Address = s.Redis.Addrs[0]
-		s.MySQL.Database = "dedup"
-		s.MySQL.Username = "root"
-		s.MySQL.ReadTimeout = 100 * time.Millisecond
+		s.MySQL.DSN = config.Secret("root@tcp(" + s.Redis.Addrs[0] + ")/dedup?timeout=2m&readTimeout=100ms")
 	}
 	for _, row := range []struct {
 		name   string
@@ -54,7 +51,9 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 			"problem: every sentinel (is down|does not answer)"},
 		{"the nodes are down", fixed(nobody), cluster, "problem: a node of the Redis cluster is down"},
 		{"a wrong password", started("--requirepass", "secret"), func(s *config.Store) { s.Redis.Password = "other" },
-			"problem: .*refused the user or the password.*; check store.redis.password"},
+			"problem: .*WRONGPASS.*; check store.redis"},
+		{"Redis echoes the password", started("--rename-command", "HELLO", "", "--rename-command", "AUTH", ""),
+			func(s *config.Store) { s.Redis.Password = "hunter2" }, "problem: .*unknown command .auth.; check"},
 		{"Redis is full", started("--maxmemory", "1"), nil, "problem: Redis is out of memory"},
 		{"no TIME", started("--rename-command", "TIME", ""), nil, "problem: .*refuses the command TIME"},
 		{"no right to PING", started("--user", "default", "on", "nopass", "~*", "+@all", "-ping"), nil, "ok: passes"},
@@ -68,7 +67,6 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 			c := at(row.addr(t)).Store
 			c.Redis.DialTimeout = wait.Limit
 			c.Redis.ReadTimeout = wait.Limit
-			c.MySQL.DialTimeout = wait.Limit
 			if row.change != nil {
 				row.change(&c)
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -95,7 +94,7 @@ func atMariaDB(t testing.TB, address string) (*mysqlstore.Store, *sql.DB, string
 
 func onSQLite(t *testing.T) (*sqlitestore.Store, *sql.DB) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{Synchronous: "NORMAL", BusyTimeout: wait.Limit})
+	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

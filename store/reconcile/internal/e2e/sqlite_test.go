@@ -12,7 +12,7 @@ func TestKeysOfKilledConsumersAreResolvedInSQLite(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "records.db")
-	s, err := sqlitestore.Open(t.Context(), file, sqlitestore.Options{Synchronous: "NORMAL"})
+	s, err := sqlitestore.Open(t.Context(), file, sqlitestore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
