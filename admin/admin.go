@@ -12,13 +12,13 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -40,7 +40,6 @@ type Options struct {
 // Admin reads and changes the records of one store. It is safe for concurrent use.
 type Admin struct {
 	store   store.Store
-	monitor store.Monitor
 	options Options
 
 	reader reader
@@ -55,26 +54,21 @@ type Admin struct {
 // callTimeout limits one call to the store.
 const callTimeout = 20 * time.Second
 
-// New returns an Admin for s, which must be a [store.Inspector] and a [store.Monitor], as all
-// stores of this module are. It does no I/O.
+// New returns an Admin for s. It does no I/O.
 func New(s store.Store, o Options) (*Admin, error) {
 	if o.ChangeLog == nil {
 		o.ChangeLog = slog.Default()
 	}
-	inspector, inspects := store.As[store.Inspector](s)
-	monitor, monitors := store.As[store.Monitor](s)
-	if !inspects || !monitors {
-		return nil, fmt.Errorf("admin: the store must be an Inspector and a Monitor: %w", errors.ErrUnsupported)
+	if err := traits.Validate(s); err != nil {
+		return nil, fmt.Errorf("admin: %w", err)
 	}
-	rd := reader{
-		application: o.Application, store: s, inspector: inspector, monitor: monitor, withJava: store.SharesWithJava(s),
-	}
-	cs := caches{store: s, monitor: monitor}
+	rd := reader{application: o.Application, store: s, withJava: s.Traits().SharesWithJava}
+	cs := caches{store: s}
 	return &Admin{
-		store: s, monitor: monitor, options: o, reader: rd, caches: cs,
-		writer: writer{store: s, monitor: monitor, log: o.ChangeLog, reader: rd, caches: cs},
+		store: s, options: o, reader: rd, caches: cs,
+		writer: writer{store: s, log: o.ChangeLog, reader: rd, caches: cs},
 		finder: messageFinder{broker: o.Broker, topics: o.Topics, reader: rd},
-		waiter: replayWaiter{reader: rd, monitor: monitor},
+		waiter: replayWaiter{reader: rd, store: s},
 
 		letters: letterReader{store: s, broker: o.Broker, reader: rd},
 	}, nil

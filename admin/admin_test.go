@@ -232,7 +232,7 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 			s.Errorf("got %+v, %v, want one group, the oldest first", groups, err)
 		}
 		s.deliver("new", 2, nil)
-		saved, err := s.records.(store.Monitor).GetMetadata(s.Context(), []string{report.KeyGroup(key("new"))})
+		saved, err := s.records.GetMetadata(s.Context(), []string{report.KeyGroup(key("new"))})
 		if err != nil || len(saved) != 1 {
 			s.Errorf("got %+v, %v, want only the error: another delivery of a dead letter is no crash", saved, err)
 		}
@@ -362,7 +362,7 @@ func TestAForgottenKeyCountsAsCachedForTheLongestRetention(t *testing.T) {
 		for i := range 200 { // Reports are read in random order, so the one with the longest retention is seldom last.
 			state := report.State{Cache: store.Cache{Memory: fmt.Sprint(i), Retention: retention}}
 			node := store.Owner{byte(i), 1}
-			if err := report.NewWriter(s.records.(store.Monitor), "billing", node).Send(s.Context(), state); err != nil {
+			if err := report.NewWriter(s.records, "billing", node).Send(s.Context(), state); err != nil {
 				s.Fatal(err)
 			}
 			retention = time.Second
@@ -450,7 +450,7 @@ func TestAReplayWaitsForTheRunAndTellsItsEnd(t *testing.T) {
 		"nobody gets it":    {func(*shop) {}, admin.ErrNotRun, "sent, not yet run"},
 		"it is rolled back": {func(s *shop) {
 			saved := store.Metadata{Group: report.KeyGroup(key("1")), Name: report.MetaError, Text: "bug", Retention: time.Hour}
-			s.records.(store.Monitor).PutMetadata(s.Context(), []store.Metadata{saved})
+			s.records.PutMetadata(s.Context(), []store.Metadata{saved})
 		}, admin.ErrRunFailed, "retried"},
 	} {
 		inShop(t, func(s *shop) {

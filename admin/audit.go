@@ -114,7 +114,7 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 		limiter: sleep.Limiter{PerSecond: o.Rate}, report: AuditReport{Reasons: map[string]int{}},
 		topics: map[string]*auditedTopic{},
 	}
-	au.reader.inspector, _ = store.As[store.Inspector](au.database) // A cache knows only recent keys.
+	au.reader.store = au.database // A cache knows only recent keys.
 	keys, err := a.finder.keysInTopics(ctx, store.Key{Application: a.options.Application, Topic: o.Topic})
 	if err != nil {
 		return AuditReport{}, err
@@ -237,7 +237,7 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 			au.noteUnseen(fmt.Errorf("the broker has deleted messages of %s, which may be from this time", q.Topic))
 		}
 	}
-	resets, errResets := report.Resets(ctx, au.reader.monitor)
+	resets, errResets := report.Resets(ctx, au.reader.store)
 	for _, r := range resets {
 		for name, t := range au.topics {
 			sameTopic := r.Topic == name || strings.HasSuffix(r.Topic, "%"+name) // A reset has the namespace.
@@ -331,7 +331,7 @@ func (au *auditor) startLookUp(ctx context.Context, batch []auditItem) *auditLoo
 		defer close(l.answered)
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		au.reader.inspector.LookUp(ctx, l.queries)
+		au.reader.store.LookUp(ctx, l.queries)
 	}()
 	return l
 }

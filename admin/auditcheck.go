@@ -44,12 +44,12 @@ func (it *auditItem) inventoryID() inventory.ID { return inventory.IDOf(it.key, 
 func (au *auditor) loadHistory(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	coverage, err := report.ReadCoverage(ctx, au.reader.monitor, au.reader.application)
+	coverage, err := report.ReadCoverage(ctx, au.reader.store, au.reader.application)
 	if err != nil {
 		return err
 	}
 	for name, t := range au.topics {
-		if t.history, err = history.Read(ctx, au.reader.monitor, au.reader.application, name); err != nil {
+		if t.history, err = history.Read(ctx, au.reader.store, au.reader.application, name); err != nil {
 			return err
 		}
 		t.loss = coverage.Loss
@@ -221,7 +221,7 @@ func (au *auditor) readKeys(ctx context.Context, batch []*auditItem) ([]keyTrace
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	notes, err := au.reader.monitor.GetMetadata(ctx, slices.Compact(slices.Sorted(slices.Values(groups))))
+	notes, err := au.reader.store.GetMetadata(ctx, slices.Compact(slices.Sorted(slices.Values(groups))))
 	changed := map[string]bool{}
 	for _, n := range notes {
 		changed[n.Group] = changed[n.Group] || n.Name == report.MetaOperator

@@ -75,7 +75,7 @@ func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration
 func (a *Admin) reportedQueues(ctx context.Context) (Blocked, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	reports, err := blocked.Reports(ctx, a.monitor)
+	reports, err := blocked.Reports(ctx, a.store)
 	b := Blocked{Queues: []BlockedQueue{}}
 	for _, r := range reports {
 		if !a.reader.covers(r.Application) {
@@ -133,13 +133,13 @@ func (a *Admin) requestDelivery(ctx context.Context, q BlockedQueue, wait time.D
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	q.request.Nonce = rand.Text()
-	if err := a.monitor.PutMetadata(call, []store.Metadata{q.request.Metadata(q.Application)}); err != nil {
+	if err := a.store.PutMetadata(call, []store.Metadata{q.request.Metadata(q.Application)}); err != nil {
 		return "", fmt.Errorf("%w: %s: the request may not be saved: %w", ErrStillBlocked, q.Queue, err)
 	}
 	waiting, stop := context.WithTimeout(ctx, cmp.Or(wait, settings.ReplayWait))
 	defer stop()
 	for sleep.For(waiting, pollInterval) {
-		requests, _ := blocked.Requests(waiting, a.monitor, q.Application) // whyStillBlocked reports a lasting error.
+		requests, _ := blocked.Requests(waiting, a.store, q.Application) // whyStillBlocked reports a lasting error.
 		for _, r := range requests {
 			if r.Name == q.request.Name && r.Outcome != "" {
 				return Status(r.Outcome), nil

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -46,30 +47,18 @@ var (
 
 // caches reads and clears the cache in front of a store, and keeps track of the caches that it cannot reach.
 type caches struct {
-	store   store.Store
-	monitor store.Monitor
+	store store.Store
 }
 
 // database returns the store without its cache.
-func (cs caches) database() store.Store {
-	type index interface {
-		store.Store
-		store.Inspector
-	}
-	if l, ok := cs.store.(store.Cacher); ok {
-		if s, ok := store.As[index](l.Unwrap()); ok {
-			return s
-		}
-	}
-	return cs.store
-}
+func (cs caches) database() store.Store { return traits.WithoutLayers(cs.store) }
 
 // cacheTimeout limits one lookup in the cache.
 const cacheTimeout = 3 * time.Second
 
 // ask looks a key up in the cache of a layered store. It returns "" if the store has no cache.
 func (cs caches) ask(ctx context.Context, k store.Key) (Cached, error) {
-	l, ok := cs.store.(store.Layered)
+	l, ok := store.As[store.Layered](cs.store)
 	if !ok {
 		return "", nil
 	}
@@ -86,7 +75,7 @@ func (cs caches) ask(ctx context.Context, k store.Key) (Cached, error) {
 
 // evict removes a key from the cache. It returns store.ErrNoRecord if there is no cache or the key was not in it.
 func (cs caches) evict(ctx context.Context, e Entry) error {
-	l, ok := cs.store.(store.Layered)
+	l, ok := store.As[store.Layered](cs.store)
 	if !ok || e.Status == Dead { // a dead key cannot be cached as done
 		return store.ErrNoRecord
 	}
@@ -109,10 +98,7 @@ const anyMemory = "*"
 
 // foreign finds, in the consumers' status reports, the caches of done keys that this Admin cannot clear.
 func (cs caches) foreign(nodes map[string]*report.Report, application string) (f foreignCaches) {
-	var own store.Cache
-	if c, ok := store.As[store.Cacher](cs.store); ok {
-		own = c.Cache()
-	}
+	own := cs.store.Traits().Cache
 	var reported, alive, sharedNow, sharedLately bool
 	for _, r := range nodes {
 		if r.Application != application {
@@ -130,7 +116,7 @@ func (cs caches) foreign(nodes map[string]*report.Report, application string) (f
 		}
 	}
 	f.shared = !own.Shared() && (sharedNow || (!alive && sharedLately))
-	if _, clears := cs.store.(store.Layered); own.Memory != "" && !clears && !reported {
+	if _, clears := store.As[store.Layered](cs.store); own.Memory != "" && !clears && !reported {
 		f.memories = []string{anyMemory}
 		f.retention = own.Retention
 	}
@@ -163,7 +149,7 @@ func (cs caches) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCac
 	saved := store.Metadata{
 		Group: report.KeyGroup(k), Name: report.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout,
 	}
-	if err := cs.monitor.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
+	if err := cs.store.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
 		return fmt.Errorf("the key is unchanged: %w", err)
 	}
 	return nil

@@ -48,8 +48,8 @@ type remoteCache struct {
 	cache store.Cache
 }
 
-func (r remoteCache) Unwrap() store.Store { return r.Store }
-func (r remoteCache) Cache() store.Cache  { return r.cache }
+func (r remoteCache) Unwrap() store.Store  { return r.Store }
+func (r remoteCache) Traits() store.Traits { return store.Traits{Cache: r.cache} }
 
 // oneKeyCache is a store with a cache that it can read and clear.
 type oneKeyCache struct {
@@ -59,7 +59,7 @@ type oneKeyCache struct {
 	errEvict error
 }
 
-func (c *oneKeyCache) CachedMetadata() (store.Monitor, time.Duration) { return nil, 0 }
+func (c *oneKeyCache) CachedMetadata() store.Monitor { return nil }
 
 func (c *oneKeyCache) Cached(ctx context.Context, _ store.Key) (bool, error) {
 	if c.hangs {

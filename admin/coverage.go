@@ -34,7 +34,7 @@ func (a *Admin) Coverage(ctx context.Context, application, topic string) (Covera
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	application = cmp.Or(application, a.Application())
-	saved, err := report.ReadCoverage(ctx, a.monitor, application)
+	saved, err := report.ReadCoverage(ctx, a.store, application)
 	if err != nil || saved.Since.IsZero() {
 		return Coverage{}, err
 	}
@@ -64,7 +64,7 @@ func (a *Admin) readHistories(
 	}
 	fromFirstStart = len(topics) > 0
 	for s := range topics {
-		h, err := history.Read(ctx, a.monitor, s.Application, s.Topic)
+		h, err := history.Read(ctx, a.store, s.Application, s.Topic)
 		if err != nil {
 			return 0, false, err
 		}

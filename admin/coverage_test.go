@@ -22,7 +22,7 @@ func TestCoverageIsIncompleteForOneRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		startConsumer := func(server string) {
-			w := report.NewWriter(s.records.(store.Monitor), "billing", store.NewOwner())
+			w := report.NewWriter(s.records, "billing", store.NewOwner())
 			if err := w.SaveCoverage(t.Context(), time.Time{}, map[string]string{"0": "a", "1": server}); err != nil {
 				t.Fatal(err)
 			}

@@ -94,7 +94,7 @@ func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 			return err
 		}
 	}
-	return inventory.SetState(ctx, w.monitor, inventory.Dismissed, c.Who+": "+c.Reason, s.letter.ID())
+	return inventory.SetState(ctx, w.store, inventory.Dismissed, c.Who+": "+c.Reason, s.letter.ID())
 }
 
 // checkNoTransaction returns an error if a handler's transaction holds the key or has just finished it. A read does not

@@ -82,7 +82,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 func (a *Admin) scopes(ctx context.Context, application, topic string) ([]report.Scope, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	all, err := report.ReadScopes(ctx, a.monitor, application)
+	all, err := report.ReadScopes(ctx, a.store, application)
 	for _, name := range a.options.Topics {
 		all = append(all, report.Scope{Application: application, Topic: name})
 	}
@@ -95,11 +95,11 @@ func (a *Admin) scopes(ctx context.Context, application, topic string) ([]report
 func (a *Admin) reportsAllScopes(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	coverage, err := report.ReadCoverage(ctx, a.monitor, a.Application())
+	coverage, err := report.ReadCoverage(ctx, a.store, a.Application())
 	if err != nil || coverage.Since.IsZero() || a.reader.withJava {
 		return false, err
 	}
-	scopes, err := report.ReadScopes(ctx, a.monitor, a.Application())
+	scopes, err := report.ReadScopes(ctx, a.store, a.Application())
 	return len(scopes) < report.MaxScopes, err
 }
 
@@ -144,7 +144,7 @@ func (rd reader) sample(ctx context.Context, s Selection, pages int) (keys []sto
 	defer cancel()
 	q := store.Query{Application: rd.application, Limit: pageSize}
 	for read := 0; pages > 0 && read < maxSampled && !whole; pages-- {
-		page, err := rd.inspector.Scan(ctx, q)
+		page, err := rd.store.Scan(ctx, q)
 		if err != nil {
 			return nil, false, err
 		}

@@ -57,14 +57,14 @@ func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 // OmitsDone reports whether listing the selection s omits done keys, because the store keeps compact records. Only keys
 // that were done in the last 30 seconds are listed then. If the store does not answer, the result is false.
 func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
-	compact, ok := store.As[store.Compactor](a.store)
-	if !ok || (s.Status != "" && s.Status != Done) || s.Error != "" {
+	if (s.Status != "" && s.Status != Done) || s.Error != "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	has, _ := compact.HasCompactRecords(ctx) // The list itself reports a store that is down.
-	return has
+	q := store.Query{Application: a.Application(), Status: store.StatusDone, Limit: 1}
+	page, _ := a.store.Scan(ctx, q) // The list itself reports a store that is down.
+	return page.OmitsDone
 }
 
 // isInternal reports whether the key belongs to one of this library's bookkeeping records and not to a message.

@@ -19,8 +19,6 @@ import (
 type reader struct {
 	application string // "" for all
 	store       store.Store
-	inspector   store.Inspector
-	monitor     store.Monitor
 	withJava    bool // the store shares its records with the Java library
 }
 
@@ -35,7 +33,7 @@ func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	r, err := rd.inspector.Get(ctx, k)
+	r, err := rd.store.Get(ctx, k)
 	if errors.Is(err, store.ErrNoRecord) {
 		return store.Record{}, nil
 	}
@@ -64,7 +62,7 @@ func (rd reader) latestReports(ctx context.Context) (map[string]*report.Report, 
 func (rd reader) reports(ctx context.Context) ([]report.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	all, err := report.Read(ctx, rd.monitor)
+	all, err := report.Read(ctx, rd.store)
 	return slices.DeleteFunc(all, func(r report.Report) bool { return !rd.covers(r.Application) }), err
 }
 
@@ -158,7 +156,7 @@ func (rd reader) page(
 ) (entries []Entry, next string, _ error) {
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	page, err := rd.inspector.Scan(call, q)
+	page, err := rd.store.Scan(call, q)
 	if err != nil {
 		return nil, "", err
 	}
@@ -194,7 +192,7 @@ func (rd reader) annotate(
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	metadata, err := rd.monitor.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
+	metadata, err := rd.store.GetMetadata(ctx, slices.Collect(maps.Keys(byGroup)))
 	for _, n := range metadata {
 		switch e := byGroup[n.Group]; n.Name {
 		case report.MetaError:

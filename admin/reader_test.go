@@ -190,7 +190,7 @@ func TestAnAdminSeesOnlyItsApplication(t *testing.T) {
 
 type withJava struct{ *memstore.Store }
 
-func (withJava) SharesWithJava() bool { return true }
+func (withJava) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestOnlyAShortenedKeyIsRefusedWithJava(t *testing.T) {
 	inShop(t, func(s *shop) {

@@ -165,5 +165,5 @@ func (w writer) saveResolved(ctx context.Context, c Change, changes []keyChange)
 			ids = append(ids, s.letter.ID())
 		}
 	}
-	return inventory.SetState(context.WithoutCancel(ctx), w.monitor, inventory.Resolved, "", ids...)
+	return inventory.SetState(context.WithoutCancel(ctx), w.store, inventory.Resolved, "", ids...)
 }

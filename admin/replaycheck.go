@@ -54,7 +54,7 @@ func (rc *replayChecker) checkAll(ctx context.Context, changes []keyChange) erro
 			corrected = append(corrected, s.letter.withKeyOf(s.message))
 		}
 	}
-	return inventory.Save(ctx, rc.admin.monitor, corrected...)
+	return inventory.Save(ctx, rc.admin.store, corrected...)
 }
 
 // load reads the dead letters and the coverage of a key's topic, each once.

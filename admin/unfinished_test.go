@@ -95,7 +95,7 @@ func TestTheSurveyFindsTheClaimOfAKilledConsumer(t *testing.T) {
 			Key: key("1"), Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour,
 		})
 		state := report.State{Longest: map[string]time.Duration{key("1").String(): time.Second}}
-		report.NewWriter(s.records.(store.Monitor), "billing", owner).Send(s.Context(), state)
+		report.NewWriter(s.records, "billing", owner).Send(s.Context(), state)
 		time.Sleep(30 * time.Second)
 		s.wantSurvey("", 5*time.Minute, "1 running, 0 retrying, 0 unseen")
 		time.Sleep(6 * time.Minute)

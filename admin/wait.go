@@ -27,8 +27,8 @@ const pollInterval = 250 * time.Millisecond
 
 // replayWaiter finds out how the runs of replayed messages end.
 type replayWaiter struct {
-	reader  reader
-	monitor store.Monitor
+	reader reader
+	store  store.Store
 }
 
 // waitForRuns polls the records of replayed messages until their handlers have finished or Change.Wait is over, and
@@ -89,7 +89,7 @@ func (w replayWaiter) failedSince(ctx context.Context, s *keyChange) bool {
 		return false
 	}
 	since := time.Since(s.sent)
-	metadata, _ := w.monitor.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
+	metadata, _ := w.store.GetMetadata(ctx, []string{report.KeyGroup(s.Entry.Key)}) // after an error, assume no run
 	return slices.ContainsFunc(metadata, func(n store.Metadata) bool {
 		return n.Name == report.MetaError && n.Age < since
 	})

@@ -30,11 +30,10 @@ var (
 
 // writer carries out an operator's action on one key.
 type writer struct {
-	store   store.Store
-	monitor store.Monitor
-	log     *slog.Logger
-	reader  reader
-	caches  caches
+	store  store.Store
+	log    *slog.Logger
+	reader reader
+	caches caches
 }
 
 // write changes one key.
@@ -61,12 +60,12 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 		return err
 	}
 	text := fmt.Sprintf("%s by %s: %s", c.Action, c.Who, c.Reason)
-	_ = w.monitor.PutMetadata(ctx, []store.Metadata{{ // optional: the change log has the same information
+	_ = w.store.PutMetadata(ctx, []store.Metadata{{ // optional: the change log has the same information
 		Group: report.KeyGroup(e.Key), Name: report.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
 	if e.Status == Absent { // Find needs the key's tag, which no consumer may have reported; Get works without it.
-		_ = w.monitor.PutMetadata(ctx, []store.Metadata{report.ScopeOf(e.Key).Metadata(c.Retention)})
+		_ = w.store.PutMetadata(ctx, []store.Metadata{report.ScopeOf(e.Key).Metadata(c.Retention)})
 	}
 	switch {
 	case c.Action == Replay:
@@ -216,7 +215,7 @@ func (w writer) remove(ctx context.Context, e Entry) error {
 		}
 		return store.ErrNoRecord
 	case refusesAllClaims(e.Record):
-		return forget(ctx, w.caches.database(), e.Key)
+		return w.caches.database().Forget(ctx, e.Key)
 	}
 	defer sleep.For(ctx, 2*limits.MinDuration) // The record must have expired before the change is reported.
 	return w.whileClaimed(ctx, e, e.Record.Owner.Message()+1, func(owner store.Owner) error {
@@ -286,7 +285,7 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 		return w.restore(ctx, s.Entry, err)
 	}
 	if s.letter != nil {
-		if err := inventory.SetReplayed(ctx, w.monitor, s.letter.ID()); err != nil {
+		if err := inventory.SetReplayed(ctx, w.store, s.letter.ID()); err != nil {
 			return w.restore(ctx, s.Entry, err)
 		}
 	}
@@ -329,20 +328,12 @@ func (w writer) restore(ctx context.Context, e Entry, cause error) error {
 	return fmt.Errorf("%w; the key was made %s again: repeat the command", cause, e.Status)
 }
 
-func forget(ctx context.Context, s store.Store, k store.Key) error {
-	f, ok := store.As[store.Inspector](s)
-	if !ok {
-		return fmt.Errorf("this store cannot forget records: %w", errors.ErrUnsupported)
-	}
-	return f.Forget(ctx, k)
-}
-
 // resetRuns deletes the run counter and the dead-letter record of a message. Otherwise the replayed message would
 // become a dead letter without running.
 func (w writer) resetRuns(ctx context.Context, k store.Key, message uint64) error {
 	for _, own := range []store.Key{k.OfMessage(message), k.OfDeadLetter(message)} {
 		// Bypass the cache, which never holds these records.
-		if err := forget(ctx, w.caches.database(), own); err != nil && !errors.Is(err, store.ErrNoRecord) {
+		if err := w.caches.database().Forget(ctx, own); err != nil && !errors.Is(err, store.ErrNoRecord) {
 			return err
 		}
 	}
@@ -355,7 +346,7 @@ func (w writer) reopen(ctx context.Context, s *keyChange) (err error) {
 	e := s.Entry
 	switch {
 	case refusesAllClaims(e.Record):
-		err = forget(ctx, w.caches.database(), e.Key)
+		err = w.caches.database().Forget(ctx, e.Key)
 	case e.Record.Status == store.StatusDead: // only a different message may claim a dead key
 		_, err = w.claimAndRelease(ctx, e, store.NewOwner().For(e.Record.Owner.Message()+1))
 	}

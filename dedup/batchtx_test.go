@@ -57,6 +57,10 @@ func (b *database) TransactBatch(ctx context.Context, requests []store.TxRequest
 	return results, err
 }
 
+func (*database) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func TestABatchSharesOneTransaction(t *testing.T) {
 	t.Parallel()
 	failsOnce := func(class store.ErrorClass) func() error {
@@ -69,7 +73,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 	returns := func(err error) func(context.Context) error { return func(context.Context) error { return err } }
 	hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 	done := func(l *ledger, ds []dedup.Delivery) {
-		l.Deliver(t.Context(), dedup.Delivery{Key: key("b"), Fingerprint: 1}, succeed)
+		l.Deliver(context.Background(), dedup.Delivery{Key: key("b"), Fingerprint: 1}, succeed)
 		<-l.events
 	}
 	// In a trace, a capital letter is a run in a shared transaction, and a small one a run in its own. The signs +, - and
@@ -101,7 +105,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			keys: "abc", trace: "AC++", outcomes: "rdr",
 			setUp: func(l *ledger, ds []dedup.Delivery) {
 				ds[1].Ordered = true
-				l.MarkDead(t.Context(), ds[1], dedup.Result{Outcome: dedup.Failed, Err: errBoom, Attempt: 1})
+				l.MarkDead(context.Background(), ds[1], dedup.Result{Outcome: dedup.Failed, Err: errBoom, Attempt: 1})
 			},
 		},
 		"one is redelivered": {

@@ -82,7 +82,7 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 		config := &a.machine.Config
 		(*claims)[i] = store.Claim{
 			Key: a.key, Owner: a.owner, Lease: config.Lease, AttemptRetention: config.AttemptRetention,
-			NoTakeOver: a.machine.NoTakeOver(), SameMessageOnly: g.conflicts.canRead() && a.machine.SameMessageOnly(),
+			NoTakeOver: a.machine.NoTakeOver(), SameMessageOnly: a.machine.SameMessageOnly(),
 			Err: protocol.ErrNoResult,
 		}
 	}

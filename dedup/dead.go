@@ -131,11 +131,7 @@ func (r deadRecord) retention(p Policy) time.Duration {
 }
 
 func (dl deadLetters) read(ctx context.Context, d *Delivery) deadRecord {
-	inspector, ok := store.As[store.Inspector](dl.store)
-	if !ok {
-		return deadRecord{}
-	}
-	r, err := inspector.Get(ctx, d.Key)
+	r, err := dl.store.Get(ctx, d.Key)
 	return deadRecord{
 		unknown:  err != nil && !errors.Is(err, store.ErrNoRecord),
 		hasSteps: r.Steps != "",

@@ -35,8 +35,7 @@ type storeCall struct {
 
 // scripted is a guard on a database in which chosen calls fail. It takes one claim per call.
 type scripted struct {
-	store.Store // hides that the records are in memory, so that the guard sets timeouts
-	store.Inspector
+	store.Store
 	store.Transactor
 	db     *database
 	guard  *dedup.Guard
@@ -46,7 +45,7 @@ type scripted struct {
 
 func newScripted() *scripted {
 	db := &database{Store: must(memstore.New(memstore.Options{}))}
-	s := &scripted{Store: db, Inspector: db, Transactor: db, db: db, faults: map[storeCall]func(context.Context) error{}}
+	s := &scripted{Store: db, Transactor: db, db: db, faults: map[storeCall]func(context.Context) error{}}
 	s.guard = must(dedup.New(s, dedup.Options{
 		CallTimeout: time.Second, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 	}))

@@ -53,21 +53,17 @@ var errJavaFingerprint = fmt.Errorf("%w: Delivery.Fingerprint: leave it out: rec
 // that a conflicting message has claimed.
 type conflictChecker struct {
 	store       store.Store
-	inspector   store.Inspector // nil if the store cannot read a record without a claim
 	deadlines   *deadline.Limiter
 	owners      *ownerIDs
 	deadLetters deadLetters
 	logger      *logger
 }
 
-// canRead reports whether readOtherRecord may be called.
-func (cc *conflictChecker) canRead() bool { return cc.inspector != nil }
-
 // readOtherRecord reads the record that another message has left unfinished, and puts the fingerprint of its steps into
 // c.Result. It reads without claiming, because a claim would overwrite the record's status, message and expiry.
 func (cc *conflictChecker) readOtherRecord(ctx context.Context, a *attempt, c *store.Claim) {
 	a.replaced = nil
-	r, err := cc.inspector.Get(ctx, c.Key)
+	r, err := cc.store.Get(ctx, c.Key)
 	switch {
 	case errors.Is(err, store.ErrNoRecord):
 	case err != nil:

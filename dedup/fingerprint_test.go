@@ -307,23 +307,32 @@ func TestAMessageResumesItsStepsAfterTheFingerprintExpressionHasChanged(t *testi
 	}
 }
 
-// unreadableSteps fails to load steps.
-type unreadableSteps struct{ store.Store }
+// unreadableSteps fails to load steps, and to read records.
+type unreadableSteps struct {
+	store.Store
+	errGet error
+}
+
+func (s unreadableSteps) Get(context.Context, store.Key) (store.Record, error) {
+	return store.Record{}, s.errGet
+}
 
 func (unreadableSteps) LoadSteps(context.Context, store.Key, store.Owner) (store.Steps, error) {
 	return "", errBoom
 }
 
 func TestNothingRunsWhileTheFingerprintOfStepsIsUnknown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newFixture(t, func(s store.Store) store.Store { return unreadableSteps{s} })
-		b.Deliver(t.Context(), payment("10", short()), saveAStepAndFail)
-		r := b.Deliver(t.Context(), payment("99", short()), mustNotRun(t))
-		if want(t, r, dedup.Deferred, errBoom); r.Outcome == dedup.Dead {
-			t.Errorf("got %+v, want a retry", r)
-		}
-		wantRecord(t, b, store.StatusRetrying, 0)
-	})
+	for _, errGet := range []error{errBoom, store.ErrNoRecord} { // Without a record, the steps are loaded after the claim.
+		synctest.Test(t, func(t *testing.T) {
+			b := newFixture(t, func(s store.Store) store.Store { return unreadableSteps{s, errGet} })
+			b.Deliver(t.Context(), payment("10", short()), saveAStepAndFail)
+			r := b.Deliver(t.Context(), payment("99", short()), mustNotRun(t))
+			if want(t, r, dedup.Deferred, errBoom); r.Outcome == dedup.Dead {
+				t.Errorf("got %+v, want a retry", r)
+			}
+			wantRecord(t, b, store.StatusRetrying, 0)
+		})
+	}
 }
 
 func TestAKeyWhoseOnlyStepDidNotStartAcceptsACorrection(t *testing.T) {
@@ -374,7 +383,7 @@ func TestAConflictIsLoggedWithoutItsFingerprint(t *testing.T) {
 // withJava is a store that shares its records with the Java library.
 type withJava struct{ store.Store }
 
-func (withJava) SharesWithJava() bool { return true }
+func (withJava) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestAFingerprintIsRefusedWithJava(t *testing.T) {
 	b := newFixture(t, func(s store.Store) store.Store { return new(storetest.Faults).Wrap(withJava{s}) })

@@ -76,12 +76,10 @@ func (g *Guard) sendReport(ctx context.Context) {
 	}
 	s := report.State{
 		Gauges: map[string]float64{}, Longest: g.scheduler.longest(report.MaxLongest), Ended: !g.watching.Load(),
+		Cache: g.store.Traits().Cache,
 	}
 	for _, gauge := range g.Gauges() {
 		s.Gauges[gauge.Name] = gauge.Value
-	}
-	if layers, ok := store.As[store.Cacher](g.store); ok {
-		s.Cache = layers.Cache()
 	}
 	err := w.Send(call, s)
 	update, updated := g.deadlines.Limit(ctx) // When many keys fail, saving their errors uses up the first timeout.

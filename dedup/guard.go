@@ -3,8 +3,7 @@ package dedup
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"reflect"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/writeback"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -60,8 +60,8 @@ type Guard struct {
 
 // New returns a guard on s. It reports every bad option at once and does not contact the store.
 func New(s store.Store, o Options) (*Guard, error) {
-	if v := reflect.ValueOf(s); s == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
-		return nil, errors.New("dedup: the store is nil: check the error of its constructor")
+	if err := traits.Validate(s); err != nil {
+		return nil, fmt.Errorf("dedup: %w", err)
 	}
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -80,11 +80,11 @@ func New(s store.Store, o Options) (*Guard, error) {
 	// After an outage an owner needs the rest of a call that times out, a pause, and a second call. Two more
 	// seconds let its client reconnect.
 	g.grace = 2*o.CallTimeout + protocol.MaxRenewPause + 2*time.Second
-	if _, inMemory := s.(store.Instant); inMemory { // such a store never blocks and is never down
+	if traits.IsInstant(s) { // such a store never blocks and is never down
 		g.deadlines = deadline.New(0)
 		g.grace = 0
 	}
-	g.withJava = store.SharesWithJava(s)
+	g.withJava = s.Traits().SharesWithJava
 	g.transactor, _ = s.(store.Transactor)
 	g.reporter = newReporter(s, &o, g.logger, g.waiters)
 	g.openDead.Store(-1)
@@ -92,10 +92,8 @@ func New(s store.Store, o Options) (*Guard, error) {
 		clock: g.clock, store: s, deadlines: g.deadlines, countTimeout: o.claimTimeout,
 		owners: g.owners, deadLetters: g.deadLetters, draining: draining,
 	}
-	inspector, _ := store.As[store.Inspector](s)
 	g.conflicts = &conflictChecker{
-		store: s, inspector: inspector, deadlines: g.deadlines, owners: g.owners, deadLetters: g.deadLetters,
-		logger: g.logger,
+		store: s, deadlines: g.deadlines, owners: g.owners, deadLetters: g.deadLetters, logger: g.logger,
 	}
 	g.scheduler = &scheduler{guard: g, firesAt: protocol.Never}
 	g.writeBack = newWriteBack(g)

@@ -32,6 +32,8 @@ var errStoreDown = &store.Error{Driver: "test", Class: store.NotApplied, Err: er
 // tests of their own.
 type stepStore struct {
 	*memstore.Store
+	store.Transactor // nil: only TransactStep is called
+
 	downUntil    time.Time // renewals, loads and saves fail until then
 	loads, saves int
 	commit       func(save func() error) error // replaces the commit of a step's transaction

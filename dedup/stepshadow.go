@@ -36,7 +36,7 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 	if c.kind != txStep {
 		return c.fn(ctx, nil)
 	}
-	transactor, ok := store.As[store.StepTransactor](r.guard.store)
+	transactor, ok := store.As[store.Transactor](r.guard.store)
 	if !ok {
 		return nil, ErrTxUnsupported
 	}

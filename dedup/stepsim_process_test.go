@@ -32,6 +32,9 @@ const (
 
 // stepProcess is a consumer process, and the store as its guard sees it.
 type stepProcess struct {
+	store.Store      // for the calls that get no faults
+	store.Transactor // nil: only TransactStep is called
+
 	sim    *stepSim
 	number int
 	guard  *dedup.Guard
@@ -44,7 +47,7 @@ type stepProcess struct {
 }
 
 func (s *stepSim) newProcess() *stepProcess {
-	p := &stepProcess{sim: s, number: s.intN(1000), notStarted: map[store.Key]bool{}}
+	p := &stepProcess{Store: s.records, sim: s, number: s.intN(1000), notStarted: map[store.Key]bool{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	var records store.Store = p
 	if s.wrap != nil {

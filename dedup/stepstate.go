@@ -171,7 +171,7 @@ func surelyNotStarted(ctx context.Context, err error) bool {
 
 // runTx runs the step in a transaction that also saves its result.
 func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
-	transactor, ok := store.As[store.StepTransactor](s.run.guard.store)
+	transactor, ok := store.As[store.Transactor](s.run.guard.store)
 	if !ok {
 		return "", ErrTxUnsupported
 	}

@@ -16,8 +16,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrTxUnsupported says that the store is no [store.Transactor] or, for [StepTx], no [store.StepTransactor].
-var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore, pgstore or sqlitestore")
+// ErrTxUnsupported says that the store is no [store.Transactor].
+var ErrTxUnsupported = errors.New("dedup: the store has no transactions: use mysqlstore, pgstore or sqlitestore; " +
+	"a wrapper around them must embed or implement store.Transactor")
 
 // errShadowTx refuses transactions in shadow mode. Shadow mode must run duplicates, but the record in the
 // transaction would keep them out.

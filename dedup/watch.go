@@ -91,8 +91,7 @@ func (g *Guard) Healthy() error {
 // Watch checks every second whether the store has lost records, and leaves the counts of this
 // process and its failed messages there, for dedupctl and the live page. Run it once, beside
 // the deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
-// at once if application is empty or the store is not a [store.Monitor]
-// ([errors.ErrUnsupported]). [Guard.Flush] saves what is counted after that.
+// at once if application is empty. [Guard.Flush] saves what is counted after that.
 //
 // Records get lost in a failover to a replica that lagged, a restart, an eviction or a
 // flush, and expire early when the server's clock is set forward. A [Loss] goes to the log
@@ -103,19 +102,15 @@ func (g *Guard) Healthy() error {
 // A loss is found after a second, or a tenth of a second after an outage. Messages that come
 // before that run. A loss while no process watches is not found; dedupctl only shows that it is possible.
 func (g *Guard) Watch(ctx context.Context, application string) error {
-	monitor, ok := store.As[store.Monitor](g.store)
-	switch {
-	case !ok:
-		return fmt.Errorf("dedup: watch: this store cannot be watched: %w", errors.ErrUnsupported)
-	case application == "":
+	if application == "" {
 		return fmt.Errorf("dedup: watch: %w: the application is empty", store.ErrInvalid)
 	}
-	g.reporter.reports.CompareAndSwap(nil, report.NewWriter(monitor, application, g.owners.node))
+	g.reporter.reports.CompareAndSwap(nil, report.NewWriter(g.store, application, g.owners.node))
 	g.watching.Store(true)
 	var resolving backport.WaitGroup
 	defer resolving.Wait()
 	resolving.Go(func() { g.resolveEntries(ctx, application) })
-	probe := g.losses.NewProbe(monitor, application)
+	probe := g.losses.NewProbe(g.store, application)
 	for ctx.Err() == nil {
 		wait := watchInterval
 		if err := g.checkForLoss(ctx, probe); err == nil {

@@ -340,10 +340,6 @@ func TestAWatchSaysWhyItCannot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bare := watchedBy(t, struct{ store.Store }{mem}, p, &p.log)
-	if err := bare.Watch(t.Context(), "billing"); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("without a heartbeat: got %v, want ErrUnsupported", err)
-	}
 	if err := watchedBy(t, mem, p, &p.log).Watch(t.Context(), ""); !errors.Is(err, store.ErrInvalid) {
 		t.Errorf("without an application: got %v, want ErrInvalid", err)
 	}

@@ -127,6 +127,10 @@ type busy struct {
 	left time.Duration
 }
 
+func (busy) Traits() store.Traits                                            { return store.Traits{} }
+func (busy) PutMetadata(context.Context, []store.Metadata) error             { return nil }
+func (busy) GetMetadata(context.Context, []string) ([]store.Metadata, error) { return nil, nil }
+
 func (b busy) Claim(_ context.Context, claims []store.Claim) {
 	for i := range claims {
 		claims[i].Result = store.ClaimResult{State: store.Busy, LeaseLeft: b.left}

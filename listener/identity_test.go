@@ -80,7 +80,7 @@ func TestAKeyFunctionThatFailsDefersTheMessage(t *testing.T) {
 // shared are records that the Java original reads and writes, too.
 type shared struct{ store.Store }
 
-func (shared) SharesWithJava() bool { return true }
+func (shared) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestBesideTheJavaOriginalTheNamespaceIsNoPartOfTheKey(t *testing.T) {
 	r := newFixtureOn(t, listener.Options{Namespace: "NS1"}, func(mem *memstore.Store) store.Store { return shared{mem} })

@@ -122,6 +122,10 @@ func (*failingDatabase) TransactBatch(context.Context, []store.TxRequest, func(c
 	return nil, errors.ErrUnsupported
 }
 
+func (*failingDatabase) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func TestATransactionThatFailsInAnOutageOnItsLastTryIsNoDeadLetter(t *testing.T) {
 	p := &producer{}
 	db := &failingDatabase{}

@@ -80,6 +80,10 @@ func (*orderedStore) TransactBatch(context.Context, []store.TxRequest, func(cont
 	return nil, errors.ErrUnsupported
 }
 
+func (*orderedStore) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 // orderedQueue plays one queue and the client's orderly loop, and notes runs and dead letters.
 type orderedQueue struct {
 	*testing.T
@@ -610,7 +614,7 @@ func TestMiddlewareAroundAnOrderlyCallback(t *testing.T) {
 			if strings.Contains(log.String(), "fingerprint is missing") {
 				t.Errorf("got a false warning: %s", &log)
 			}
-			unused, err := q.store.Store.(store.Inspector).Scan(t.Context(), store.Query{Status: store.StatusRetrying, Limit: 100})
+			unused, err := q.store.Store.Scan(t.Context(), store.Query{Status: store.StatusRetrying, Limit: 100})
 			if len(unused.Records) > 1 || err != nil {
 				t.Errorf("got %d unused claims (%v), want at most one", len(unused.Records), err)
 			}

@@ -2,6 +2,9 @@
 // when you write a store of your own or call one directly; a consumer only passes a
 // store to a constructor.
 //
+// The contract for writing a store may still change: a release can add methods and rules. The constructors of the
+// stores in this module, and the formats in which they keep their records, are stable.
+//
 // Start with [Store]: its methods move one record per [Key] through its life.
 //
 //	absent ──claim──▶ running ──complete──▶ done (until the retention ends)
@@ -19,16 +22,14 @@
 //
 // The library asks a store for these interfaces and for no others. [As] finds them through wrappers.
 //
-//   - [Inspector] reads, lists and deletes records, for operators, caches and the reconciler.
-//   - [Monitor] keeps heartbeats and metadata, which reveal lost records and changed key settings.
-//   - [Transactor] commits a record together with the handler's changes, and [StepTransactor] does so for a step.
+//   - [Transactor] commits a record or a step together with the handler's changes.
 //   - [Sweeper] deletes expired records, where the server does not do that itself.
-//   - [Checker] tests the server before a listener starts.
+//   - [Layered] reads and clears a cache in front of the database.
 //   - [Gauger] has numbers for metrics.
 //   - [Wrapper] passes calls on to another store.
-//   - [Cacher] and [Layered] describe and clear a cache in front of the database.
-//   - [Instant] and [LockWaiter] say how long calls can block.
-//   - [JavaSharer] and [Compactor] say which format the records have.
+//
+// A wrapper embeds [Store] and adds Unwrap, as the example of [As] shows. For transaction handlers it must also embed
+// or implement [Transactor].
 //
 // # Contract
 //

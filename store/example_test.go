@@ -113,15 +113,13 @@ func ExampleAs() {
 		outcome, err := guard.Do(ctx, order, dedup.Policy{}, func(context.Context) error { return nil })
 		fmt.Println(outcome, err)
 	}
-	inspector, ok := store.As[store.Inspector](c)
-	if !ok {
-		fmt.Println("the store cannot show records")
-		return
-	}
-	r, err := inspector.Get(ctx, order)
+	_, sweeps := store.As[store.Sweeper](c)
+	fmt.Println("has a sweeper:", sweeps)
+	r, err := c.Get(ctx, order)
 	fmt.Println(c.claims.Load(), "claims,", r.Status, err)
 	// Output:
 	// ran <nil>
 	// skipped <nil>
+	// has a sweeper: true
 	// 2 claims, done <nil>
 }

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// Inspector is a Store whose records can be read, listed and removed without a claim. Tools, the reconciler and
-// package layeredstore need it. All stores of this module have it.
+// Inspector is the part of a [Store] that reads, lists and removes records without a claim.
 //
-// A wrapper that caches answers must implement Inspector itself, so that Forget clears its cache too.
+// A wrapper that caches answers must implement Forget itself, and clear its cache too.
 type Inspector interface {
 	// Get returns the record of k, or ErrNoRecord. It changes nothing.
 	Get(ctx context.Context, k Key) (Record, error)
@@ -23,6 +22,7 @@ type Inspector interface {
 	// q. A page may be empty although more follow: the scan ends when Next is "". A
 	// record that does not change during the scan is returned once, or more often if
 	// the driver's documentation says so. One that changes may be missed or repeated.
+	// If the store cannot list its records, the error wraps [errors.ErrUnsupported].
 	Scan(ctx context.Context, q Query) (Page, error)
 
 	// Forget removes the record of k, so that the key can run again. It returns
@@ -79,4 +79,8 @@ func (q Query) Validate() error {
 type Page struct {
 	Records []Record
 	Next    string // for Query.After; "" when there are no more
+
+	// OmitsDone says that the scan may leave out done keys that match the query, because the store keeps only their
+	// digests. Get and LookUp still find them.
+	OmitsDone bool
 }

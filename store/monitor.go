@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Monitor is a Store that keeps operational data beside its records: heartbeats, which reveal that its server has
-// lost records, and metadata, such as the counts of a consumer. Scans list neither. All stores of this module have it.
+// Monitor is the part of a [Store] that keeps operational data beside the records: heartbeats, which reveal that the
+// server has lost records, and metadata, such as the counts of a consumer. Scans list neither.
 type Monitor interface {
 	// Heartbeat saves h.Number in every part of the store for an hour, and returns one reply per part, after one
 	// round trip. Each node of an application sends its own rising number. If a part remembers an older number

@@ -6,13 +6,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// shares is a store that may share its records.
-type shares struct {
+// gauged is a store with one gauge.
+type gauged struct {
 	store.Store
-	java bool
+	name string
 }
 
-func (s shares) SharesWithJava() bool { return s.java }
+func (g gauged) Gauges() []store.Gauge { return []store.Gauge{{Name: g.name}} }
 
 // wrapper shows the store inside, opaque does not.
 type (
@@ -24,22 +24,22 @@ func (w wrapper) Unwrap() store.Store { return w.Store }
 
 func TestAsFindsTheOutermostStoreWithTheAbility(t *testing.T) {
 	t.Parallel()
-	inner := shares{nil, true}
+	inner := gauged{nil, "inner"}
 	for name, c := range map[string]struct {
-		store       store.Store
-		found, java bool
+		store store.Store
+		gauge string // "" if none is found
 	}{
-		"the store itself":           {inner, true, true},
-		"inside two wrappers":        {wrapper{wrapper{inner}}, true, true},
-		"a wrapper that has it, too": {shares{wrapper{inner}, false}, true, false},
-		"inside one that hides it":   {wrapper{opaque{inner}}, false, false},
-		"a store without it":         {opaque{nil}, false, false},
-		"a wrapper around nothing":   {wrapper{nil}, false, false},
-		"no store":                   {nil, false, false},
+		"the store itself":           {inner, "inner"},
+		"inside two wrappers":        {wrapper{wrapper{inner}}, "inner"},
+		"a wrapper that has it, too": {gauged{wrapper{inner}, "outer"}, "outer"},
+		"inside one that hides it":   {wrapper{opaque{inner}}, ""},
+		"a store without it":         {opaque{nil}, ""},
+		"a wrapper around nothing":   {wrapper{nil}, ""},
+		"no store":                   {nil, ""},
 	} {
-		sharer, found := store.As[store.JavaSharer](c.store)
-		if found != c.found || (found && sharer.SharesWithJava() != c.java) {
-			t.Errorf("%s: got %v, %v, want found %v", name, sharer, found, c.found)
+		g, found := store.As[store.Gauger](c.store)
+		if found != (c.gauge != "") || (found && g.Gauges()[0].Name != c.gauge) {
+			t.Errorf("%s: got %v, %v, want the gauge %q", name, g, found, c.gauge)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package store
 
 import (
-	"context"
-	"database/sql"
 	"fmt"
 	"strconv"
 )
@@ -37,20 +35,4 @@ func (s Steps) Validate() error {
 			ErrInvalid, version, len(s), MaxSteps)
 	}
 	return nil
-}
-
-// StepTransactor is a Store that can save the user's own data and the steps of a claimed key in one transaction.
-type StepTransactor interface {
-	// TransactStep begins a transaction and calls do, which writes the user's data through tx and returns the new
-	// steps. It saves them as [Store].SaveSteps does, and commits both. The claim can be renewed while do runs,
-	// unless the database has only one writer. If do returns "", only its data is committed: the record is neither
-	// read nor written, and t needs no claim. Shadow mode uses this.
-	//
-	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after an
-	// *Error that is not MaybeApplied, nothing is committed. After MaybeApplied, the data and the steps may both be
-	// committed; the next owner finds out with LoadSteps.
-	//
-	// do must not end the transaction. If it does, the error says so. It wraps ErrInvalid if do has returned nil, and
-	// its data may have been committed without the steps.
-	TransactStep(ctx context.Context, k Key, t Owner, do func(ctx context.Context, tx *sql.Tx) (Steps, error)) error
 }

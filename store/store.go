@@ -42,6 +42,16 @@ type Store interface {
 	// LoadSteps returns the steps that any owner of k has saved last, or "". It never answers from a replica or a cache.
 	// It returns ErrNotOwner when t does not own k now.
 	LoadSteps(ctx context.Context, k Key, t Owner) (Steps, error)
+
+	Inspector
+	Monitor
+
+	// Check returns an error if the server cannot be reached, or is set up in a way that the store cannot rely on.
+	// A listener calls it before it consumes.
+	Check(ctx context.Context) error
+
+	// Traits describes the store. It does no I/O, and its answer never changes.
+	Traits() Traits
 }
 
 // MaxDuration is the longest lease or retention that a store accepts. The shortest is 1 ms.

@@ -48,6 +48,19 @@ type Transactor interface {
 	// cannot do so returns [ErrInvalid]. A call without requests only checks that, and do may then be nil.
 	TransactBatch(ctx context.Context, requests []TxRequest,
 		do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]ClaimResult, error)
+
+	// TransactStep begins a transaction and calls do, which writes the user's data through tx and returns the new
+	// steps. It saves them as [Store].SaveSteps does, and commits both. The claim can be renewed while do runs,
+	// unless the database has only one writer. If do returns "", only its data is committed: the record is neither
+	// read nor written, and t needs no claim. Shadow mode uses this.
+	//
+	// When do fails, everything is rolled back and its error is returned unchanged. After ErrNotOwner, and after an
+	// *Error that is not MaybeApplied, nothing is committed. After MaybeApplied, the data and the steps may both be
+	// committed; the next owner finds out with LoadSteps.
+	//
+	// do must not end the transaction. If it does, the error says so. It wraps ErrInvalid if do has returned nil, and
+	// its data may have been committed without the steps.
+	TransactStep(ctx context.Context, k Key, t Owner, do func(ctx context.Context, tx *sql.Tx) (Steps, error)) error
 }
 
 // TxRequest asks a [Transactor] for one key. All fields except Fingerprint are required.

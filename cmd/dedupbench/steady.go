@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
@@ -34,8 +33,7 @@ func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	sweeper, _ := store.As[store.Sweeper](records)
-	loop, err := sweep.New(sweeper, sweep.Options{})
+	loop, err := sweep.New(records, sweep.Options{})
 	swept := func() int64 { return 0 }
 	if err == nil { // Redis needs no sweeper
 		swept = func() int64 { return loop.Stats().Removed }

@@ -47,8 +47,7 @@ func (s fixture) auditedStore(t *testing.T) (_ store.Store, application string) 
 func (s fixture) removeRecord(t *testing.T, id string) {
 	t.Helper()
 	records, application := s.auditedStore(t)
-	inspector, _ := store.As[store.Inspector](records)
-	if err := inspector.Forget(t.Context(), store.Key{Application: application, Topic: s.topic, ID: id}); err != nil {
+	if err := records.Forget(t.Context(), store.Key{Application: application, Topic: s.topic, ID: id}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -212,10 +211,9 @@ func TestAnAuditCountsEachAmongManyMessages(t *testing.T) {
 
 		// The plain consumer has committed its messages without records, which takes the most memory.
 		group := s.topic + "-plain"
-		monitor, _ := store.As[store.Monitor](records)
 		err := errors.Join(
-			history.Save(t.Context(), monitor, group, map[string]history.Settings{s.topic: {Key: "json:no", Retention: time.Hour}}),
-			monitor.PutMetadata(t.Context(), []store.Metadata{history.Start(group, s.topic, nil)}))
+			history.Save(t.Context(), records, group, map[string]history.Settings{s.topic: {Key: "json:no", Retention: time.Hour}}),
+			records.PutMetadata(t.Context(), []store.Metadata{history.Start(group, s.topic, nil)}))
 		if err != nil {
 			t.Fatal(err)
 		}

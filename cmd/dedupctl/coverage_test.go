@@ -18,10 +18,9 @@ import (
 
 // reportFirstStart saves what a new consumer group g of the topic t would, so that no record can be missing.
 func reportFirstStart(t *testing.T, s store.Store) {
-	monitor, _ := store.As[store.Monitor](s)
 	entries := []store.Metadata{history.Start("g", "t", nil), report.Scope{Application: "g", Topic: "t"}.Metadata(0)}
-	w := report.NewWriter(monitor, "g", store.NewOwner())
-	if err := errors.Join(monitor.PutMetadata(t.Context(), entries), w.SaveCoverage(t.Context(), time.Time{}, nil)); err != nil {
+	w := report.NewWriter(s, "g", store.NewOwner())
+	if err := errors.Join(s.PutMetadata(t.Context(), entries), w.SaveCoverage(t.Context(), time.Time{}, nil)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // serveKafka consumes from Kafka until ctx ends, then waits for the running commands.
@@ -58,7 +59,7 @@ func kafkaClient(c config.Config) (*kgo.Client, error) {
 // openKafka creates the Kafka admin client for dedupctl replay and dedupctl doctor. The store may be nil.
 func (op *operator) openKafka(records store.Store) error {
 	if records == nil {
-		records = struct{ store.Store }{} // the listener then only computes keys
+		records, _ = memstore.New(memstore.Options{}) // The listener only computes keys. These options cannot fail.
 	}
 	l, _, err := openkafka.Listener(op.config, records, openkafka.Options{})
 	if err != nil {

@@ -190,8 +190,7 @@ func withDeadKeys(t *testing.T, n int) string {
 			Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
 		}
 		_, err := single.Of(s).Claim(t.Context(), c)
-		monitor, _ := store.As[store.Monitor](s)
-		err = errors.Join(err, inventory.Save(t.Context(), monitor, inventory.Entry{Key: c.Key}))
+		err = errors.Join(err, inventory.Save(t.Context(), s, inventory.Entry{Key: c.Key}))
 		if err = errors.Join(err, single.Of(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
 			t.Fatal(err)
 		}

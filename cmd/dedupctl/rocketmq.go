@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // rocketMQDelivery returns the key and the policy that a consumer of c would use for m. Fallback is true if m has no
@@ -37,11 +38,13 @@ func rocketMQDelivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery,
 
 // noStore is a placeholder store for a listener that only computes the keys of messages and never consumes.
 type noStore struct {
-	store.Store // nil: computing keys never calls the store
+	store.Store // an empty store in memory
 	config      config.Store
 }
 
-func (a noStore) SharesWithJava() bool { return a.config.SharesWithJava() }
+func (a noStore) Traits() store.Traits {
+	return store.Traits{SharesWithJava: a.config.SharesWithJava()}
+}
 
 // rocketMQBroker returns the brokers of c for package admin. With the store of c it also finds masters that the name
 // servers have forgotten; s may be nil. It connects to nothing.
@@ -79,7 +82,8 @@ func checkNameServers(ctx context.Context, c config.Config) error {
 // keysOnly returns a listener that computes keys and never consumes. The store may be nil.
 func keysOnly(c config.Config, s store.Store) (listener.Listener, error) {
 	if s == nil {
-		s = noStore{config: c.Store}
+		empty, _ := memstore.New(memstore.Options{}) // These options cannot fail.
+		s = noStore{Store: empty, config: c.Store}
 	}
 	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
 	return open.Listener(c, s, open.Options{Decompress: decompress, Guard: silent})

@@ -335,14 +335,13 @@ func (o *stagedOrder) happen(events string) {
 		case "resend":
 			o.produce(1)
 		case "conflict":
-			if store.SharesWithJava(o.records) {
+			if o.records.Traits().SharesWithJava {
 				o.Skip("these records have no fingerprint")
 			}
 			o.produce(2)
 			o.deliverLast(nil)
 		case "expire":
-			inspector, _ := store.As[store.Inspector](o.records)
-			o.check(inspector.Forget(o.Context(), o.key))
+			o.check(o.records.Forget(o.Context(), o.key))
 			o.broker.Messages[0].Sent = time.Now().Add(-48 * time.Hour)
 		case "dismiss":
 			o.check(o.apply(admin.Change{Action: admin.Dismiss}, o.byLetter()).Err)
@@ -355,7 +354,7 @@ func (o *stagedOrder) happen(events string) {
 func (o *stagedOrder) produce(amount store.Fingerprint) {
 	m := admin.Message{Key: o.key, Number: o.latest.Number + 10, Sent: time.Now()}
 	m.ID = fmt.Sprint("m", m.Number)
-	if !store.SharesWithJava(o.records) {
+	if !o.records.Traits().SharesWithJava {
 		m.Fingerprint = amount
 	}
 	m.Send = func(context.Context) error {

@@ -186,7 +186,9 @@ func TestANameServerThatCannotBeLookedUpIsNamed(t *testing.T) {
 	t.Parallel()
 	c := configured()
 	c.RocketMQ.NameServers = []string{"no-such-host.invalid:9876"}
-	l, err := open.Listener(c, struct{ store.Store }{}, open.Options{})
+	records, err := memstore.New(memstore.Options{})
+	must(t, err)
+	l, err := open.Listener(c, records, open.Options{})
 	must(t, err)
 	_, err = open.PushConsumer(c, l)
 	if err == nil || !strings.HasPrefix(err.Error(), "rocketmq.name_servers: ") ||

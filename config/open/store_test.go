@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -51,7 +52,7 @@ func works(t *testing.T, c config.Config) {
 	if err := closeStore(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if _, isRedis := store.As[store.Checker](s); !isRedis {
+	if traits.IsInstant(s) {
 		return
 	}
 	if _, err := one.Complete(ctx, k, owner, time.Minute); err == nil {

@@ -104,9 +104,9 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 		o.Guard.Gaugers = append(o.Guard.Gaugers, c.heads)
 	}
 	var err error
-	if table, ok := store.As[store.Sweeper](s); ok && !o.NoSweep {
+	if _, ok := store.As[store.Sweeper](s); ok && !o.NoSweep {
 		o.Sweep.Logger = cmp.Or(o.Sweep.Logger, c.Log)
-		if c.sweeper, err = sweep.New(table, o.Sweep); err != nil {
+		if c.sweeper, err = sweep.New(s, o.Sweep); err != nil {
 			return nil, err
 		}
 		o.Guard.Gaugers = append(o.Guard.Gaugers, c.sweeper)

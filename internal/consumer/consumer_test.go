@@ -23,7 +23,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/report"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -46,7 +45,7 @@ var broker = consumer.Broker[message]{
 	},
 }
 
-// database is a memory store that also has the optional methods of a database.
+// database is a memory store with the traits of a database.
 type database struct {
 	*memstore.Store
 	errCheck error
@@ -60,7 +59,9 @@ func (d *database) Check(ctx context.Context) error {
 	return d.errCheck
 }
 
-func (d *database) LockTimeout() time.Duration { return 2 * time.Second }
+func (d *database) Traits() store.Traits {
+	return store.Traits{LockTimeout: 2 * time.Second, NeedsSweeping: true}
+}
 
 func (d *database) Sweep(context.Context, string, int) (store.SweepResult, error) {
 	d.sweeps.Add(1)
@@ -73,7 +74,7 @@ func (d *database) Claim(ctx context.Context, claims []store.Claim) {
 	d.Store.Claim(ctx, claims)
 }
 
-// remote hides that the store answers from memory, so that the guard gives its calls deadlines.
+// remote is a wrapper that shows the store inside.
 type remote struct{ store.Store }
 
 func (r remote) Unwrap() store.Store { return r.Store }
@@ -197,7 +198,7 @@ type withJava struct {
 	store.Transactor
 }
 
-func (withJava) SharesWithJava() bool { return true }
+func (withJava) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestAFingerprintThatCannotWorkIsRefusedAtTheStart(t *testing.T) {
 	t.Parallel()
@@ -403,6 +404,10 @@ func (transactor) TransactBatch(context.Context, []store.TxRequest, func(context
 	return nil, errors.ErrUnsupported
 }
 
+func (transactor) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 	t.Parallel()
 	for words, p := range map[string]dedup.Policy{
@@ -430,7 +435,8 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 // filtered is a store that claims to have a filter.
 type filtered struct{ transactor }
 
-func (filtered) Gauges() []store.Gauge { return filter.ManagerStats{}.Gauges() }
+func (filtered) Traits() store.Traits  { return store.Traits{HasFilter: true} }
+func (f filtered) Unwrap() store.Store { return f.transactor }
 
 func TestAFilterWithoutATransactionHandlerIsReported(t *testing.T) {
 	t.Parallel()

@@ -135,14 +135,13 @@ type headWatcher struct {
 	entries int    // how many metadata entries may hold messages of an earlier report
 }
 
-// newHeadWatcher returns nil if the consumer keeps no order, or its store has no metadata.
+// newHeadWatcher returns nil if the consumer keeps no order.
 func (c *Consumer[M]) newHeadWatcher() *headWatcher {
-	monitor, ok := store.As[store.Monitor](c.store)
-	if !ok || c.heads == nil {
+	if c.heads == nil {
 		return nil
 	}
 	return &headWatcher{
-		heads: c.heads, guard: c.Guard, store: monitor, application: c.Options.Application,
+		heads: c.heads, guard: c.Guard, store: c.store, application: c.Options.Application,
 		name: store.NewOwner().String(),
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/history"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // historyInterval is how often a consumer saves its settings for audits.
@@ -30,10 +29,9 @@ func (c *Consumer[M]) SelectAll(topics []string) {
 
 // saveHistory keeps the settings of the subscribed topics in the store until ctx ends.
 func (c *Consumer[M]) saveHistory(ctx context.Context) {
-	monitor, ok := store.As[store.Monitor](c.store)
-	for ok && ctx.Err() == nil {
+	for ctx.Err() == nil {
 		call, cancel := context.WithTimeout(ctx, historyInterval)
-		_ = history.Save(call, monitor, c.Options.Application, c.settings()) // Guard.Watch logs a store that is down.
+		_ = history.Save(call, c.store, c.Options.Application, c.settings()) // Guard.Watch logs a store that is down.
 		cancel()
 		sleep.For(ctx, historyInterval)
 	}

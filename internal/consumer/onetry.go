@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -18,7 +19,7 @@ const RedeliveryPause = time.Second
 
 // Try delivers a message once, for a broker that redelivers by itself. It returns what the broker must do next, and
 // after which pause; the item's Result says why. The last of pauses is repeated until Policy.MaxAttempts is reached.
-// That limit must be set, and the store must be a [store.Inspector].
+// That limit must be set.
 //
 // If a dead letter arrives with Redelivered set, the broker has missed its rejection, so Try answers DeadLetter again.
 // Without that flag, somebody has moved the message back into its queue, and it gets all its attempts again.
@@ -77,8 +78,7 @@ func (c *Consumer[M]) usedAttempts(ctx context.Context, it *Item[M]) (int, error
 	if !it.countedByGuard() {
 		return single.Of(c.store).Increment(ctx, it.counterKey(), it.Delivery.Policy.AttemptRetention)
 	}
-	inspector, _ := store.As[store.Inspector](c.store)
-	counter, err := inspector.Get(ctx, it.counterKey())
+	counter, err := c.store.Get(ctx, it.counterKey())
 	if errors.Is(err, store.ErrNoRecord) {
 		return 0, nil
 	}
@@ -123,12 +123,7 @@ func (c *Consumer[M]) reopen(ctx context.Context, it *Item[M]) error {
 
 // forget deletes a counter or a dead-letter record. It bypasses a cache, which never holds them and is slow to clear.
 func (c *Consumer[M]) forget(ctx context.Context, k store.Key) error {
-	s := c.store
-	if layered, ok := store.As[store.Cacher](s); ok {
-		s = layered.Unwrap()
-	}
-	inspector, _ := store.As[store.Inspector](s)
-	if err := inspector.Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
+	if err := traits.WithoutLayers(c.store).Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
 	return nil

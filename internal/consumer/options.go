@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
@@ -45,11 +46,12 @@ func (o Options) Validate(listener string, s store.Store) error {
 		}
 	}
 	refuse(o.Group == "", "the consumer group is empty: pass the name of the group")
-	refuse(s == nil, "the store is nil")
+	errStore := traits.Validate(s)
+	refuse(errStore != nil, "%w", errStore)
+	withJava := traits.Of(s).SharesWithJava
 	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
 	refuse(o.Logger != nil && o.Guard.Logger != nil && o.Logger != o.Guard.Logger,
 		"Options.Logger and Options.Guard.Logger differ: set only Options.Logger")
-	withJava := store.SharesWithJava(s)
 	validateTopic := func(where string, t key.Topic) {
 		_, err := t.Key.Expression()
 		refuse(err != nil, "%sKey: %w", where, err)
@@ -119,7 +121,7 @@ func (o Options) Policies(yield func(field string, p dedup.Policy) bool) {
 
 // warnings returns the settings that work but are probably mistakes.
 func (o Options) warnings(s store.Store) (warnings []*settings.FieldError) {
-	if o.Application != "" && o.Application != o.Group && !store.SharesWithJava(s) {
+	if o.Application != "" && o.Application != o.Group && !s.Traits().SharesWithJava {
 		warnings = append(warnings, settings.Invalid("Options.Application", o.Application, "consumer groups with the same "+
 			"Application and store skip each other's messages; leave it out unless they are to share the work"))
 	}
@@ -157,7 +159,7 @@ func (o Options) TopicWithoutKey() string {
 
 func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	o.Application = cmp.Or(o.Application, o.Group)
-	if o.Namespace != "" && !store.SharesWithJava(s) { // The Java library's keys have no namespace.
+	if o.Namespace != "" && !s.Traits().SharesWithJava { // The Java library's keys have no namespace.
 		o.Application = o.Namespace + "%" + o.Application
 	}
 	if o.Key == nil {
@@ -167,8 +169,8 @@ func (o Options) withDefaults(s store.Store, defaultKey key.Func) Options {
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, settings.DrainTimeout)
 	// A database waits for a locked row before it answers that the key is busy. With a shorter timeout the guard
 	// would take that wait for an outage.
-	if db, ok := store.As[store.LockWaiter](s); ok {
-		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, db.LockTimeout()+time.Second)
+	if wait := s.Traits().LockTimeout; wait > 0 {
+		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, wait+time.Second)
 	}
 	return o
 }

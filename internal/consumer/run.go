@@ -3,7 +3,6 @@ package consumer
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -41,7 +40,7 @@ func (c *Consumer[M]) Run(ctx context.Context, topics []string, consume func() e
 	if w := c.newHeadWatcher(); w != nil {
 		w.readRequests(ctx) // A dead-letter request from before a restart must apply to the first delivery.
 	}
-	tasks.Go(func() { _ = c.watch(background) }) // It fails only for a store that has nothing to watch.
+	tasks.Go(func() { _ = c.watch(background) }) // It fails only without an application.
 	if c.sweeper != nil {
 		tasks.Go(func() { _ = c.sweeper.Run(background) }) // It fails only if it is running already.
 	}
@@ -66,10 +65,8 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 func (c *Consumer[M]) checkStore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
 	defer cancel()
-	if s, ok := store.As[store.Checker](c.store); ok {
-		if err := s.Check(ctx); err != nil {
-			return err
-		}
+	if err := c.store.Check(ctx); err != nil {
+		return err
 	}
 	sharesTx := func(h *Handler[M]) bool { return h.TxBatch != nil }
 	if s, ok := c.store.(store.Transactor); ok && c.hasHandler(sharesTx) {
@@ -83,11 +80,7 @@ func (c *Consumer[M]) checkStore(ctx context.Context) error {
 // because another listener on the same store, or a topic that is added later, may use the filter.
 func (c *Consumer[M]) warnOfUnusedFilter(topics []string) {
 	hasTx := func(h *Handler[M]) bool { return h.Tx != nil }
-	s, ok := store.As[store.Gauger](c.store)
-	if !ok || len(topics) == 0 || c.hasHandler(hasTx) {
-		return
-	}
-	if slices.ContainsFunc(s.Gauges(), func(g store.Gauge) bool { return g.Name == "filter_bytes" }) {
+	if c.store.Traits().HasFilter && len(topics) > 0 && !c.hasHandler(hasTx) {
 		c.Log.Warn("dedup: this listener has no transaction handler, so it does not use the store's filter: "+
 			"use one, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
 	}

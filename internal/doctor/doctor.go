@@ -41,8 +41,7 @@ func missingSweeper(records store.Store, s admin.Stats) []diag.Finding {
 
 // resets returns a warning for each queue whose consumer offset was out of range and got reset in the last day.
 func resets(ctx context.Context, records store.Store, application string) (all []diag.Finding) {
-	monitor, _ := store.As[store.Monitor](records)
-	resets, err := report.Resets(ctx, monitor)
+	resets, err := report.Resets(ctx, records)
 	if err != nil {
 		return []diag.Finding{diag.Unchecked("offsets", err)}
 	}
@@ -57,12 +56,11 @@ func resets(ctx context.Context, records store.Store, application string) (all [
 }
 
 func latency(ctx context.Context, records store.Store, application string, lease time.Duration) diag.Finding {
-	inspector, _ := store.As[store.Inspector](records)
 	times := make([]time.Duration, 9)
 	for i := range times {
 		k := store.Key{Application: cmp.Or(application, "doctor"), Topic: "doctor", ID: store.NewOwner().String()}
 		began := time.Now()
-		if _, err := inspector.Get(ctx, k); err != nil && !errors.Is(err, store.ErrNoRecord) {
+		if _, err := records.Get(ctx, k); err != nil && !errors.Is(err, store.ErrNoRecord) {
 			return diag.Unchecked("latency", err)
 		}
 		times[i] = time.Since(began).Round(time.Microsecond)

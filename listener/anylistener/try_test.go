@@ -90,6 +90,10 @@ func (slowClaims) TransactBatch(context.Context, []store.TxRequest, func(context
 	return nil, errors.ErrUnsupported
 }
 
+func (slowClaims) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func delivery(id string) anylistener.Delivery { return anylistener.Delivery{Message: order(id)} }
 
 func TestTheZeroResultAsksForAnotherDelivery(t *testing.T) {

@@ -20,14 +20,23 @@ type faultyStore struct {
 	process *process
 }
 
-// Unwrap lets the listener find out what else the store can do.
-func (s faultyStore) Unwrap() store.Store { return s.Store }
+// Unwrap lets the listener find out what else the store can do. The transactions of steps get faults too.
+func (s *faultyStore) Unwrap() store.Store {
+	if transactor, ok := store.As[store.Transactor](s.Store); ok {
+		return faultyTransactor{s, transactor}
+	}
+	return s.Store
+}
 
-// Instant has the listener record every success before it acknowledges the message, so that
+// Traits calls the store instant. The listener then records every success before it acknowledges the message, so that
 // a run is the same each time.
-func (faultyStore) Instant() {}
+func (s *faultyStore) Traits() store.Traits {
+	t := s.Store.Traits()
+	t.Instant = s
+	return t
+}
 
-func (s faultyStore) Claim(ctx context.Context, claims []store.Claim) {
+func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	if fault := s.claim(ctx, claims); fault != nil {
 		for i := range claims {
 			claims[i].Result = store.ClaimResult{}
@@ -37,7 +46,7 @@ func (s faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 }
 
 // claim passes claims to the store. If one is granted, a fault may be injected afterwards.
-func (s faultyStore) claim(ctx context.Context, claims []store.Claim) error {
+func (s *faultyStore) claim(ctx context.Context, claims []store.Claim) error {
 	unlock := s.process.lockClaims()
 	defer unlock()
 	if s.process.crashed() {
@@ -50,7 +59,7 @@ func (s faultyStore) claim(ctx context.Context, claims []store.Claim) error {
 	return s.injectAfter(ctx, claim, s.process.run.reach(faultPoint{step: claim}))
 }
 
-func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement) {
+func (s *faultyStore) Settle(ctx context.Context, settlements []store.Settlement) {
 	if fault := s.settle(ctx, settlements); fault != nil {
 		for i := range settlements {
 			settlements[i].Result = 0
@@ -61,7 +70,7 @@ func (s faultyStore) Settle(ctx context.Context, settlements []store.Settlement)
 
 // settle passes on the store call that ends claims. If it marks a key as done, a fault may be injected around it.
 // Each such key is a fault point of its own, because timing decides how many keys of a batch share a call.
-func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement) error {
+func (s *faultyStore) settle(ctx context.Context, settlements []store.Settlement) error {
 	if s.process.crashed() {
 		return errDown
 	}
@@ -83,7 +92,7 @@ func (s faultyStore) settle(ctx context.Context, settlements []store.Settlement)
 	return s.injectAfter(ctx, complete, fault)
 }
 
-func (s faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
+func (s *faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
 	if !s.process.crashed() {
 		s.Store.Renew(ctx, renewals)
 		return
@@ -93,7 +102,7 @@ func (s faultyStore) Renew(ctx context.Context, renewals []store.Renewal) {
 	}
 }
 
-func (s faultyStore) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+func (s *faultyStore) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	if s.process.crashed() {
 		return 0, errDown
 	}
@@ -101,7 +110,7 @@ func (s faultyStore) FencingToken(ctx context.Context, k store.Key, t store.Owne
 }
 
 // injectBefore injects the fault that is due before a store call. If it returns an error, the call must not be made.
-func (s faultyStore) injectBefore(ctx context.Context, p faultPoint) (Fault, error) {
+func (s *faultyStore) injectBefore(ctx context.Context, p faultPoint) (Fault, error) {
 	if s.process.crashed() {
 		return 0, errDown
 	}
@@ -123,7 +132,7 @@ func (s faultyStore) injectBefore(ctx context.Context, p faultPoint) (Fault, err
 
 // injectAfter injects a crash or a lost reply after a store call has been applied, and returns the error that the
 // caller sees.
-func (s faultyStore) injectAfter(ctx context.Context, op string, fault Fault) error {
+func (s *faultyStore) injectAfter(ctx context.Context, op string, fault Fault) error {
 	t := s.process.run.deliveryOf(ctx)
 	switch fault {
 	case CrashAfter:
@@ -139,7 +148,7 @@ func (s faultyStore) injectAfter(ctx context.Context, op string, fault Fault) er
 // rememberGranted saves the granted claims so that they can be expired later, and reports whether one of them starts
 // a new attempt. The orderly listener claims a key twice for one attempt if the previous message is recorded slowly.
 // That second claim must not be a fault point, because a faster run would not reach it.
-func (s faultyStore) rememberGranted(claims []store.Claim) (newAttempt bool) {
+func (s *faultyStore) rememberGranted(claims []store.Claim) (newAttempt bool) {
 	s.process.run.mu.Lock()
 	defer s.process.run.mu.Unlock()
 	for _, c := range claims {

@@ -123,7 +123,7 @@ func (r *Run) restart() {
 	}
 	r.started++
 	r.process = newProcess(r, r.started)
-	if err := r.start(r.process.consumer, faultyStore{r.Records, r.process}); err != nil {
+	if err := r.start(r.process.consumer, &faultyStore{r.Records, r.process}); err != nil {
 		r.fail(fmt.Errorf("start: %w", err))
 	}
 }

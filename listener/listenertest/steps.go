@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -12,7 +11,7 @@ import (
 // inTransaction is the context key that marks the function of a StepTx.
 type inTransaction struct{}
 
-func (s faultyStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, next store.Steps) error {
+func (s *faultyStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, next store.Steps) error {
 	t := s.process.run.deliveryOf(ctx)
 	defer t.exitIfDead()
 	saved, _ := s.Store.LoadSteps(ctx, k, o) // only needed for the name of the fault point
@@ -24,19 +23,24 @@ func (s faultyStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, 
 	return s.afterSave(ctx, p, fault, err)
 }
 
-func (s faultyStore) TransactStep(ctx context.Context, k store.Key, o store.Owner,
+// faultyTransactor injects faults into the transactions of steps. Only [store.As] finds it, so the listener refuses
+// transaction handlers, whose faults are not simulated.
+type faultyTransactor struct {
+	*faultyStore
+	store.Transactor
+}
+
+func (s faultyTransactor) Unwrap() store.Store { return s.Store }
+
+func (s faultyTransactor) TransactStep(ctx context.Context, k store.Key, o store.Owner,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
-	transactor, ok := store.As[store.StepTransactor](s.Store)
-	if !ok {
-		return dedup.ErrTxUnsupported
-	}
 	defer s.process.run.deliveryOf(ctx).exitIfDead()
 	if _, err := s.injectBefore(ctx, faultPoint{step: transaction}); err != nil {
 		return err
 	}
 	var p faultPoint
 	var fault Fault
-	err := transactor.TransactStep(ctx, k, o, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+	err := s.Transactor.TransactStep(ctx, k, o, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
 		next, err := do(context.WithValue(ctx, inTransaction{}, true), tx)
 		if err != nil {
 			return "", err
@@ -51,7 +55,7 @@ func (s faultyStore) TransactStep(ctx context.Context, k store.Key, o store.Owne
 }
 
 // afterSave adds a save that has succeeded to the report, and injects the fault that comes after it.
-func (s faultyStore) afterSave(ctx context.Context, p faultPoint, fault Fault, err error) error {
+func (s *faultyStore) afterSave(ctx context.Context, p faultPoint, fault Fault, err error) error {
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (p *Publisher) lookUpOutcome(ctx context.Context, m *primitive.MessageExt) 
 		return dedup.TxUnknown, fmt.Errorf("%w: it belongs to application %q, not %q: give each its own producer group",
 			errForeign, id.key.Application, p.settings.Application)
 	}
-	record, err := p.records.Get(ctx, id.key)
+	record, err := p.settings.Store.Get(ctx, id.key)
 	switch {
 	case errors.Is(err, store.ErrNoRecord):
 		return dedup.TxUnknown, nil

@@ -44,6 +44,10 @@ func (*fakeStore) TransactBatch(context.Context, []store.TxRequest, func(context
 	return nil, errors.ErrUnsupported
 }
 
+func (*fakeStore) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func (o *fakeStore) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	o.asked = append(o.asked, k)
 	return o.get(ctx, k)
@@ -348,22 +352,11 @@ func TestNewNeedsAStoreWithTransactionsAndReads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, c := range map[string]struct {
-		records store.Store
-		want    error
-	}{
-		"no transactions": {mem, dedup.ErrTxUnsupported},
-		"no records to read": {struct {
-			store.Store
-			store.Transactor
-		}{mem, &fakeStore{}}, nil},
-	} {
-		l, err := listener.NewDedupConcurrentListener("shop", c.records, listener.Options{Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if out, err := txmsg.New(l); out != nil || err == nil || (c.want != nil && !errors.Is(err, c.want)) {
-			t.Errorf("%s: got %v, %v, want an error", name, out, err)
-		}
+	l, err := listener.NewDedupConcurrentListener("shop", mem, listener.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := txmsg.New(l); out != nil || !errors.Is(err, dedup.ErrTxUnsupported) {
+		t.Errorf("got %v, %v, want ErrTxUnsupported", out, err)
 	}
 }

@@ -28,7 +28,6 @@ type Handler func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*
 // tells the broker whether the handler's transaction was committed. It is safe for concurrent use.
 type Publisher struct {
 	settings rmq.Settings
-	records  store.Inspector
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that a warning has named
 }
@@ -38,18 +37,14 @@ var _ primitive.TransactionListener = (*Publisher)(nil)
 var errNotStored = errors.New(
 	"the broker did not store the message safely, or this is not the listener of the producer")
 
-// New returns a Publisher for the handlers of l. The store of l must support transactions and reading records, as
-// mysqlstore, pgstore and sqlitestore do.
+// New returns a Publisher for the handlers of l. The store of l must support transactions, as mysqlstore, pgstore and
+// sqlitestore do.
 func New(l listener.Listener) (*Publisher, error) {
 	settings := rmq.SettingsOf(l)
 	if _, ok := settings.Store.(store.Transactor); !ok {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
 	}
-	records, ok := store.As[store.Inspector](settings.Store)
-	if !ok {
-		return nil, errors.New("txmsg: the store must be a store.Inspector, to tell how a transaction ended")
-	}
-	return &Publisher{settings: settings, records: records}, nil
+	return &Publisher{settings: settings}, nil
 }
 
 // Start starts producer; call it instead of producer.Start. Name all topics that handlers send to, at least one. A

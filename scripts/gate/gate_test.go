@@ -168,7 +168,7 @@ func TestAStatementDoesOneThing(t *testing.T) {
 		"if got, want := f(), 1; got != want {}":      false,
 		"for i, j := 0, n; i < j; i, j = i+1, j-1 {}": false,
 		"_ = a || (b && c)":                           false,
-		"store.As[store.Checker](s)":                  false,
+		"store.As[store.Sweeper](s)":                  false,
 	} {
 		dir := tree(t, map[string]string{"a.go": "package a\n\nfunc _() { " + statement + " }\n"})
 		if got := findings(t, checkStatements, dir); (len(got) > 0) != refused {

@@ -73,7 +73,7 @@ func NewManagerOf(
 	m := &Manager{index: index, minKeys: keys, newSet: newSet, options: o}
 	first, err := m.newFilter(keys)
 	if index == nil {
-		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store.Inspector", store.ErrInvalid), err)
+		err = errors.Join(fmt.Errorf("filter: %w: the index is nil, want a store", store.ErrInvalid), err)
 	}
 	if err = errors.Join(err, o.validate()); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
@@ -25,8 +26,7 @@ const (
 
 // cache wraps the store that caches done keys. It bypasses that store after failures, and writes to it in batches.
 type cache struct {
-	layer      store.Store
-	inspector  store.Inspector
+	layer      cacheLayer
 	index      store.Inspector
 	instant    bool // the layer answers from memory
 	retention  time.Duration
@@ -46,6 +46,13 @@ type cache struct {
 	flushing   bool // a goroutine is writing the queued keys
 }
 
+// cacheLayer has the methods of [store.Store] that a cache needs.
+type cacheLayer interface {
+	LookUp(ctx context.Context, queries []store.DoneQuery)
+	Settle(ctx context.Context, settlements []store.Settlement)
+	Forget(ctx context.Context, k store.Key) error
+}
+
 // doneKey is a key that the database has recorded as done and that is yet to be written to the cache.
 type doneKey struct {
 	key     store.Key
@@ -59,12 +66,17 @@ type doneKey struct {
 // doneWithUnknownExpiry returns a doneKey whose expiry and fingerprint are yet to be read from the index.
 func doneWithUnknownExpiry(k store.Key, t store.Owner) doneKey { return doneKey{key: k, owner: t} }
 
-func newCache(layer store.Store, inspector, index store.Inspector, retention time.Duration) *cache {
-	_, instant := layer.(store.Instant)
-	return &cache{
-		layer: layer, inspector: inspector, index: index, instant: instant, sampler: sampler{minHitRatio: cacheHitRatio},
+// newCache returns a cache in the given store. If layer is nil, the cache remembers nothing.
+func newCache(layer store.Store, index store.Inspector, retention time.Duration) *cache {
+	r := &cache{
+		layer: noCache{}, index: index, instant: true, sampler: sampler{minHitRatio: cacheHitRatio},
 		retention: retention, writeDelay: maxWriteDelay, start: time.Now(),
 	}
+	if layer != nil {
+		r.layer = layer
+		r.instant = traits.IsInstant(layer)
+	}
+	return r
 }
 
 // cacheKey returns the form of k that the cache stores: long fields are hashed, as in the database, and the
@@ -91,7 +103,7 @@ func (r *cache) lookUp(ctx context.Context, queries []store.DoneQuery) (done int
 	for i := range queries {
 		named[i].Key = cacheKey(queries[i].Key)
 	}
-	r.inspector.LookUp(asked, named)
+	r.layer.LookUp(asked, named)
 	failures := 0
 	for i := range named {
 		q := &queries[i]
@@ -227,16 +239,11 @@ func (r *cache) forget(ctx context.Context, k store.Key) error {
 	if !sleep.For(ctx, r.writeDelay) {
 		return ctx.Err()
 	}
-	return r.inspector.Forget(ctx, cacheKey(k))
+	return r.layer.Forget(ctx, cacheKey(k))
 }
 
 // noCache stands in for the cache when the Store has only a Bloom filter. It remembers nothing.
-type noCache struct {
-	store.Store
-	store.Inspector
-}
-
-func (noCache) Instant() {}
+type noCache struct{}
 
 func (noCache) Settle(context.Context, []store.Settlement) {}
 

@@ -22,21 +22,21 @@ func wholeOf(s *layeredstore.Store) whole {
 }
 
 // badly are layers in front that work, and that misbehave in every way that they may.
-func badly(r func(testing.TB) cacheStore) map[string]func(testing.TB) cacheStore {
-	return map[string]func(testing.TB) cacheStore{
+func badly(r func(testing.TB) store.Store) map[string]func(testing.TB) store.Store {
+	return map[string]func(testing.TB) store.Store{
 		"that works":              r,
-		"that forgets everything": func(t testing.TB) cacheStore { return &front{cacheStore: r(t), forgets: true} },
-		"that is told late": func(t testing.TB) cacheStore {
-			return &front{cacheStore: r(t), late: 30 * time.Millisecond}
+		"that forgets everything": func(t testing.TB) store.Store { return &front{Store: r(t), forgets: true} },
+		"that is told late": func(t testing.TB) store.Store {
+			return &front{Store: r(t), late: 30 * time.Millisecond}
 		},
-		"that fails at random": func(t testing.TB) cacheStore {
-			return &front{cacheStore: r(t), fails: func() bool { return rand.IntN(3) == 0 }}
+		"that fails at random": func(t testing.TB) store.Store {
+			return &front{Store: r(t), fails: func() bool { return rand.IntN(3) == 0 }}
 		},
 	}
 }
 
 func TestContractInMemory(t *testing.T) {
-	for name, recent := range badly(func(t testing.TB) cacheStore { return memory(t) }) {
+	for name, recent := range badly(func(t testing.TB) store.Store { return memory(t) }) {
 		t.Run("recent "+name, func(t *testing.T) {
 			storetest.Run(t, storetest.Harness{FakeTime: true, New: func(t testing.TB) store.Store {
 				s := layered(t, &index{Store: memory(t)}, recent(t), layeredstore.Options{})

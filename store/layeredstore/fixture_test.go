@@ -76,10 +76,22 @@ func (x *index) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	return results, err
 }
 
+func (x *index) TransactStep(ctx context.Context, k store.Key, t store.Owner,
+	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	if err := k.ValidateOwned(t); err != nil {
+		return err
+	}
+	steps, err := do(ctx, nil)
+	if err != nil || steps == "" {
+		return err
+	}
+	return x.SaveSteps(ctx, k, t, steps)
+}
+
 // front is a Recent that is far away and may misbehave. Its fields are set before the first
 // call, or between calls.
 type front struct {
-	cacheStore
+	store.Store
 	asked   atomic.Int64  // keys
 	forgets bool          // every answer is "not done"
 	late    time.Duration // how long news take
@@ -101,7 +113,7 @@ func (f *front) LookUp(ctx context.Context, queries []store.DoneQuery) {
 		}
 		return
 	}
-	if f.cacheStore.LookUp(ctx, queries); f.forgets {
+	if f.Store.LookUp(ctx, queries); f.forgets {
 		for i := range queries {
 			queries[i].ExpiresIn = 0
 		}
@@ -111,12 +123,12 @@ func (f *front) LookUp(ctx context.Context, queries []store.DoneQuery) {
 func (f *front) Settle(ctx context.Context, settlements []store.Settlement) {
 	time.Sleep(f.late)
 	if f.fails == nil || !f.fails() {
-		f.cacheStore.Settle(ctx, settlements)
+		f.Store.Settle(ctx, settlements)
 	}
 }
 
 // opaque hides that a store answers from memory.
-type opaque struct{ cacheStore }
+type opaque struct{ store.Store }
 
 func memory(t testing.TB) *memstore.Store {
 	t.Helper()
@@ -127,7 +139,7 @@ func memory(t testing.TB) *memstore.Store {
 	return s
 }
 
-func layered(t testing.TB, x layeredstore.Index, r cacheStore, o layeredstore.Options) *layeredstore.Store {
+func layered(t testing.TB, x layeredstore.Index, r store.Store, o layeredstore.Options) *layeredstore.Store {
 	t.Helper()
 	s, err := layeredstore.New(x, r, o)
 	if err != nil {
@@ -178,12 +190,6 @@ func transacts(t testing.TB, s *layeredstore.Store, k store.Key, want store.Stat
 	if err := s.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// cacheStore is what layeredstore.New needs of a cache.
-type cacheStore interface {
-	store.Store
-	store.Inspector
 }
 
 // openDatabase returns the database of the example.

@@ -27,10 +27,11 @@ func (s *Store) Gauges() []store.Gauge {
 		{Name: "recent_known_total", Help: "Duplicates that never reached the database.", Value: float64(n.Known)},
 		{Name: "recent_failures_total", Help: "Keys that the layer in front did not answer.", Value: float64(n.Failures)},
 	}
-	for _, part := range []any{s.filter, s.index} {
-		if g, ok := part.(store.Gauger); ok {
-			all = append(all, g.Gauges()...)
-		}
+	if g, ok := s.filter.(store.Gauger); ok {
+		all = append(all, g.Gauges()...)
+	}
+	if g, ok := store.As[store.Gauger](s.index); ok {
+		all = append(all, g.Gauges()...)
 	}
 	return all
 }

@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Index is the durable layer: a Store of mysqlstore, pgstore or sqlitestore.
 type Index interface {
 	store.Store
-	store.Inspector
-	store.Monitor
 	store.Transactor
 }
 
@@ -41,7 +40,7 @@ type Options struct {
 // needs no closing. Before you close its layers, call [Store.Wait].
 //
 // A Store has every method of [Index]. Those that are not listed here go straight to the index. [store.As] finds the
-// index's other interfaces, such as [store.Sweeper], and its method Check. Check the cache yourself.
+// index's [store.Sweeper]. Check tests only the index, so check the cache yourself.
 type Store struct {
 	index
 	cache       *cache
@@ -54,17 +53,15 @@ type Store struct {
 
 var (
 	_ store.Store      = (*Store)(nil)
-	_ store.Inspector  = (*Store)(nil)
-	_ store.Monitor    = (*Store)(nil)
+	_ store.Layered    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
 )
 
 // New returns a Store over the two layers. It does no I/O and reports all mistakes in its arguments at once.
 //
-// The cache front must be a [store.Inspector]: a Store of redisstore, or one of memstore if duplicates come to the
-// same process. It may be shared with other consumers, and with the records of a store without layers: its keys have
-// an application of their own, which ends with "#recent". With Options.Filter it may be nil. Then only transactions
-// gain.
+// The cache front is a Store of redisstore, or one of memstore if duplicates come to the same process. It may be shared
+// with other consumers, and with the records of a store without layers: its keys have an application of their own,
+// which ends with "#recent". With Options.Filter it may be nil. Then only transactions gain.
 //
 // The cache must keep fingerprints, or it would hide conflicts. For this reason too, a Java-compatible store is
 // refused. The cache may round an expiry up by a second, so it can use the compact records of redisstore.
@@ -73,15 +70,10 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 	if index == nil {
 		errs = append(errs, errors.New("index is nil"))
 	}
-	if front == nil && o.Filter != nil {
-		front = noCache{}
-	}
-	inspector, inspects := store.As[store.Inspector](front)
-	if front == nil {
+	if front == nil && o.Filter == nil {
 		errs = append(errs, errors.New("the cache is nil: only with Options.Filter can it be left out"))
-	} else if !inspects {
-		errs = append(errs, errors.New("the cache is not a store.Inspector: use redisstore or memstore"))
-	} else if store.SharesWithJava(front) {
+	}
+	if traits.Of(front).SharesWithJava {
 		errs = append(errs, errors.New("the cache shares its records with the Java original, which can give two keys"+
 			" the same name; make it with redisstore.New"))
 	}
@@ -93,11 +85,11 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("layeredstore: %w", errors.Join(errs...))
 	}
-	s := &Store{index: index, cache: newCache(front, inspector, index, o.Retention), filter: o.Filter}
+	s := &Store{index: index, cache: newCache(front, index, o.Retention), filter: o.Filter}
 	s.reads.minHitRatio = readHitRatio
-	if _, none := front.(noCache); !none {
+	if front != nil {
 		s.description.Retention = o.Retention
-		if s.cache.instant {
+		if traits.Of(front).Instant != nil { // A wrapper may block, but the keys are still in this process.
 			s.description.Memory = store.NewOwner().String()[:16]
 		}
 	}
@@ -107,11 +99,11 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 // Unwrap returns the index, for [store.As].
 func (s *Store) Unwrap() store.Store { return s.index }
 
-// CachedMetadata returns the cache as a Monitor, or nil if it is none, and how long the cache remembers a key.
+// CachedMetadata returns the cache as a Monitor, or nil if the Store has only a filter.
 // Listeners use it to notice a changed key setting after the index was emptied or replaced.
-func (s *Store) CachedMetadata() (store.Monitor, time.Duration) {
-	monitor, _ := store.As[store.Monitor](s.cache.layer)
-	return monitor, s.cache.retention
+func (s *Store) CachedMetadata() store.Monitor {
+	monitor, _ := s.cache.layer.(store.Monitor)
+	return monitor
 }
 
 // Wait returns when all queued done keys have been written to the cache. It takes less than a second. If ctx ends
@@ -205,13 +197,19 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 	return err
 }
 
-// Cache describes the cache for tools, which must clear it when they let a done key run again.
-func (s *Store) Cache() store.Cache { return s.description }
+// Traits returns the traits of the index, and adds the cache and the filter.
+func (s *Store) Traits() store.Traits {
+	t := s.index.Traits()
+	t.Cache = s.description
+	t.HasFilter = s.filter != nil
+	t.HasGauges = true
+	return t
+}
 
 // Cached reports whether the cache calls k done.
 func (s *Store) Cached(ctx context.Context, k store.Key) (bool, error) {
 	queries := []store.DoneQuery{{Key: cacheKey(k)}}
-	s.cache.inspector.LookUp(ctx, queries)
+	s.cache.layer.LookUp(ctx, queries)
 	return queries[0].ExpiresIn > 0, queries[0].Err
 }
 

@@ -46,7 +46,7 @@ func TestADuplicateDoesNotReachTheIndex(t *testing.T) {
 func TestADuplicateBeginsNoTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		f := &front{cacheStore: memory(t)}
+		f := &front{Store: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		k := newKey()
 		transacts(t, s, k, store.Claimed)
@@ -54,7 +54,7 @@ func TestADuplicateBeginsNoTransaction(t *testing.T) {
 		if n, reads := x.transactions.Load(), x.reads.Load(); n != 1 || reads != 1 {
 			t.Errorf("got %d transactions and %d reads, want one of each for the first delivery", n, reads)
 		}
-		f.cacheStore = memory(t) // it has lost everything
+		f.Store = memory(t) // it has lost everything
 		transacts(t, s, k, store.Done)
 		transacts(t, s, k, store.Done)
 		if n, reads := x.transactions.Load(), x.reads.Load(); n != 1 || reads != 2 {
@@ -92,7 +92,7 @@ func (f *seen) Seen(k store.Key) bool {
 func TestAFilterSparesNewKeysTheRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{Filter: new(seen)})
+		s := layered(t, x, &front{Store: memory(t), forgets: true}, layeredstore.Options{Filter: new(seen)})
 		k := newKey()
 		transacts(t, s, k, store.Claimed)
 		if got := x.reads.Load(); got != 0 {
@@ -123,7 +123,7 @@ func TestABatchAsksADistantFilterOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
 		f := new(seenTogether)
-		s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{Filter: f})
+		s := layered(t, x, &front{Store: memory(t), forgets: true}, layeredstore.Options{Filter: f})
 		done := newKey()
 		transacts(t, s, done, store.Claimed)
 		got, err := s.TransactBatch(t.Context(), []store.TxRequest{
@@ -144,7 +144,7 @@ func TestWithoutAFilterTransactionsReadFirstOnlyIfMostAreDuplicates(t *testing.T
 	for duplicatesOfTen, want := range map[int]bool{2: false, 9: true} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &index{Store: memory(t)}
-			s := layered(t, x, &front{cacheStore: memory(t), forgets: true}, layeredstore.Options{})
+			s := layered(t, x, &front{Store: memory(t), forgets: true}, layeredstore.Options{})
 			k := newKey()
 			for n := range messages {
 				state := store.Done
@@ -163,7 +163,7 @@ func TestWithoutAFilterTransactionsReadFirstOnlyIfMostAreDuplicates(t *testing.T
 
 func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &front{cacheStore: memory(t)}
+		f := &front{Store: memory(t)}
 		begun := new(seen)
 		s := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{Filter: begun})
 		k := newKey()
@@ -190,7 +190,7 @@ func TestAForgottenKeyRunsAgainAlthoughTheCacheIsWrittenLate(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			x := &index{Store: memory(t)}
 			r := memory(t)
-			consumer := layered(t, x, &front{cacheStore: r, late: late}, layeredstore.Options{})
+			consumer := layered(t, x, &front{Store: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
 			if _, err := single.Of(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
@@ -247,7 +247,7 @@ func TestAFailedForgetSaysWhatToDo(t *testing.T) {
 func TestACacheEntryDoesNotOutliveTheRecord(t *testing.T) {
 	for _, retention := range []time.Duration{time.Millisecond, time.Second, 3 * time.Second, time.Minute, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			s := layered(t, &index{Store: memory(t)}, &front{cacheStore: memory(t), late: 100 * time.Millisecond},
+			s := layered(t, &index{Store: memory(t)}, &front{Store: memory(t), late: 100 * time.Millisecond},
 				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
 			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
@@ -261,7 +261,7 @@ func TestACacheEntryDoesNotOutliveTheRecord(t *testing.T) {
 
 func TestASilentCacheHoldsUpOneClaimOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &front{cacheStore: memory(t), silent: true}
+		f := &front{Store: memory(t), silent: true}
 		s := layered(t, &index{Store: memory(t)}, f, layeredstore.Options{})
 		began := time.Now()
 		for range 100 {
@@ -291,7 +291,7 @@ func TestASilentCacheHoldsUpOneClaimOnly(t *testing.T) {
 func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		for name, recent := range map[string]cacheStore{"far away": opaque{memory(t)}, "in memory": memory(t)} {
+		for name, recent := range map[string]store.Store{"far away": opaque{memory(t)}, "in memory": memory(t)} {
 			s := layered(t, x, recent, layeredstore.Options{})
 			k := newKey()
 			token := store.NewOwner()
@@ -315,7 +315,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 func TestTheCacheIsHardlyUsedWhereThereAreNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &index{Store: memory(t)}
-		f := &front{cacheStore: memory(t)}
+		f := &front{Store: memory(t)}
 		s := layered(t, x, f, layeredstore.Options{})
 		for range 6000 {
 			answers(t, s, newKey(), store.Claimed)
@@ -355,12 +355,8 @@ func TestTransactionsBypassTheCacheAfterASuspectedLoss(t *testing.T) {
 		transacts(t, s, k, store.Claimed)
 		x.Store = memory(t) // the index is restored from an old backup
 		transacts(t, s, k, store.Done)
-		monitor, ok := store.As[store.Monitor](s)
-		if !ok {
-			t.Fatal("the index is a Monitor, which store.As does not find")
-		}
 		p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1, LossSuspected: true}
-		if _, err := monitor.Heartbeat(t.Context(), p); err != nil {
+		if _, err := s.Heartbeat(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
 		transacts(t, s, k, store.Claimed)
@@ -371,9 +367,9 @@ func TestTransactionsBypassTheCacheAfterASuspectedLoss(t *testing.T) {
 }
 
 // java is a store that shares its records with the original.
-type java struct{ cacheStore }
+type java struct{ store.Store }
 
-func (java) SharesWithJava() bool { return true }
+func (java) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestNewReportsAllMistakes(t *testing.T) {
 	t.Parallel()
@@ -447,14 +443,14 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 }
 
 // rounding is a cache that takes a write as late as it may, and keeps it a second longer than asked.
-type rounding struct{ cacheStore }
+type rounding struct{ store.Store }
 
 func (r rounding) Settle(ctx context.Context, settlements []store.Settlement) {
 	time.Sleep(249 * time.Millisecond)
 	for i := range settlements {
 		settlements[i].Retention += time.Second
 	}
-	r.cacheStore.Settle(ctx, settlements)
+	r.Store.Settle(ctx, settlements)
 }
 
 func TestACacheThatRoundsUpEndsBeforeTheIndex(t *testing.T) {

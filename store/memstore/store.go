@@ -8,6 +8,7 @@
 package memstore
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -39,10 +40,8 @@ type Store struct {
 }
 
 var (
-	_ store.Store     = (*Store)(nil)
-	_ store.Monitor   = (*Store)(nil)
-	_ store.Inspector = (*Store)(nil)
-	_ store.Sweeper   = (*Store)(nil)
+	_ store.Store   = (*Store)(nil)
+	_ store.Sweeper = (*Store)(nil)
 )
 
 // New returns an empty store, or an error that wraps [store.ErrInvalid] and
@@ -62,8 +61,11 @@ func New(o Options) (*Store, error) {
 	}, nil
 }
 
-// Instant does nothing. It marks a store that never waits, so that callers can skip deadlines and retries.
-func (s *Store) Instant() {}
+// Check returns nil, because there is no server to test.
+func (s *Store) Check(context.Context) error { return nil }
+
+// Traits says that the Store never blocks. It needs no sweeping, because its other calls remove expired records too.
+func (s *Store) Traits() store.Traits { return store.Traits{Instant: s} }
 
 // Len returns the number of records in memory, with expired ones that have not been
 // removed yet.

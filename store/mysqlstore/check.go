@@ -23,13 +23,7 @@ const minSelectLimit = 100_000
 type checker struct {
 	pool    *pool
 	schema  *schema
-	records checkedStore
-}
-
-// checkedStore has the public methods whose results a checker tests.
-type checkedStore interface {
-	store.Store
-	store.Inspector
+	records store.Store
 }
 
 // check returns all problems joined. It tests the statements only if the table has the expected schema.

@@ -38,7 +38,7 @@ func newStoppedClock(t *testing.T, address string, open constructor) stoppedCloc
 	}
 	wantFailure(t, s.Migrate(within(t, ample)), failure{})
 	s.SetTimeouts(ample, ample)
-	c := stoppedClock{t, db, s, s.SharesWithJava()}
+	c := stoppedClock{t, db, s, s.Traits().SharesWithJava}
 	c.set(0)
 	return c
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -29,16 +28,9 @@ type Sharded struct {
 }
 
 var (
-	_ store.Store     = (*Sharded)(nil)
-	_ store.Inspector = (*Sharded)(nil)
-	_ store.Sweeper   = (*Sharded)(nil)
-	_ store.Monitor   = (*Sharded)(nil)
-
-	_ store.Transactor     = (*Sharded)(nil)
-	_ store.StepTransactor = (*Sharded)(nil)
-	_ store.Checker        = (*Sharded)(nil)
-	_ store.LockWaiter     = (*Sharded)(nil)
-	_ store.JavaSharer     = (*Sharded)(nil)
+	_ store.Store      = (*Sharded)(nil)
+	_ store.Sweeper    = (*Sharded)(nil)
+	_ store.Transactor = (*Sharded)(nil)
 )
 
 // NewSharded returns a Store over the shards. pick returns the index of the shard for a
@@ -84,9 +76,11 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 	return &Sharded{pick: pick, shards: append([]*Store(nil), shards...)}, nil
 }
 
-// SharesWithJava reports whether a shard was made by [NewJavaCompatible].
-func (s *Sharded) SharesWithJava() bool {
-	return slices.ContainsFunc(s.shards, (*Store).SharesWithJava)
+// Traits is [Store.Traits]. The records count as shared with Java if those of any shard are.
+func (s *Sharded) Traits() store.Traits {
+	t := s.shards[0].Traits()
+	t.SharesWithJava = slices.ContainsFunc(s.shards, func(shard *Store) bool { return shard.sharesWithJava })
+	return t
 }
 
 // shard returns the index of the shard for a key. The name of the operation is used in errors.
@@ -327,9 +321,6 @@ func (s *Sharded) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	scatter(ctx, s, queries, func(q *store.DoneQuery) (string, store.Key, *error) { return "look up", q.Key, &q.Err },
 		(*Store).LookUp)
 }
-
-// LockTimeout is [Store.LockTimeout].
-func (s *Sharded) LockTimeout() time.Duration { return lockWait }
 
 // inParallel calls work for each shard concurrently and waits for all calls to return.
 func inParallel(shards []int, work func(shard int)) {

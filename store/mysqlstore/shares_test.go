@@ -24,8 +24,8 @@ func TestStoresTellThatTheJavaOriginalSharesTheirRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for s, want := range map[store.JavaSharer]bool{own: false, java: true, ownShards: false, javaShards: true} {
-		if got := s.SharesWithJava(); got != want {
+	for s, want := range map[store.Store]bool{own: false, java: true, ownShards: false, javaShards: true} {
+		if got := s.Traits().SharesWithJava; got != want {
 			t.Errorf("%T: got %v, want %v", s, got, want)
 		}
 	}

@@ -34,15 +34,8 @@ type Store struct {
 
 var (
 	_ store.Store      = (*Store)(nil)
-	_ store.Inspector  = (*Store)(nil)
 	_ store.Sweeper    = (*Store)(nil)
 	_ store.Transactor = (*Store)(nil)
-	_ store.Monitor    = (*Store)(nil)
-
-	_ store.StepTransactor = (*Store)(nil)
-	_ store.Checker        = (*Store)(nil)
-	_ store.LockWaiter     = (*Store)(nil)
-	_ store.JavaSharer     = (*Store)(nil)
 )
 
 // New returns a Store that uses db. It can be your service's own pool, whose
@@ -247,9 +240,9 @@ func (s *Store) Wait(ctx context.Context) error { return s.pool.background.Wait(
 // second when it is retried alone.
 const lockWait = 2 * time.Second
 
-// LockTimeout returns how long a claim can wait for a locked row before it answers that the key is busy.
-// The listeners choose their default timeouts above it.
-func (s *Store) LockTimeout() time.Duration { return lockWait }
-
-// SharesWithJava reports whether the Store was made by [NewJavaCompatible].
-func (s *Store) SharesWithJava() bool { return s.sharesWithJava }
+// Traits describes the Store. It shares its records with Java if [NewJavaCompatible] has made it.
+func (s *Store) Traits() store.Traits {
+	return store.Traits{
+		LockTimeout: lockWait, SharesWithJava: s.sharesWithJava, NeedsSweeping: true, HasTransactions: true,
+	}
+}

@@ -45,7 +45,7 @@ func risingKeys(from, to, step int) (keys []store.Key) {
 }
 
 // sweepWithLoop runs a loop with default options until ctx ends.
-func sweepWithLoop(ctx context.Context, t *testing.T, s store.Sweeper) {
+func sweepWithLoop(ctx context.Context, t *testing.T, s *mysqlstore.Store) {
 	loop, err := sweep.New(s, sweep.Options{})
 	if err == nil {
 		err = loop.Run(ctx)
@@ -56,7 +56,7 @@ func sweepWithLoop(ctx context.Context, t *testing.T, s store.Sweeper) {
 }
 
 // sweepWithoutPauses makes one pass after another until ctx ends. Like the loop, it repeats a batch that has failed.
-func sweepWithoutPauses(ctx context.Context, t *testing.T, s store.Sweeper) {
+func sweepWithoutPauses(ctx context.Context, t *testing.T, s *mysqlstore.Store) {
 	for after := ""; ctx.Err() == nil; {
 		r, err := s.Sweep(t.Context(), after, settings.SweepBatch)
 		if err != nil {

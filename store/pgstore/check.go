@@ -12,8 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
-var _ store.Checker = (*Store)(nil)
-
 // oldestVersion is the oldest supported major version. Sweep selects rows by their address on disk, and older servers
 // read the whole table for such a query.
 const oldestVersion = 14

@@ -12,8 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
-var _ store.StepTransactor = (*Store)(nil)
-
 // claimID identifies a claim.
 type claimID struct {
 	key   store.Key
@@ -38,7 +36,7 @@ func (s *Store) leaveRenewalToStep(id claimID) bool {
 // returns "", only its changes are committed. If do tries to commit, the server refuses and rolls back.
 //
 // An error of do is returned unchanged, and [store.ErrNotOwner] means that t has lost the claim. In both cases the
-// transaction is rolled back. See [store.StepTransactor] for the other errors.
+// transaction is rolled back. See [store.Transactor] for the other errors.
 //
 // Under REPEATABLE READ and SERIALIZABLE, a transaction cannot write a record that was renewed after it began. At these
 // levels the step locks the record from the start, so no other consumer can take the key over. Renewals are then

@@ -197,3 +197,8 @@ func (s *Store) readRows(ctx context.Context, rows []*row) error {
 	}
 	return nil
 }
+
+// Traits says that the Store has transactions and needs sweeping.
+func (s *Store) Traits() store.Traits {
+	return store.Traits{NeedsSweeping: true, HasTransactions: true}
+}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
@@ -28,19 +27,6 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 		if strings.Count(err.Error(), want) != 1 {
 			t.Errorf("got %v, want it to say %q", err, want)
 		}
-	}
-}
-
-func TestNewFindsWhatItNeedsInAWrappedStore(t *testing.T) {
-	t.Parallel()
-	w := newWorld()
-	o := reconcile.Options{Verifier: w.Verify, Retry: w.Retry}
-	if _, err := reconcile.New((&storetest.Faults{}).Wrap(memory(t)), o); err != nil {
-		t.Errorf("a wrapper that shows its store: got %v, want it accepted", err)
-	}
-	opaque := struct{ store.Store }{memory(t)}
-	if _, err := reconcile.New(opaque, o); err == nil || !strings.Contains(err.Error(), "one that lists its records") {
-		t.Errorf("a wrapper that hides its store: got %v, want it refused", err)
 	}
 }
 

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -50,24 +49,18 @@ type Stats struct {
 	Err      error         // the last failure of the latest pass, nil if there was none
 }
 
-// New returns a reconciler; call Run to start it. The store must be a [store.Inspector],
-// or wrap one: see [store.As]. The error lists every option that is missing or
-// out of bounds.
+// New returns a reconciler; call Run to start it. The error lists every option that is missing or out of bounds.
 func New(s store.Store, o Options) (*Reconciler, error) {
 	o = o.withDefaults()
 	err := o.validate()
-	inspector, inspects := store.As[store.Inspector](s)
-	switch {
-	case s == nil:
+	if s == nil {
 		err = errors.Join(errors.New("reconcile: the store is nil, want one that lists its records"), err)
-	case !inspects:
-		err = errors.Join(fmt.Errorf("reconcile: the store is a %T, want one that lists its records", s), err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &Reconciler{
-		store: single.Of(s), inspector: inspector, options: o, known: newMemory(generationSize),
+		store: single.Of(s), inspector: s, options: o, known: newMemory(generationSize),
 	}, nil
 }
 

@@ -198,8 +198,8 @@ func TestAMixedFleetRepeatsNothing(t *testing.T) {
 		}
 		claims(t, stores[0], request(k, store.NewOwner()), 1)
 	}
-	if has, err := tool.HasCompactRecords(within(t, ample)); packed == 0 || !has {
-		t.Errorf("got %d packed keys and HasCompactRecords %v, %v, want some and true", packed, has, err)
+	if page, err := tool.Scan(within(t, ample), store.Query{Limit: 1}); packed == 0 || !page.OmitsDone {
+		t.Errorf("got %d packed keys and OmitsDone %v, %v, want some and true", packed, page.OmitsDone, err)
 	}
 }
 

@@ -242,14 +242,15 @@ func TestForgetRemovesTheDigestsOfAllLayouts(t *testing.T) {
 	}.run(t, plainStore, (*mock).forget)
 }
 
-func TestHasCompactRecordsAsksTheMarkerUnlessTheFormatDecides(t *testing.T) {
-	has := func(m *mock) (any, error) { return m.HasCompactRecords(m.t.Context()) }
+func TestAScanSaysThatItOmitsCompactRecords(t *testing.T) {
+	info := exchange{"info server", textReply("run_id:a")}
+	empty := exchange{"scan", arrayReply(textReply("0"), arrayReply())}
+	omits := store.Page{OmitsDone: true}
 	mockCases{
-		"there is no marker":       {false, []exchange{noMarker}},
-		"all layouts have expired": {false, []exchange{hasMarker, {"read_marker", numbers(serverClock, 0, 0)}}},
-		"a layout is in use":       {true, []exchange{hasMarker, oneLayout}},
-		"the read fails":           {failure{"read marker", store.NotApplied}, []exchange{hasMarker, {"read_marker", busy}}},
-	}.run(t, plainStore, has)
-	mockCases{"the Store writes them": {want: true}}.run(t, compactStore, has)
-	mockCases{"the Store shares with Java": {want: false}}.run(t, javaStore, has)
+		"there is no marker":       {store.Page{}, []exchange{info, empty, noMarker}},
+		"all layouts have expired": {store.Page{}, []exchange{info, empty, hasMarker, {"read_marker", numbers(serverClock, 0, 0)}}},
+		"a layout is in use":       {omits, []exchange{info, empty, hasMarker, oneLayout}},
+		"the read fails":           {failure{"read marker", store.NotApplied}, []exchange{info, empty, hasMarker, {"read_marker", busy}}},
+	}.run(t, plainStore, (*mock).scan)
+	mockCases{"the Store writes them": {omits, []exchange{info, empty}}}.run(t, compactStore, (*mock).scan)
 }

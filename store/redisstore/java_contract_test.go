@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
@@ -39,24 +38,17 @@ func TestContractOfJavaCompatible(t *testing.T) {
 	h.Silent = func(t testing.TB) store.Store {
 		hole := testserver.NewProxy(t, client.Options().Addr)
 		hole.BlackHole(true)
-		return unlisted{Store: openCompat(t, connect(t, hole.Addr(), nil)).Store}
+		return openCompat(t, connect(t, hole.Addr(), nil)).Store
 	}
-	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return unlisted{Store: s.Store} }, Hooks: h})
+	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return s.Store }, Hooks: h})
 }
 
 func TestContractOfJavaCompatibleOnACluster(t *testing.T) {
 	contractVariant(t, tier.Full)
 	t.Parallel()
 	client := connectCluster(t, testserver.Cluster(t, 2, 0).Addrs()[0], nil)
-	s := unlisted{Store: openCompat(t, client).Store}
+	s := openCompat(t, client).Store
 	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: compatHooks(client)})
-}
-
-// unlisted is a Store without Scan, which refuses to list records that are shared
-// with the original.
-type unlisted struct {
-	*redisstore.Store
-	Scan struct{}
 }
 
 // runCompatSuite is storetest.Run but for the stated exceptions. An exception must

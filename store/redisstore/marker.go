@@ -64,6 +64,21 @@ func (mc *markerCache) ruleOutDigests(calls []*call) bool {
 	return true
 }
 
+// listsLayout reports whether this Store writes compact records, or the marker says that another one has written some.
+// In a cluster it asks one marker only, so it can miss a Store that has completed no more than a few hundred keys.
+func (mc *markerCache) listsLayout(ctx context.Context) (bool, error) {
+	if mc.layout != noLayout {
+		return true, nil
+	}
+	c := &call{name: mc.markerName(mc.cluster, 0)}
+	fresh := func(c *call) bool { return c.marker.fresh(time.Now()) }
+	if failed := mc.load(ctx, []*call{c}, fresh)[c]; failed != nil {
+		_, err := failed.result()
+		return false, err
+	}
+	return c.marker.layouts != 0, nil
+}
+
 // entryFor returns where the Store keeps the marker for the named record. A cluster has a marker for every 64
 // slots, so that a record and its marker are nearly always on the same master.
 func (mc *markerCache) entryFor(name string) (cached *atomic.Pointer[marker], firstSlot int) {

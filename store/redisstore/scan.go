@@ -46,6 +46,11 @@ func (s *scanner) scan(ctx context.Context, q store.Query) (_ store.Page, err er
 	if err != nil {
 		return store.Page{}, err
 	}
+	if q.Status == 0 || q.Status == store.StatusDone {
+		if page.OmitsDone, err = s.digests.markers.listsLayout(ctx); err != nil {
+			return store.Page{}, err
+		}
+	}
 	if !p.end || len(p.names) > 0 {
 		page.Next = p.String()
 	}

@@ -29,7 +29,7 @@ func TestAScanRetriesOnlyTemporaryFailures(t *testing.T) {
 		"INFO is refused":       {refused, []exchange{{"info", busy}, listed}},
 		"a record is refused":   {refused, []exchange{info, listed, {"get_record", busy}}},
 		"a digest is refused":   {refused, []exchange{info, listed, record, hasMarker, oneLayout, {"get_digest", busy}}},
-		"a record has expired":  {store.Page{}, []exchange{info, listed, {"get_record", numbers(make([]int64, 12)...)}}},
+		"a record has expired":  {store.Page{}, []exchange{info, listed, {"get_record", numbers(make([]int64, 12)...)}, noMarker}},
 	}.run(t, impatientStore, (*mock).scan)
 }
 
@@ -51,8 +51,8 @@ func TestAScanStartsOverOnlyOnAnotherServer(t *testing.T) {
 	info := func(run string) exchange { return exchange{"info", textReply("run_id:" + run)} }
 	end := arrayReply(textReply("0"), arrayReply())
 	mockCases{
-		"it is the same": {store.Page{}, []exchange{info("a"), {"scan 5", end}}},
-		"it is another":  {store.Page{}, []exchange{info("b"), {"scan 5", end}, info("b"), {"scan 0", end}}},
+		"it is the same": {store.Page{}, []exchange{info("a"), {"scan 5", end}, noMarker}},
+		"it is another":  {store.Page{}, []exchange{info("b"), {"scan 5", end}, info("b"), {"scan 0", end}, noMarker}},
 		"it fails":       {failure{"scan", store.NotApplied}, []exchange{info("a"), {"scan 5", busy}}},
 	}.run(t, plainStore, scan)
 }
@@ -62,18 +62,18 @@ func TestAScanOfAClusterNeverSkipsASlot(t *testing.T) {
 	ask := exchange{"slot", "-ASK 0 127.0.0.1:2\r\n"}
 	moved := exchange{"slot", "-MOVED 0 127.0.0.1:2\r\n"}
 	record := exchange{"get_record", doneReply}
-	marker := exchange{"get", nilReply}
+	marker := exchange{"get", nilReply} // One marker is read for the record, and the first one for Page.OmitsDone.
 	page := store.Page{Records: []store.Record{doneRecord}, Next: ".1.0.1"}
 	refused := failure{"scan", store.NotApplied}
 	mockCases{
-		"the slot has moved":       {page, []exchange{moved, {"slot dedup:{ 100000", names}, record, marker}},
+		"the slot has moved":       {page, []exchange{moved, {"slot dedup:{ 100000", names}, record, marker, marker}},
 		"the slot keeps moving":    {refused, []exchange{moved, moved}},
-		"the reply is lost":        {page, []exchange{{"slot", noReply}, {"slot", names}, record, marker}},
-		"the script is missing":    {page, []exchange{{"slot", "-NOSCRIPT\r\n"}, {"eval", names}, record, marker}},
+		"the reply is lost":        {page, []exchange{{"slot", noReply}, {"slot", names}, record, marker, marker}},
+		"the script is missing":    {page, []exchange{{"slot", "-NOSCRIPT\r\n"}, {"eval", names}, record, marker, marker}},
 		"the master refuses":       {refused, []exchange{{"slot", busy}}},
-		"the key is at the source": {page, []exchange{ask, {"eval", names}, {"eval", arrayReply()}, record, marker}},
-		"the key is at the target": {page, []exchange{ask, {"eval", arrayReply()}, {"eval", names}, record, marker}},
-		"the key is seen at both":  {page, []exchange{ask, {"eval", names}, {"eval", names}, record, marker}},
+		"the key is at the source": {page, []exchange{ask, {"eval", names}, {"eval", arrayReply()}, record, marker, marker}},
+		"the key is at the target": {page, []exchange{ask, {"eval", arrayReply()}, {"eval", names}, record, marker, marker}},
+		"the key is seen at both":  {page, []exchange{ask, {"eval", names}, {"eval", names}, record, marker, marker}},
 		"the source refuses":       {refused, []exchange{ask, {"eval", busy}}},
 		"the target refuses":       {refused, []exchange{ask, {"eval", names}, {"eval", busy}}},
 		"the source is silent":     {refused, []exchange{ask, {"eval", noReply}, moved}},
@@ -86,7 +86,7 @@ func TestAScanOfAClusterEndsAfterTheLastSlot(t *testing.T) {
 	after := ".16383.0.8." + base64.RawURLEncoding.EncodeToString([]byte(mockName))
 	scan := func(m *mock) (any, error) { return m.Scan(m.t.Context(), store.Query{Limit: 2, After: after}) }
 	mockCases{"a name in the cursor is listed again": {store.Page{Records: []store.Record{doneRecord}}, []exchange{
-		{"slot", arrayReply(textReply(mockName))}, {"get_record", doneReply}, {"get", nilReply},
+		{"slot", arrayReply(textReply(mockName))}, {"get_record", doneReply}, {"get", nilReply}, {"get", nilReply},
 	}}}.run(t, clusterStore(nil), scan)
 }
 

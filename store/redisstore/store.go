@@ -27,14 +27,7 @@ type Store struct {
 	format format
 }
 
-var (
-	_ store.Store      = (*Store)(nil)
-	_ store.Monitor    = (*Store)(nil)
-	_ store.Inspector  = (*Store)(nil)
-	_ store.Checker    = (*Store)(nil)
-	_ store.Compactor  = (*Store)(nil)
-	_ store.JavaSharer = (*Store)(nil)
-)
+var _ store.Store = (*Store)(nil)
 
 // New returns a Store that uses client. You may share the client, and you close it.
 // A client with default options works; see "Clients" in the package comment.
@@ -99,13 +92,8 @@ func newStore(exec *executor, f format, o Options) *Store {
 // you make meanwhile. If ctx ends first, Wait returns its error.
 func (s *Store) Wait(ctx context.Context) error { return s.client.Wait(ctx) }
 
-// SharesWithJava reports whether the Store was made by [NewJavaCompatible].
-func (s *Store) SharesWithJava() bool {
-	_, ok := s.format.(*javaFormat)
-	return ok
+// Traits describes the Store. It shares its records with Java if [NewJavaCompatible] has made it.
+func (s *Store) Traits() store.Traits {
+	_, java := s.format.(*javaFormat)
+	return store.Traits{SharesWithJava: java}
 }
-
-// HasCompactRecords reports whether Scan may omit done keys, because this Store or another one writes compact records
-// or has written some that have not expired. In a cluster it asks one marker only, so it can miss the records of
-// another Store that has completed no more than a few hundred keys.
-func (s *Store) HasCompactRecords(ctx context.Context) (bool, error) { return s.format.hasDigests(ctx) }

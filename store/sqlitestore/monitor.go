@@ -11,8 +11,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
-var _ store.Monitor = (*Store)(nil)
-
 func (s *Store) metadataTable() string { return `"` + s.options.Table + `_notes"` }
 
 // Heartbeat returns no replies: the store does not detect lost records, because a local file has no failover.

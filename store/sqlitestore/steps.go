@@ -10,8 +10,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var _ store.StepTransactor = (*Store)(nil)
-
 // SaveSteps replaces the steps of k. Concurrent calls share a transaction.
 func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
 	return s.records.SaveSteps(ctx, k, t, steps)

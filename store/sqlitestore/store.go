@@ -25,9 +25,8 @@ type Store struct {
 }
 
 var (
-	_ store.Store     = (*Store)(nil)
-	_ store.Inspector = (*Store)(nil)
-	_ store.Sweeper   = (*Store)(nil)
+	_ store.Store   = (*Store)(nil)
+	_ store.Sweeper = (*Store)(nil)
 )
 
 // Claim asks for the right to run each key, in one transaction.
@@ -113,4 +112,9 @@ func (s *Store) writeOne(ctx context.Context, op string, k store.Key, decide sql
 
 func changeOf(k store.Key, decide func(*rule.Record, int64) bool) change {
 	return change{key: k.Bounded(), decide: decide}
+}
+
+// Traits says that the Store has transactions and needs sweeping.
+func (s *Store) Traits() store.Traits {
+	return store.Traits{NeedsSweeping: true, HasTransactions: true}
 }

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -140,8 +141,8 @@ func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key,
 	everyStepCall(ctx, s, k, t, x.wantRetryableError)
 	x.everyBatchFails(ctx, s, k, t)
 	x.everyInspectionFails(ctx, s, k)
-	if p, ok := s.(store.Monitor); ok && !x.h.NoHeartbeats {
-		replies, err := p.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
+	if !x.h.NoHeartbeats {
+		replies, err := s.Heartbeat(ctx, store.Heartbeat{Application: k.Application, Node: t, Number: 1})
 		x.wantRetryableError("heartbeat", err)
 		if len(replies) > 0 {
 			x.failf("heartbeat: got %v beside an error, want no reply", replies)
@@ -152,18 +153,18 @@ func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key,
 // everyInspectionFails expects a retryable error without a result from each method of store.Inspector
 // and store.Sweeper that the store has.
 func (x *tester) everyInspectionFails(ctx context.Context, s store.Store, k store.Key) {
-	if in, ok := s.(store.Inspector); ok {
-		_, err := in.Get(ctx, k)
-		x.wantRetryableError("get", err)
-		x.wantRetryableError("forget", in.Forget(ctx, k))
-		_, err = in.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
+	_, err := s.Get(ctx, k)
+	x.wantRetryableError("get", err)
+	x.wantRetryableError("forget", s.Forget(ctx, k))
+	_, err = s.Scan(ctx, store.Query{Application: k.Application, Limit: 1})
+	if !errors.Is(err, errors.ErrUnsupported) {
 		x.wantRetryableError("scan", err)
-		queries := []store.DoneQuery{{Key: k}}
-		in.LookUp(ctx, queries)
-		x.wantRetryableError("look-up", queries[0].Err)
-		if left := queries[0].ExpiresIn; left != 0 {
-			x.failf("look-up: got %v beside an error, want 0", left)
-		}
+	}
+	queries := []store.DoneQuery{{Key: k}}
+	s.LookUp(ctx, queries)
+	x.wantRetryableError("look-up", queries[0].Err)
+	if left := queries[0].ExpiresIn; left != 0 {
+		x.failf("look-up: got %v beside an error, want 0", left)
 	}
 	if w, ok := s.(store.Sweeper); ok {
 		_, err := w.Sweep(ctx, "", 1)

@@ -35,11 +35,11 @@ var fingerprintCases = []Case{{
 	Name:  "look-up and get show the fingerprint of a done key",
 	Rule:  12,
 	Why:   whyFingerprints,
-	needs: needFingerprints | needInspector,
+	needs: needFingerprints,
 	run: func(x *tester) {
 		var queries []store.DoneQuery
 		for i, k := range x.makeFingerprinted() {
-			r, err := x.store.(store.Inspector).Get(x.ctx, k)
+			r, err := x.store.Get(x.ctx, k)
 			x.failed("get", err)
 			x.compareFingerprint("get", r.Fingerprint, fingerprints[i])
 			queries = append(queries, store.DoneQuery{Key: k})
@@ -53,7 +53,7 @@ var fingerprintCases = []Case{{
 	Name:  "a scan shows the fingerprint of a done key",
 	Rule:  12,
 	Why:   "an operator could not see why a message was taken for a different one",
-	needs: needFingerprints | needInspector,
+	needs: needFingerprints | needScan,
 	run: func(x *tester) {
 		k := x.key("done")
 		want := store.Record{Key: k, Status: store.StatusDone, Retention: long, ExpiresIn: long, Fingerprint: 1 << 63}
@@ -109,7 +109,7 @@ var fingerprintCases = []Case{{
 	Name:  "an answer that a key is not done has no fingerprint, whatever its element had before",
 	Rule:  12,
 	Why:   "callers use their slices again: a message would be compared with an earlier one",
-	needs: needFingerprints | needInspector,
+	needs: needFingerprints,
 	run: func(x *tester) {
 		held, _ := x.claimKey("held")
 		dead, a := x.claimKey("dead-lettered")
@@ -126,7 +126,7 @@ var fingerprintCases = []Case{{
 	Name:  "a fingerprint goes when its record expires or is forgotten",
 	Rule:  12,
 	Why:   "a key that is used again would be compared with its earlier message",
-	needs: needFingerprints | needInspector,
+	needs: needFingerprints,
 	run: func(x *tester) {
 		expired := x.key("expired")
 		forgotten := x.key("forgotten")

@@ -164,8 +164,8 @@ func TestChanceIsRepeatable(t *testing.T) {
 
 func TestAsFindsTheInterfacesBehindAFlakyStore(t *testing.T) {
 	s := (&storetest.Faults{}).Wrap(newReference())
-	if _, ok := store.As[store.Inspector](s); !ok {
-		t.Error("the store inside is a Scanner, which store.As does not find")
+	if _, ok := store.As[store.Sweeper](s); !ok {
+		t.Error("the store inside is a Sweeper, which store.As does not find")
 	}
 }
 

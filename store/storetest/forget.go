@@ -6,9 +6,8 @@ import (
 )
 
 var forgetCases = []Case{{
-	Name:  "a key that was forgotten runs again as attempt one, whatever its record was",
-	Why:   "a message could not run again after its effect was undone, its bug fixed or its record damaged",
-	needs: needInspector,
+	Name: "a key that was forgotten runs again as attempt one, whatever its record was",
+	Why:  "a message could not run again after its effect was undone, its bug fixed or its record damaged",
 	run: func(x *tester) {
 		for _, s := range x.makeAllKinds() {
 			if s.Status == store.StatusRunning {
@@ -20,9 +19,8 @@ var forgetCases = []Case{{
 		}
 	},
 }, {
-	Name:  "a claim in flight is not forgotten and loses nothing",
-	Why:   "a second handler would start beside the one that is running",
-	needs: needInspector,
+	Name: "a claim in flight is not forgotten and loses nothing",
+	Why:  "a second handler would start beside the one that is running",
 	run: func(x *tester) {
 		want := x.makeRunning(x.key("in flight"))
 		x.wait(x.h.Unit)
@@ -32,9 +30,8 @@ var forgetCases = []Case{{
 		x.complete(want.Key, want.Owner, long, store.Completed)
 	},
 }, {
-	Name:  "there is nothing to forget where there is no record, or only an expired one",
-	Why:   "after a typing mistake in the key, it would seem to be cleared",
-	needs: needInspector,
+	Name: "there is nothing to forget where there is no record, or only an expired one",
+	Why:  "after a typing mistake in the key, it would seem to be cleared",
 	run: func(x *tester) {
 		x.forget(x.key("absent"), store.ErrNoRecord)
 		for _, k := range x.makeExpired() {
@@ -45,10 +42,9 @@ var forgetCases = []Case{{
 		x.forget(k, store.ErrNoRecord)
 	},
 }, {
-	Name:  "of many concurrent claims beside a forget exactly one is granted",
-	Rule:  1,
-	Why:   "if an expired key is forgotten while it is taken over, a duplicate would run at the same time",
-	needs: needInspector,
+	Name: "of many concurrent claims beside a forget exactly one is granted",
+	Rule: 1,
+	Why:  "if an expired key is forgotten while it is taken over, a duplicate would run at the same time",
 	run: func(x *tester) {
 		for i := range raceKeys {
 			x.wantClaimed(x.shortClaim(x.numbered(i), store.NewOwner()))
@@ -59,10 +55,9 @@ var forgetCases = []Case{{
 		}
 	},
 }, {
-	Name:  "forget touches no other key's record",
-	Rule:  8,
-	Why:   "forgetting one key would make others run again",
-	needs: needInspector,
+	Name: "forget touches no other key's record",
+	Rule: 8,
+	Why:  "forgetting one key would make others run again",
 	run: func(x *tester) {
 		k := x.makeDone(x.key("a")).Key
 		others := similarKeys(k)
@@ -82,7 +77,7 @@ var forgetCases = []Case{{
 // forget calls Forget and expects the given error, which may be nil.
 func (x *tester) forget(k store.Key, want error) {
 	if x.err == nil {
-		x.wantError("forget", x.store.(store.Inspector).Forget(x.ctx, k), want)
+		x.wantError("forget", x.store.Forget(x.ctx, k), want)
 	}
 }
 
@@ -94,7 +89,7 @@ func (x *tester) raceBesideForget(k store.Key) {
 	}
 	var forgetting backport.WaitGroup
 	var err error
-	forgetting.Go(func() { err = x.store.(store.Inspector).Forget(x.ctx, k) })
+	forgetting.Go(func() { err = x.store.Forget(x.ctx, k) })
 	x.wait(x.maxPause() / 100) // give the Forget a head start
 	x.race(k)
 	forgetting.Wait()

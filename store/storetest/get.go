@@ -7,9 +7,8 @@ import (
 )
 
 var getCases = []Case{{
-	Name:  "get shows the latest fencing token",
-	Why:   "if a database refuses an owner's number, nobody could compare it with the record",
-	needs: needInspector,
+	Name: "get shows the latest fencing token",
+	Why:  "if a database refuses an owner's number, nobody could compare it with the record",
 	run: func(x *tester) {
 		want := x.makeRunning(x.key("fencing token"))
 		x.fencingToken(want.Key, want.Owner)
@@ -17,9 +16,8 @@ var getCases = []Case{{
 		x.wantGet(want)
 	},
 }, {
-	Name:  "get finds no record where there is none, or only an expired one",
-	Why:   "an expired record would look like the reason why a message does not run",
-	needs: needInspector,
+	Name: "get finds no record where there is none, or only an expired one",
+	Why:  "an expired record would look like the reason why a message does not run",
 	run: func(x *tester) {
 		x.wantNoRecord(x.key("absent"))
 		keys := x.makeExpired()
@@ -32,9 +30,8 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:  "get shows each kind of record as it is, and changes nothing",
-	Why:   "a crash would look like work in progress, or reading a record would lengthen its life",
-	needs: needInspector,
+	Name: "get shows each kind of record as it is, and changes nothing",
+	Why:  "a crash would look like work in progress, or reading a record would lengthen its life",
 	run: func(x *tester) {
 		all := x.makeAllKinds()
 		for range 2 {
@@ -48,10 +45,9 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:  "get shows every key byte for byte, and of long parts the digest",
-	Rule:  8,
-	Why:   "a garbled key cannot be found in the business data or used in another call",
-	needs: needInspector,
+	Name: "get shows every key byte for byte, and of long parts the digest",
+	Rule: 8,
+	Why:  "a garbled key cannot be found in the business data or used in another call",
 	run: func(x *tester) {
 		for _, k := range x.unusualKeys() {
 			want := x.makeDone(k)
@@ -64,15 +60,14 @@ var getCases = []Case{{
 		}
 	},
 }, {
-	Name:  "get and forget refuse an invalid key",
-	Rule:  7,
-	Why:   "a mistake of the caller's would look like a key without a record",
-	needs: needInspector,
+	Name: "get and forget refuse an invalid key",
+	Rule: 7,
+	Why:  "a mistake of the caller's would look like a key without a record",
 	run: func(x *tester) {
 		for what, k := range invalidKeys(x.key("invalid")) {
-			_, err := x.store.(store.Inspector).Get(x.ctx, k)
+			_, err := x.store.Get(x.ctx, k)
 			x.wantError("get with "+what, err, store.ErrInvalid)
-			x.wantError("forget with "+what, x.store.(store.Inspector).Forget(x.ctx, k), store.ErrInvalid)
+			x.wantError("forget with "+what, x.store.Forget(x.ctx, k), store.ErrInvalid)
 		}
 	},
 }}
@@ -85,7 +80,7 @@ func (x *tester) wantGetFor(k store.Key, want wantRecord) {
 		return
 	}
 	sent := time.Now()
-	got, err := x.store.(store.Inspector).Get(x.ctx, k)
+	got, err := x.store.Get(x.ctx, k)
 	if !x.failed("get", err) {
 		x.compareRecord("get", got, want, sent)
 	}
@@ -95,7 +90,7 @@ func (x *tester) wantNoRecord(k store.Key) {
 	if x.err != nil {
 		return
 	}
-	got, err := x.store.(store.Inspector).Get(x.ctx, k)
+	got, err := x.store.Get(x.ctx, k)
 	x.wantError("get", err, store.ErrNoRecord)
 	if got.Status != 0 {
 		x.failf("get: got status %v beside an error, want none", got.Status)

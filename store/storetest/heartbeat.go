@@ -118,7 +118,7 @@ var heartbeatCases = []Case{{
 			"a zero node":    {Application: x.app, Number: 1},
 			"number 0":       {Application: x.app, Node: node},
 		} {
-			_, err := x.store.(store.Monitor).Heartbeat(x.ctx, p)
+			_, err := x.store.Heartbeat(x.ctx, p)
 			x.wantError("heartbeat with "+what, err, store.ErrInvalid)
 		}
 	},
@@ -159,7 +159,7 @@ func (x *tester) sendHeartbeat(p store.Heartbeat) map[string]store.HeartbeatRepl
 	if x.err != nil {
 		return nil
 	}
-	replies, err := x.store.(store.Monitor).Heartbeat(x.ctx, p)
+	replies, err := x.store.Heartbeat(x.ctx, p)
 	if x.failed("heartbeat", err) {
 		return nil
 	}

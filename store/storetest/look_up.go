@@ -7,9 +7,8 @@ import (
 )
 
 var lookUpCases = []Case{{
-	Name:  "look-up tells which keys are done and for how long, each in its place",
-	Why:   "a message would be skipped whose work is not done, or because of another message's answer",
-	needs: needInspector,
+	Name: "look-up tells which keys are done and for how long, each in its place",
+	Why:  "a message would be skipped whose work is not done, or because of another message's answer",
 	run: func(x *tester) {
 		running := x.key("running")
 		x.wantClaimed(x.request(running, store.NewOwner()))
@@ -21,9 +20,8 @@ var lookUpCases = []Case{{
 		x.wantLookUps(all)
 	},
 }, {
-	Name:  "look-up changes nothing",
-	Why:   "asking would lengthen the life of a record",
-	needs: needInspector,
+	Name: "look-up changes nothing",
+	Why:  "asking would lengthen the life of a record",
 	run: func(x *tester) {
 		all := []wantRecord{x.makeDone(x.key("done"))}
 		for range 3 {
@@ -32,10 +30,9 @@ var lookUpCases = []Case{{
 		}
 	},
 }, {
-	Name:  "look-up calls no expired key done",
-	Rule:  4,
-	Why:   "a key that may run again would be skipped",
-	needs: needInspector,
+	Name: "look-up calls no expired key done",
+	Rule: 4,
+	Why:  "a key that may run again would be skipped",
 	run: func(x *tester) {
 		for _, k := range x.makeExpired() {
 			x.wantNotDone(k)
@@ -45,7 +42,7 @@ var lookUpCases = []Case{{
 	Name:  "look-up calls a done key that lost its expiry done for no longer than its retention",
 	Rule:  7,
 	Why:   "whoever remembers the answer would skip the key for ever, or run it again",
-	needs: needInspector | needPersist,
+	needs: needPersist,
 	run: func(x *tester) {
 		k := x.makeDone(x.key("done")).Key
 		x.runHook("Persist", x.h.Persist, k)
@@ -55,10 +52,9 @@ var lookUpCases = []Case{{
 		}
 	},
 }, {
-	Name:  "look-up tells keys apart byte for byte",
-	Rule:  8,
-	Why:   "a message would be skipped because a similar one is done",
-	needs: needInspector,
+	Name: "look-up tells keys apart byte for byte",
+	Rule: 8,
+	Why:  "a message would be skipped because a similar one is done",
 	run: func(x *tester) {
 		k := x.makeDone(x.key("a")).Key
 		for _, other := range similarKeys(k) {
@@ -73,10 +69,9 @@ var lookUpCases = []Case{{
 		}
 	},
 }, {
-	Name:  "look-up refuses an invalid key alone and leaves no earlier answer beside an error",
-	Rule:  9,
-	Why:   "a message would be skipped because of the answer to an earlier one",
-	needs: needInspector,
+	Name: "look-up refuses an invalid key alone and leaves no earlier answer beside an error",
+	Rule: 9,
+	Why:  "a message would be skipped because of the answer to an earlier one",
 	run: func(x *tester) {
 		done := x.makeDone(x.key("done")).Key
 		for what, k := range invalidKeys(done) {
@@ -92,7 +87,7 @@ var lookUpCases = []Case{{
 
 func (x *tester) lookUp(queries ...store.DoneQuery) []store.DoneQuery {
 	if x.err == nil {
-		x.store.(store.Inspector).LookUp(x.ctx, queries)
+		x.store.LookUp(x.ctx, queries)
 	}
 	return queries
 }

@@ -10,9 +10,8 @@ import (
 )
 
 var metadataCases = []Case{{
-	Name:  "a metadata entry is read from its own group and replaces the one with its name",
-	Why:   "counts would be missing or added twice, or a key would show the error of another",
-	needs: needMonitor,
+	Name: "a metadata entry is read from its own group and replaces the one with its name",
+	Why:  "counts would be missing or added twice, or a key would show the error of another",
 	run: func(x *tester) {
 		a := x.app + "a"
 		b := x.app + "A"
@@ -27,9 +26,8 @@ var metadataCases = []Case{{
 		x.wantMetadata(nil)
 	},
 }, {
-	Name:  "a metadata entry tells its age and expires by itself",
-	Why:   "a consumer that has died would look alive, and metadata would fill the store",
-	needs: needMonitor,
+	Name: "a metadata entry tells its age and expires by itself",
+	Why:  "a consumer that has died would look alive, and metadata would fill the store",
 	run: func(x *tester) {
 		began := time.Now()
 		x.putMetadata(x.app, "long", "stays", long)
@@ -46,13 +44,13 @@ var metadataCases = []Case{{
 func (x *tester) putMetadata(group, name, text string, retention time.Duration) {
 	if x.err == nil {
 		entries := []store.Metadata{{Group: group, Name: name, Text: text, Retention: retention}}
-		x.failed("put metadata", x.store.(store.Monitor).PutMetadata(x.ctx, entries))
+		x.failed("put metadata", x.store.PutMetadata(x.ctx, entries))
 	}
 }
 
 // wantMetadata reads the metadata of the groups and expects exactly want, a map from group+name to text.
 func (x *tester) wantMetadata(want map[string]string, groups ...string) []store.Metadata {
-	entries, err := x.store.(store.Monitor).GetMetadata(x.ctx, groups)
+	entries, err := x.store.GetMetadata(x.ctx, groups)
 	got := map[string]string{}
 	for _, n := range entries {
 		got[n.Group+n.Name] += n.Text

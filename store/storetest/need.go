@@ -13,11 +13,9 @@ type need uint16
 const (
 	needHeartbeats need = 1 << iota
 	needFingerprints
-	needMonitor
-	needInspector
+	needScan
 	needTransactor
 	needBatches
-	needStepTransactor
 	needSweeper
 	needCorrupt
 	needWrongType
@@ -28,23 +26,18 @@ const (
 
 // missing returns the name of the first required interface or hook that the store or harness lacks, or "".
 func (n need) missing(ctx context.Context, s store.Store, h Harness) string {
-	_, monitors := s.(store.Monitor)
-	_, inspects := s.(store.Inspector)
 	_, transacts := s.(store.Transactor)
-	_, transactsSteps := store.As[store.StepTransactor](s)
 	_, sweeps := s.(store.Sweeper)
 	for _, part := range []struct {
 		need need
 		have bool
 		name string
 	}{
-		{needHeartbeats | needMonitor, monitors, "store.Monitor"},
 		{needHeartbeats, !h.NoHeartbeats, "heartbeats"},
 		{needFingerprints, !h.NoFingerprints, "fingerprints"},
-		{needInspector, inspects, "store.Inspector"},
+		{needScan, n&needScan != 0 && allowsScans(ctx, s), "scans"},
 		{needTransactor, transacts, "store.Transactor"},
 		{needBatches, n&needBatches != 0 && allowsBatches(ctx, s), "transactions for batches"},
-		{needStepTransactor, transactsSteps, "store.StepTransactor"},
 		{needSweeper, sweeps, "store.Sweeper"},
 		{needCorrupt, h.Corrupt != nil, "Corrupt hook"},
 		{needWrongType, h.WrongType != nil, "WrongType hook"},
@@ -57,6 +50,12 @@ func (n need) missing(ctx context.Context, s store.Store, h Harness) string {
 		}
 	}
 	return ""
+}
+
+// allowsScans reports whether s can list its records.
+func allowsScans(ctx context.Context, s store.Store) bool {
+	_, err := s.Scan(ctx, store.Query{Application: "storetest", Limit: 1})
+	return !errors.Is(err, errors.ErrUnsupported)
 }
 
 // allowsBatches reports whether s is a Transactor that does not refuse batches.

@@ -10,7 +10,7 @@ import (
 var queryCases = []Case{{
 	Name:  "a scan by status shows the records in it and no others",
 	Why:   "somebody who clears dead-lettered records would delete done ones",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		all := x.makeAllKinds()
 		for status := store.StatusRunning; status <= store.StatusCorrupt; status++ {
@@ -26,7 +26,7 @@ var queryCases = []Case{{
 }, {
 	Name:  "a scan for overdue claims shows those whose lease ended so long ago, and no others",
 	Why:   "a reconciler would handle keys that were just released, or miss those of a crash hours ago",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		all := []wantRecord{x.makeExpiring(x.key("expired")), x.makeReleased(x.key("released"), true)}
 		x.makeRunning(x.key("consuming"))
@@ -42,7 +42,7 @@ var queryCases = []Case{{
 	Name:  "a query that is out of bounds is refused",
 	Rule:  7,
 	Why:   "a mistake in a query would look like a store without records, or bring all of them at once",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		x.makeDone(x.key("there"))
 		for what, q := range map[string]store.Query{
@@ -62,7 +62,7 @@ var queryCases = []Case{{
 	Name:  "an After that no page has given is refused",
 	Rule:  7,
 	Why:   "a cursor that was copied incompletely would start the scan again, or crash the program",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		x.makeDone(x.key("there"))
 		for _, after := range []string{
@@ -78,7 +78,7 @@ func (x *tester) refusesQuery(what string, q store.Query) {
 	if x.err != nil {
 		return
 	}
-	got, err := x.store.(store.Inspector).Scan(x.ctx, q)
+	got, err := x.store.Scan(x.ctx, q)
 	x.wantError("scan with "+what, err, store.ErrInvalid)
 	if len(got.Records) > 0 || got.Next != "" {
 		x.failf("scan with %s: got a page beside an error, want none", what)

@@ -191,3 +191,9 @@ func (s *reference) expired() []string {
 		return !s.records[name].expired()
 	})
 }
+
+func (*reference) Check(context.Context) error { return nil }
+
+func (s *reference) Traits() store.Traits {
+	return store.Traits{NeedsSweeping: true, HasTransactions: true}
+}

@@ -13,7 +13,7 @@ import (
 var scanCases = []Case{{
 	Name:  "the pages of a scan show every record exactly once",
 	Why:   "a program that counts or cleans up records would miss some or handle them twice",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		var all []wantRecord
 		for i := range raceKeys {
@@ -26,7 +26,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "a scan shows each record as it is",
 	Why:   "a crash would look like work in progress, and work in progress like a crash",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		all := x.makeAllKinds()
 		x.wantScan(store.Query{Application: x.app, Limit: 3}, all...)
@@ -37,7 +37,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "records that stay are shown exactly once although others come and go between pages",
 	Why:   "records change during a scan; pages that count from the start would skip some and repeat others",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		var all []wantRecord
 		for i := range raceKeys {
@@ -61,7 +61,7 @@ var scanCases = []Case{{
 }, {
 	Name:  "a scan does not show what has expired",
 	Why:   "expired records would be counted as work that is stuck",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		want := x.makeDone(x.key("still there"))
 		again := x.makeExpired()[0]
@@ -72,7 +72,7 @@ var scanCases = []Case{{
 	Name:  "a scan shows every key byte for byte, and of long parts the digest",
 	Rule:  8,
 	Why:   "a garbled key cannot be found in the business data or used in another call",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		var all []wantRecord
 		for _, k := range x.unusualKeys() {
@@ -86,7 +86,7 @@ var scanCases = []Case{{
 	Name:  "a scan of one application shows no other's records, and one of all shows all",
 	Rule:  10,
 	Why:   "somebody would delete records of another consumer group",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		var all []wantRecord
 		for _, application := range []string{
@@ -157,7 +157,7 @@ func (x *tester) scan(q store.Query, between func(page int)) []store.Record {
 		if x.err != nil {
 			return nil
 		}
-		p, err := x.store.(store.Inspector).Scan(x.ctx, q)
+		p, err := x.store.Scan(x.ctx, q)
 		if x.failed("scan", err) {
 			return nil
 		}

@@ -142,7 +142,7 @@ var stepCases = []Case{{
 }, {
 	Name:  "a save changes nothing but the steps, which Get shows and Scan does not",
 	Why:   "a handler that hangs but saves steps would keep its claim, or an operator would not see what has run",
-	needs: needInspector,
+	needs: needScan,
 	run: func(x *tester) {
 		want := x.makeRunning(x.key("shown"))
 		want.FencingToken = x.fencingToken(want.Key, want.Owner)
@@ -154,10 +154,9 @@ var stepCases = []Case{{
 		x.wantScan(store.Query{Application: x.app, Limit: 100}, want)
 	},
 }, {
-	Name:  "a dead letter shows its steps until the key is forgotten or completed, by whomever",
-	Rule:  11,
-	Why:   "done records would keep up to 16 kB each, or a forgotten key would skip its steps",
-	needs: needInspector,
+	Name: "a dead letter shows its steps until the key is forgotten or completed, by whomever",
+	Rule: 11,
+	Why:  "done records would keep up to 16 kB each, or a forgotten key would skip its steps",
 	run: func(x *tester) {
 		k, a := x.claimWithSteps(x.request(x.key("ended"), store.NewOwner()))
 		x.deadLetter(k, a, long, nil)
@@ -174,7 +173,7 @@ var stepCases = []Case{{
 	Name:  "steps go when a transaction completes their key",
 	Rule:  11,
 	Why:   "done records would keep up to 16 kB each",
-	needs: needInspector | needTransactor,
+	needs: needTransactor,
 	run: func(x *tester) {
 		k, a := x.claimWithSteps(x.request(x.key("order"), store.NewOwner()))
 		x.release(k, a, true, nil)
@@ -184,7 +183,7 @@ var stepCases = []Case{{
 }, {
 	Name:  "a step's transaction saves as SaveSteps does, unless its function fails",
 	Why:   "a step would be skipped although its data was rolled back, or two owners would both commit it",
-	needs: needStepTransactor,
+	needs: needTransactor,
 	run: func(x *tester) {
 		k := x.key("order")
 		a := store.NewOwner()
@@ -227,7 +226,7 @@ func (x *tester) wantSteps(k store.Key, t store.Owner, want store.Steps) {
 }
 
 func (x *tester) wantShownSteps(k store.Key, want store.Steps) {
-	got, err := x.store.(store.Inspector).Get(x.ctx, k)
+	got, err := x.store.Get(x.ctx, k)
 	if !x.failed("get", err) && got.Steps != want {
 		x.failf("get: got steps %q of a key that is %v, want %q", got.Steps, got.Status, want)
 	}
@@ -243,13 +242,13 @@ func everyStepCall(ctx context.Context, s store.Store, k store.Key, t store.Owne
 	check(SaveSteps, s.SaveSteps(ctx, k, t, secondSteps))
 	_, err := s.LoadSteps(ctx, k, t)
 	check(LoadSteps, err)
-	if _, ok := store.As[store.StepTransactor](s); ok {
+	if _, ok := store.As[store.Transactor](s); ok {
 		check("step transaction", transactStep(ctx, s, k, t, secondSteps, nil))
 	}
 }
 
 // transactStep calls TransactStep with a function that only returns steps and err.
 func transactStep(ctx context.Context, s store.Store, k store.Key, t store.Owner, steps store.Steps, err error) error {
-	transactor, _ := store.As[store.StepTransactor](s) // The caller has checked that s is a StepTransactor.
+	transactor, _ := store.As[store.Transactor](s) // The caller has checked that s is a Transactor.
 	return transactor.TransactStep(ctx, k, t, func(context.Context, *sql.Tx) (store.Steps, error) { return steps, err })
 }

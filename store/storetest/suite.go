@@ -32,7 +32,7 @@ type Harness struct {
 	// is: 255, the default, or more.
 	MaxPart int
 
-	// NoHeartbeats says that the store is a [store.Monitor] whose Heartbeat returns no replies.
+	// NoHeartbeats says that the store does not detect losses: its Heartbeat returns no replies.
 	NoHeartbeats bool
 
 	// NoFingerprints says that the store's records have no place for a [store.Fingerprint], as when they are shared

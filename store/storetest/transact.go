@@ -97,7 +97,7 @@ var transactCases = []Case{{
 }, {
 	Name:  "a key that was forgotten can be transacted again",
 	Why:   "an order that was undone by hand could not be booked again",
-	needs: needTransactor | needInspector,
+	needs: needTransactor,
 	run: func(x *tester) {
 		k := x.key("order")
 		x.wantTransact(k, store.Claimed)

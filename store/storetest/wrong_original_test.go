@@ -12,6 +12,8 @@ import (
 // original is the Java original as a store: a value without an owner, a claim
 // in two steps, a mark and a delete for whoever asks, and every error a success.
 type original struct {
+	store.Store // an empty store, for the methods that the original lacks
+
 	mu     sync.Mutex // guards values
 	values map[store.Key]value
 }
@@ -21,7 +23,9 @@ type value struct {
 	expires time.Time
 }
 
-func newOriginal(testing.TB) store.Store { return &original{values: make(map[store.Key]value)} }
+func newOriginal(testing.TB) store.Store {
+	return &original{Store: newReference(), values: make(map[store.Key]value)}
+}
 
 func (o *original) get(k store.Key) (value, bool) {
 	o.mu.Lock()

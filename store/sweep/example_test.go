@@ -5,11 +5,13 @@ import (
 	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
 // backlog is a store with so many expired records.
 type backlog struct {
+	store.Store
 	records int
 	empty   context.CancelFunc
 }
@@ -27,7 +29,13 @@ func (b *backlog) Sweep(_ context.Context, _ string, limit int) (store.SweepResu
 // backlog.
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
-	loop, err := sweep.New(&backlog{records: 1200, empty: cancel}, sweep.Options{Batch: 500})
+	defer cancel()
+	memory, err := memstore.New(memstore.Options{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	loop, err := sweep.New(&backlog{Store: memory, records: 1200, empty: cancel}, sweep.Options{Batch: 500})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +26,7 @@ const stepsPerSecond = 30
 // use.
 type Loop struct {
 	sweeper store.Sweeper
-	shared  store.Monitor // keeps the progress; nil if the store has no metadata
+	shared  store.Monitor // keeps the progress
 	id      string
 	options Options
 
@@ -56,18 +57,20 @@ type Stats struct {
 }
 
 // New returns a loop; call Run to start it. The error lists every option that is out of
-// bounds. If s is not also a [store.Monitor], the progress is not saved, and every process sweeps.
-func New(s store.Sweeper, o Options) (*Loop, error) {
+// bounds. The store must be a [store.Sweeper], or wrap one.
+func New(s store.Store, o Options) (*Loop, error) {
 	o = o.withDefaults()
 	err := o.validate()
-	if s == nil {
-		err = errors.Join(errors.New("sweep: the store is nil, want a store.Sweeper"), err)
+	sweeper, ok := store.As[store.Sweeper](s)
+	if !ok {
+		err = errors.Join(fmt.Errorf("sweep: the store is %T, want a store.Sweeper or a store.Wrapper around one", s), err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	shared, _ := s.(store.Monitor)
-	return &Loop{sweeper: s, shared: shared, id: store.NewOwner().String(), options: o, pass: pass{began: time.Now()}}, nil
+	return &Loop{
+		sweeper: sweeper, shared: s, id: store.NewOwner().String(), options: o, pass: pass{began: time.Now()},
+	}, nil
 }
 
 // Run sweeps until ctx ends, then returns nil; a batch in progress is cancelled. A failed batch is repeated after a
@@ -97,7 +100,7 @@ func (l *Loop) Stats() Stats {
 
 // stepIfDue sweeps the next batch if that is due and no other loop is sweeping. It returns how long to sleep.
 func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
-	if l.shared != nil && time.Since(l.syncedAt) >= syncEvery {
+	if time.Since(l.syncedAt) >= syncEvery {
 		l.sync(ctx)
 	}
 	if l.standby {

@@ -29,7 +29,7 @@ func TestNewNamesEveryOptionThatIsOutOfBounds(t *testing.T) {
 	t.Parallel()
 	_, err := sweep.New(nil, sweep.Options{Batch: -1})
 	for _, want := range []string{
-		"the store is nil", "Options.Batch is -1: want 1 to 10000",
+		"the store is <nil>", "Options.Batch is -1: want 1 to 10000",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to say %q", err, want)

@@ -18,7 +18,7 @@ import (
 // table simulates a database with any number of records. It keeps no records, only how many have been written and
 // removed. Keys rise with time, or are random; then the table has parts that each get an equal share of the records.
 type table struct {
-	store.Monitor // keeps the progress
+	store.Store // keeps the progress
 
 	retention time.Duration
 	takes     time.Duration // for each step
@@ -39,7 +39,7 @@ func newTable(t *testing.T, rate float64, retention time.Duration, random bool) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &table{Monitor: metadata, retention: retention, began: time.Now(), gone: make([]int, 1)}
+	b := &table{Store: metadata, retention: retention, began: time.Now(), gone: make([]int, 1)}
 	b.written = func(since time.Duration) float64 { return rate * since.Seconds() }
 	if random {
 		b.gone = make([]int, 50)
@@ -105,7 +105,7 @@ func (b *table) counts() (examined, removed, left int) {
 }
 
 // start runs a loop until stop is called or the test ends, and wants it to end at that very moment.
-func start(t *testing.T, s store.Sweeper, o sweep.Options) (l *sweep.Loop, stop func()) {
+func start(t *testing.T, s store.Store, o sweep.Options) (l *sweep.Loop, stop func()) {
 	t.Helper()
 	l, err := sweep.New(s, o)
 	if err != nil {

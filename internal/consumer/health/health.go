@@ -71,8 +71,8 @@ const storeTimeout = 3 * time.Second
 // Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.
 type Reporter struct {
 	application, group string
-	metadata           store.Monitor // nil if the store cannot keep metadata
-	keys               *keyStore     // nil until ProtectKeys, and if the store cannot keep metadata
+	metadata           store.Monitor
+	keys               *keyStore // nil until ProtectKeys
 	log                *slog.Logger
 
 	saving  sync.Mutex                // guards unsaved, and is held while the store is called
@@ -88,11 +88,10 @@ type Reporter struct {
 
 // NewReporter returns a reporter for a consumer group. Add it to the Gaugers of the listener's guard.
 func NewReporter(application, group string, s store.Store, log *slog.Logger) *Reporter {
-	r := &Reporter{
-		application: application, group: group, log: log, unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
+	return &Reporter{
+		application: application, group: group, metadata: s, log: log,
+		unsaved: map[string]store.Metadata{}, blocked: map[string]int{},
 	}
-	r.metadata, _ = store.As[store.Monitor](s)
-	return r
 }
 
 // SetApplication changes the application of the reports and of the key check. Call it after ProtectKeys, and before

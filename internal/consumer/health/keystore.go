@@ -6,11 +6,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -24,30 +24,22 @@ const topicsPerRead = 100
 // claims until it has saved how the topic's keys are built and found no conflict with earlier consumers.
 type keyStore struct {
 	store.Store
-	application    string
-	metadata       store.Monitor
-	cache          store.Monitor // the metadata of the cache; nil if the store has no cache
-	cacheRetention time.Duration
-	setting        func(topic string) KeySetting
-	topics         sync.Map // of *topicKey, by name
+	application string
+	cache       store.Monitor // the metadata of the cache; nil if the store has no cache
+	setting     func(topic string) KeySetting
+	topics      sync.Map // of *topicKey, by name
 }
 
 // ProtectKeys wraps a store so that it refuses claims for topics whose key setting has changed. Call it once, before
-// any other method. A store that cannot keep metadata is returned as it is.
+// any other method.
 func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySetting) store.Store {
-	if v := reflect.ValueOf(s); r.metadata == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
-		return s
-	}
-	r.keys = &keyStore{Store: s, application: r.application, metadata: r.metadata, setting: setting}
+	r.keys = &keyStore{Store: s, application: r.application, setting: setting}
 	// The key setting is saved in the cache too, which keeps its records when the database is emptied or replaced.
 	if l, ok := store.As[store.Layered](s); ok {
-		r.keys.cache, r.keys.cacheRetention = l.CachedMetadata()
+		r.keys.cache = l.CachedMetadata()
 	}
-	switch s := s.(type) {
-	case store.Transactor:
-		return keyTransactor{r.keys, s}
-	case store.Instant:
-		return instantKeyStore{r.keys}
+	if transactor, ok := s.(store.Transactor); ok {
+		return keyTransactor{r.keys, transactor}
 	}
 	return r.keys
 }
@@ -56,9 +48,6 @@ func (r *Reporter) ProtectKeys(s store.Store, setting func(topic string) KeySett
 // to its metadata. Call it at the start. It writes nothing, and returns nil if the store does not answer, because
 // the first claim checks again.
 func (r *Reporter) CheckKeys(ctx context.Context, topics ...string) error {
-	if r.keys == nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	var errs []error
@@ -83,7 +72,7 @@ func (r *Reporter) checkKeys(ctx context.Context, topics []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	saved, err := s.metadata.GetMetadata(ctx, groups)
+	saved, err := s.GetMetadata(ctx, groups)
 	if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
 		return fmt.Errorf("the key setting cannot be compared with the store's metadata; "+
 			"a Redis user needs +hset +hgetall, and a database the tables of Migrate: %w", err)
@@ -98,7 +87,7 @@ func (r *Reporter) checkKeys(ctx context.Context, topics []string) error {
 	for _, k := range keys {
 		errs = append(errs, cmp.Or(k.compareWith(saved), k.compareWith(cached)))
 		known := slices.ContainsFunc(saved, func(m store.Metadata) bool { return m.Group == k.metadataGroup })
-		if err == nil && !known && !store.SharesWithJava(s) { // Java consumers save no key setting.
+		if err == nil && !known && !s.Traits().SharesWithJava { // Java consumers save no key setting.
 			r.log.InfoContext(ctx, "dedup: this topic is new to the store; if you expected records of done keys, "+
 				"check the store's address, prefix or table, and the group", "consumerGroup", r.group, "topic", k.topic)
 		}
@@ -164,13 +153,13 @@ func (s *keyStore) renew(ctx context.Context, k *topicKey) error {
 	case <-ctx.Done():
 		return &store.Error{Driver: "dedup", Op: "key setting", Class: store.NotApplied, Err: ctx.Err()}
 	}
-	compare := func() error { return k.compare(ctx, s.metadata) }
+	compare := func() error { return k.compare(ctx, s.Store) }
 	steps := []func() error{
 		compare,
 		func() error { return s.renewInCache(ctx, k) },
 		func() error {
 			k.began = time.Now()
-			return k.register(ctx, s.metadata, max(k.Policy.Retention, k.Policy.AttemptRetention))
+			return k.register(ctx, s.Store, max(k.Policy.Retention, k.Policy.AttemptRetention))
 		},
 		compare,
 	}
@@ -206,12 +195,21 @@ func (s *keyStore) renewInCache(ctx context.Context, k *topicKey) error {
 		return err
 	}
 	if err == nil {
-		_ = k.register(ctx, s.cache, s.cacheRetention) // The next renewal tries again.
+		_ = k.register(ctx, s.cache, s.Store.Traits().Cache.Retention) // The next renewal tries again.
 	}
 	return nil
 }
 
 func (s *keyStore) Unwrap() store.Store { return s.Store }
+
+// Traits implements [store.Store]. A keyStore blocks only if the store inside does.
+func (s *keyStore) Traits() store.Traits {
+	t := s.Store.Traits()
+	if traits.IsInstant(s.Store) {
+		t.Instant = s
+	}
+	return t
+}
 
 func (s *keyStore) Claim(ctx context.Context, claims []store.Claim) {
 	callUnlessRefused(ctx, claims, s.Store.Claim, func(c *store.Claim) (*error, error) {
@@ -258,7 +256,7 @@ func callUnlessRefused[T any](
 
 type keyTransactor struct {
 	*keyStore
-	transactor store.Transactor
+	store.Transactor
 }
 
 func (s keyTransactor) Transact(
@@ -267,7 +265,7 @@ func (s keyTransactor) Transact(
 	if err := s.admit(ctx, r.Key.Topic); err != nil {
 		return store.ClaimResult{}, err
 	}
-	return s.transactor.Transact(ctx, r, do)
+	return s.Transactor.Transact(ctx, r, do)
 }
 
 func (s keyTransactor) TransactBatch(
@@ -278,10 +276,5 @@ func (s keyTransactor) TransactBatch(
 			return nil, err
 		}
 	}
-	return s.transactor.TransactBatch(ctx, requests, do)
+	return s.Transactor.TransactBatch(ctx, requests, do)
 }
-
-type instantKeyStore struct{ *keyStore }
-
-// Instant implements the marker of stores that answer from memory.
-func (instantKeyStore) Instant() {}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -29,11 +27,7 @@ type List struct {
 
 // Read returns up to 100,000 messages of an application, or of all if it is "". It changes nothing in the store.
 func Read(ctx context.Context, s store.Store, application string) (List, error) {
-	monitor, err := monitorOf(s)
-	if err != nil {
-		return List{}, err
-	}
-	groups, pages, err := readIndex(ctx, monitor, application)
+	groups, pages, err := readIndex(ctx, s, application)
 	if err != nil {
 		return List{}, err
 	}
@@ -43,7 +37,7 @@ func Read(ctx context.Context, s store.Store, application string) (List, error) 
 	}
 	positions := map[ID]int{}
 	for part := range slices.Chunk(groups, pagesPerCall) {
-		items, err := get(ctx, monitor, part...)
+		items, err := get(ctx, s, part...)
 		if err != nil {
 			return List{}, err
 		}
@@ -117,14 +111,6 @@ func readIndex(ctx context.Context, m store.Monitor, application string) ([]stri
 		}
 	}
 	return slices.SortedFunc(maps.Keys(pages), func(a, b string) int { return cmp.Compare(ages[a], ages[b]) }), pages, err
-}
-
-func monitorOf(s store.Store) (store.Monitor, error) {
-	monitor, ok := store.As[store.Monitor](s)
-	if !ok {
-		return nil, fmt.Errorf("inventory: the store keeps no metadata: %w", errors.ErrUnsupported)
-	}
-	return monitor, nil
 }
 
 func get(ctx context.Context, m store.Monitor, groups ...string) ([]store.Metadata, error) {

@@ -63,12 +63,8 @@ func noteOf(id ID, state State, reason string) store.Metadata {
 
 // FillStates sets the Note of each entry from its saved state, or else from its key. It changes nothing in the store.
 func FillStates(ctx context.Context, s store.Store, entries []Entry) error {
-	monitor, err := monitorOf(s)
-	if err != nil {
-		return err
-	}
 	for part := range slices.Chunk(entries, pageSize) {
-		if err := readNotes(ctx, monitor, part); err != nil {
+		if err := readNotes(ctx, s, part); err != nil {
 			return err
 		}
 		if err := resolveDone(ctx, s, part); err != nil {
@@ -113,13 +109,12 @@ func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
 			queries = append(queries, store.DoneQuery{Key: e.Key})
 		}
 	}
-	inspector, ok := store.As[store.Inspector](s)
-	if !ok || len(queries) == 0 {
+	if len(queries) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	inspector.LookUp(ctx, queries)
+	s.LookUp(ctx, queries)
 	for i, q := range queries {
 		if q.Err != nil && !errors.Is(q.Err, store.ErrInvalid) { // A key that the store refuses is not done.
 			return q.Err
@@ -138,13 +133,9 @@ func resolveDone(ctx context.Context, s store.Store, entries []Entry) error {
 // dead letters. It caches that number in the store for all processes of the application. The cache lasts a minute, or
 // 50 times the duration of the call if that is longer. The number is -1 until the first count has ended.
 func Resolve(ctx context.Context, s store.Store, application string) (open int, _ error) {
-	monitor, err := monitorOf(s)
-	if err != nil {
-		return 0, err
-	}
 	count := store.Metadata{Group: "inventory count " + application, Name: "open", Text: "-1", Retention: day}
 	pause := store.Metadata{Group: count.Group, Name: "pause", Text: "-", Retention: time.Minute}
-	shared, err := get(ctx, monitor, count.Group)
+	shared, err := get(ctx, s, count.Group)
 	if err != nil {
 		return 0, err
 	}
@@ -156,7 +147,7 @@ func Resolve(ctx context.Context, s store.Store, application string) (open int, 
 		return strconv.Atoi(cmp.Or(texts[count.Name], count.Text))
 	}
 	// The pause begins now, so that other processes do not join a slow count, or repeat a failed one at once.
-	if err := put(ctx, monitor, []store.Metadata{pause}); err != nil {
+	if err := put(ctx, s, []store.Metadata{pause}); err != nil {
 		return 0, err
 	}
 	began := time.Now()
@@ -171,7 +162,7 @@ func Resolve(ctx context.Context, s store.Store, application string) (open int, 
 	}
 	count.Text = strconv.Itoa(open)
 	pause.Retention = max(pause.Retention, 50*time.Since(began))
-	return open, put(ctx, monitor, append(resolvedNotes(list.Entries), count, pause))
+	return open, put(ctx, s, append(resolvedNotes(list.Entries), count, pause))
 }
 
 // resolvedNotes returns the notes that keep messages resolved after their done records. Successful retries are common,

@@ -28,10 +28,9 @@ const (
 	maxCheckPause = 5 * time.Minute
 )
 
-// Writer saves the entries of one process. It is safe for concurrent use. A nil Writer saves nothing.
+// Writer saves the entries of one process. It is safe for concurrent use.
 type Writer struct {
 	store   store.Store
-	monitor store.Monitor
 	sending chan struct{} // a lock that keeps an older text from overwriting a newer one
 
 	mu       sync.Mutex // guards the fields below, and what they point to
@@ -66,21 +65,17 @@ type retryingEntry struct {
 	saved     bool
 }
 
-// NewWriter returns a writer, or nil if the store keeps no metadata. It does no I/O.
+// NewWriter returns a writer. It does no I/O.
 func NewWriter(s store.Store) *Writer {
-	monitor, ok := store.As[store.Monitor](s)
-	if !ok {
-		return nil
-	}
 	return &Writer{
-		store: s, monitor: monitor, sending: make(chan struct{}, 1),
+		store: s, sending: make(chan struct{}, 1),
 		tables: map[tableKey]*table{}, retrying: map[ID]*retryingEntry{}, unsent: map[[2]string]store.Metadata{},
 	}
 }
 
 // Save lists messages as open dead letters at once. Their keys and fingerprints replace those of earlier entries.
-func Save(ctx context.Context, m store.Monitor, entries ...Entry) error {
-	w := Writer{monitor: m, sending: make(chan struct{}, 1), unsent: map[[2]string]store.Metadata{}}
+func Save(ctx context.Context, s store.Store, entries ...Entry) error {
+	w := Writer{store: s, sending: make(chan struct{}, 1), unsent: map[[2]string]store.Metadata{}}
 	for part := range slices.Chunk(entries, MaxEntries) {
 		w.tables = map[tableKey]*table{}
 		for _, e := range part {
@@ -95,7 +90,7 @@ func Save(ctx context.Context, m store.Monitor, entries ...Entry) error {
 
 // AddDead queues the entry of a dead letter for the next Send. Times that are zero become the current time.
 func (w *Writer) AddDead(e Entry) {
-	if w == nil || e.Key.Application == "" || e.Key.Topic == "" {
+	if e.Key.Application == "" || e.Key.Topic == "" {
 		return
 	}
 	now := time.Now()
@@ -130,7 +125,7 @@ func MayRetry(ctx context.Context) bool { return ctx.Value(noRetryKey{}) == nil 
 // AddRetrying notes that a delivery has not finished its message. The entry lasts until the key is done, or for
 // retention after the last failure.
 func (w *Writer) AddRetrying(e Entry, retention time.Duration) {
-	if w == nil || e.Key.Application == "" || e.Key.Topic == "" {
+	if e.Key.Application == "" || e.Key.Topic == "" {
 		return
 	}
 	e.State = Open
@@ -153,9 +148,6 @@ func (w *Writer) AddRetrying(e Entry, retention time.Duration) {
 
 // Update removes the retrying messages that are done, and saves all changes. Call it every second.
 func (w *Writer) Update(ctx context.Context) error {
-	if w == nil {
-		return nil
-	}
 	if err := w.Send(ctx); err != nil { // Dead letters must not wait for slow look-ups.
 		return err
 	}
@@ -171,9 +163,6 @@ func (w *Writer) Update(ctx context.Context) error {
 
 // TrySend is like Send, but does nothing shortly after a failure, so that not every caller waits during an outage.
 func (w *Writer) TrySend(ctx context.Context) error {
-	if w == nil {
-		return nil
-	}
 	w.mu.Lock()
 	paused := time.Since(w.failed) < sendPause
 	w.mu.Unlock()
@@ -185,9 +174,6 @@ func (w *Writer) TrySend(ctx context.Context) error {
 
 // Send saves the queued changes. After an error, the next call saves the rest.
 func (w *Writer) Send(ctx context.Context) error {
-	if w == nil {
-		return nil
-	}
 	select {
 	case w.sending <- struct{}{}:
 		defer func() { <-w.sending }()
@@ -209,7 +195,7 @@ func (w *Writer) Send(ctx context.Context) error {
 
 // sendPart saves queued items, and removes those from the queue that have not changed meanwhile.
 func (w *Writer) sendPart(ctx context.Context, part []store.Metadata) error {
-	err := put(ctx, w.monitor, part)
+	err := put(ctx, w.store, part)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil {

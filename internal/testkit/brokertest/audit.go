@@ -58,8 +58,7 @@ func auditAfterReset(f *Fixture) {
 
 // auditor returns an Admin with the application that the consumers report, which an audit needs.
 func (f *Fixture) auditor() *admin.Admin {
-	monitor, _ := store.As[store.Monitor](f.Store)
-	reports, err := report.Read(f.Context(), monitor)
+	reports, err := report.Read(f.Context(), f.Store)
 	f.Must(err)
 	a, err := admin.New(f.Store, admin.Options{
 		Application: reports[0].Application, Topics: []string{f.Driver.Name(Orders)}, Broker: f.Operator(f.Store, f.Options),

@@ -34,7 +34,7 @@ func duplicatesAreCounted(f *Fixture) {
 	f.AwaitRuns(1, f.SendOrders("order", 1)...)
 	f.SendOrders("order", 1)
 	f.Await("a prevented duplicate in the reports", func() bool {
-		reports, err := report.Read(f.Context(), f.Store.(store.Monitor))
+		reports, err := report.Read(f.Context(), f.Store)
 		f.Must(err)
 		return len(reports) == 1 && reports[0].Topics[f.Name(Orders)].Prevented == 1
 	})
@@ -110,7 +110,7 @@ func shadowSkipsSilentStore(f *Fixture) {
 	records.beforeClaim = func(context.Context, store.Claim) { claims.Add(1) }
 	records.down.Store(true)
 	defer records.down.Store(false)
-	f.Store = struct{ store.Store }{records} // hides Unwrap: a successful heartbeat would say that the store is back
+	f.Store = noHeartbeats{records}
 	f.Options.Policy.Mode = dedup.Shadow
 	f.Create(Orders, 1)
 	f.Consume()
@@ -119,6 +119,13 @@ func shadowSkipsSilentStore(f *Fixture) {
 	if got := claims.Load(); got != 1 {
 		f.Errorf("%d messages waited for the store, want only the first", got)
 	}
+}
+
+// noHeartbeats is a store that does not detect losses. An answered heartbeat would say that an outage is over.
+type noHeartbeats struct{ *faultyStore }
+
+func (noHeartbeats) Heartbeat(context.Context, store.Heartbeat) ([]store.HeartbeatReply, error) {
+	return nil, nil
 }
 
 // shadowRunsSteps has a second step that never starts. Each retry repeats the first, so the retries must be limited.
@@ -169,7 +176,7 @@ func stepRunsOnce(f *Fixture) {
 }
 
 // faultyStore wraps a store so that a test can simulate outages and run hooks before and after each claim of a
-// business key. Heartbeats, metadata and inspection go through Unwrap, so an outage does not affect them.
+// business key. An outage does not affect heartbeats, metadata and inspection.
 type faultyStore struct {
 	store.Store
 	down         atomic.Bool // claims, settlements and steps get no answer, and renewals fail

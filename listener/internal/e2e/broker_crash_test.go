@@ -208,7 +208,7 @@ func TestBrokerAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 			}
 			killtest.Run(t, killtest.Case{
 				Env: reportingConsumerEnv + "=" + string(task), Group: s.Group, Topic: s.Topic,
-				Records: s.records.(store.Inspector), Send: s.send,
+				Records: s.records, Send: s.send,
 			})
 		})
 	}

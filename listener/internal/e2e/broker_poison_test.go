@@ -62,10 +62,9 @@ func TestBrokerOnlyThePoisonMessageOfABatchIsDeadLettered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, _ := store.As[store.Inspector](s.records)
 	parked := func() bool {
 		k := store.Key{Application: s.Group, Topic: s.Topic, ID: "poison"}
-		r, err := records.Get(t.Context(), k)
+		r, err := s.records.Get(t.Context(), k)
 		return err == nil && r.Status == store.StatusDead
 	}
 	var ran []string

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -291,6 +292,10 @@ func (b txFaultStore) TransactBatch(ctx context.Context, requests []store.TxRequ
 		err = b.after()
 	}
 	return results, err
+}
+
+func (txFaultStore) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
 }
 
 func finished(e dedup.Event) bool { return e.Outcome.Finished() }

@@ -86,19 +86,17 @@ func watchedIn(t *testing.T, records *mysqlstore.Store) (l *lossObserver, heartb
 // heartbeatCounter counts the heartbeats that have been answered.
 type heartbeatCounter struct {
 	store.Store
-	store.Monitor
 	answered atomic.Int64
 }
 
 func countHeartbeats(s store.Store) *heartbeatCounter {
-	monitor, _ := store.As[store.Monitor](s)
-	return &heartbeatCounter{Store: s, Monitor: monitor}
+	return &heartbeatCounter{Store: s}
 }
 
 func (c *heartbeatCounter) Unwrap() store.Store { return c.Store }
 
 func (c *heartbeatCounter) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	beats, err := c.Monitor.Heartbeat(ctx, p)
+	beats, err := c.Store.Heartbeat(ctx, p)
 	if err == nil {
 		c.answered.Add(1)
 	}

@@ -33,6 +33,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 func TestMain(m *testing.M) {
@@ -336,7 +337,9 @@ func (d *driver) sendRaw(topic string, queue, sysFlag int, body []byte, properti
 
 func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 	d.Helper()
-	l, err := d.listener(struct{ store.Store }{}, brokertest.Options{})
+	records, err := memstore.New(memstore.Options{})
+	d.must(err)
+	l, err := d.listener(records, brokertest.Options{})
 	d.must(err)
 	for id := range d.queues(d.nameServer, d.Name(t)) {
 		for at, end := d.offset(minOffset, t, id), d.offset(maxOffset, t, id); at < end; at++ {

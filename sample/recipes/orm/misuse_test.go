@@ -169,8 +169,7 @@ func (o *order) testHandler(actions string, want effect) {
 	if strings.HasSuffix(actions, "already done") { // The handler has asked for a done record.
 		return
 	}
-	inspector, _ := store.As[store.Inspector](o.records)
-	record, _ := inspector.Get(o.t.Context(), o.key)
+	record, _ := o.records.Get(o.t.Context(), o.key)
 	done := record.Status == store.StatusDone
 	if done != (end == dedup.TxCommitted) || (end == dedup.TxRolledBack && o.rows() > 0) {
 		o.t.Errorf("AfterTx got %q, but the key is %v and has %d rows", end, record.Status, o.rows())

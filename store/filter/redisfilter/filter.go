@@ -35,12 +35,6 @@ const (
 	seenTimeout   = 100 * time.Millisecond // how long Seen may take
 )
 
-// Index is the store whose done keys are in the filter, such as a Store of mysqlstore.
-type Index interface {
-	store.Store
-	store.Inspector
-}
-
 // Options tune a [Filter]. The zero value works.
 type Options struct {
 	Rate     float64      // false positive rate: the share of new keys taken for known ones; 0 means 0.001
@@ -54,7 +48,7 @@ type Options struct {
 // A wrong answer costs a statement and nothing else: layeredstore never skips a message because of it.
 type Filter struct {
 	client  redis.UniversalClient
-	index   Index
+	index   store.Store
 	name    string
 	keys    uint64 // the smallest capacity of a filter, in keys
 	options Options
@@ -76,7 +70,7 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 
 // New returns the filter of this name for so many keys: as many as the index has at a time. If there
 // are more, it grows. It does no I/O. The error lists all mistakes in the arguments.
-func New(client redis.UniversalClient, name string, index Index, keys uint64, o Options) (*Filter, error) {
+func New(client redis.UniversalClient, name string, index store.Store, keys uint64, o Options) (*Filter, error) {
 	o.Rate = cmp.Or(o.Rate, bloom.DefaultRate)
 	o.MaxBytes = cmp.Or(o.MaxBytes, bloom.DefaultMaxBytes)
 	o.Logger = cmp.Or(o.Logger, slog.Default())

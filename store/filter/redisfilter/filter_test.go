@@ -63,7 +63,7 @@ func (x *table) Scan(_ context.Context, q store.Query) (store.Page, error) {
 }
 
 // member returns the filter of one consumer, for 1,000 keys.
-func member(t *testing.T, client redis.UniversalClient, name string, x redisfilter.Index) *redisfilter.Filter {
+func member(t *testing.T, client redis.UniversalClient, name string, x store.Store) *redisfilter.Filter {
 	t.Helper()
 	f, err := redisfilter.New(client, name, x, 1000, redisfilter.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

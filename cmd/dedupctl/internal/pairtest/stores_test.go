@@ -141,7 +141,7 @@ func (s failingStore) Claim(ctx context.Context, claims []store.Claim) {
 
 type failingTransactor struct {
 	failingStore
-	transactor store.Transactor
+	store.Transactor
 }
 
 func (s failingTransactor) Transact(
@@ -150,7 +150,7 @@ func (s failingTransactor) Transact(
 	if s.down() {
 		return store.ClaimResult{}, errOutage
 	}
-	return s.transactor.Transact(ctx, r, do)
+	return s.Transactor.Transact(ctx, r, do)
 }
 
 // inBatchTx is a context key that marks the transaction of a batch.
@@ -162,5 +162,5 @@ func (s failingTransactor) TransactBatch(
 	if len(requests) > 0 && s.down() {
 		return nil, errOutage
 	}
-	return s.transactor.TransactBatch(context.WithValue(ctx, inBatchTx{}, true), requests, do)
+	return s.Transactor.TransactBatch(context.WithValue(ctx, inBatchTx{}, true), requests, do)
 }

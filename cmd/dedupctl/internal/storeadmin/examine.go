@@ -184,7 +184,7 @@ func checkReplication(ctx context.Context, db *sql.DB) diag.Finding {
 func examineSQLite(ctx context.Context, c config.SQLite) []diag.Finding {
 	s, closeStore, err := sqliteRecords(ctx, c)
 	if err == nil {
-		err = errors.Join(connect.ExplainSQLite(s.(store.Checker).Check(ctx)), closeStore())
+		err = errors.Join(connect.ExplainSQLite(s.Check(ctx)), closeStore())
 	}
 	return storeServer{"sqlite", "SQLite", storeUnusable}.findings(err)
 }

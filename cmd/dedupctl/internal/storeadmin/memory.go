@@ -68,14 +68,12 @@ func checkMemory(
 }
 
 func forecastRedis(ctx context.Context, c config.Config, s store.Store, application string) (sizing.Forecast, error) {
-	monitor, _ := store.As[store.Monitor](s)
-	reports, err := report.Read(ctx, monitor)
+	reports, err := report.Read(ctx, s)
 	reports = slices.DeleteFunc(reports, func(r report.Report) bool {
 		return application != "" && r.Application != application
 	})
-	inspector, _ := store.As[store.Inspector](s)
 	query := store.Query{Application: application, Status: store.StatusDone, Limit: 1000}
-	sample, _ := inspector.Scan(ctx, query) // some stores cannot list their records
+	sample, _ := s.Scan(ctx, query) // some stores cannot list their records
 	return sizing.NewForecast(reports, time.Now(), func(topic string) []sizing.Part {
 		r := typicalRecord(c, topic, sample.Records)
 		if c.Store.Type == "layered" {

@@ -40,10 +40,9 @@ func runKeys(t *testing.T, c config.Config, n, idLength int, retention time.Dura
 		watching.Wait()
 		must(t, closeStore())
 	})
-	monitor, _ := store.As[store.Monitor](s)
 	waitForRuns := func(want int) {
 		wait.Until(t, fmt.Sprintf("a report of %d runs", want), func() bool {
-			all, err := report.Read(ctx, monitor)
+			all, err := report.Read(ctx, s)
 			return err == nil && len(all) > 0 && all[len(all)-1].LastMinute["t"].Ran == int64(want)
 		})
 	}
@@ -211,6 +210,6 @@ func TestRecordsThatExpireMakeRoomForNewOnes(t *testing.T) {
 		group := "hour " + hour.UTC().Format("2006-01-02T15")
 		history = append(history, store.Metadata{Group: group, Name: "earlier", Text: string(text), Retention: day})
 	}
-	must(t, s.(store.Monitor).PutMetadata(t.Context(), history))
+	must(t, s.PutMetadata(t.Context(), history))
 	wantMemory(t, c, s, "app", `^ok.* uses (3\.[6-9]|4\.\d) MB`)
 }

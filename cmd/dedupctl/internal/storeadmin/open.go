@@ -122,7 +122,9 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 		"the key for %v: restart them if it must run sooner", b.retention)
 }
 
-// Cache describes the consumers' in-memory cache to package admin.
-func (b behindMemory) Cache() store.Cache {
-	return store.Cache{Retention: b.retention, Memory: "consumers"}
+// Traits describes the consumers' in-memory cache to package admin.
+func (b behindMemory) Traits() store.Traits {
+	t := b.Index.Traits()
+	t.Cache = store.Cache{Retention: b.retention, Memory: "consumers"}
+	return t
 }

@@ -78,7 +78,7 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 		t.Fatal(err)
 	}
 	killtest.Run(t, killtest.Case{
-		Env: m.env(t), Group: r.group, Topic: r.orders, Records: records.(store.Inspector), Send: r.send,
+		Env: m.env(t), Group: r.group, Topic: r.orders, Records: records, Send: r.send,
 		Ordered: order == kafkalistener.OrderPartition,
 	})
 }

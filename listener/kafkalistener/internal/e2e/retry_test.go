@@ -79,7 +79,6 @@ func TestAHandlersOwnBusyErrorUsesARetry(t *testing.T) {
 // transacting is a store with transactions that protect nothing. While it is down, it cannot read notes.
 type transacting struct {
 	store.Store
-	store.Monitor
 	down atomic.Bool
 }
 
@@ -102,11 +101,15 @@ func (s *transacting) TransactBatch(
 	return slices.Repeat([]store.ClaimResult{{State: store.Claimed, Attempt: 1}}, len(requests)), do(ctx, nil, all)
 }
 
+func (*transacting) TransactStep(context.Context, store.Key, store.Owner, func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	return errors.ErrUnsupported
+}
+
 func (s *transacting) GetMetadata(ctx context.Context, boards []string) ([]store.Metadata, error) {
 	if s.down.Load() {
 		return nil, errDown
 	}
-	return s.Monitor.GetMetadata(ctx, boards)
+	return s.Store.GetMetadata(ctx, boards)
 }
 
 // The first letter of a record is its Kafka key.
@@ -114,7 +117,7 @@ func TestABatchTransactionTakesOneWorkerAndKeepsTheOrderOfKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
-		l, err := kafkalistener.New(r.group, &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}, kafkalistener.Options{
+		l, err := kafkalistener.New(r.group, &transacting{Store: r.store}, kafkalistener.Options{
 			Topics:   []key.Topic{{Name: r.orders, Key: body}},
 			Parallel: 1, Retries: []time.Duration{10 * time.Second}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		})
@@ -145,7 +148,7 @@ func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
-		records := &transacting{Store: r.store, Monitor: r.store.(store.Monitor)}
+		records := &transacting{Store: r.store}
 		l, err := kafkalistener.New(r.group, records, kafkalistener.Options{
 			Retries: []time.Duration{}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		})

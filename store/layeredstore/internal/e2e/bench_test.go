@@ -80,12 +80,12 @@ func takes(messages int, handle func()) time.Duration {
 // the time of one with MariaDB alone. Both take turns, so that a busy moment of the machine
 // hits them alike.
 func BenchmarkAgainstTheIndexAlone(b *testing.B) {
-	inMemory := func(t testing.TB) cacheStore { return memory(t) }
+	inMemory := func(t testing.TB) store.Store { return memory(t) }
 	for _, c := range []struct {
 		name       string
 		handle     func(*testing.B, store.Store, string, store.Key)
 		duplicates int // of ten messages
-		recent     func(testing.TB) cacheStore
+		recent     func(testing.TB) store.Store
 	}{
 		{"claims without duplicates", claims, 0, onRedis},
 		{"claims with 90 % duplicates", claims, 9, onRedis},

@@ -24,19 +24,19 @@ type withSweeper struct {
 }
 
 // slowCache learns late that a key is done.
-type slowCache struct{ cacheStore }
+type slowCache struct{ store.Store }
 
 func (c slowCache) Settle(ctx context.Context, settlements []store.Settlement) {
 	time.Sleep(30 * time.Millisecond)
-	c.cacheStore.Settle(ctx, settlements)
+	c.Store.Settle(ctx, settlements)
 }
 
 // failingCache fails a third of its lookups and drops a third of its writes.
-type failingCache struct{ cacheStore }
+type failingCache struct{ store.Store }
 
 func (c failingCache) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	if rand.IntN(3) > 0 {
-		c.cacheStore.LookUp(ctx, queries)
+		c.Store.LookUp(ctx, queries)
 		return
 	}
 	for i := range queries {
@@ -47,7 +47,7 @@ func (c failingCache) LookUp(ctx context.Context, queries []store.DoneQuery) {
 
 func (c failingCache) Settle(ctx context.Context, settlements []store.Settlement) {
 	if rand.IntN(3) > 0 {
-		c.cacheStore.Settle(ctx, settlements)
+		c.Store.Settle(ctx, settlements)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestContractOnSQLite(t *testing.T) {
 func TestContractOnMariaDBAndRedis(t *testing.T) {
 	t.Parallel()
 	index, db, table := onMariaDB(t)
-	for name, cache := range map[string]cacheStore{"a healthy cache": onRedis(t), "a slow cache": slowCache{onRedis(t)}} {
+	for name, cache := range map[string]store.Store{"a healthy cache": onRedis(t), "a slow cache": slowCache{onRedis(t)}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := layered(t, index, cache, layeredstore.Options{})
@@ -91,7 +91,7 @@ func rowInMySQL(k store.Key) string {
 
 // hooks reach into the table of the index. What they change, recent must have forgotten: it
 // would answer for the record until it has.
-func hooks(db *sql.DB, table string, row func(store.Key) string, s *layeredstore.Store, r cacheStore) storetest.Hooks {
+func hooks(db *sql.DB, table string, row func(store.Key) string, s *layeredstore.Store, r store.Store) storetest.Hooks {
 	change := func(set string) func(context.Context, store.Store, store.Key) error {
 		return func(ctx context.Context, _ store.Store, k store.Key) error {
 			_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE %s", table, set, row(k.Bounded())))

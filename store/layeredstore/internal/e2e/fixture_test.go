@@ -22,17 +22,11 @@ import (
 
 const retention = 24 * time.Hour
 
-// cacheStore is what layeredstore.New needs of a cache.
-type cacheStore interface {
-	store.Store
-	store.Inspector
-}
-
 var (
 	_ layeredstore.Index = (*mysqlstore.Store)(nil)
 	_ layeredstore.Index = (*mysqlstore.Sharded)(nil)
 	_ layeredstore.Index = (*sqlitestore.Store)(nil)
-	_ cacheStore         = (*redisstore.Store)(nil)
+	_ store.Store        = (*redisstore.Store)(nil)
 )
 
 func memory(t testing.TB) *memstore.Store {
@@ -44,7 +38,7 @@ func memory(t testing.TB) *memstore.Store {
 	return s
 }
 
-func layered(t testing.TB, x layeredstore.Index, r cacheStore, o layeredstore.Options) *layeredstore.Store {
+func layered(t testing.TB, x layeredstore.Index, r store.Store, o layeredstore.Options) *layeredstore.Store {
 	t.Helper()
 	s, err := layeredstore.New(x, r, o)
 	if err != nil {
@@ -108,7 +102,7 @@ func onSQLite(t *testing.T) (*sqlitestore.Store, *sql.DB) {
 }
 
 // onRedis returns a store whose records are removed when the test ends.
-func onRedis(t testing.TB) cacheStore {
+func onRedis(t testing.TB) store.Store {
 	t.Helper()
 	client := redis.NewClient(redisstore.ClientOptions(testserver.Shared(t, "DEDUP_TEST_REDIS")))
 	prefix := "layeredstore-test-" + store.NewOwner().String() + ":"

@@ -21,7 +21,7 @@ import (
 // mortal is a store that dies with the process that uses it: at one of its calls,
 // or of those of the user's functions, before it or after it has done what it does.
 type mortal struct {
-	listed
+	store.Store
 	left  int // calls until then
 	after bool
 	dead  bool
@@ -41,25 +41,25 @@ func (m *mortal) at(call func()) {
 }
 
 func (m *mortal) Scan(ctx context.Context, q store.Query) (p store.Page, err error) {
-	m.at(func() { p, err = m.listed.Scan(ctx, q) })
+	m.at(func() { p, err = m.Store.Scan(ctx, q) })
 	return p, err
 }
 
 func (m *mortal) Claim(ctx context.Context, claims []store.Claim) {
-	m.at(func() { m.listed.Claim(ctx, claims) })
+	m.at(func() { m.Store.Claim(ctx, claims) })
 }
 
 func (m *mortal) Settle(ctx context.Context, settlements []store.Settlement) {
-	m.at(func() { m.listed.Settle(ctx, settlements) })
+	m.at(func() { m.Store.Settle(ctx, settlements) })
 }
 
 func (m *mortal) Get(ctx context.Context, k store.Key) (r store.Record, err error) {
-	m.at(func() { r, err = m.listed.Get(ctx, k) })
+	m.at(func() { r, err = m.Store.Get(ctx, k) })
 	return r, err
 }
 
 func (m *mortal) FencingToken(ctx context.Context, k store.Key, t store.Owner) (n int64, err error) {
-	m.at(func() { n, err = m.listed.FencingToken(ctx, k, t) })
+	m.at(func() { n, err = m.Store.FencingToken(ctx, k, t) })
 	return n, err
 }
 
@@ -67,7 +67,7 @@ func (m *mortal) FencingToken(ctx context.Context, k store.Key, t store.Owner) (
 // it has so many.
 func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 	t.Helper()
-	m := &mortal{listed: b.store, left: calls, after: after}
+	m := &mortal{Store: b.store, left: calls, after: after}
 	o := reconcile.Options{}
 	o.Verifier = func(ctx context.Context, k store.Key) (f store.Verdict, err error) {
 		m.at(func() { f, err = b.Verify(ctx, k) })

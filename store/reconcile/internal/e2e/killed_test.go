@@ -14,15 +14,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
 
-// listed is a store whose records can be read.
-type listed interface {
-	store.Store
-	store.Inspector
-}
-
 // business has the effects, and consumers that die on the way to them.
 type business struct {
-	store listed
+	store store.Store
 
 	mu      sync.Mutex // guards all below
 	effects map[string]int
@@ -116,7 +110,7 @@ func (b *business) die(t *testing.T, n int, lease time.Duration) {
 
 // killed lets 300 consumers die and reconcilers bring their keys to an end,
 // which takes no more than one scan from when the Verifier can tell.
-func killed(t *testing.T, s listed) {
+func killed(t *testing.T, s store.Store) {
 	const (
 		lease = 20 * time.Millisecond
 		count = 300
