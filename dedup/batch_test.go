@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // batchOf returns deliveries of the keys, the last of which is asked about by
@@ -45,7 +45,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 		}
 		ds := batchOf(t, b, short(), steal, "a", "b", "c")
 		stolen = ds[1]
-		before := f.Calls(storetest.Release)
+		before := f.Calls(flakystore.Release)
 		results := deliverTogether(t.Context(), b, ds, func(ctx context.Context, acquired []int) error {
 			if !slices.Equal(acquired, []int{0, 2}) {
 				t.Errorf("acquired: got %v, want [0 2]: the claim of 1 is lost", acquired)
@@ -55,7 +55,7 @@ func TestAClaimLostBeforeItsBatchStartsIsLeftOut(t *testing.T) {
 		want(t, results[0], dedup.Ran, nil)
 		want(t, results[1], dedup.Deferred, dedup.ErrLeaseLost)
 		want(t, results[2], dedup.Ran, nil)
-		if got := f.Calls(storetest.Release) - before; got != 0 || results[1].RetryAfter != 0 {
+		if got := f.Calls(flakystore.Release) - before; got != 0 || results[1].RetryAfter != 0 {
 			t.Errorf("got %d releases and %v left for a claim that is lost, want none", got, results[1].RetryAfter)
 		}
 	})
@@ -164,7 +164,7 @@ func TestABatchInAnRunUnprotectedsUnprotected(t *testing.T) {
 		p := short()
 		p.OnStoreDown = dedup.RunUnprotected
 		ds := []dedup.Delivery{{Key: key("a"), Policy: p}, {Key: key("b"), Policy: p}}
-		down(f, storetest.CutBefore, storetest.Claim)
+		down(f, flakystore.CutBefore, flakystore.Claim)
 		for _, r := range deliverTogether(t.Context(), b, ds, func(ctx context.Context, _ []int) error {
 			time.Sleep(10 * time.Second)
 			return ctx.Err()

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestEveryClaimResultHasItsOutcome(t *testing.T) {
@@ -75,22 +75,22 @@ func TestACallerThatHasGoneRunsNothingUnprotected(t *testing.T) {
 
 func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 	for name, c := range map[string]struct {
-		claim    storetest.Fault
+		claim    flakystore.Fault
 		releases int
 	}{
-		"the claim is lost":       {storetest.None, 0},
-		"it ran unprotected":      {storetest.CutBefore, 0},
-		"but its claim may exist": {storetest.CutAfter, 1},
+		"the claim is lost":       {flakystore.None, 0},
+		"it ran unprotected":      {flakystore.CutBefore, 0},
+		"but its claim may exist": {flakystore.CutAfter, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, f := newFlaky(t)
-				down(f, c.claim, storetest.Claim)
+				down(f, c.claim, flakystore.Claim)
 				p := short()
 				p.OnStoreDown = dedup.RunUnprotected
 				d := dedup.Delivery{Key: key("1"), Policy: p}
 				r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
-					if c.claim == storetest.None {
+					if c.claim == flakystore.None {
 						if _, err := b.one.Complete(ctx, d.Key, store.NewOwner(), time.Hour); err != nil {
 							t.Error(err)
 						}
@@ -99,7 +99,7 @@ func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 					return errBoom
 				})
 				want(t, r, dedup.Failed, errBoom)
-				if got := f.Calls(storetest.Release); got != c.releases {
+				if got := f.Calls(flakystore.Release); got != c.releases {
 					t.Errorf("releases: got %d, want %d", got, c.releases)
 				}
 			})
@@ -110,12 +110,12 @@ func TestAFailureWithoutAClaimReleasesNothing(t *testing.T) {
 func TestADeadLetterCallIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.DeadLetter, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
+		f.Next(flakystore.DeadLetter, flakystore.CutBefore, flakystore.CutAfter, flakystore.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		fatal := func(context.Context) error { return dedup.Permanent(errBoom) }
 		want(t, b.Deliver(t.Context(), d, fatal), dedup.Dead, errBoom)
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)
-		if got := f.Calls(storetest.DeadLetter); got != 4 {
+		if got := f.Calls(flakystore.DeadLetter); got != 4 {
 			t.Errorf("parks: got %d, want 4", got)
 		}
 	})

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestFencingTokensRiseFromOwnerToOwner(t *testing.T) {
@@ -41,7 +41,7 @@ func TestAFencingTokenIsFetchedOnceForAllWhoAsk(t *testing.T) {
 	t.Parallel() // in real time: a bubble's clock stands still while goroutines wait for a mutex
 	b, f := newFlaky(t)
 	f.Delay = 20 * time.Millisecond
-	f.Next(storetest.FencingToken, storetest.Slow)
+	f.Next(flakystore.FencingToken, flakystore.Slow)
 	r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: realTime()}, func(ctx context.Context) error {
 		var all sync.WaitGroup
 		numbers := make(chan int64, 10)
@@ -63,7 +63,7 @@ func TestAFencingTokenIsFetchedOnceForAllWhoAsk(t *testing.T) {
 		return nil
 	})
 	want(t, r, dedup.Ran, nil)
-	if got := f.Calls(storetest.FencingToken); got != 1 {
+	if got := f.Calls(flakystore.FencingToken); got != 1 {
 		t.Errorf("got %d calls, want 1", got)
 	}
 }
@@ -71,10 +71,10 @@ func TestAFencingTokenIsFetchedOnceForAllWhoAsk(t *testing.T) {
 func TestAFencingTokenThatCannotBeFetchedIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.FencingToken, storetest.CutBefore)
+		f.Next(flakystore.FencingToken, flakystore.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		b.Deliver(t.Context(), d, func(ctx context.Context) error {
-			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, storetest.ErrInjected) {
+			if n, err := dedup.FencingToken(ctx); n != 0 || !errors.Is(err, flakystore.ErrInjected) {
 				t.Errorf("got %d, %v; want the store's error", n, err)
 			}
 			if n, err := dedup.FencingToken(ctx); n == 0 || err != nil {

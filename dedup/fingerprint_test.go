@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // payment returns a message with the key 1. Each amount is another message.
@@ -386,7 +386,7 @@ type withJava struct{ store.Store }
 func (withJava) Traits() store.Traits { return store.Traits{SharesWithJava: true} }
 
 func TestAFingerprintIsRefusedWithJava(t *testing.T) {
-	b := newFixture(t, func(s store.Store) store.Store { return new(storetest.Faults).Wrap(withJava{s}) })
+	b := newFixture(t, func(s store.Store) store.Store { return new(flakystore.Faults).Wrap(withJava{s}) })
 	want(t, b.Deliver(t.Context(), payment("10", realTime()), mustNotRun(t)), dedup.Deferred, store.ErrInvalid)
 }
 

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // waiting is a delivery that waits for copies.
@@ -42,8 +42,8 @@ func TestADuplicateWaitsForTheFirstAndIsSkipped(t *testing.T) {
 		}
 		began := time.Now()
 		copies.Wait()
-		if took := time.Since(began); took != 2*time.Second || f.Calls(storetest.Claim) > 40 {
-			t.Errorf("waited %v with %d claims, want 2s and two or so for each", took, f.Calls(storetest.Claim))
+		if took := time.Since(began); took != 2*time.Second || f.Calls(flakystore.Claim) > 40 {
+			t.Errorf("waited %v with %d claims, want 2s and two or so for each", took, f.Calls(flakystore.Claim))
 		}
 		<-b.events
 		if e := <-b.events; e.WaitTime != 2*time.Second {
@@ -286,7 +286,7 @@ func TestDuplicatesThatWaitEndWithADrainOrTheirCaller(t *testing.T) {
 func TestTheNextLeadsWhenTheCallerOfTheFirstGoesAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Claim, storetest.Slow)
+		f.Next(flakystore.Claim, flakystore.Slow)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		var first sync.WaitGroup

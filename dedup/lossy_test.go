@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // lossy is a store that can be lost and found again. Its calls take 5 ms.
@@ -25,11 +25,11 @@ type lossy struct {
 	releasedOwners map[store.Owner]bool
 }
 
-func newLossy(t *testing.T, f *storetest.Faults) (*fixture, *lossy) {
+func newLossy(t *testing.T, f *flakystore.Faults) (*fixture, *lossy) {
 	l := &lossy{claims: map[store.Owner]int{}, releasedOwners: map[store.Owner]bool{}}
 	b := newFixture(t, func(s store.Store) store.Store {
 		l.Store = s.(*memstore.Store)
-		l.away = (&storetest.Faults{
+		l.away = (&flakystore.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
 		}).Wrap(s)
 		return struct{ store.Store }{l} // not Instant

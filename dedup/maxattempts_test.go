@@ -15,9 +15,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // deliverAll delivers keys in one of the ways that there are, and calls run for
@@ -338,7 +338,7 @@ func TestAnInterruptedRunCountsAsNoAttempt(t *testing.T) {
 
 func TestAnOutageThatEndsARunCountsAsNoAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, l := newLossy(t, &storetest.Faults{Before: 1})
+		b, l := newLossy(t, &flakystore.Faults{Before: 1})
 		d := sent(1, 2)
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		for range 5 {
@@ -355,11 +355,11 @@ func TestAnOutageThatEndsARunCountsAsNoAttempt(t *testing.T) {
 
 func TestACountThatIsNotGivenBackCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, fault := range []storetest.Fault{storetest.CutBefore, storetest.CutAfter} {
+		for _, fault := range []flakystore.Fault{flakystore.CutBefore, flakystore.CutAfter} {
 			b, f := newFlaky(t)
 			d := sent(1, 1)
 			abandon(t, b.store, []dedup.Delivery{d}, false)
-			f.Next(storetest.Release, fault)
+			f.Next(flakystore.Release, fault)
 			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
 			b.wantCounts(t, d, 1)
 		}

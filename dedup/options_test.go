@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestNewReportsEveryBadOption(t *testing.T) {
@@ -49,7 +49,7 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		const most = store.MaxDuration
-		f := &storetest.Faults{}
+		f := &flakystore.Faults{}
 		b := newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 		g, err := dedup.New(f.Wrap(b.store), dedup.Options{
 			CallTimeout: most,
@@ -57,8 +57,8 @@ func TestNoDurationIsTooLongForTheArithmetic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.Next(storetest.Claim, storetest.CutAfter)
-		f.Next(storetest.Complete, storetest.CutBefore)
+		f.Next(flakystore.Claim, flakystore.CutAfter)
+		f.Next(flakystore.Complete, flakystore.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Lease: most, MaxConsumeTime: most, Retention: most, AttemptRetention: most}}
 		r := g.Deliver(t.Context(), d, holdFor(time.Hour))
 		if want(t, r, dedup.Ran, nil); r.Cancelled || r.Unrecorded {

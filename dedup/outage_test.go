@@ -11,18 +11,18 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
-func newFlaky(t *testing.T) (*fixture, *storetest.Faults) {
-	f := &storetest.Faults{Delay: time.Minute}
+func newFlaky(t *testing.T) (*fixture, *flakystore.Faults) {
+	f := &flakystore.Faults{Delay: time.Minute}
 	return newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) }), f
 }
 
 // down cuts every call from now on, up to a number that no test reaches.
-func down(f *storetest.Faults, kind storetest.Fault, ops ...string) {
+func down(f *flakystore.Faults, kind flakystore.Fault, ops ...string) {
 	for _, op := range ops {
 		for range 500 {
 			f.Next(op, kind)
@@ -33,28 +33,28 @@ func down(f *storetest.Faults, kind storetest.Fault, ops ...string) {
 func TestALostReplyOfAClaimIsRepeatedAndRunsNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Claim, storetest.CutAfter, storetest.CutBefore)
+		f.Next(flakystore.Claim, flakystore.CutAfter, flakystore.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
-		if r.Attempt != 1 || r.Completion() != store.Completed || f.Calls(storetest.Claim) != 3 {
-			t.Errorf("got %+v after %d claims, want completed at attempt 1 after 3", r, f.Calls(storetest.Claim))
+		if r.Attempt != 1 || r.Completion() != store.Completed || f.Calls(flakystore.Claim) != 3 {
+			t.Errorf("got %+v after %d claims, want completed at attempt 1 after 3", r, f.Calls(flakystore.Claim))
 		}
 	})
 }
 
 func TestRetryLaterDefersWithinTheClaimTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
-		fault                     storetest.Fault
+		fault                     flakystore.Fault
 		atLeast, atMost, releases int // calls
 	}{
-		"refused":      {storetest.CutBefore, 9, 16, 0},
-		"replies lost": {storetest.CutAfter, 9, 16, 1},
-		"black hole":   {storetest.Slow, 3, 4, 0},
+		"refused":      {flakystore.CutBefore, 9, 16, 0},
+		"replies lost": {flakystore.CutAfter, 9, 16, 1},
+		"black hole":   {flakystore.Slow, 3, 4, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, f := newFlaky(t)
-				down(f, c.fault, storetest.Claim)
+				down(f, c.fault, flakystore.Claim)
 				p := short()
 				p.OnStoreDown = dedup.RetryLater
 				d := dedup.Delivery{Key: key("1"), Policy: p}
@@ -67,8 +67,8 @@ func TestRetryLaterDefersWithinTheClaimTimeout(t *testing.T) {
 				if r.Outcome != dedup.Deferred || !errors.As(r.Err, &cause) {
 					t.Fatalf("got %v, %v; want deferred by the store's error", r.Outcome, r.Err)
 				}
-				claims := f.Calls(storetest.Claim)
-				releases := f.Calls(storetest.Release)
+				claims := f.Calls(flakystore.Claim)
+				releases := f.Calls(flakystore.Release)
 				if claims < c.atLeast || claims > c.atMost || releases != c.releases {
 					t.Errorf("got %d claims, %d releases; want %d to %d, %d", claims, releases, c.atLeast, c.atMost, c.releases)
 				}
@@ -118,7 +118,7 @@ func TestAnAnswerWithoutAClaimResultNeverRuns(t *testing.T) {
 func TestRunUnprotectedRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		down(f, storetest.CutBefore, storetest.Claim)
+		down(f, flakystore.CutBefore, flakystore.Claim)
 		p := short()
 		p.OnStoreDown = dedup.RunUnprotected
 		d := dedup.Delivery{Key: key("1"), Policy: p}
@@ -146,7 +146,7 @@ func TestRunUnprotectedRunsUnprotectedAndRecordsAfterwards(t *testing.T) {
 func TestALeaseIsKeptThroughAShortOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Renew, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
+		f.Next(flakystore.Renew, flakystore.CutBefore, flakystore.CutAfter, flakystore.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			time.Sleep(10 * time.Second)
@@ -162,7 +162,7 @@ func TestALeaseIsKeptThroughAShortOutage(t *testing.T) {
 func TestALeaseThatCannotBeRenewedIsGivenUpInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		down(f, storetest.Slow, storetest.Renew)
+		down(f, flakystore.Slow, flakystore.Renew)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(ctx context.Context) error {
 			began := time.Now()
@@ -216,9 +216,9 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				slow := &lateReply{delay: 900 * time.Millisecond, times: 1}
-				f := &storetest.Faults{}
-				f.Next(storetest.Claim, storetest.None)
-				down(f, storetest.CutBefore, storetest.Claim)
+				f := &flakystore.Faults{}
+				f.Next(flakystore.Claim, flakystore.None)
+				down(f, flakystore.CutBefore, flakystore.Claim)
 				b := newFixture(t, func(s store.Store) store.Store {
 					slow.Store = s.(*memstore.Store)
 					return f.Wrap(slow)
@@ -231,8 +231,8 @@ func TestALateGrantIsReleasedWhenNothingRunsUnderIt(t *testing.T) {
 				if unprotected := c.outage == dedup.RunUnprotected; (r.Outcome == dedup.Failed) != unprotected {
 					t.Errorf("got %v, %v; want failed only if it ran unprotected", r.Outcome, r.Err)
 				}
-				if f.Calls(storetest.Release) != 1 || r.RetryAfter != 0 {
-					t.Errorf("got %d releases and %v left, want one and nothing", f.Calls(storetest.Release), r.RetryAfter)
+				if f.Calls(flakystore.Release) != 1 || r.RetryAfter != 0 {
+					t.Errorf("got %d releases and %v left, want one and nothing", f.Calls(flakystore.Release), r.RetryAfter)
 				}
 			})
 		})

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestRenewalsOfShortLeasesDoNotCutThoseOfLongOnes(t *testing.T) {
@@ -63,10 +63,10 @@ func TestAnAnswerAboutTheLeaseAfterTheEndChangesNothing(t *testing.T) {
 func TestARenewalThatFailsIsRepeatedATwelfthOfTheLeaseLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		down(f, storetest.CutBefore, storetest.Renew)
+		down(f, flakystore.CutBefore, flakystore.Renew)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(t.Context(), d, holdFor(time.Minute)), dedup.Failed, context.Canceled)
-		if got := f.Calls(storetest.Renew); got != 8 && got != 9 { // at 1 s, then each 250 ms until 3 s
+		if got := f.Calls(flakystore.Renew); got != 8 && got != 9 { // at 1 s, then each 250 ms until 3 s
 			t.Errorf("renewals: got %d, want 8, or 9 with one at the very end", got)
 		}
 	})

@@ -10,15 +10,15 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestCompleteIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Complete, storetest.CutAfter, storetest.CutBefore, storetest.Slow, storetest.CutBefore)
+		f.Next(flakystore.Complete, flakystore.CutAfter, flakystore.CutBefore, flakystore.Slow, flakystore.CutBefore)
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, succeed)
 		want(t, r, dedup.Ran, nil)
 		if r.Completion() != store.Completed || r.Unrecorded {
@@ -30,12 +30,12 @@ func TestCompleteIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 func TestASuccessThatCannotBeRecordedIsStillASuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		down(f, storetest.CutBefore, storetest.Complete)
+		down(f, flakystore.CutBefore, flakystore.Complete)
 		p := short()
 		p.OnStoreDown = dedup.RetryLater
 		began := time.Now()
 		r := b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: p}, succeed)
-		want(t, r, dedup.Ran, storetest.ErrInjected)
+		want(t, r, dedup.Ran, flakystore.ErrInjected)
 		if !r.Unrecorded {
 			t.Errorf("got %+v, want unrecorded", r)
 		}
@@ -82,11 +82,11 @@ func TestASuccessIsRecordedOnceAWrongPermissionIsFixed(t *testing.T) {
 func TestAReleaseIsRepeatedUntilTheStoreIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Release, storetest.CutBefore, storetest.CutAfter, storetest.CutBefore)
+		f.Next(flakystore.Release, flakystore.CutBefore, flakystore.CutAfter, flakystore.CutBefore)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
 		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
-		if got := f.Calls(storetest.Release); got != 4 {
+		if got := f.Calls(flakystore.Release); got != 4 {
 			t.Errorf("releases: got %d, want 4", got)
 		}
 	})
@@ -123,7 +123,7 @@ func TestAClaimThatCannotBeReleasedTellsHowLongItBlocks(t *testing.T) {
 func TestAFailureWhileTheStoreIsAwayEndsWithTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		down(f, storetest.CutBefore, storetest.Release)
+		down(f, flakystore.CutBefore, flakystore.Release)
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		began := time.Now()
 		want(t, b.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
@@ -136,7 +136,7 @@ func TestAFailureWhileTheStoreIsAwayEndsWithTheLease(t *testing.T) {
 func TestEveryDeliveryIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)
-		f.Next(storetest.Claim, storetest.CutAfter)
+		f.Next(flakystore.Claim, flakystore.CutAfter)
 		d := dedup.Delivery{Key: key("1"), Policy: short(), Redelivered: true}
 		b.Deliver(t.Context(), d, func(context.Context) error { time.Sleep(time.Second); return nil })
 		b.Deliver(t.Context(), d, succeed)

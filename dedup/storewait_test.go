@@ -16,12 +16,12 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // losses are the ways in which every call to a store fails.
-var losses = map[string]*storetest.Faults{
+var losses = map[string]*flakystore.Faults{
 	"refused":      {Before: 1},
 	"replies lost": {After: 1},
 	"black hole":   {Lagging: 1, Delay: 100 * time.Hour},

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // crowd delivers a few keys again and again, alone and in batches, through a
@@ -133,7 +133,7 @@ func TestRandomDeliveries(t *testing.T) {
 	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			chance := 0.1 + float64(seed%3)*0.08 // of each fault: leases are lost at the higher ones
-			f := &storetest.Faults{Seed: seed, Before: chance, After: chance, Lagging: chance, Delay: 5 * time.Second}
+			f := &flakystore.Faults{Seed: seed, Before: chance, After: chance, Lagging: chance, Delay: 5 * time.Second}
 			c := &crowd{t: t, live: map[store.Key]context.Context{}, ended: map[store.Key]bool{}}
 			c.b = newFixture(t, func(s store.Store) store.Store { return f.Wrap(s) })
 			random := rand.New(rand.NewPCG(seed, 3))

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 func TestTheWriteBackQueueForgetsWhatTheStoreWould(t *testing.T) {
@@ -47,7 +47,7 @@ func TestTwoSuccessesOfOneKeyAreOneInTheWriteBackQueue(t *testing.T) {
 		var both sync.WaitGroup
 		for range 2 {
 			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}
-			both.Go(func() { want(t, b.Deliver(t.Context(), d, holdFor(time.Second)), dedup.Ran, storetest.ErrInjected) })
+			both.Go(func() { want(t, b.Deliver(t.Context(), d, holdFor(time.Second)), dedup.Ran, flakystore.ErrInjected) })
 		}
 		both.Wait()
 		if got := b.Stats().PendingWrites; got != 1 {
@@ -81,7 +81,7 @@ func TestAFlushDoesNotWaitForTheNextTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
-		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrInjected)
+		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, flakystore.ErrInjected)
 		began := time.Now()
 		if b.endUnrecorded(t, 1); time.Since(began) > 10*time.Millisecond {
 			t.Errorf("the flush took %v", time.Since(began))
@@ -93,7 +93,7 @@ func TestAPanicOfTheStoreLeavesASuccessInTheWriteBackQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := newLossy(t, losses["refused"])
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{StoreWait: time.Second}}
-		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, storetest.ErrInjected)
+		want(t, b.Deliver(t.Context(), d, losing(l, time.Minute)), dedup.Ran, flakystore.ErrInjected)
 		l.mu.Lock()
 		l.away = struct{ store.Store }{} // each call panics
 		l.mu.Unlock()

@@ -15,9 +15,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // losing succeeds and loses the store for d as it does so.
@@ -73,7 +73,7 @@ func TestASuccessIsAcknowledgedInTimeAndRecordedLater(t *testing.T) {
 					l.goAway(time.Minute)
 					return nil
 				})
-				if want(t, r, dedup.Ran, storetest.ErrInjected); !r.Unrecorded {
+				if want(t, r, dedup.Ran, flakystore.ErrInjected); !r.Unrecorded {
 					t.Errorf("got %+v, want unrecorded", r)
 				}
 				if took := time.Since(returned); took < c.want || took > c.want+10*time.Millisecond {
@@ -107,7 +107,7 @@ func TestASuccessWithoutAClaimDoesNotWait(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected, Verifier: mustNotAsk(t)}}
 		began := time.Now()
 		r := b.Deliver(t.Context(), d, succeed)
-		if want(t, r, dedup.Ran, storetest.ErrInjected); !r.Unprotected || !r.Unrecorded || r.RetryAfter != 0 {
+		if want(t, r, dedup.Ran, flakystore.ErrInjected); !r.Unprotected || !r.Unrecorded || r.RetryAfter != 0 {
 			t.Errorf("got %+v, want unprotected and unrecorded", r)
 		}
 		if took := time.Since(began); took > settings.ClaimTimeout+time.Second {
@@ -128,7 +128,7 @@ func TestWithAVerifierOnlyARecordedSuccessIsAcknowledged(t *testing.T) {
 			Lease: 40 * time.Second, StoreWait: 20 * time.Second, Verifier: mustNotAsk(t),
 		}}
 		r := b.Deliver(t.Context(), d, losing(l, time.Minute))
-		want(t, r, dedup.Deferred, storetest.ErrInjected)
+		want(t, r, dedup.Deferred, flakystore.ErrInjected)
 		if !r.Unrecorded || r.RetryAfter < 19*time.Second || r.RetryAfter > 20*time.Second {
 			t.Errorf("got %+v, want unrecorded with the rest of the lease", r)
 		}
@@ -191,7 +191,7 @@ func TestABatchWaitsForItsRecordsTogether(t *testing.T) {
 			l.set(true)
 			return nil
 		}) {
-			if want(t, r, dedup.Ran, storetest.ErrInjected); !r.Unrecorded {
+			if want(t, r, dedup.Ran, flakystore.ErrInjected); !r.Unrecorded {
 				t.Errorf("got %+v, want unrecorded", r)
 			}
 		}

@@ -71,12 +71,11 @@ func ExampleVerifier() {
 		return nil
 	})
 	fmt.Println("consumer:", outcome, err)
-	s, err := r.Pass(ctx)
-	fmt.Println("reconciler:", s.Retried, "retried", err)
+	fmt.Println("reconciler:", r.Pass(ctx))
 	// Output:
 	// consumer: skipped <nil>
 	// reconciler: publish A1002 again
-	// reconciler: 1 retried <nil>
+	// reconciler: <nil>
 }
 
 // counted counts the keys that are claimed. It changes one method; all others are those of

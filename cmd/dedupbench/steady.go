@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
@@ -36,7 +38,11 @@ func measureSteady(ctx context.Context, s settings, out io.Writer) error {
 	loop, err := sweep.New(records, sweep.Options{})
 	swept := func() int64 { return 0 }
 	if err == nil { // Redis needs no sweeper
-		swept = func() int64 { return loop.Stats().Removed }
+		swept = func() int64 {
+			all := loop.Gauges()
+			isRemoved := func(g store.Gauge) bool { return g.Name == "sweep_removed_total" }
+			return int64(all[slices.IndexFunc(all, isRemoved)].Value)
+		}
 		background.Go(func() { _ = loop.Run(ctx) }) // Run only fails if it is called twice
 	}
 	t.failureRate = 0.001

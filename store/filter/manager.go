@@ -37,7 +37,7 @@ type Manager struct {
 	lastLogged time.Time // when the progress of the rebuild was last logged
 
 	mu    sync.Mutex // guards stats
-	stats ManagerStats
+	stats stats
 }
 
 // filters holds the filter in use and, during a rebuild, its replacement. New keys are added to both.

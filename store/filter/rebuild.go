@@ -24,7 +24,7 @@ func (m *Manager) refresh(ctx context.Context) error {
 		}
 		m.measure()
 		// A set can be full again right after its rebuild, so a full one is rebuilt only as often as a scan is due.
-		rebuild := m.Stats().Keys >= m.rebuildAt || (due && f.current.Full())
+		rebuild := m.currentStats().Keys >= m.rebuildAt || (due && f.current.Full())
 		if err != nil || !rebuild {
 			return err
 		}

@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/internal/usage"
 )
 
-// ManagerStats are the numbers of a [Manager]. Keys, Fill and Rate are up to ManagerOptions.Every old.
-type ManagerStats struct {
+// stats are the numbers of a [Manager]. Keys, Fill and Rate are up to ManagerOptions.Every old.
+type stats struct {
 	Keys    uint64  // in the filter, to about 1 %
 	Planned uint64  // keys that the filter is made for
 	Fill    float64 // Keys divided by Planned; 1 or more if the filter is too small or leaves out keys
@@ -19,29 +20,23 @@ type ManagerStats struct {
 	Err     error   // why the index could not be read in the latest refresh, or nil
 }
 
-// Stats returns the latest numbers. It is cheap.
-func (m *Manager) Stats() ManagerStats {
+// currentStats returns the latest numbers. It is cheap.
+func (m *Manager) currentStats() stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stats
 }
 
-// Gauges returns the numbers of Stats for metrics and tools.
-func (m *Manager) Gauges() []store.Gauge { return m.Stats().Gauges() }
-
-// Gauges returns s for metrics and tools.
-func (s ManagerStats) Gauges() []store.Gauge {
-	return []store.Gauge{
-		{Name: "filter_keys", Help: "Keys in the filter.", Value: float64(s.Keys)},
-		{Name: "filter_bytes", Help: "Memory of the filter; 0 if it is not in use.", Value: float64(s.Bytes)},
-		{Name: "filter_fill_ratio", Help: "Keys in the filter, as a share of those it was made for.", Value: s.Fill},
-	}
+// Gauges returns the filter's size for metrics and tools. The numbers are up to ManagerOptions.Every old.
+func (m *Manager) Gauges() []store.Gauge {
+	s := m.currentStats()
+	return usage.Usage{Keys: s.Keys, Bytes: s.Bytes, Fill: s.Fill}.Gauges()
 }
 
 // measure updates the filter's key count, size and false-positive rate in the stats. It may read every bit.
 func (m *Manager) measure() {
 	f := m.filters.Load()
-	s := ManagerStats{Planned: f.current.keys}
+	s := stats{Planned: f.current.keys}
 	s.Keys, s.Bytes, s.Rate = f.current.Measure()
 	s.Fill = float64(s.Keys) / float64(s.Planned)
 	if f.current.Full() {
@@ -80,7 +75,7 @@ func (m *Manager) reportProgress(ctx context.Context) {
 }
 
 func (m *Manager) logEvent(ctx context.Context, event string) {
-	s := m.Stats()
+	s := m.currentStats()
 	m.options.Logger.LogAttrs(ctx, slog.LevelInfo, event, slog.Uint64("keys", s.Keys), slog.Uint64("planned", s.Planned),
 		slog.Uint64("bytes", s.Bytes), slog.Float64("rebuild", s.Rebuild))
 }

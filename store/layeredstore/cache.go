@@ -38,7 +38,7 @@ type cache struct {
 	bypassUntil atomic.Int64 // nanoseconds after start until which the cache is bypassed
 	bypasses    atomic.Int64 // how often the cache was bypassed since its last answer
 
-	asked, known, failures atomic.Uint64 // for Stats
+	asked, known, failures atomic.Uint64 // for Gauges
 
 	background batcher.Tasks
 	mu         sync.Mutex // guards the fields below

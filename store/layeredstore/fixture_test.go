@@ -26,6 +26,8 @@ type index struct {
 	claims, reads, transactions atomic.Int64
 }
 
+func (*index) Traits() store.Traits { return store.Traits{HasTransactions: true} }
+
 func (x *index) Claim(ctx context.Context, claims []store.Claim) {
 	x.claims.Add(int64(len(claims)))
 	x.Store.Claim(ctx, claims)

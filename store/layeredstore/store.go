@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -47,8 +46,6 @@ type Store struct {
 	filter      interface{ Seen(store.Key) bool }
 	reads       sampler // decides whether Transact reads the index before it begins a transaction
 	description store.Cache
-
-	readFirst, falseAlarms atomic.Uint64 // for Stats
 }
 
 var (

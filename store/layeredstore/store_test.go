@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
@@ -154,14 +155,14 @@ func TestWithoutAFilterTransactionsReadFirstOnlyIfMostAreDuplicates(t *testing.T
 				}
 				transacts(t, s, k, state)
 			}
-			if reads := s.Stats().Read; (reads > messages/2) != want {
-				t.Errorf("%d duplicates in ten: got %d reads, want one for most messages: %v", duplicatesOfTen, reads, want)
+			if saved := messages - x.transactions.Load(); (saved > messages/10) != want {
+				t.Errorf("%d duplicates in ten: reads saved %d transactions, want most duplicates: %v", duplicatesOfTen, saved, want)
 			}
 		})
 	}
 }
 
-func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
+func TestGaugesCountWhatTheLayersHaveDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &front{Store: memory(t)}
 		begun := new(seen)
@@ -177,9 +178,10 @@ func TestStatsCountWhatTheLayersHaveDone(t *testing.T) {
 		f.silent = true
 		answers(t, s, newKey(), store.Claimed)
 		answers(t, s, newKey(), store.Claimed) // recent is not asked for a while
-		want := layeredstore.Stats{Asked: 5, Known: 1, Failures: 1, Read: 2, FalseAlarms: 1}
-		if got := s.Stats(); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
+		for name, want := range map[string]float64{"recent_asked_total": 5, "recent_known_total": 1, "recent_failures_total": 1} {
+			if got := gauge.Value(s, name); got != want {
+				t.Errorf("%s: got %v, want %v", name, got, want)
+			}
 		}
 	})
 }
@@ -434,8 +436,8 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 				byClaim, errClaim := single.Of(s).Claim(t.Context(), request(k))
 				byTx, errTx := transact(s, k, other)
 				want := store.ClaimResult{State: store.Done, Fingerprint: recorded}
-				if err := errors.Join(errClaim, errTx); err != nil || byClaim != want || byTx != want || s.Stats().Known != 2 {
-					t.Errorf("got %+v, %+v, %v and %+v; want %+v twice from the cache", byClaim, byTx, err, s.Stats(), want)
+				if err := errors.Join(errClaim, errTx); err != nil || byClaim != want || byTx != want || gauge.Value(s, "recent_known_total") != 2 {
+					t.Errorf("got %+v, %+v, %v and %+v; want %+v twice from the cache", byClaim, byTx, err, s.Gauges(), want)
 				}
 			})
 		})

@@ -118,13 +118,10 @@ func (s *Store) findInIndex(ctx context.Context, requests []store.TxRequest, res
 		if q.Err != nil {
 			continue
 		}
-		s.readFirst.Add(1)
 		s.reads.count(&q.Key, q.ExpiresIn > 0)
 		if q.ExpiresIn > 0 {
 			results[i] = doneResult(q)
 			s.cache.add(doneKey{q.Key, requests[i].Owner, began, began.Add(q.ExpiresIn), q.Fingerprint})
-		} else if s.filter != nil {
-			s.falseAlarms.Add(1)
 		}
 	}
 }

@@ -47,9 +47,11 @@ func Example() {
 		return
 	}
 	time.Sleep(time.Millisecond + 50*time.Millisecond)
-	s, err := r.Pass(ctx) // a program calls Run, which makes a pass every minute
-	fmt.Println(s.Completed, "completed,", s.Retried, "retried,", err)
+	fmt.Println(r.Pass(ctx)) // a program calls Run, which makes a pass every minute
+	repaired := r.Gauges()[0]
+	fmt.Println(repaired.Name, repaired.Value)
 	// Output:
 	// publish A1002 again
-	// 1 completed, 1 retried, <nil>
+	// <nil>
+	// reconcile_repaired_total 2
 }

@@ -1,5 +1,9 @@
 package reconcile
 
+import (
+	"context"
+)
+
 // Remember bounds a generation of notes, before the first pass.
 func (r *Reconciler) Remember(size int) { r.known = newMemory(size) }
 
@@ -18,3 +22,12 @@ func (o Options) WithPages(pageSize, perPass int) Options {
 	o.perPass = perPass
 	return o
 }
+
+// Stats gives the tests the counts behind the gauges.
+type Stats = stats
+
+// PassWithStats is Pass, and also returns what the pass has done.
+func (r *Reconciler) PassWithStats(ctx context.Context) (Stats, error) { return r.singlePass(ctx) }
+
+// Stats returns the numbers behind the gauges.
+func (r *Reconciler) Stats() stats { return r.currentStats() }

@@ -110,7 +110,7 @@ func TestAKeyThatFailsOnceIsResolvedLater(t *testing.T) {
 				r := reconciler(t, &f, w, reconcile.Options{})
 				abandon(t, f.Store, "A1")
 				time.Sleep(time.Hour)
-				got, err := r.Pass(t.Context())
+				got, err := r.PassWithStats(t.Context())
 				prefix := "reconcile: billing:orders::A1: " + c.faulty.op + ":"
 				if !errors.Is(err, c.faulty.err) || !strings.HasPrefix(err.Error(), prefix) ||
 					got.Failed != 1 || got.Found != 1 || got.Retried+got.Completed+got.Unknown != 0 {
@@ -144,7 +144,7 @@ func TestOneKeyThatFailsDoesNotBlockTheOthers(t *testing.T) {
 					w.answer(id, store.Happened)
 				}
 				time.Sleep(time.Hour)
-				got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(3, 0)).Pass(t.Context())
+				got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(3, 0)).PassWithStats(t.Context())
 				if !errors.Is(err, broken) || got.Completed != 19 || got.Failed != 1 {
 					t.Errorf("got %+v, %v, want one failure and 19 ends", got, err)
 				}
@@ -173,7 +173,7 @@ func TestFailuresInARowEndThePass(t *testing.T) {
 					abandon(t, f.Store, id)
 				}
 				time.Sleep(time.Hour)
-				got, err := reconciler(t, f, w, reconcile.Options{}).Pass(t.Context())
+				got, err := reconciler(t, f, w, reconcile.Options{}).PassWithStats(t.Context())
 				if !errors.Is(err, down) || f.calls != c.want || got.Failed != int64(c.want) {
 					t.Errorf("got %+v, %v after %d calls, want an end after %d", got, err, f.calls, c.want)
 				}
@@ -192,7 +192,7 @@ func TestFailuresThatAreNotInARowDoNotEndThePass(t *testing.T) {
 			w.answer(id, store.Happened)
 		}
 		time.Sleep(time.Hour)
-		got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(1, 0)).Pass(t.Context()) // in the order of their claims
+		got, err := reconciler(t, f, w, reconcile.Options{}.WithPages(1, 0)).PassWithStats(t.Context()) // in the order of their claims
 		if !errors.Is(err, broken) || got.Failed != 5 || got.Completed != 5 {
 			t.Errorf("got %+v, %v, want 5 failures and 5 ends", got, err)
 		}
@@ -208,7 +208,7 @@ func TestACallThatIsCutShortByTheEndIsNoFailure(t *testing.T) {
 				w := newWorld()
 				abandon(t, f.Store, "A1")
 				time.Sleep(time.Hour)
-				got, err := reconciler(t, f, w, reconcile.Options{}).Pass(ctx)
+				got, err := reconciler(t, f, w, reconcile.Options{}).PassWithStats(ctx)
 				if !errors.Is(err, context.Canceled) || got.Failed != 0 || got.Err != nil || f.calls != 1 {
 					t.Errorf("got %+v, %v, want nothing but the end", got, err)
 				}
@@ -231,7 +231,7 @@ func TestARejectedCursorRestartsTheScan(t *testing.T) {
 		time.Sleep(time.Hour)
 		passed(t, r)
 		f.err = store.ErrInvalid
-		if _, err := r.Pass(t.Context()); !errors.Is(err, store.ErrInvalid) {
+		if err := r.Pass(t.Context()); !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("got %v, want it reported", err)
 		}
 		f.err = nil
@@ -255,7 +255,7 @@ func TestAFailureIsLoggedUntilItChangesAndItsEnd(t *testing.T) {
 		denied := &store.Error{Driver: "faulty", Op: "scan", Class: store.NotRetryable, Err: errors.New("denied")}
 		for _, err := range []error{down, down, denied, nil, nil} {
 			f.err = err
-			_, _ = r.Pass(t.Context()) // the log is what counts
+			_ = r.Pass(t.Context()) // the log is what counts
 		}
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 		for i, want := range []string{"level=WARN", "level=ERROR", "level=INFO msg=\"reconcile: works again\""} {

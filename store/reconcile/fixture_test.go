@@ -125,7 +125,7 @@ func reconciler(t *testing.T, s store.Store, w *world, o reconcile.Options) *rec
 // passed makes a pass and returns its counts, the times left out.
 func passed(t *testing.T, r *reconcile.Reconciler) reconcile.Stats {
 	t.Helper()
-	s, err := r.Pass(context.Background())
+	s, err := r.PassWithStats(context.Background())
 	if err != nil {
 		t.Error(err)
 	}

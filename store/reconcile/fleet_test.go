@@ -38,7 +38,7 @@ func TestSeveralReconcilersActOnceOnEachRecord(t *testing.T) {
 				for range 6 {
 					r := reconciler(t, s, w, reconcile.Options{}.WithPages(500, 0))
 					fleet.Go(func() {
-						if _, err := r.Pass(t.Context()); err != nil {
+						if err := r.Pass(t.Context()); err != nil {
 							t.Error(err)
 						}
 					})

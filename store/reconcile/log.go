@@ -25,7 +25,7 @@ func (p *pass) reportUnresolved(ctx context.Context, rec *store.Record, counter 
 }
 
 // logPass logs the counts of a scan that found overdue keys. It also logs when the error changes or goes away.
-func (r *Reconciler) logPass(ctx context.Context, before, s Stats) {
+func (r *Reconciler) logPass(ctx context.Context, before, s stats) {
 	if s.Found > 0 {
 		level := slog.LevelInfo
 		if s.Unknown+s.GivenUp > 0 {
@@ -50,9 +50,9 @@ func (r *Reconciler) logPass(ctx context.Context, before, s Stats) {
 	}
 }
 
-// Gauges returns the numbers of Stats for metrics and tools.
+// Gauges returns the numbers for metrics and tools.
 func (r *Reconciler) Gauges() []store.Gauge {
-	s := r.Stats()
+	s := r.currentStats()
 	return []store.Gauge{
 		{Name: "reconcile_repaired_total", Help: "Claims completed or retried.", Value: float64(s.Completed + s.Retried)},
 		{Name: "reconcile_failures_total", Help: "Failures of the reconciler.", Value: float64(s.Failed)},

@@ -17,12 +17,12 @@ const maxFailuresInRow = 3
 // pass is the state of one scan over the overdue records.
 type pass struct {
 	*Reconciler
-	stats         Stats
+	stats         stats
 	failuresInRow int
 }
 
-func (r *Reconciler) pass(ctx context.Context) Stats {
-	p := &pass{Reconciler: r, stats: Stats{Passes: 1}}
+func (r *Reconciler) pass(ctx context.Context) stats {
+	p := &pass{Reconciler: r, stats: stats{Passes: 1}}
 	r.scanTime = 0
 	for lastStart := int64(r.options.perPass - r.options.pageSize); p.stats.Found <= lastStart && ctx.Err() == nil; {
 		page, err := r.nextPage(ctx)

@@ -28,13 +28,13 @@ type Reconciler struct {
 	running atomic.Bool
 
 	mu    sync.Mutex // guards stats
-	stats Stats
+	stats stats
 }
 
 var errRunning = errors.New("reconcile: the reconciler is running already: call Run only once")
 
-// Stats tell what a pass has done, or a reconciler since it was made.
-type Stats struct {
+// stats tell what a pass has done, or a reconciler since it was made.
+type stats struct {
 	Passes    int64 // begun
 	Found     int64 // overdue claims, which are counted again below
 	Completed int64 // the work was done
@@ -90,13 +90,18 @@ func (r *Reconciler) Run(ctx context.Context) error {
 // records to find the overdue ones, and a reconciler must not keep a large store busy.
 const restFactor = 4
 
-// Pass makes one pass and returns what it did, with the latest failure, or the error of
-// ctx if that ended first. After a failed key it continues with the next one; three
-// failures in a row end the pass. It returns an error if the reconciler is running
-// already.
-func (r *Reconciler) Pass(ctx context.Context) (Stats, error) {
+// Pass makes one pass and returns its latest failure, or the error of ctx if that ended first. After a failed key it
+// continues with the next one; three failures in a row end the pass. The log and Gauges tell what it has repaired. It
+// returns an error if the reconciler is running already.
+func (r *Reconciler) Pass(ctx context.Context) error {
+	_, err := r.singlePass(ctx)
+	return err
+}
+
+// singlePass is Pass, and also returns the counts of the pass.
+func (r *Reconciler) singlePass(ctx context.Context) (stats, error) {
 	if !r.running.CompareAndSwap(false, true) {
-		return Stats{}, errRunning
+		return stats{}, errRunning
 	}
 	defer r.running.Store(false)
 	s := r.pass(ctx)
@@ -106,15 +111,15 @@ func (r *Reconciler) Pass(ctx context.Context) (Stats, error) {
 	return s, s.Err
 }
 
-// Stats returns what all finished passes have done.
-func (r *Reconciler) Stats() Stats {
+// currentStats returns what all finished passes have done.
+func (r *Reconciler) currentStats() stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.stats
 }
 
 // addStats adds the stats of one pass to the totals, and returns the previous totals.
-func (r *Reconciler) addStats(s Stats) (before Stats) {
+func (r *Reconciler) addStats(s stats) (before stats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before = r.stats

@@ -32,7 +32,7 @@ func TestRunMakesPassesUntilItsContextEnds(t *testing.T) {
 		if err := r.Run(ctx); err == nil || !strings.Contains(err.Error(), "running already") {
 			t.Errorf("a second Run: got %v, want it refused", err)
 		}
-		if _, err := r.Pass(ctx); err == nil || !strings.Contains(err.Error(), "running already") {
+		if err := r.Pass(ctx); err == nil || !strings.Contains(err.Error(), "running already") {
 			t.Errorf("a Pass meanwhile: got %v, want it refused", err)
 		}
 		time.Sleep(1000 * time.Minute)
@@ -150,7 +150,7 @@ func TestAnEndInTheMiddleGivesTheClaimBack(t *testing.T) {
 				}
 				time.Sleep(time.Hour)
 				r := reconciler(t, s, w, reconcile.Options{})
-				got, err := r.Pass(ctx)
+				got, err := r.PassWithStats(ctx)
 				if !errors.Is(err, context.Canceled) || got.Found != 1 || got.Unknown+got.Failed+got.Retried != 0 ||
 					got.Err != nil {
 					t.Errorf("got %+v, %v, want the end after one record, and no failure", got, err)
@@ -181,7 +181,7 @@ func TestAnotherReconcilerRecoversFromACrashBetweenReleaseAndRetry(t *testing.T)
 		}
 		abandon(t, s, "A1")
 		time.Sleep(time.Hour)
-		if _, err := first.Pass(ctx); !errors.Is(err, context.Canceled) {
+		if err := first.Pass(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v, want the end", err)
 		}
 		w.retry = nil

@@ -176,7 +176,7 @@ func TestAnUndecidedKeyIsReportedWithItsWholeAgeAndWarnedOfOnce(t *testing.T) {
 		abandon(t, s, "A1")
 		time.Sleep(lease + time.Hour)
 		for i := range 5 {
-			got, err := r.Pass(t.Context())
+			got, err := r.PassWithStats(t.Context())
 			if want := time.Duration(i+1) * time.Hour; err != nil || got.Oldest != want {
 				t.Errorf("pass %d: got %v, %v, want %v", i+1, got.Oldest, err, want)
 			}
@@ -197,7 +197,7 @@ func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 		r := reconciler(t, s, w, reconcile.Options{})
 		abandon(t, s, strings.Repeat("x", limits.MaxPart+1))
 		time.Sleep(lease + time.Hour)
-		got, err := r.Pass(t.Context())
+		got, err := r.PassWithStats(t.Context())
 		if err != nil || got.Found != 1 || got.Unknown != 1 || got.Oldest != time.Hour || len(w.asked) != 0 {
 			t.Errorf("got %+v, %v, want one unknown for an hour that nobody is asked about", got, err)
 		}
@@ -296,7 +296,7 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 				abandon(t, s, "A1")
 				time.Sleep(time.Hour)
 				for range 3 {
-					got, err := r.Pass(t.Context())
+					got, err := r.PassWithStats(t.Context())
 					if err == nil || !strings.Contains(err.Error(), "billing:orders::A1: retry:") ||
 						!strings.Contains(err.Error(), "no route") || got.Failed != 1 || got.Retried != 0 {
 						t.Errorf("got %+v, %v, want a failure that names the key", got, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -167,9 +168,9 @@ func inWords(err error) error {
 	}
 	switch store.ErrorClassOf(err) {
 	case store.NotApplied:
-		return errors.Join(storetest.ErrInjected, err)
+		return errors.Join(flakystore.ErrInjected, err)
 	case store.MaybeApplied:
-		return errors.Join(storetest.ErrInjected, err)
+		return errors.Join(flakystore.ErrInjected, err)
 	}
 	return err
 }
@@ -183,19 +184,16 @@ func TestHistoriesOverBrokenPipelines(t *testing.T) {
 	claims(t, s, request(newKey(), store.NewOwner()), 1) // tries the fast path
 	breaking(t, p, 4*time.Millisecond)
 	h := storetest.Harness{New: func(testing.TB) store.Store { return classifyingStore{s.Store} }}
-	judged := 0
-	for _, c := range storetest.Cases() {
-		if !strings.Contains(c.Name, "look as if they had happened") {
-			continue
-		}
-		for range tier.Pick(2, 5, 5) {
-			judged++
-			if err := c.Check(t, h); err != nil {
-				t.Errorf("%s: %v", c.Name, err)
-			}
-		}
+	found := false
+	h.Select = func(name string) bool {
+		selected := strings.Contains(name, "look as if they had happened")
+		found = found || selected
+		return selected
 	}
-	if judged == 0 {
+	for range tier.Pick(2, 5, 5) {
+		storetest.Run(t, h)
+	}
+	if !found {
 		t.Error("the suite has no case of this name")
 	}
 	if err := s.Wait(within(t, ample)); err != nil {

@@ -51,26 +51,17 @@ func TestContractOfJavaCompatibleOnACluster(t *testing.T) {
 	runCompatSuite(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: compatHooks(client)})
 }
 
-// runCompatSuite is storetest.Run but for the stated exceptions. An exception must
-// fail, so that the list tells the truth.
+// runCompatSuite is storetest.Run with the exceptions and the whole seconds of the Java format.
 func runCompatSuite(t *testing.T, h storetest.Harness) {
 	h.NoFingerprints = true
-	for _, c := range storetest.Cases() {
-		t.Run(c.Name, func(t *testing.T) {
+	h.Exceptions = compatExceptions
+	for name, unit := range map[string]time.Duration{"default unit": 0, "whole seconds": time.Second} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := h
-			if slices.Contains(wholeSeconds, c.Name) {
-				h.Unit = time.Second
-			}
-			err := c.Check(t, h)
-			switch why, excepted := compatExceptions[c.Name]; {
-			case errors.Is(err, errors.ErrUnsupported):
-				t.Skip(err)
-			case excepted && err == nil:
-				t.Errorf("passed, but is listed as an exception: %s", why)
-			case !excepted && err != nil:
-				t.Errorf("%v\nwhy it matters: %s", err, c.Why)
-			}
+			h.Unit = unit
+			h.Select = func(name string) bool { return slices.Contains(wholeSeconds, name) == (unit != 0) }
+			storetest.Run(t, h)
 		})
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var answerCases = []Case{{
+var answerCases = []testCase{{
 	Name: "an answer leaves nothing of the one that its element had before",
 	Rule: 9,
 	Why:  "callers use their slices again: a message would run, or be skipped, because of an earlier one's answer",

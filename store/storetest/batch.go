@@ -5,7 +5,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var batchCases = []Case{{
+var batchCases = []testCase{{
 	Name: "a batch of claims answers each in its place",
 	Rule: 1,
 	Why:  "a message would run, or be skipped, because of another message's answer",

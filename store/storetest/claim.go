@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var claimCases = []Case{{
+var claimCases = []testCase{{
 	Name: "busy tells the remaining lease by the store's own clock",
 	Rule: 3,
 	Why:  "a duplicate waits for that long: too short uses up retries, too long delays the run after a crash",

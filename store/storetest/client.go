@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -71,14 +72,14 @@ func (c *client) pause() {
 }
 
 func (c *client) claim(o owner) (answer, bool) {
-	return c.do(c.id, call{op: Claim, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: flakystore.Claim, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.id))
 		return answer{state: v.State, attempt: v.Attempt, fingerprint: v.Fingerprint}, err
 	})
 }
 
 func (c *client) complete(o owner) (answer, bool) {
-	in := call{op: Complete, key: o.key, owner: o.number}
+	in := call{op: flakystore.Complete, key: o.key, owner: o.number}
 	if !c.x.h.NoFingerprints {
 		in.fingerprint = store.Fingerprint(o.number)
 	}
@@ -91,27 +92,27 @@ func (c *client) complete(o owner) (answer, bool) {
 }
 
 func (c *client) release(o owner, ran bool) (answer, bool) {
-	return c.do(c.id, call{op: Release, key: o.key, owner: o.number, ran: ran}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: flakystore.Release, key: o.key, owner: o.number, ran: ran}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Release(c.x.ctx, k, o.id, ran)
 	})
 }
 
 func (c *client) renew(o owner) (answer, bool) {
-	return c.do(c.id, call{op: Renew, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: flakystore.Renew, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Renew(c.x.ctx, k, o.id)
 	})
 }
 
 func (c *client) saveSteps(o owner) (answer, bool) {
 	steps := store.NewSteps(1+c.random.IntN(3), "")
-	in := call{op: SaveSteps, key: o.key, owner: o.number, steps: steps}
+	in := call{op: flakystore.SaveSteps, key: o.key, owner: o.number, steps: steps}
 	return c.do(c.id, in, func(k store.Key) (answer, error) {
 		return answer{}, c.flaky.SaveSteps(c.x.ctx, k, o.id, steps)
 	})
 }
 
 func (c *client) loadSteps(o owner) (answer, bool) {
-	return c.do(c.id, call{op: LoadSteps, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
+	return c.do(c.id, call{op: flakystore.LoadSteps, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		steps, err := c.flaky.LoadSteps(c.x.ctx, k, o.id)
 		return answer{steps: steps}, err
 	})

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var completeCases = []Case{{
+var completeCases = []testCase{{
 	Name: "a completed key is done for every owner ID",
 	Rule: 6,
 	Why:  "a duplicate that arrives after the work would run again",

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var deadLetterCases = []Case{{
+var deadLetterCases = []testCase{{
 	Name: "the owner dead-letters its key for every owner ID, and may repeat that",
 	Rule: 2,
 	Why:  "a message that can never succeed would take up every retry",

@@ -7,7 +7,7 @@
 //		})
 //	}
 //
-// Every [Case] tests one thing that a store must do, and says what breaks for
+// Every case tests one thing that a store must do, and says what breaks for
 // consumers otherwise. If your store or harness lacks what a case needs, the case is
 // skipped by name. For each case there is a deliberately wrong store that fails it: run
 // TestWrongStores of this package with -v to see them.
@@ -15,6 +15,6 @@
 // The suite runs on one machine. Test in your driver that clocks of clients are never
 // compared, and what happens when the server restarts or fails over.
 //
-// [Faults.Wrap] puts faults between a store and its caller, for tests of the code
-// that uses one.
+// The contract for writing a store may still change, and this suite changes with it. The constructors of the stores in
+// this module, and the formats in which they keep their records, are stable.
 package storetest

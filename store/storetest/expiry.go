@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var expiryCases = []Case{{
+var expiryCases = []testCase{{
 	Name:  "every step leaves a record with an expiry",
 	Rule:  7,
 	Why:   "a record without one blocks its key, and takes up memory, for ever",

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var failureCases = []Case{{
+var failureCases = []testCase{{
 	Name: "a call whose context has ended is an error and no result",
 	Rule: 9,
 	Why:  "a late result would start a handler whose caller has given up",

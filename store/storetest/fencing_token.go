@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var fencingTokenCases = []Case{{
+var fencingTokenCases = []testCase{{
 	Name: "fencing tokens of one owner rise, also when it claims again",
 	Why:  "a database that has seen a number refuses every lower one, even from the current owner",
 	run: func(x *tester) {

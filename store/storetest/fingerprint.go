@@ -15,7 +15,7 @@ var fingerprints = []store.Fingerprint{math.MaxUint64, 0, 1, 1 << 63, 1<<53 + 1,
 
 const whyFingerprints = "a different message with the same key would be skipped, or a duplicate be taken for one"
 
-var fingerprintCases = []Case{{
+var fingerprintCases = []testCase{{
 	Name:  "a claim on a done key gets all 64 bits of its fingerprint, alone and in a batch",
 	Rule:  12,
 	Why:   whyFingerprints,

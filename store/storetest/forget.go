@@ -5,7 +5,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var forgetCases = []Case{{
+var forgetCases = []testCase{{
 	Name: "a key that was forgotten runs again as attempt one, whatever its record was",
 	Why:  "a message could not run again after its effect was undone, its bug fixed or its record damaged",
 	run: func(x *tester) {

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var getCases = []Case{{
+var getCases = []testCase{{
 	Name: "get shows the latest fencing token",
 	Why:  "if a database refuses an owner's number, nobody could compare it with the record",
 	run: func(x *tester) {

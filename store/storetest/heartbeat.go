@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var heartbeatCases = []Case{{
+var heartbeatCases = []testCase{{
 	Name:  "a heartbeat answers the previous number of the same node and application",
 	Why:   "records that a failover lost would go unnoticed, or every start would look like a loss",
 	needs: needHeartbeats,

@@ -12,22 +12,23 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var historyCases = []Case{{
+var historyCases = []testCase{{
 	Name: "concurrent calls look as if they had happened one after the other",
 	Rule: 1,
 	Why:  "double runs begin when another call comes between two steps of one call",
 	run: func(x *tester) {
-		x.checkHistories(&Faults{Lagging: 0.5})
+		x.checkHistories(&flakystore.Faults{Lagging: 0.5})
 	},
 }, {
 	Name: "concurrent calls with lost replies and repeats look as if they had happened one after the other",
 	Rule: 2,
 	Why:  "a call whose reply was lost may have been applied: at the time, a moment later, or never, but never twice",
 	run: func(x *tester) {
-		x.checkHistories(&Faults{Lagging: 0.4, Before: 0.05, After: 0.15})
+		x.checkHistories(&flakystore.Faults{Lagging: 0.4, Before: 0.05, After: 0.15})
 	},
 }}
 
@@ -40,7 +41,7 @@ const (
 
 // checkHistories records random concurrent calls and checks that they are linearizable. No lease expires meanwhile;
 // other cases test expiry.
-func (x *tester) checkHistories(f *Faults) {
+func (x *tester) checkHistories(f *flakystore.Faults) {
 	rounds := 6
 	if x.h.FakeTime {
 		rounds = 30
@@ -49,7 +50,7 @@ func (x *tester) checkHistories(f *Faults) {
 		if x.err != nil {
 			return
 		}
-		faults := Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause()}
+		faults := flakystore.Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause()}
 		flaky := faults.Wrap(x.store)
 		h := &history{x: x, flaky: flaky, store: single.Of(flaky), seed: uint64(seed)}
 		operations := h.record()
@@ -121,9 +122,9 @@ func (h *history) do(client int, in call, send func(store.Key) (answer, error)) 
 	case err == nil:
 	case errors.Is(err, store.ErrNotOwner):
 		out.refused = true
-	case errors.Is(err, ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
+	case errors.Is(err, flakystore.ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
 		return out, false
-	case errors.Is(err, ErrInjected):
+	case errors.Is(err, flakystore.ErrInjected):
 		// A call whose reply was lost may take effect at any later time, so it gets no end. To the model, taking
 		// effect last is the same as never.
 		out = answer{lost: true}

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var keyCases = []Case{{
+var keyCases = []testCase{{
 	Name: "every part of the key counts",
 	Rule: 8,
 	Why:  "a message would be skipped as a duplicate of another topic's message, or of one with another tag",

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var lookUpCases = []Case{{
+var lookUpCases = []testCase{{
 	Name: "look-up tells which keys are done and for how long, each in its place",
 	Why:  "a message would be skipped whose work is not done, or because of another message's answer",
 	run: func(x *tester) {

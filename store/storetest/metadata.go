@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var metadataCases = []Case{{
+var metadataCases = []testCase{{
 	Name: "a metadata entry is read from its own group and replaces the one with its name",
 	Why:  "counts would be missing or added twice, or a key would show the error of another",
 	run: func(x *tester) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -67,36 +68,36 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 	owned := m.state == "in flight" && m.owner == c.owner
 	repeat := m.state == "released" && m.owner == c.owner
 	switch {
-	case c.op == Complete:
+	case c.op == flakystore.Complete:
 		m.fingerprints |= 1 << c.fingerprint
 		return m.complete(c.owner, owned)
-	case c.op == Claim && repeat:
+	case c.op == flakystore.Claim && repeat:
 		return m, exactly(answer{refused: true})
-	case c.op == Claim && m.state == "done":
+	case c.op == flakystore.Claim && m.state == "done":
 		return m, func(got answer) bool {
 			return got.lost || (got.state == store.Done && m.fingerprints&(1<<got.fingerprint) != 0)
 		}
-	case c.op == Claim && m.state == "in flight" && !owned:
+	case c.op == flakystore.Claim && m.state == "in flight" && !owned:
 		return m, exactly(answer{state: store.Busy})
-	case c.op == Claim:
+	case c.op == flakystore.Claim:
 		if !owned {
 			m.attempt++
 		}
 		m.state = "in flight"
 		m.owner = c.owner
 		return m, exactly(answer{state: store.Claimed, attempt: m.attempt})
-	case c.op == Release && owned:
+	case c.op == flakystore.Release && owned:
 		m.state = "released"
 		if !c.ran {
 			m.attempt--
 		}
 		return m, exactly(answer{})
-	case c.op == SaveSteps && owned && c.steps >= m.steps:
+	case c.op == flakystore.SaveSteps && owned && c.steps >= m.steps:
 		m.steps = c.steps
 		return m, exactly(answer{})
-	case c.op == LoadSteps && owned:
+	case c.op == flakystore.LoadSteps && owned:
 		return m, exactly(answer{steps: m.steps})
-	case c.op == Release && repeat, c.op == Renew && owned:
+	case c.op == flakystore.Release && repeat, c.op == flakystore.Renew && owned:
 		return m, exactly(answer{})
 	}
 	return m, exactly(answer{refused: true})
@@ -139,10 +140,10 @@ func describe(history []porcupine.Operation) string {
 }
 
 func (c call) String() string {
-	if c.op == Complete {
+	if c.op == flakystore.Complete {
 		return fmt.Sprintf("%s by owner ID %d (fingerprint %d)", c.op, c.owner, c.fingerprint)
 	}
-	if c.op == Release {
+	if c.op == flakystore.Release {
 		return fmt.Sprintf("%s by owner ID %d (ran %v)", c.op, c.owner, c.ran)
 	}
 	return fmt.Sprintf("%s by owner ID %d", strings.TrimSpace(c.op+" "+string(c.steps)), c.owner)

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var queryCases = []Case{{
+var queryCases = []testCase{{
 	Name:  "a scan by status shows the records in it and no others",
 	Why:   "somebody who clears dead-lettered records would delete done ones",
 	needs: needScan,

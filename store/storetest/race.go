@@ -12,7 +12,7 @@ const (
 	contenders = 8
 )
 
-var raceCases = []Case{{
+var raceCases = []testCase{{
 	Name: "of many concurrent claims on a free key exactly one is granted",
 	Rule: 1,
 	Why:  "duplicates of one message reach two consumers at the same moment after a rebalance",

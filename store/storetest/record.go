@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var recordCases = []Case{{
+var recordCases = []testCase{{
 	Name: "a live claim is judged by its own lease and attempt retention",
 	Rule: 7,
 	Why:  "while new settings are rolled out, two consumers would run one key at the same time",

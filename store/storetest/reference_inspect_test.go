@@ -194,6 +194,4 @@ func (s *reference) expired() []string {
 
 func (*reference) Check(context.Context) error { return nil }
 
-func (s *reference) Traits() store.Traits {
-	return store.Traits{NeedsSweeping: true, HasTransactions: true}
-}
+func (s *reference) Traits() store.Traits { return s.traits }

@@ -14,6 +14,7 @@ import (
 // reference is a right store, written to be made wrong: a wrong store replaces
 // one of its steps, which run under the mutex, each on the record of one key.
 type reference struct {
+	traits    store.Traits
 	name      func(store.Key) string
 	check     func(ctx context.Context, invalid error) error
 	claim     func(*record, store.Claim) (store.ClaimResult, error)
@@ -53,7 +54,8 @@ const gap = 100 * time.Millisecond
 
 func newReference() *reference {
 	return &reference{
-		name: store.Key.String, check: check, claim: claim, complete: complete, release: release,
+		traits: store.Traits{NeedsSweeping: true, HasTransactions: true},
+		name:   store.Key.String, check: check, claim: claim, complete: complete, release: release,
 		park: park, renew: renew, fence: fence, save: save, load: load, saveTx: saveTx,
 		claimAll: each[store.Claim], settleAll: each[store.Settlement], renewAll: each[store.Renewal],
 		keepFingerprint: keepFingerprint, knowAll: each[store.DoneQuery], know: know,

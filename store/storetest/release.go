@@ -2,7 +2,7 @@ package storetest
 
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
-var releaseCases = []Case{{
+var releaseCases = []testCase{{
 	Name: "a repeated release is accepted and subtracts nothing",
 	Rule: 2,
 	Why:  "a release whose reply was lost is repeated; it must neither fail nor give back two attempts",

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var renewCases = []Case{{
+var renewCases = []testCase{{
 	Name: "a renewal starts the stored lease anew",
 	Rule: 7,
 	Why:  "a duplicate would run beside a handler that takes longer than one lease",

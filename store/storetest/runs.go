@@ -2,7 +2,7 @@ package storetest
 
 import "github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 
-var runCases = []Case{{
+var runCases = []testCase{{
 	Name: "a run is on record when its claim is released after it",
 	Why:  "a message that always fails would run for ever",
 	run: func(x *tester) {

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-var scanCases = []Case{{
+var scanCases = []testCase{{
 	Name:  "the pages of a scan show every record exactly once",
 	Why:   "a program that counts or cleans up records would miss some or handle them twice",
 	needs: needScan,

@@ -18,7 +18,7 @@ const (
 	secondSteps store.Steps = "000000021 second"
 )
 
-var stepCases = []Case{{
+var stepCases = []testCase{{
 	Name: "the owner loads the steps that it saved last, byte for byte, and may repeat a save",
 	Why:  "a retry would get a damaged result, or the steps of another key",
 	run: func(x *tester) {
@@ -239,9 +239,9 @@ func (x *tester) refusesSteps(k store.Key, t store.Owner) {
 
 // everyStepCall makes each call about steps that s has, and passes its name and its error to check.
 func everyStepCall(ctx context.Context, s store.Store, k store.Key, t store.Owner, check func(string, error)) {
-	check(SaveSteps, s.SaveSteps(ctx, k, t, secondSteps))
+	check("save steps", s.SaveSteps(ctx, k, t, secondSteps))
 	_, err := s.LoadSteps(ctx, k, t)
-	check(LoadSteps, err)
+	check("load steps", err)
 	if _, ok := store.As[store.Transactor](s); ok {
 		check("step transaction", transactStep(ctx, s, k, t, secondSteps, nil))
 	}

@@ -43,6 +43,13 @@ type Harness struct {
 	// Scan does not show it, and its expiry may be off by a few seconds.
 	Compact bool
 
+	// Select reports whether to run the case with this name. If it is nil, all cases run.
+	Select func(name string) bool
+
+	// Exceptions names the cases that the store is known to fail, each with the reason. Such a case must fail, so that
+	// the list stays true.
+	Exceptions map[string]string
+
 	Hooks
 }
 
@@ -63,8 +70,8 @@ type Hooks struct {
 	Silent func(t testing.TB) store.Store
 }
 
-// Case tests one thing that a store must do.
-type Case struct {
+// testCase tests one thing that a store must do.
+type testCase struct {
 	Name string // what the store must do
 	Rule int    // number of the rule in the contract of package store; 0: the life of a record
 	Why  string // what breaks for a consumer otherwise
@@ -73,29 +80,35 @@ type Case struct {
 	run   func(*tester)
 }
 
-// Cases returns the whole suite.
-func Cases() []Case {
+// allCases returns the whole suite.
+func allCases() []testCase {
 	return slices.Concat(
 		claimCases, raceCases, completeCases, releaseCases, runCases, deadLetterCases, renewCases,
 		fencingTokenCases, batchCases, answerCases, heartbeatCases, recordCases, expiryCases, keyCases,
 		failureCases, historyCases, getCases, lookUpCases, forgetCases, transactCases, scanCases,
-		queryCases, sweepCases, metadataCases, stepCases, fingerprintCases,
+		queryCases, sweepCases, metadataCases, stepCases, fingerprintCases, traitCases,
 	)
 }
 
 // Run tests the store, with one subtest per case. It returns when all have ended.
 func Run(t *testing.T, h Harness) {
 	t.Run("contract", func(t *testing.T) {
-		for _, c := range Cases() {
+		for _, c := range allCases() {
+			if h.Select != nil && !h.Select(c.Name) {
+				continue
+			}
 			t.Run(c.Name, func(t *testing.T) {
 				if !h.FakeTime {
 					t.Parallel()
 				}
 				err := c.Check(t, h)
+				reason, excepted := h.Exceptions[c.Name]
 				switch {
 				case errors.Is(err, errors.ErrUnsupported):
 					t.Skip(err)
-				case err != nil:
+				case excepted && err == nil:
+					t.Errorf("the case passes, but Harness.Exceptions says: %s", reason)
+				case !excepted && err != nil:
 					t.Errorf("%v\nwhy it matters: %s\n%s", err, c.Why, c.source())
 				}
 			})
@@ -104,7 +117,7 @@ func Run(t *testing.T, h Harness) {
 }
 
 // source returns a pointer to the rule in package store's documentation that the case tests.
-func (c Case) source() string {
+func (c testCase) source() string {
 	if c.Rule == 0 {
 		return "see the life of a record in package store"
 	}
@@ -113,7 +126,7 @@ func (c Case) source() string {
 
 // Check runs the case and returns the first violation, or nil. If the store or the harness lacks something that
 // the case needs, the error wraps [errors.ErrUnsupported]. Check does not fail t, so that you can test wrong stores.
-func (c Case) Check(t *testing.T, h Harness) error {
+func (c testCase) Check(t *testing.T, h Harness) error {
 	if h.Unit == 0 {
 		h.Unit = 50 * time.Millisecond
 		if h.FakeTime {
@@ -129,7 +142,7 @@ func (c Case) Check(t *testing.T, h Harness) error {
 	return err
 }
 
-func (c Case) check(t *testing.T, h Harness) error {
+func (c testCase) check(t *testing.T, h Harness) error {
 	s := h.New(t)
 	if s == nil {
 		return fmt.Errorf("Harness.New returned nil")

@@ -32,7 +32,9 @@ func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {
 
 func TestMissingAbilitiesAndHooksSkipTheirCases(t *testing.T) {
 	bare := storetest.Harness{FakeTime: true, NoFingerprints: true, New: func(testing.TB) store.Store {
-		return struct{ store.Store }{newReference()}
+		s := newReference()
+		s.traits = store.Traits{}
+		return struct{ store.Store }{s}
 	}}
 	missing := make(map[string]int)
 	for _, c := range storetest.Cases() {

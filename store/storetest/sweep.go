@@ -10,7 +10,7 @@ import (
 
 // On a real server the cases run in parallel, so one case's sweep also removes and counts the records of others.
 // Exact counts are therefore checked only with FakeTime, where each case has its own store.
-var sweepCases = []Case{{
+var sweepCases = []testCase{{
 	Name:  "a sweep removes what has expired",
 	Why:   "the table would grow for ever",
 	needs: needSweeper | needHasExpiry,

@@ -15,7 +15,7 @@ import (
 
 // These cases cannot know a table for the user's data. Each driver tests itself that such data is committed together
 // with the record.
-var transactCases = []Case{{
+var transactCases = []testCase{{
 	Name:  "a transaction makes its key done and runs its function once",
 	Why:   "a message would be booked twice",
 	needs: needTransactor,

@@ -22,7 +22,7 @@ func wrongStores() []wrong {
 	return slices.Concat(wrongClaims, wrongCompletes, wrongReleases, wrongRuns, wrongParks, wrongRenewals, wrongFences,
 		wrongBatches, wrongAnswers, wrongHeartbeats, wrongRecords, wrongKeys, wrongFailures,
 		wrongGets, wrongKnows, wrongForgets, wrongTransacts, wrongScans, wrongSweeps, wrongNotes,
-		wrongSteps, wrongFingerprints)
+		wrongSteps, wrongFingerprints, wrongTraits)
 }
 
 func TestWrongStores(t *testing.T) {
@@ -85,4 +85,11 @@ func TestEveryCaseCatchesAWrongStore(t *testing.T) {
 
 func verdict(state store.State) (store.ClaimResult, error) {
 	return store.ClaimResult{State: state}, nil
+}
+
+var wrongTraits = []wrong{
+	{"does not announce its transactions", func(s *reference) { s.traits.HasTransactions = false },
+		[]string{"the traits agree with the optional interfaces"}},
+	{"announces gauges that it lacks", func(s *reference) { s.traits.HasGauges = true },
+		[]string{"the traits agree with the optional interfaces"}},
 }

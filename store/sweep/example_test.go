@@ -41,9 +41,9 @@ func Example() {
 		return
 	}
 	fmt.Println(loop.Run(ctx))
-	s := loop.Stats()
-	fmt.Println(s.Removed, "removed in", s.Passes, "pass")
+	removed := loop.Gauges()[0]
+	fmt.Println(removed.Name, removed.Value)
 	// Output:
 	// <nil>
-	// 1200 removed in 1 pass
+	// sweep_removed_total 1200
 }

@@ -41,11 +41,11 @@ type Loop struct {
 
 	mu    sync.Mutex // guards the fields below; only Run changes them
 	pass  pass
-	stats Stats
+	stats stats
 }
 
-// Stats tell what a loop has done since it was made.
-type Stats struct {
+// stats tell what a loop has done since it was made.
+type stats struct {
 	Removed  int64 // expired records
 	Passes   int64 // how often this loop has reached the end of the records
 	Failures int   // failed batches since the last success
@@ -89,8 +89,8 @@ func (l *Loop) Run(ctx context.Context) error {
 	return nil
 }
 
-// Stats returns what the loop has done so far.
-func (l *Loop) Stats() Stats {
+// currentStats returns what the loop has done so far.
+func (l *Loop) currentStats() stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats

@@ -36,7 +36,7 @@ func (l *Loop) sync(ctx context.Context) {
 	l.standby = false
 	err := l.load(call)
 	if err == nil && !l.standby {
-		err = l.save(call, l.Stats().Err != nil)
+		err = l.save(call, l.currentStats().Err != nil)
 	}
 	if err != nil && l.syncErr == nil && ctx.Err() == nil {
 		l.options.Logger.LogAttrs(ctx, slog.LevelWarn, "sweep: the progress is not saved, so every process sweeps",

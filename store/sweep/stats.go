@@ -32,7 +32,7 @@ func (l *Loop) record(ctx context.Context, removed int, err error) int {
 
 // logLagChange logs a warning when the lag rises above the threshold of the alert.
 func (l *Loop) logLagChange(ctx context.Context) {
-	lag := l.Stats().Lag
+	lag := l.currentStats().Lag
 	was := l.behind
 	l.behind = lag > settings.SweepLagAlarm
 	if l.behind && !was {
@@ -42,7 +42,7 @@ func (l *Loop) logLagChange(ctx context.Context) {
 }
 
 // logErrorChange logs when sweeping fails with a new error, and when it works again.
-func (l *Loop) logErrorChange(ctx context.Context, was, now Stats) {
+func (l *Loop) logErrorChange(ctx context.Context, was, now stats) {
 	switch {
 	case now.Err == nil && was.Err != nil:
 		l.options.Logger.LogAttrs(ctx, slog.LevelInfo, "sweep: expired records are removed again",
@@ -58,9 +58,9 @@ func (l *Loop) logErrorChange(ctx context.Context, was, now Stats) {
 	}
 }
 
-// Gauges returns the numbers of Stats for metrics and tools.
+// Gauges returns the numbers for metrics and tools.
 func (l *Loop) Gauges() []store.Gauge {
-	s := l.Stats()
+	s := l.currentStats()
 	return []store.Gauge{
 		{Name: "sweep_removed_total", Help: "Expired records that were removed.", Value: float64(s.Removed)},
 		{Name: "sweep_lag_seconds", Help: "How far the sweeper is behind its plan.", Value: s.Lag.Seconds()},

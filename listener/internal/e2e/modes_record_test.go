@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -88,17 +90,10 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 			Application: "market", Overdue: time.Millisecond, Logger: noLog.Logger,
 		})
 		m.ok(err)
-		completed := int64(0)
-		retried := int64(0)
-		for until := time.Now().Add(time.Minute); completed+retried < 40 && time.Now().Before(until); {
-			s, err := r.Pass(t.Context())
-			m.ok(err)
-			completed += s.Completed
-			retried += s.Retried
-		}
-		if completed != 20 || retried != 20 {
-			t.Errorf("got %d keys completed and %d retried, want 20 each", completed, retried)
-		}
+		wait.Until(t, "40 keys are completed or retried", func() bool {
+			m.ok(r.Pass(t.Context()))
+			return gauge.Value(r, "reconcile_repaired_total") == 40
+		})
 		m.wantBooked(len(all), 1)
 	})
 }

@@ -19,9 +19,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/bitmapfilter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/internal/usage"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
@@ -113,7 +115,7 @@ func TestConcurrentCallersFindEachNumberNewOnce(t *testing.T) {
 	}
 	callers.Wait()
 	synctest.Test(t, func(t *testing.T) { run(t, m, time.Second) })
-	if got := m.Stats(); unknown.Load() != keys || got.Keys != keys || got.Bytes > 18_000 {
+	if got := usageOf(m); unknown.Load() != keys || got.Keys != keys || got.Bytes > 18_000 {
 		t.Errorf("got %d new keys and %+v, want %d in two bit arrays and an interval", unknown.Load(), got, keys)
 	}
 }
@@ -154,8 +156,8 @@ func TestMemoryIsLimitedAndReported(t *testing.T) {
 			}
 			used := heap() - before
 			run(t, m, time.Second)
-			got := float64(m.Stats().Bytes)
-			t.Logf("%s: %d keys take %.0f bytes; the estimate is %.0f", name, m.Stats().Keys, used, got)
+			got := float64(usageOf(m).Bytes)
+			t.Logf("%s: %d keys take %.0f bytes; the estimate is %.0f", name, usageOf(m).Keys, used, got)
 			if got > c.most || used > 1.4*got+noise {
 				t.Errorf("%s: want an estimate near the truth, and %.0f at most", name, c.most)
 			}
@@ -172,11 +174,11 @@ func TestAFullFilterSaysSoAndDropsExpiredKeys(t *testing.T) {
 			complete(snowflake(n))
 		}
 		run(t, m, 90*time.Second)
-		if got := m.Stats(); got.Fill != 1 || !strings.Contains(log.String(), "use the Bloom filter") {
+		if got := usageOf(m); got.Fill != 1 || !strings.Contains(log.String(), "use the Bloom filter") {
 			t.Errorf("got %+v and the log %q, want a full filter and the remedy", got, &log)
 		}
 		run(t, m, 2*time.Hour)
-		if got := m.Stats(); got.Keys != 0 || got.Fill != 0 {
+		if got := usageOf(m); got.Keys != 0 || got.Fill != 0 {
 			t.Errorf("got %+v after all keys have expired, want an empty filter", got)
 		}
 	})
@@ -191,7 +193,7 @@ func TestMemoryDoesNotGrowWhileTheStoreDoesNot(t *testing.T) {
 				run(t, m, time.Hour)
 			}
 		}
-		if got := m.Stats(); got.Keys < 100 || got.Keys > 200 {
+		if got := usageOf(m); got.Keys < 100 || got.Keys > 200 {
 			t.Errorf("got %+v after a day with 100 keys an hour, want the keys of one or two hours", got)
 		}
 	})
@@ -203,5 +205,12 @@ func BenchmarkSeen(b *testing.B) {
 	b.ReportAllocs()
 	for n := 0; b.Loop(); n++ {
 		m.Seen(number(n))
+	}
+}
+
+func usageOf(g store.Gauger) usage.Usage {
+	return usage.Usage{
+		Keys: uint64(gauge.Value(g, "filter_keys")), Bytes: uint64(gauge.Value(g, "filter_bytes")),
+		Fill: gauge.Value(g, "filter_fill_ratio"),
 	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/internal/usage"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
 )
@@ -132,7 +133,7 @@ func obeysDeadlines(client redis.UniversalClient) bool {
 
 // Gauges tells metrics and tools how full the filter was when it was last measured, about a minute ago.
 func (f *Filter) Gauges() []store.Gauge {
-	var s filter.ManagerStats
+	var s usage.Usage
 	if v := f.cached.Load(); v != nil && v.Now != nil {
 		s.Keys = uint64(v.Keys)
 		s.Bytes = v.Now.Bytes * parts

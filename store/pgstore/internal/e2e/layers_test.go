@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -70,14 +71,15 @@ func TestEachOrderRunsOnceBehindLayers(t *testing.T) {
 					cache, err = redisstore.New(client, redisstore.Options{Prefix: o.name + ":"})
 					must(t, err)
 				}
-				layers, err := layeredstore.New(o.Store, cache, layeredstore.Options{Filter: f})
+				index := &countingIndex{Index: o.Store}
+				layers, err := layeredstore.New(index, cache, layeredstore.Options{Filter: f})
 				must(t, err)
 				if got := o.deliverThrice(layers, 100); got != "50 50 51" {
 					t.Errorf("got runs, orders and lowest order %s, want 50 50 51", got)
 				}
 				must(t, layers.Wait(t.Context()))
-				if s := layers.Stats(); s.Read == s.FalseAlarms {
-					t.Errorf("got %+v, want duplicates that needed no transaction", s)
+				if n := index.transactions.Load(); n >= 300 {
+					t.Errorf("got %d transactions for 300 messages, want duplicates that needed none", n)
 				}
 			})
 		}
@@ -110,4 +112,18 @@ func (o *orderTable) deliverThrice(s store.Store, count int) string {
 	}
 	consumers.Wait()
 	return Value[string](o.t, o.db, "SELECT concat_ws(' ', count(*), count(DISTINCT n), min(n)) FROM "+runs)
+}
+
+// countingIndex counts the transactions that reach the database.
+type countingIndex struct {
+	layeredstore.Index
+	transactions atomic.Int64
+}
+
+func (x *countingIndex) Unwrap() store.Store { return x.Index }
+
+func (x *countingIndex) Transact(ctx context.Context, r store.TxRequest,
+	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
+	x.transactions.Add(1)
+	return x.Index.Transact(ctx, r, do)
 }

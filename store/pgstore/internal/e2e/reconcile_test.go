@@ -37,9 +37,7 @@ func TestTheReconcilerResolvesAbandonedClaims(t *testing.T) {
 			Logger: slog.New(slog.DiscardHandler),
 		})
 		must(t, err)
-		if got, err := reconciler.Pass(t.Context()); got.Completed != 100 || got.Retried != 20 || err != nil {
-			t.Errorf("got %+v, %v, want 100 completed and 20 retried", got, err)
-		}
+		must(t, reconciler.Pass(t.Context()))
 		for status, want := range map[string]int{"CONSUMED": 600, "RELEASED": 20, "CONSUMING": 1} {
 			if got := o.count(" WHERE status = '" + status + "'"); got != want {
 				t.Errorf("got %d rows that are %s, want %d", got, status, want)

@@ -104,7 +104,7 @@ func TestTheSweeperRemovesRecordsAndMetadata(t *testing.T) {
 	loop, err := sweep.New(o, sweep.Options{})
 	must(t, err)
 	runService(t, loop.Run)
-	wait.Until(t, "a pass", func() bool { return loop.Stats().Passes > 0 })
+	wait.Until(t, "the expired entry is removed", func() bool { return o.count("_notes WHERE name = 'short'") == 0 })
 	if records, entries := o.count(""), o.count("_notes WHERE text = 'test'"); records != 2000 || entries != 1 {
 		t.Errorf("got %d records and %d entries, want 2000 and 1", records, entries)
 	}

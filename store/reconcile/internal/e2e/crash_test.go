@@ -80,7 +80,7 @@ func (b *business) passAndDie(t *testing.T, calls int, after bool) bool {
 	r := newReconciler(t, m, o)
 	var process sync.WaitGroup
 	process.Go(func() {
-		if _, err := r.Pass(t.Context()); err != nil {
+		if err := r.Pass(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
 )
@@ -133,32 +134,43 @@ func killed(t *testing.T, s store.Store) {
 	b.judge(t, count)
 }
 
+// repairs counts what the reconcilers of one round have done.
+type repairs struct{ Completed, Retried, Unknown int }
+
 // round lets what is left become overdue, makes a pass of each of two new
 // reconcilers at once, and consumes what they publish.
-func (b *business) round(t *testing.T) (all reconcile.Stats) {
+func (b *business) round(t *testing.T) (all repairs) {
 	t.Helper()
 	const overdue = time.Second
 	time.Sleep(overdue) // the records' own time
 	var fleet sync.WaitGroup
 	var mu sync.Mutex
+	repaired := 0
 	for range 2 {
 		o := reconcile.Options{Overdue: overdue, Timeout: 20 * time.Second}
-		o.Verifier = b.Verify
+		o.Verifier = func(ctx context.Context, k store.Key) (store.Verdict, error) {
+			verdict, err := b.Verify(ctx, k)
+			mu.Lock()
+			defer mu.Unlock()
+			if verdict == store.VerdictUnknown {
+				all.Unknown++
+			}
+			return verdict, err
+		}
 		o.Retry = b.Retry
 		r := newReconciler(t, b.store, o)
 		fleet.Go(func() {
-			got, err := r.Pass(t.Context())
-			if err != nil {
+			if err := r.Pass(t.Context()); err != nil {
 				t.Error(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all.Completed += got.Completed
-			all.Retried += got.Retried
-			all.Unknown += got.Unknown
+			repaired += int(gauge.Value(r, "reconcile_repaired_total"))
 		})
 	}
 	fleet.Wait()
+	all.Retried = len(b.queue)
+	all.Completed = repaired - all.Retried
 	for range 8 {
 		fleet.Go(func() { b.consume(t) })
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -48,8 +49,8 @@ func TestAPassOverRecordsOfTheOriginalInRedisFails(t *testing.T) {
 	}
 	b := &business{store: s}
 	r := newReconciler(t, s, reconcile.Options{Verifier: b.Verify, Retry: b.Retry})
-	if got, err := r.Pass(t.Context()); got.Failed != 1 || !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("got %+v, %v, want a failure that wraps ErrUnsupported", got, err)
+	if err := r.Pass(t.Context()); gauge.Value(r, "reconcile_failures_total") != 1 || !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("got %+v, %v, want a failure that wraps ErrUnsupported", r.Gauges(), err)
 	}
 }
 

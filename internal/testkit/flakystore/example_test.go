@@ -1,13 +1,13 @@
-package storetest_test
+package flakystore_test
 
 import (
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
 // A claim whose reply is lost is answered by repeating it with the same owner ID.
@@ -17,9 +17,9 @@ func ExampleFaults_Wrap() {
 		fmt.Println(err)
 		return
 	}
-	faults := &storetest.Faults{}
+	faults := &flakystore.Faults{}
 	s := faults.Wrap(inner)
-	faults.Next(storetest.Claim, storetest.CutAfter)
+	faults.Next(flakystore.Claim, flakystore.CutAfter)
 
 	claims := []store.Claim{{
 		Key:              store.Key{Application: "billing", Topic: "orders", ID: "A1001"},

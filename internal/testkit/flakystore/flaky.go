@@ -1,4 +1,4 @@
-package storetest
+package flakystore
 
 import (
 	"cmp"
@@ -9,8 +9,8 @@ import (
 )
 
 // Wrap returns a store whose calls fail or are delayed as f says, and otherwise go to s. Use it to test code
-// that uses a store. A fault affects a whole call, with all its keys. [store.As] finds the optional interfaces
-// of s; their methods never fail.
+// that uses a store. A fault affects a whole call, with all its keys. Inspection, metadata, heartbeats and the
+// optional interfaces of s never fail.
 func (f *Faults) Wrap(s store.Store) store.Store { return &flaky{s, f} }
 
 type flaky struct {

@@ -1,6 +1,6 @@
 //go:build go1.26
 
-package storetest_test
+package flakystore_test
 
 import (
 	"context"
@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
 )
 
@@ -21,70 +23,70 @@ func request() store.Claim {
 }
 
 func TestACutCallNeverReachesTheStore(t *testing.T) {
-	faults := &storetest.Faults{}
-	s := single.Of(faults.Wrap(newReference()))
-	faults.Next(storetest.Claim, storetest.CutBefore)
+	faults := &flakystore.Faults{}
+	s := single.Of(faults.Wrap(newMemory()))
+	faults.Next(flakystore.Claim, flakystore.CutBefore)
 	first := request()
 	second := request()
 	v, err := s.Claim(t.Context(), first)
-	if v.State != 0 || !errors.Is(err, storetest.ErrInjected) || store.ErrorClassOf(err) != store.NotApplied {
+	if v.State != 0 || !errors.Is(err, flakystore.ErrInjected) || store.ErrorClassOf(err) != store.NotApplied {
 		t.Errorf("got %v, %v; want no state and a cut of class not applied", v, err)
 	}
 	if v, err := s.Claim(t.Context(), second); v.State != store.Claimed {
 		t.Errorf("the next claim got %v, %v; want claimed", v, err)
 	}
-	if got := faults.Calls(storetest.Claim); got != 2 {
+	if got := faults.Calls(flakystore.Claim); got != 2 {
 		t.Errorf("got %d claims, want 2", got)
 	}
 }
 
 func TestALostReplyIsApplied(t *testing.T) {
-	faults := &storetest.Faults{}
-	flaky := faults.Wrap(newReference())
+	faults := &flakystore.Faults{}
+	flaky := faults.Wrap(newMemory())
 	s := single.Of(flaky)
 	r := request()
 	lost := func(op string, call func() error) {
 		t.Helper()
-		faults.Next(op, storetest.CutAfter)
-		if err := call(); !errors.Is(err, storetest.ErrInjected) || store.ErrorClassOf(err) != store.MaybeApplied {
+		faults.Next(op, flakystore.CutAfter)
+		if err := call(); !errors.Is(err, flakystore.ErrInjected) || store.ErrorClassOf(err) != store.MaybeApplied {
 			t.Errorf("%s: got %v, want a lost reply of class unknown", op, err)
 		}
 	}
-	lost(storetest.Claim, func() error { _, err := s.Claim(t.Context(), r); return err })
+	lost(flakystore.Claim, func() error { _, err := s.Claim(t.Context(), r); return err })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.Busy {
 		t.Errorf("after a lost claim: got %v, want busy", v.State)
 	}
-	lost(storetest.Renew, func() error { return s.Renew(t.Context(), r.Key, r.Owner) })
-	lost(storetest.FencingToken, func() error { _, err := s.FencingToken(t.Context(), r.Key, r.Owner); return err })
+	lost(flakystore.Renew, func() error { return s.Renew(t.Context(), r.Key, r.Owner) })
+	lost(flakystore.FencingToken, func() error { _, err := s.FencingToken(t.Context(), r.Key, r.Owner); return err })
 	steps := store.NewSteps(1, "saved")
-	lost(storetest.SaveSteps, func() error { return flaky.SaveSteps(t.Context(), r.Key, r.Owner, steps) })
-	lost(storetest.LoadSteps, func() error { _, err := flaky.LoadSteps(t.Context(), r.Key, r.Owner); return err })
+	lost(flakystore.SaveSteps, func() error { return flaky.SaveSteps(t.Context(), r.Key, r.Owner, steps) })
+	lost(flakystore.LoadSteps, func() error { _, err := flaky.LoadSteps(t.Context(), r.Key, r.Owner); return err })
 	if got, err := flaky.LoadSteps(t.Context(), r.Key, r.Owner); got != steps {
 		t.Errorf("after a lost save: got %q, %v, want %q", got, err, steps)
 	}
-	lost(storetest.Release, func() error { return s.Release(t.Context(), r.Key, r.Owner, false) })
+	lost(flakystore.Release, func() error { return s.Release(t.Context(), r.Key, r.Owner, false) })
 	again := request()
 	if v, _ := s.Claim(t.Context(), again); v.State != store.Claimed {
 		t.Errorf("after a lost release: got %v, want claimed", v.State)
 	}
-	lost(storetest.DeadLetter, func() error { return s.DeadLetter(t.Context(), r.Key, again.Owner, time.Hour) })
+	lost(flakystore.DeadLetter, func() error { return s.DeadLetter(t.Context(), r.Key, again.Owner, time.Hour) })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.DeadLettered {
 		t.Errorf("after a lost dead letter: got %v, want dead-lettered", v.State)
 	}
-	lost(storetest.Complete, func() error { _, err := s.Complete(t.Context(), r.Key, r.Owner, time.Hour); return err })
+	lost(flakystore.Complete, func() error { _, err := s.Complete(t.Context(), r.Key, r.Owner, time.Hour); return err })
 	if v, _ := s.Claim(t.Context(), request()); v.State != store.Done {
 		t.Errorf("after a lost complete: got %v, want done", v.State)
 	}
 }
 
 func TestAFaultHitsABatchAsAWhole(t *testing.T) {
-	faults := &storetest.Faults{}
-	s := faults.Wrap(newReference())
+	faults := &flakystore.Faults{}
+	s := faults.Wrap(newMemory())
 	a := request()
 	b := request()
 	b.Key.ID = "2"
-	faults.Next(storetest.Claim, storetest.CutBefore, storetest.CutAfter)
-	faults.Next("settle", storetest.CutAfter)
+	faults.Next(flakystore.Claim, flakystore.CutBefore, flakystore.CutAfter)
+	faults.Next("settle", flakystore.CutAfter)
 	claims := []store.Claim{a, b}
 	for _, want := range []store.ErrorClass{store.NotApplied, store.MaybeApplied} {
 		s.Claim(t.Context(), claims)
@@ -99,7 +101,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	}
 	s.Settle(t.Context(), settlements)
 	for _, got := range settlements {
-		if !errors.Is(got.Err, storetest.ErrInjected) || got.Result != 0 {
+		if !errors.Is(got.Err, flakystore.ErrInjected) || got.Result != 0 {
 			t.Errorf("settlement: got %v, %v, want a lost reply", got.Result, got.Err)
 		}
 	}
@@ -114,9 +116,9 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 
 func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		faults := &storetest.Faults{Delay: time.Second}
-		s := single.Of(faults.Wrap(newReference()))
-		faults.Next(storetest.Claim, storetest.Slow, storetest.Slow)
+		faults := &flakystore.Faults{Delay: time.Second}
+		s := single.Of(faults.Wrap(newMemory()))
+		faults.Next(flakystore.Claim, flakystore.Slow, flakystore.Slow)
 
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -134,13 +136,13 @@ func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 
 func TestChanceIsRepeatable(t *testing.T) {
 	run := func(seed uint64) string {
-		s := single.Of((&storetest.Faults{Seed: seed, Before: 0.3, After: 0.3}).Wrap(newReference()))
+		s := single.Of((&flakystore.Faults{Seed: seed, Before: 0.3, After: 0.3}).Wrap(newMemory()))
 		var b strings.Builder
 		for range 200 {
 			switch _, err := s.Claim(t.Context(), request()); {
-			case errors.Is(err, storetest.ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
+			case errors.Is(err, flakystore.ErrInjected) && store.ErrorClassOf(err) == store.NotApplied:
 				b.WriteByte('b')
-			case errors.Is(err, storetest.ErrInjected):
+			case errors.Is(err, flakystore.ErrInjected):
 				b.WriteByte('a')
 			default:
 				b.WriteByte('.')
@@ -163,7 +165,7 @@ func TestChanceIsRepeatable(t *testing.T) {
 }
 
 func TestAsFindsTheInterfacesBehindAFlakyStore(t *testing.T) {
-	s := (&storetest.Faults{}).Wrap(newReference())
+	s := (&flakystore.Faults{}).Wrap(newMemory())
 	if _, ok := store.As[store.Sweeper](s); !ok {
 		t.Error("the store inside is a Sweeper, which store.As does not find")
 	}
@@ -171,6 +173,11 @@ func TestAsFindsTheInterfacesBehindAFlakyStore(t *testing.T) {
 
 func TestAFlakyStoreWithoutFaultsSatisfiesEveryCase(t *testing.T) {
 	storetest.Run(t, storetest.Harness{FakeTime: true, New: func(testing.TB) store.Store {
-		return (&storetest.Faults{}).Wrap(newReference())
+		return (&flakystore.Faults{}).Wrap(newMemory())
 	}})
+}
+
+func newMemory() store.Store {
+	s, _ := memstore.New(memstore.Options{}) // These options cannot fail.
+	return s
 }

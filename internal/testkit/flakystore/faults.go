@@ -1,4 +1,6 @@
-package storetest
+// Package flakystore puts faults between a store and its caller, for tests of the code that uses a store. Start with
+// [Faults.Wrap].
+package flakystore
 
 import (
 	"context"
@@ -30,7 +32,7 @@ const (
 	Release      = "release"
 	DeadLetter   = "dead letter"
 	Renew        = "renew"
-	FencingToken = "fencing owner ID"
+	FencingToken = "fencing token"
 	SaveSteps    = "save steps"
 	LoadSteps    = "load steps"
 )
