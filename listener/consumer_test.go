@@ -113,6 +113,15 @@ func TestTheListenerTakesItsLimitsFromTheClientsOptions(t *testing.T) {
 	}
 }
 
+func TestTheConstructorSaysWhichRetriesItAssumes(t *testing.T) {
+	t.Parallel()
+	o := listener.Options{Policy: dedup.Policy{Retention: time.Hour}, Guard: quiet()}
+	_, err := listener.NewDedupConcurrentListener("billing", newFixture(t, listener.Options{}).store, o)
+	wantError(t, err, "move that number to Options.MaxReconsumeTimes")
+	o.MaxReconsumeTimes = 3
+	consumerOf(t, newFixture(t, o), unstarted(consumer.WithMaxReconsumeTimes(3))...)
+}
+
 func TestLimitsThatAreInUseDoNotChange(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

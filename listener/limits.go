@@ -73,3 +73,15 @@ func (l *base) fixLimits() {
 func (l *base) hasAllLimits() bool {
 	return l.explicit.BatchSize != 0 && l.explicit.ConsumeTimeout != 0 && l.explicit.MaxReconsumeTimes != 0
 }
+
+// explainDefaultRetries returns an addition to the constructor's error if a policy was refused for a number of retries
+// that the user has not chosen, and otherwise nil.
+func (l *base) explainDefaultRetries(o Options) (err error) {
+	o.eachConflict(true, func(c conflict) {
+		if c.fatal && l.explicit.MaxReconsumeTimes == 0 {
+			err = fmt.Errorf("listener: this check assumes %d retries: if your consumer has WithMaxReconsumeTimes, "+
+				"move that number to Options.MaxReconsumeTimes", o.MaxReconsumeTimes)
+		}
+	})
+	return err
+}

@@ -139,7 +139,8 @@ type base struct {
 // [DedupConcurrentListener.NewPushConsumer], subscribe, and call [DedupConcurrentListener.Run].
 //
 // The error lists every bad option, and settings that together would lose or repeat messages.
-// Settings that only fit badly are logged. The store is not contacted.
+// These checks assume the client's defaults for the limits that o leaves out, because a framework's consumer may never
+// show its own. Settings that only fit badly are logged once the limits are known. The store is not contacted.
 func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupConcurrentListener, error) {
 	l := new(DedupConcurrentListener)
 	if err := l.init(group, s, o, l.newCallback); err != nil {
@@ -158,7 +159,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	o = o.withDefaults()
 	shared := o.shared(group)
 	if err := errors.Join(shared.Validate("listener", s), o.validate(group)); err != nil {
-		return err
+		return errors.Join(err, l.explainDefaultRetries(o))
 	}
 	l.group = group
 	l.options = o
