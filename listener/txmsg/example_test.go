@@ -24,6 +24,8 @@ func ExamplePublisher() {
 
 	l, err := listener.NewDedupConcurrentListener("booking", records, listener.Options{Key: key.Keys()})
 	check(err)
+	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers))
+	check(err)
 	out, err := txmsg.New(l)
 	check(err)
 	p, err := rocketmq.NewTransactionProducer(out, clientproducer.WithNameServer(nameServers),
@@ -39,8 +41,6 @@ func ExamplePublisher() {
 		next := primitive.NewMessage("shipments", []byte("ship it")).WithKeys([]string{m.GetKeys()})
 		return []*primitive.Message{next}, nil
 	}
-	c, err := l.NewPushConsumer(consumer.WithNameServer(nameServers))
-	check(err)
 	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, book))))
 	check(l.Run(ctx))
 }

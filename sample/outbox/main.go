@@ -48,6 +48,8 @@ func main() {
 		MissingKey: key.MissingDeadLetter,
 	})
 	check(err)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
+	check(err)
 
 	out, err := txmsg.New(l)
 	check(err)
@@ -59,8 +61,6 @@ func main() {
 	check(err)
 	check(out.Start(ctx, p, "shipments")) // instead of p.Start()
 
-	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
-	check(err)
 	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, saveOrder))))
 	check(l.Run(ctx))
 	check(p.Shutdown()) // last, because running handlers need the producer
