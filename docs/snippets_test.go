@@ -106,12 +106,12 @@ func afterPrefix(m *key.Message) (string, error) {
 	return no, dedup.Permanent(err)
 }
 
-func tags() key.Topic {
-	return key.Topic{Name: "orders", Key: key.Keys(), KeyWithoutTag: true}
+func tags() listener.Options {
+	return listener.Options{Key: key.Keys(), KeyWithoutTag: true}
 }
 
-func fingerprint() key.Topic {
-	return key.Topic{Name: "orders", Key: key.JSON("order.no"), Fingerprint: key.JSON("order.amount")}
+func fingerprint() listener.Options {
+	return listener.Options{Key: key.JSON("order.no"), Fingerprint: key.JSON("order.amount")}
 }
 
 func idempotent(bank interface {
@@ -341,7 +341,7 @@ func broker(t *testing.T, records store.Store) {
 		Key:         key.Keys(),
 		Policy:      dedup.Policy{Lease: 2 * time.Second},
 		DelayLevels: b.DelayLevels(),
-		Guard:       dedup.Options{Logger: slog.New(slog.DiscardHandler)},
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

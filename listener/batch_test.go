@@ -189,7 +189,7 @@ func TestNothingOfABatchOutlivesAPanicOfTheStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := listener.Options{Key: key.Keys(), Guard: quiet()}
+		o := listener.Options{Key: key.Keys(), Logger: quiet()}
 		o.Guard.CallTimeout = 2 * time.Second
 		l, err := listener.NewDedupConcurrentListener("billing", &crashing{Store: mem}, o)
 		if err != nil {

@@ -21,7 +21,7 @@ func benchListener(b testing.TB) listener.Callback {
 		b.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", mem, listener.Options{
-		Key: key.Keys(), Policy: dedup.Policy{Retention: time.Second, MaxConsumeTime: time.Second / 4}, Guard: quiet(), BatchSize: 32,
+		Key: key.Keys(), Policy: dedup.Policy{Retention: time.Second, MaxConsumeTime: time.Second / 4}, Logger: quiet(), BatchSize: 32,
 		DelayLevels: []time.Duration{time.Second / 5}, MaxReconsumeTimes: 1,
 	})
 	if err != nil {

@@ -52,7 +52,7 @@ func onBothListeners(t *testing.T, name string, test func(*clientFixture)) {
 			f.must(err)
 			f.listener = newListenerOfKind(t, orderly, "billing", records, listener.Options{
 				Key: key.Keys(), BatchSize: 8, MaxReconsumeTimes: 2, DelayLevels: f.broker.DelayLevels(),
-				Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(f, nil))},
+				Logger: slog.New(slog.NewTextHandler(f, nil)),
 			})
 			test(f)
 		})
@@ -278,7 +278,7 @@ func TestClientOptionsOfAnOrderlyListener(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newListenerOfKind(t, true, "billing", records, listener.Options{Guard: quiet()})
+	l := newListenerOfKind(t, true, "billing", records, listener.Options{Logger: quiet()})
 	_, err = l.NewPushConsumer(unstarted(consumer.WithLimiter(func(string) {}))...)
 	wantError(t, err, "WithLimiter")
 

@@ -28,7 +28,7 @@ func accepted(t *testing.T, size int, policies []dedup.Policy, play func(t *test
 	} {
 		for _, retries := range []int32{1, 2, 3, 16} {
 			for _, p := range policies {
-				o := listener.Options{DelayLevels: table, MaxReconsumeTimes: retries, Policy: p, BatchSize: size, Key: key.Keys(), Guard: quiet()}
+				o := listener.Options{DelayLevels: table, MaxReconsumeTimes: retries, Policy: p, BatchSize: size, Key: key.Keys(), Logger: quiet()}
 				if _, err := listener.NewDedupConcurrentListener("billing", busy{}, o); err != nil {
 					continue
 				}

@@ -93,7 +93,7 @@ func TestTheListenerTakesItsLimitsFromTheClientsOptions(t *testing.T) {
 			t.Parallel()
 			log := make(logLines, 100)
 			o := listener.Options{Policy: dedup.Policy{MaxConsumeTime: time.Hour}}
-			o.Guard.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			r := newFixture(t, o)
 			cb := r.Each(r.handler()) // A callback may be older than the consumer.
 			err := pass(t, r, consumer.WithNamespace("shop"), consumer.WithMaxReconsumeTimes(3),
@@ -115,7 +115,7 @@ func TestTheListenerTakesItsLimitsFromTheClientsOptions(t *testing.T) {
 
 func TestTheConstructorSaysWhichRetriesItAssumes(t *testing.T) {
 	t.Parallel()
-	o := listener.Options{Policy: dedup.Policy{Retention: time.Hour}, Guard: quiet()}
+	o := listener.Options{Policy: dedup.Policy{Retention: time.Hour}, Logger: quiet()}
 	_, err := listener.NewDedupConcurrentListener("billing", newFixture(t, listener.Options{}).store, o)
 	wantError(t, err, "move that number to Options.MaxReconsumeTimes")
 	o.MaxReconsumeTimes = 3
@@ -226,7 +226,7 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 			order := primitive.NewMessage("orders", []byte("A1")).WithKeys([]string{"A1"}).WithTag("已支付")
 			records, err := memstore.New(memstore.Options{})
 			err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", order, order))
-			l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.Keys(), Guard: quiet()})
+			l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.Keys(), Logger: quiet()})
 			if err := errors.Join(err, errNew); err != nil {
 				t.Fatal(err)
 			}
@@ -277,7 +277,7 @@ func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
 	records, err := memstore.New(memstore.Options{})
 	err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", primitive.NewMessage("orders", []byte("A1"))))
 	l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{
-		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))},
+		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
 	if err := errors.Join(err, errNew); err != nil {
 		t.Fatal(err)

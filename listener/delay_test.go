@@ -43,7 +43,7 @@ func TestTheDelayCoversTheLeaseInAnyTable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, err := listener.NewDedupConcurrentListener("g", busy{left: c.left}, listener.Options{
-					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Guard: quiet(), ConsumeTimeout: 2,
+					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Logger: quiet(), ConsumeTimeout: 2,
 				})
 				if err != nil {
 					t.Fatal(err)
@@ -107,7 +107,7 @@ func TestADelayBeyondAllRecordsIsRefused(t *testing.T) {
 		t.Errorf("got %v, want it to name the level", err)
 	}
 	o.DelayLevels[1]--
-	o.Guard = quiet()
+	o.Logger = quiet()
 	o.Policy.Retention = store.MaxDuration
 	if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
 		t.Errorf("got %v, want the longest of all delays accepted", err)

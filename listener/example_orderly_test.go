@@ -13,7 +13,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -36,7 +35,7 @@ func ExampleDedupOrderlyListener() {
 	}
 	records, err := memstore.New(memstore.Options{})
 	check(err)
-	options := listener.Options{Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}}
+	options := listener.Options{Key: key.Keys(), Logger: slog.New(slog.DiscardHandler)}
 
 	l, err := listener.NewDedupOrderlyListener("billing", records, options)
 	check(err)

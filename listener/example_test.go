@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"regexp"
 	"time"
@@ -25,7 +24,7 @@ func ExampleDedupConcurrentListener_Wrap() {
 		Topics: []key.Topic{{
 			Name: "orders", Key: key.JSON("order.no"), MissingKey: key.MissingDeadLetter,
 		}},
-		Guard: quiet(),
+		Logger: quiet(),
 	})
 	if err != nil {
 		panic(err)
@@ -52,7 +51,7 @@ func ExampleDedupConcurrentListener_Wrap() {
 func ExampleDedupConcurrentListener_Each() {
 	records, _ := memstore.New(memstore.Options{})
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key: key.JSON("no"), BatchSize: 32, BatchParallel: 1, Guard: quiet(),
+		Key: key.JSON("no"), BatchSize: 32, BatchParallel: 1, Logger: quiet(),
 	})
 	if err != nil {
 		panic(err)
@@ -91,7 +90,7 @@ func ExampleTopic() {
 			{Name: "events", Key: number, MissingKey: key.MissingDeadLetter},
 			{Name: "orders", Key: number, MissingKey: key.MissingDeadLetter, KeyWithoutTag: true},
 		},
-		Guard: quiet(),
+		Logger: quiet(),
 	})
 	if err != nil {
 		panic(err)
@@ -117,7 +116,7 @@ func ExampleTopic() {
 // A handler that hits a rate limit asks for a pause. RocketMQ gets the first delay level that is long enough.
 func Example_retryAfter() {
 	records, _ := memstore.New(memstore.Options{})
-	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no"), Guard: quiet()})
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no"), Logger: quiet()})
 	if err != nil {
 		panic(err)
 	}
@@ -148,7 +147,7 @@ func Example_groupForEachInstance() {
 	records, _ := memstore.New(memstore.Options{})
 	for _, host := range []string{"web-0.example.com", "web-1.example.com"} { // In a service, this is os.Hostname.
 		group := groupOfInstance("cache", host)
-		l, err := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.JSON("no"), Guard: quiet()})
+		l, err := listener.NewDedupConcurrentListener(group, records, listener.Options{Key: key.JSON("no"), Logger: quiet()})
 		if err != nil {
 			panic(err)
 		}
@@ -172,6 +171,4 @@ func example(body string) *primitive.MessageExt {
 	return m
 }
 
-func quiet() dedup.Options {
-	return dedup.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
-}
+func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }

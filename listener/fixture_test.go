@@ -66,8 +66,8 @@ func newFixtureOn(t *testing.T, o listener.Options, wrap func(*memstore.Store) s
 	if o.Key == nil {
 		o.Key = key.Keys()
 	}
-	if o.Guard.Logger == nil {
-		o.Guard.Logger = slog.New(slog.DiscardHandler)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o.Guard.Observer = dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
 		r.mu.Lock()

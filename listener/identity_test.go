@@ -108,7 +108,7 @@ func TestAnApplicationThatGroupsMayShareIsWarnedOf(t *testing.T) {
 		var lines bytes.Buffer
 		_, err := listener.NewDedupConcurrentListener("billing", c.records, listener.Options{
 			Application: c.application, Key: key.Keys(),
-			Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))},
+			Logger: slog.New(slog.NewTextHandler(&lines, nil)),
 		})
 		if got := strings.Contains(lines.String(), "skip each other's messages"); got != c.warned || err != nil {
 			t.Errorf("%s: got %q, %v, want a warning: %t", name, lines.String(), err, c.warned)
@@ -118,7 +118,7 @@ func TestAnApplicationThatGroupsMayShareIsWarnedOf(t *testing.T) {
 
 func TestACallbackOnAConsumerWithoutOurOptionsIsWarnedOfOnce(t *testing.T) {
 	var lines bytes.Buffer
-	r := newFixture(t, listener.Options{Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))}})
+	r := newFixture(t, listener.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))})
 	cb := r.Each(r.handler())
 	consumeFor(t, "billing", cb, orders("1")...)
 	consumeFor(t, "billing", cb, orders("2")...)
@@ -130,7 +130,7 @@ func TestACallbackOnAConsumerWithoutOurOptionsIsWarnedOfOnce(t *testing.T) {
 func TestAnUnwrappedCallbackBesideBatchesIsWarnedOf(t *testing.T) {
 	for _, wrapped := range []bool{false, true} {
 		var lines bytes.Buffer
-		r := newFixture(t, listener.Options{BatchSize: 8, Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))}})
+		r := newFixture(t, listener.Options{BatchSize: 8, Logger: slog.New(slog.NewTextHandler(&lines, nil))})
 		c := newPushConsumer(t, r.ConsumerOptions(unstarted()...)...)
 		refunds := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return consumer.ConsumeSuccess, nil

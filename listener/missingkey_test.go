@@ -10,7 +10,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -64,7 +63,7 @@ func TestADeadLetterThatNeverRanIsAnErrorInTheLog(t *testing.T) {
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", mem, listener.Options{
 		Key: key.Keys(), MissingKey: key.MissingDeadLetter,
-		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelError}))},
+		Logger: slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
 	if err != nil {
 		t.Fatal(err)

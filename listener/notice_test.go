@@ -10,7 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
@@ -18,7 +17,7 @@ import (
 func TestWarningsAboutTopicsAreLimited(t *testing.T) {
 	var lines strings.Builder // slog serialises its writes
 	l, err := listener.NewDedupConcurrentListener("billing", busy{}, listener.Options{
-		Key: key.Property("ORDER"), Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))},
+		Key: key.Property("ORDER"), Logger: slog.New(slog.NewTextHandler(&lines, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)

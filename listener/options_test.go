@@ -72,7 +72,7 @@ func TestATopicIsJudgedByWhatItTakesFromTheListener(t *testing.T) {
 		t.Errorf("got %v, want the contradiction: every message of the topic would be deferred", err)
 	}
 	_, err = listener.NewDedupConcurrentListener("g", mem, listener.Options{
-		Policy: dedup.Policy{MaxConsumeTime: 2 * time.Hour}, Guard: quiet(),
+		Policy: dedup.Policy{MaxConsumeTime: 2 * time.Hour}, Logger: quiet(),
 		Topics: []key.Topic{{Name: "slow", Policy: dedup.Policy{Lease: time.Hour}}},
 	})
 	if err != nil {
@@ -88,7 +88,7 @@ func TestDefaultsHaveNoConflicts(t *testing.T) {
 		"records for good": {Policy: dedup.Policy{Retention: store.MaxDuration, AttemptRetention: store.MaxDuration}},
 	} {
 		o.Key = listener.DefaultKey()
-		o.Guard = quiet()
+		o.Logger = quiet()
 		if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -157,7 +157,7 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 	} {
 		o := fits()
 		c.change(&o)
-		o.Guard = quiet()
+		o.Logger = quiet()
 		_, err := listener.NewDedupConcurrentListener("g", busy{}, o)
 		got := strings.Join(o.ClientConsumerWarnings(), "\n")
 		if c.fatal && err != nil {
@@ -217,7 +217,7 @@ func TestAForgottenOrUnsafeKeyIsToldAtStart(t *testing.T) {
 		"one topic's ID":      {listener.Options{Topics: []key.Topic{{Name: "orders", Key: key.MessageID()}}}, "a Java producer"},
 	} {
 		var log strings.Builder
-		c.options.Guard.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		c.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		if _, err := listener.NewDedupConcurrentListener("g", busy{}, c.options); err != nil {
 			t.Fatal(err)
 		}
@@ -236,7 +236,7 @@ func TestMessagesThatMissTheirKeyAreToldOncePerTopic(t *testing.T) {
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", mem, listener.Options{
 		Topics: []key.Topic{{Name: "orders", Key: key.JSON("no")}},
-		Guard:  dedup.Options{Logger: slog.New(slog.NewTextHandler(&lines, nil))},
+		Logger: slog.New(slog.NewTextHandler(&lines, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)

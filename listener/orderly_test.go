@@ -106,7 +106,7 @@ func newOrderedQueue(t *testing.T) *orderedQueue {
 		t.Fatal(err)
 	}
 	q := &orderedQueue{T: t, store: &orderedStore{Store: mem}, runs: map[string]int{}}
-	q.options = listener.Options{Key: key.Keys(), Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), Observer: q}}
+	q.options = listener.Options{Key: key.Keys(), Logger: quiet(), Guard: dedup.Options{Observer: q}}
 	return q
 }
 
@@ -598,7 +598,7 @@ func TestMiddlewareAroundAnOrderlyCallback(t *testing.T) {
 			amount := func(m *key.Message) (string, error) { return m.Property("amount"), nil }
 			q.options.Topics = []key.Topic{{Name: "orders", Fingerprint: amount}}
 			var log strings.Builder
-			q.options.Guard.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			q.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			l, first := q.member()
 			callbacks := map[string]listener.Callback{
 				"":       func(context.Context, ...message) (consumer.ConsumeResult, error) { return success, nil },

@@ -124,7 +124,7 @@ func TestTheListenerSendsTheRetriesOfRetryAfterItself(t *testing.T) {
 func TestAnOrderlyQueueWaitsForRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		records, _ := memstore.New(memstore.Options{}) // The zero options are valid.
-		l, err := listener.NewDedupOrderlyListener("billing", records, listener.Options{Key: key.Keys(), Guard: quiet()})
+		l, err := listener.NewDedupOrderlyListener("billing", records, listener.Options{Key: key.Keys(), Logger: quiet()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -86,6 +86,7 @@ func (l *base) run(ctx context.Context, c Stopper, start func(context.Context) e
 			}
 			return fmt.Errorf("listener: run: %w", err)
 		}
+		l.core.LogStart(topics)
 		close(l.ready)
 		<-ctx.Done()
 		return l.shutdown(c)

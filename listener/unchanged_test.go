@@ -79,7 +79,7 @@ func failAfterChange(t *testing.T, orderly bool, by string) {
 	}
 	o := listener.Options{
 		Key: keyFunc("Key"), Topics: []key.Topic{{Name: "orders", Fingerprint: keyFunc("Fingerprint")}},
-		BatchSize: 2, BatchParallel: 1, MaxReconsumeTimes: 1, Guard: quiet(),
+		BatchSize: 2, BatchParallel: 1, MaxReconsumeTimes: 1, Logger: quiet(),
 		Decompress: func(_ string, body []byte) ([]byte, error) {
 			clear(body)
 			return nil, errBoom

@@ -5,6 +5,9 @@ import "time"
 // Traits are the facts about a store that never change. A wrapper that embeds a [Store] inherits them. The zero value
 // describes a store with a server that removes expired records itself, as Redis does.
 type Traits struct {
+	// Name is the kind of store, such as "redis", for logs. It must contain no secret. Without it, logs show the Go type.
+	Name string
+
 	// Instant is set by a store that never blocks and is never down, so that callers can skip deadlines and retries.
 	// The store sets it to its own pointer. It counts only for that store, because a wrapper around it may block.
 	Instant Store

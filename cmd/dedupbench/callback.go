@@ -68,7 +68,7 @@ func newListener(ctx context.Context, s workload, calls *roundTrips) (listener.L
 			o.Policy.MaxConsumeTime = s.Retention / 20
 		}
 		o.DelayLevels = []time.Duration{s.retryDelay()}
-		o.Guard.Logger = slog.New(slog.DiscardHandler)
+		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if s.Orderly {
 		return listener.NewDedupOrderlyListener(s.Group, records, o)

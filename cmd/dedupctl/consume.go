@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -150,7 +149,7 @@ type anyListener interface {
 	Stats() dedup.Stats
 }
 
-// runListener calls run, and logs when consuming starts and stops. If commands had to be killed at shutdown, it
+// runListener calls run, and logs when consuming stops. If commands had to be killed at shutdown, it
 // waits until their claims are released, so that other consumers can take over at once.
 func (t *tool) runListener(
 	ctx context.Context, c config.Config, l anyListener, counts *counter, grace time.Duration, run func() error,
@@ -169,7 +168,6 @@ func (t *tool) runListener(
 	case err := <-ended:
 		return err
 	}
-	t.log.Info("dedupctl: consuming", "group", c.Group(), "topics", strings.Join(topicNames(c), ","))
 	var err error
 	select {
 	case <-ctx.Done():

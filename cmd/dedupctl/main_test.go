@@ -111,7 +111,7 @@ func (p *process) signal(t *testing.T, s os.Signal) {
 }
 
 // consuming is what a consumer logs when it has started.
-const consuming = "dedupctl: consuming"
+const consuming = "dedup: the consumer is running"
 
 // says waits until standard error holds the text.
 func (p *process) says(t *testing.T, text string) {

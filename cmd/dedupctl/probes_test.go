@@ -62,6 +62,7 @@ func TestProbesAnswerUntilTheDrainHasEnded(t *testing.T) {
 			p := call(t, []string{"DEDUP_DRAIN_TIMEOUT=1m"}, append([]string{"consume", "-c", s.file, "--exec", line}, c.flags...)...)
 			p.says(t, consuming)
 			site := "http://" + p.address(t)
+			wait.Until(t, "it is ready", func() bool { return status(t, http.MethodGet, site+"readyz") == http.StatusOK })
 			wantProbes(t, site, "after the start", http.StatusOK)
 			wait.Until(t, "the command has begun", func() bool { return s.read("began") != "" })
 			p.signal(t, syscall.SIGTERM)

@@ -1,7 +1,44 @@
 package consumer
 
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+)
+
 // maxLogged bounds the memory for remembering logged texts, because the names of topics come from outside.
 const maxLogged = 1000
+
+// LogRunning logs that a consumer has started. No topics means that they are not known yet.
+func LogRunning(log *slog.Logger, group string, topics []string, more ...any) {
+	attributes := []any{"consumerGroup", group, "topics", cmp.Or(strings.Join(topics, ","), "*")}
+	log.Info("dedup: the consumer is running", append(attributes, more...)...)
+}
+
+// LogStart logs that the consumer is running, with its key settings and its store. A listener calls it once, when its
+// start has succeeded.
+func (c *Consumer[M]) LogStart(topics []string) {
+	storeName := cmp.Or(c.store.Traits().Name, fmt.Sprintf("%T", c.store))
+	LogRunning(c.Log, c.Options.Group, topics, "key", c.describeKeys(topics), "store", storeName)
+}
+
+// describeKeys returns the key setting that the topics share, such as "json:order.no", or else that of each topic.
+func (c *Consumer[M]) describeKeys(topics []string) string {
+	if len(topics) == 0 {
+		return c.keyName("")
+	}
+	first := c.keyName(topics[0])
+	if !slices.ContainsFunc(topics, func(topic string) bool { return c.keyName(topic) != first }) {
+		return first
+	}
+	var each []string
+	for _, topic := range topics {
+		each = append(each, topic+": "+c.keyName(topic))
+	}
+	return strings.Join(each, ", ")
+}
 
 // firstTime reports whether a text has not been logged for this topic yet, so that it is not repeated for every
 // message. After maxLogged texts it always returns false.

@@ -92,7 +92,10 @@ func (l *base) Run(ctx context.Context, consume func(context.Context) error) err
 	for _, t := range l.options.Topics {
 		topics = append(topics, t.Name)
 	}
-	err := l.consumer.Run(ctx, topics, func() error { return l.consume(ctx, consume) })
+	err := l.consumer.Run(ctx, topics, func() error {
+		l.consumer.LogStart(topics)
+		return l.consume(ctx, consume)
+	})
 	l.stopCalls(err) // If the check has failed, the messages that wait for it must end.
 	return err
 }

@@ -436,6 +436,21 @@ func TestHandle(t *testing.T) {
 			f.want(f.Listener.Run(f.Context(), nil), errTry)
 			f.want(<-handled, errTry)
 			f.wantCounts(0, 0)
+			if strings.Contains(f.log.String(), "is running") {
+				f.Errorf("got the log %s, want no start in it", &f.log)
+			}
+		},
+		"the start is logged with the group, the topics, their keys and the store": func(f *fixture) {
+			for want, topics := range map[string][]key.Topic{
+				`topics=* key=keys`:   nil,
+				`topics=a,b key=keys`: {{Name: "a"}, {Name: "b"}},
+				`topics=a,c key="a: keys, c: json:no without tag"`: {{Name: "a"}, {Name: "c", Key: key.JSON("no"), KeyWithoutTag: true}},
+			} {
+				f.options.Topics = topics
+				f.start()
+				<-f.Ready()
+				f.wantLog(`level=INFO msg="dedup: the consumer is running" consumerGroup=billing ` + want + " store=memory\n")
+			}
 		},
 		"Run returns the error of the loop, and runs only once": func(f *fixture) {
 			f.create()

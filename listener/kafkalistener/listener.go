@@ -77,7 +77,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.status = newStatus(l.consumer.Health)
+	l.status = newStatus(l.consumer.Health, func() { l.consumer.LogStart(l.consumer.Topics()) })
 	return l, nil
 }
 

@@ -17,7 +17,8 @@ import (
 // status collects the reasons why a consumer gets no records, for the log, the broker_problems gauge and Ready.
 type status struct {
 	*health.Reporter
-	ready chan struct{} // closed when the member is in its group without a problem for the first time
+	ready    chan struct{} // closed when the member is in its group without a problem for the first time
+	logStart func()        // called just before ready is closed
 
 	mu       sync.Mutex                 // guards the fields below
 	topics   []diag.Finding             // the findings of the latest topic check
@@ -30,8 +31,8 @@ type status struct {
 
 var _ kgo.HookGroupManageError = (*status)(nil)
 
-func newStatus(r *health.Reporter) *status {
-	return &status{Reporter: r, ready: make(chan struct{}), fetches: map[diag.Finding]time.Time{}}
+func newStatus(r *health.Reporter, logStart func()) *status {
+	return &status{Reporter: r, ready: make(chan struct{}), logStart: logStart, fetches: map[diag.Finding]time.Time{}}
 }
 
 // checked saves the problems found by the periodic check of the topics. It also forgets fetch errors older than two
@@ -91,6 +92,7 @@ func (s *status) update(change func()) {
 	failing := slices.ContainsFunc(all, func(f diag.Finding) bool { return f.Level == diag.Problem })
 	if s.inGroup && !failing && !s.wasReady {
 		s.wasReady = true
+		s.logStart()
 		close(s.ready)
 	}
 }

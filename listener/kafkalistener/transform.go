@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -59,9 +60,10 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 	t.Logger = cmp.Or(t.Logger, slog.Default())
 	var tx *kgo.GroupTransactSession
 	reporter := health.NewReporter(t.Group, t.Group, nil, t.Logger)
+	logStart := func() { consumer.LogRunning(t.Logger, t.Group, t.Topics, "transactionalId", t.ID) }
 	m := &member{
 		group: t.Group, topics: t.Topics, log: t.Logger, defaults: largeRecords(), transactionalID: t.ID,
-		status: newStatus(reporter), history: &history{group: t.Group, store: reporter},
+		status: newStatus(reporter, logStart), history: &history{group: t.Group, store: reporter},
 		connect: func(o ...kgo.Opt) (_ *kgo.Client, err error) {
 			tx, err = kgo.NewGroupTransactSession(append(o, kgo.TransactionalID(t.ID))...)
 			if err != nil {

@@ -26,7 +26,8 @@ func consume(c *listenertest.Consumer, records store.Store, pay payments) error 
 		Topics: []key.Topic{{
 			Name: "orders", Key: key.JSON("order"), MissingKey: key.MissingDeadLetter,
 		}},
-		Guard: dedup.Options{Observer: listenertest.Observer(), Logger: slog.New(slog.DiscardHandler)},
+		Guard:  dedup.Options{Observer: listenertest.Observer()},
+		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return err

@@ -197,6 +197,7 @@ func (s *Store) Forget(ctx context.Context, k store.Key) error {
 // Traits returns the traits of the index, and adds the cache and the filter.
 func (s *Store) Traits() store.Traits {
 	t := s.index.Traits()
+	t.Name = "layered"
 	t.Cache = s.description
 	t.HasFilter = s.filter != nil
 	t.HasGauges = true

@@ -79,6 +79,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 // Traits is [Store.Traits]. The records count as shared with Java if those of any shard are.
 func (s *Sharded) Traits() store.Traits {
 	t := s.shards[0].Traits()
+	t.Name = "sharded mysql"
 	t.SharesWithJava = slices.ContainsFunc(s.shards, func(shard *Store) bool { return shard.sharesWithJava })
 	return t
 }

@@ -243,6 +243,6 @@ const lockWait = 2 * time.Second
 // Traits describes the Store. It shares its records with Java if [NewJavaCompatible] has made it.
 func (s *Store) Traits() store.Traits {
 	return store.Traits{
-		LockTimeout: lockWait, SharesWithJava: s.sharesWithJava, NeedsSweeping: true, HasTransactions: true,
+		Name: "mysql", LockTimeout: lockWait, SharesWithJava: s.sharesWithJava, NeedsSweeping: true, HasTransactions: true,
 	}
 }

@@ -200,5 +200,5 @@ func (s *Store) readRows(ctx context.Context, rows []*row) error {
 
 // Traits says that the Store has transactions and needs sweeping.
 func (s *Store) Traits() store.Traits {
-	return store.Traits{NeedsSweeping: true, HasTransactions: true}
+	return store.Traits{Name: "postgres", NeedsSweeping: true, HasTransactions: true}
 }

@@ -95,5 +95,5 @@ func (s *Store) Wait(ctx context.Context) error { return s.client.Wait(ctx) }
 // Traits describes the Store. It shares its records with Java if [NewJavaCompatible] has made it.
 func (s *Store) Traits() store.Traits {
 	_, java := s.format.(*javaFormat)
-	return store.Traits{SharesWithJava: java}
+	return store.Traits{Name: "redis", SharesWithJava: java}
 }

@@ -55,6 +55,7 @@ func bodyAsKey(f *Fixture) {
 	}
 	f.Create(Orders, 1)
 	c := f.Consume()
+	f.AwaitLog("the consumer is running", "topics="+f.Name(Orders), "key=body", "store=memory")
 	f.Send(Orders, order("retry", 1))
 	f.AwaitRuns(2, "retry")
 	dead := order("dead", 2)

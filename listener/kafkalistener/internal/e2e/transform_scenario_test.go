@@ -58,6 +58,7 @@ func transformedTopicLife(f *brokertest.Fixture, d *driver) {
 	f.AwaitGauge(f.Consume(), "broker_problems", 1)
 	f.Create(orders, 1)
 	run("first")
+	f.AwaitLog("the consumer is running", "transactionalId="+d.group)
 	f.Resize(orders, 2)
 	run("grown", 1)
 	f.Delete(orders)

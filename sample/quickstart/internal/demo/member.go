@@ -50,7 +50,8 @@ func (m *member) callback() (listener.Callback, error) {
 			Policy:     dedup.Policy{Lease: Lease, Retention: 10 * time.Minute},
 		}},
 		DelayLevels: m.broker.delays,
-		Guard:       dedup.Options{Observer: m, Logger: slog.New(slog.DiscardHandler)},
+		Guard:       dedup.Options{Observer: m},
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return nil, err
