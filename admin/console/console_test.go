@@ -62,7 +62,7 @@ func newSite(t testing.TB, who string) *site {
 	s.Store, _ = memstore.New(memstore.Options{})
 	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := report.NewWriter(s, "billing", owner)
-	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204}, 0)
+	w.Count(store.Key{Topic: hostile}, report.Counts{Prevented: 18204, Dead: 731}, 0)
 	w.AddMetadata(dead, report.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_bytes": 4096, "filter_fill_ratio": 0.85, "queue_blocked_seconds": 77}
 	a, err := admin.New(s, admin.Options{Application: "billing", ChangeLog: slog.New(slog.DiscardHandler)})
@@ -283,6 +283,18 @@ func TestTheDeadKeysAreListedWithoutReadingTheOthers(t *testing.T) {
 	})
 }
 
+func TestTheOverviewCountsDeadLettersInBothLanguages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "")
+		for language, want := range map[string]string{"en-GB": "Dead<dd>731", "zh-CN": "死信<dd>731"} {
+			_, body := s.ask(t.Context(), "GET", "/", "", "Accept-Language", language)
+			if !strings.Contains(body, want) || !strings.Contains(body, "<td>731") {
+				t.Errorf("got %s, want %q and that count for the topic", body, want)
+			}
+		}
+	})
+}
+
 func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")
@@ -290,7 +302,7 @@ func TestTheChartShowsWholeMinutesOnly(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
 			_, body := s.ask(ctx, "GET", "/events", "")
 			cancel()
-			if got := strings.Contains(body, ",18204]"); got != want {
+			if got := strings.Contains(body, ",18204]") && strings.Contains(body, ",731]"); got != want {
 				t.Errorf("minute %d: the count is in the chart: got %v, want %v", minute, got, want)
 			}
 		}
