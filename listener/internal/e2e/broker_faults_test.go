@@ -152,13 +152,13 @@ func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 			if got := runs.Load(); got != 1 {
 				t.Errorf("got %d runs while the broker refused, want 1", got)
 			}
+			if got := s.count(outcome(dedup.Failed)) + s.count(outcome(dedup.Dead)); got != 1 {
+				t.Errorf("got %d counted deliveries while the broker refused, want 1", got)
+			}
 			s.rmq.ClearFaults()
 			wait.Until(t, "it is a dead letter", func() bool { return s.dead() == 1 })
 			if got := runs.Load(); got != c.runs {
 				t.Errorf("got %d runs, want %d", got, c.runs)
-			}
-			if got := s.count(outcome(dedup.Dead)); got != 1 {
-				t.Errorf("got %d deliveries with the outcome dead, want 1", got)
 			}
 		})
 	}

@@ -20,7 +20,7 @@ import (
 // duplicate, a lost rejection, and two moves back into its queue.
 func testMovedBack(t *testing.T, b backend, inTx bool) {
 	var down atomic.Bool
-	l, err := anylistener.NewTryListener("g"+store.NewOwner().String(), withOutage(b.records, down.Load), anylistener.Options{
+	l, err := anylistener.NewTryListener("g"+store.NewOwner().String(), withOutage(b.records, func(store.Key) bool { return down.Load() }), anylistener.Options{
 		Key: key.Keys(), Retries: []time.Duration{0, 0}, NoSweep: true,
 		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: time.Minute},
 	})

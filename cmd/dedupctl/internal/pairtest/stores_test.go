@@ -112,16 +112,18 @@ type keyFilter interface {
 var errOutage = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errors.New("outage")}
 
 // withOutage returns a store that refuses all claims while down returns true.
-func withOutage(s store.Store, down func() bool) store.Store {
+func withOutage(s store.Store, down func(store.Key) bool) store.Store {
 	if transactor, ok := s.(store.Transactor); ok {
 		return failingTransactor{failingStore{s, down}, transactor}
 	}
 	return failingStore{s, down}
 }
 
+// failingStore ignores the time limits of most calls. A case with an outage needs a short CallTimeout, and a slow
+// machine must not look like a second outage.
 type failingStore struct {
 	store.Store
-	down func() bool
+	down func(store.Key) bool
 }
 
 func (s failingStore) Unwrap() store.Store { return s.Store }
@@ -130,13 +132,42 @@ func (s failingStore) Unwrap() store.Store { return s.Store }
 func (failingStore) Check(context.Context) error { return nil }
 
 func (s failingStore) Claim(ctx context.Context, claims []store.Claim) {
-	if !s.down() {
-		s.Store.Claim(context.WithoutCancel(ctx), claims) // A slow machine must not look like a second outage.
+	if !s.down(claims[0].Key) {
+		s.Store.Claim(context.WithoutCancel(ctx), claims)
 		return
 	}
 	for i := range claims {
 		claims[i].Err = errOutage
 	}
+}
+
+// Heartbeat writes nothing, for the same reasons as Check.
+func (failingStore) Heartbeat(context.Context, store.Heartbeat) ([]store.HeartbeatReply, error) {
+	return nil, nil
+}
+
+func (s failingStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	s.Store.Settle(context.WithoutCancel(ctx), settlements)
+}
+
+func (s failingStore) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	return s.Store.Get(context.WithoutCancel(ctx), k)
+}
+
+func (s failingStore) LoadSteps(ctx context.Context, k store.Key, o store.Owner) (store.Steps, error) {
+	return s.Store.LoadSteps(context.WithoutCancel(ctx), k, o)
+}
+
+func (s failingStore) SaveSteps(ctx context.Context, k store.Key, o store.Owner, steps store.Steps) error {
+	return s.Store.SaveSteps(context.WithoutCancel(ctx), k, o, steps)
+}
+
+func (s failingStore) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	return s.Store.PutMetadata(context.WithoutCancel(ctx), entries)
+}
+
+func (s failingStore) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	return s.Store.GetMetadata(context.WithoutCancel(ctx), groups)
 }
 
 type failingTransactor struct {
@@ -147,7 +178,7 @@ type failingTransactor struct {
 func (s failingTransactor) Transact(
 	ctx context.Context, r store.TxRequest, do func(context.Context, *sql.Tx, int) error,
 ) (store.ClaimResult, error) {
-	if s.down() {
+	if s.down(r.Key) {
 		return store.ClaimResult{}, errOutage
 	}
 	return s.Transactor.Transact(ctx, r, do)
@@ -159,7 +190,7 @@ type inBatchTx struct{}
 func (s failingTransactor) TransactBatch(
 	ctx context.Context, requests []store.TxRequest, do func(context.Context, *sql.Tx, []int) error,
 ) ([]store.ClaimResult, error) {
-	if len(requests) > 0 && s.down() {
+	if len(requests) > 0 && s.down(requests[0].Key) {
 		return nil, errOutage
 	}
 	return s.Transactor.TransactBatch(context.WithValue(ctx, inBatchTx{}, true), requests, do)

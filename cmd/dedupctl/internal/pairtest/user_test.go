@@ -9,6 +9,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -108,16 +109,18 @@ func (s *scenario) observe(_ context.Context, e dedup.Event) {
 }
 
 // storeIsDown is called for each claim. If messages are to wait, the outage ends some time after their claim timeout.
-func (s *scenario) storeIsDown() bool {
+func (s *scenario) storeIsDown(k store.Key) bool {
 	if !s.down.Load() {
 		return false
 	}
-	if s.is("listener", "one try") && s.count(failed+subject) > 0 { // It counts failures only in the store.
+	// A listener claims the counter or the dead-letter record of a message before it reports the failure.
+	afterFailure := s.count(failed+subject) > 0 || strings.Contains(k.Tag, "#")
+	if s.is("listener", "one try") && afterFailure { // It counts failures only in the store.
 		return false
 	}
 	s.record(refusedClaims)
 	// With every setting, an ordered queue waits for the store before it publishes a dead letter.
-	waits := s.storeDownAction() == "wait" || (s.orderly() && s.count(failed+subject) > 0)
+	waits := s.storeDownAction() == "wait" || (s.orderly() && afterFailure)
 	return !waits || time.Since(s.times(refusedClaims)[0]) < settings.ClaimTimeout+time.Second
 }
 
