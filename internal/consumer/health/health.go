@@ -71,8 +71,8 @@ const storeTimeout = 3 * time.Second
 // Reporter writes the log lines and keeps the gauges of one listener. It is safe for concurrent use.
 type Reporter struct {
 	application, group string
-	metadata           store.Monitor
-	keys               *keyStore // nil until ProtectKeys
+	metadata           store.Monitor // nil for Kafka's Transform, which has no store and so no history
+	keys               *keyStore     // nil until ProtectKeys
 	log                *slog.Logger
 
 	saving  sync.Mutex                // guards unsaved, and is held while the store is called

@@ -17,6 +17,9 @@ const historyRetention = 10 * 365 * 24 * time.Hour
 // LoadHistory returns the texts that SaveHistory has saved for a topic, by name. The metadata group must identify
 // the cluster, the consumer group and the topic. LoadHistory waits up to three seconds for the store.
 func (r *Reporter) LoadHistory(ctx context.Context, metadataGroup string) (map[string]string, error) {
+	if r.metadata == nil {
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	entries, err := r.metadata.GetMetadata(ctx, []string{metadataGroup})
@@ -50,7 +53,7 @@ func (r *Reporter) SaveFirstOffsets(ctx context.Context, topic string, offsets m
 
 // save writes entries for dedupctl to the store. If that fails, it logs a warning and keeps them for Flush to retry.
 func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
-	if len(entries) == 0 {
+	if r.metadata == nil || len(entries) == 0 {
 		return
 	}
 	r.mu.Lock()
