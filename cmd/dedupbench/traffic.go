@@ -14,7 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	defaults "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	limits "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
@@ -113,7 +113,8 @@ func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, re
 	t.running <- struct{}{}
 	result, err := t.callback(ctx, batch...)
 	<-t.running
-	if (err == nil && result == consumer.ConsumeSuccess) || batch[0].ReconsumeTimes == defaults.RocketMQMaxReconsumeTimes {
+	succeeded := err == nil && result == consumer.ConsumeSuccess
+	if succeeded || batch[0].ReconsumeTimes == limits.RocketMQMaxReconsumeTimes {
 		return
 	}
 	for _, m := range batch {

@@ -276,3 +276,10 @@ func TestAWrongDSNIsNeverShown(t *testing.T) {
 		}
 	}
 }
+
+func TestATableThatTheStoreRefusesIsReportedUnderItsKey(t *testing.T) {
+	t.Parallel()
+	c := atMySQL(t, "127.0.0.1:1")
+	c.Store.MySQL.Table = "a.b"
+	fails(t, c, `config: store.mysql.table: "a.b": want`)
+}

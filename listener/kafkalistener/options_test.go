@@ -34,7 +34,7 @@ func TestNewListsEveryMistake(t *testing.T) {
 	for _, part := range []string{
 		"consumer group is empty", "Options.Order is Order(9)", "Options.Parallel is -1", "Options.Window is -1",
 		"Options.DrainTimeout is -1ns", "MissingKey is Missing(7)", "key.JSON: the path is empty", "Options.Retries[0] is -1ns",
-		`Options.RetryTopic is "a b"`, "both", "Topics[0].Name", "Policy.AttemptRetention is 1ms", "Policy.Retention is 1s",
+		`Options.RetryTopic is "a b"`, "another topic than DeadLetterTopic", "Topics[0].Name", "Policy.AttemptRetention is 1ms", "Policy.Retention is 1s",
 		"KeyWithoutTag: leave it out", "Options.BufferMB is 67108864",
 	} {
 		if !strings.Contains(err.Error(), part) {
@@ -73,7 +73,7 @@ func TestSubscribeRefusesWhatCannotWork(t *testing.T) {
 		want string
 	}{
 		"no handler":            {l.Subscribe("orders", nil), "the handler is nil"},
-		"an impossible topic":   {l.Subscribe("a b", handle), "want a topic of letters"},
+		"an impossible topic":   {l.Subscribe("a b", handle), "want 1 to 249 letters"},
 		"the dead-letter topic": {l.Subscribe("billing-dead", handle), "neither"},
 		"no transactions": {
 			l.SubscribeTx("orders", func(context.Context, *sql.Tx, *kgo.Record) error { return nil }), dedup.ErrTxUnsupported.Error(),

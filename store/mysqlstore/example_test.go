@@ -26,7 +26,7 @@ func ExampleNew() {
 	_, err = mysqlstore.New(db, mysqlstore.Options{Table: "dedup_record"})
 	fmt.Println(err)
 	// Output:
-	// mysqlstore: Options.Table is "dedup record", want 1 to 64 of letters, digits and _, not digits only
+	// mysqlstore: Options.Table is "dedup record": want 1 to 64 of letters, digits and _, not digits only
 	// <nil>
 }
 
