@@ -110,7 +110,7 @@ func number(text string) float64 {
 func (v servers) removeRecords(s workload) {
 	ctx := context.Background()
 	if db := cmp.Or(v.mysql, v.postgres); db != nil {
-		_, _ = db.ExecContext(ctx, "DROP TABLE IF EXISTS "+s.Table+", "+s.Table+"_notes, "+s.ordersTable())
+		_, _ = db.ExecContext(ctx, "DROP TABLE IF EXISTS "+s.Table+", "+s.Table+"_metadata, "+s.ordersTable())
 	}
 	if v.redis == nil {
 		return

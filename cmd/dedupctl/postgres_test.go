@@ -31,7 +31,7 @@ func inPostgres(t *testing.T) (section, reader string) {
 	t.Cleanup(func() { run("DROP SCHEMA NAME CASCADE; DROP USER NAME") })
 	section = "postgres: {dsn: '" + testserver.PostgresDSN(address) + "', migrate: true, table: " + name + ".inbox}"
 	inUse(t, "type: postgres, "+section)
-	run("GRANT USAGE ON SCHEMA NAME TO NAME; GRANT SELECT ON NAME.inbox, NAME.inbox_notes TO NAME")
+	run("GRANT USAGE ON SCHEMA NAME TO NAME; GRANT SELECT ON NAME.inbox, NAME.inbox_metadata TO NAME")
 	return section, "DEDUP_STORE_POSTGRES_DSN=" + testserver.PostgresDSN(address, "user="+name)
 }
 

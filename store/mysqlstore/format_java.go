@@ -22,8 +22,8 @@ const maxJavaPart = 765
 // our additional columns, so their rows have a zero owner ID and zero durations.
 //
 // Java consumers know only the statuses CONSUMING and CONSUMED. A released or dead record therefore has the status
-// CONSUMING, and its real state in an extra column named "mark". A claim's expire_time, after which Java consumers
-// take the key over, is the end of the lease plus the allowed clock skew.
+// CONSUMING, and its real state in an extra column named "substatus". A claim's expire_time, after which Java
+// consumers take the key over, is the end of the lease plus the allowed clock skew.
 type javaFormat struct {
 	skew int64 // Options.Skew in milliseconds
 }
@@ -42,13 +42,13 @@ func (f javaFormat) layout() *layout {
 		schemaFile:    "java",
 		keyColumns:    []string{"application_name", "topic", "tag", "msg_uniq_key"},
 		allowsHashKey: true,
-		extraColumns:  []string{"skew_ms", "mark"},
+		extraColumns:  []string{"skew_ms", "substatus"},
 		expiryMargin:  "skew_ms",
 		leaseEnd:      "IF(" + javaOwned + ", LEAST(expire_time, 9000000000000000) + " + s + ", expire_time - skew_ms)",
 		hasDurations:  "TRUE", // Java consumers write none.
 		// The status is compared byte for byte, as Java consumers do.
 		state: "CASE CAST(CONVERT(status USING utf8) AS BINARY) WHEN 'CONSUMED' THEN 'CONSUMED'" +
-			" WHEN 'CONSUMING' THEN IF(mark = X'', 'CONSUMING', mark) ELSE 'CORRUPT' END",
+			" WHEN 'CONSUMING' THEN IF(substatus = X'', 'CONSUMING', substatus) ELSE 'CORRUPT' END",
 		expiry:      "IF({state} IN ('CONSUMING', 'RELEASED'), {leaseEnd} + retention_ms, expire_time)",
 		fingerprint: "0",
 		scanStatuses: map[store.Status][]string{
@@ -90,9 +90,9 @@ func (javaFormat) firstColumnValues(application string, _ map[string]scopeNames)
 
 func (f javaFormat) valuesOf(r *rule.Record) columnValues {
 	v := commonValues(r)
-	var mark any = sqlText("X''")
+	var substatus any = sqlText("X''")
 	if r.Status == rule.Released || r.Status == rule.Dead {
-		mark = v.status
+		substatus = v.status
 		v.status = "'CONSUMING'"
 	}
 	var skew int64
@@ -103,7 +103,7 @@ func (f javaFormat) valuesOf(r *rule.Record) columnValues {
 		}
 		v.expireTime = r.Expires - r.AttemptRetention + skew
 	}
-	v.extra = [2]any{skew, mark}
+	v.extra = [2]any{skew, substatus}
 	return v
 }
 

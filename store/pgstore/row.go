@@ -48,11 +48,11 @@ func (r *row) input(name string, n int) any {
 		return r.Runs
 	case "lease_ms":
 		return r.Lease
-	case "horizon_ms":
+	case "attempt_retention_ms":
 		return r.AttemptRetention
-	case "keep_ms":
+	case "retention_ms":
 		return r.Retention
-	case "fence":
+	case "fencing_token":
 		return r.FencingToken
 	case "expire_time":
 		return r.Expires

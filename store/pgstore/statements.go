@@ -87,21 +87,22 @@ func newStatements(records string) statements {
 		share:  newStatement(`SELECT true FROM {input}, LATERAL (SELECT` + find + ` FOR KEY SHARE SKIP LOCKED) r LIMIT 1`),
 		insert: upsert(strings.Replace(all, "i.expire_time", "i.lifetime + "+nowMillis, 1), tryLock, `NOTHING`),
 		// These two run for every message. They have constants where they can, because each argument costs time.
-		claim: upsert(`'CONSUMING', i.owner, 1, 0, i.lease_ms, i.horizon_ms, 0, 0,
-			i.lease_ms + i.horizon_ms + `+nowMillis+`, 0, ''`, tryLock+waitBriefly, `NOTHING`),
-		complete: upsert(`'CONSUMED', i.owner, 0, 0, 0, 0, i.keep_ms, 0, i.keep_ms + `+nowMillis+`, i.fingerprint, ''`,
-			tryLock+waitBriefly, `UPDATE SET status = excluded.status, keep_ms = excluded.keep_ms,
+		claim: upsert(`'CONSUMING', i.owner, 1, 0, i.lease_ms, i.attempt_retention_ms, 0, 0,
+			i.lease_ms + i.attempt_retention_ms + `+nowMillis+`, 0, ''`, tryLock+waitBriefly, `NOTHING`),
+		complete: upsert(`'CONSUMED', i.owner, 0, 0, 0, 0, i.retention_ms, 0,
+			i.retention_ms + `+nowMillis+`, i.fingerprint, ''`,
+			tryLock+waitBriefly, `UPDATE SET status = excluded.status, retention_ms = excluded.retention_ms,
 			expire_time = excluded.expire_time, fingerprint = excluded.fingerprint, steps = ''
 			WHERE r.status = 'CONSUMING' AND r.owner = excluded.owner
-			AND r.expire_time > excluded.expire_time - excluded.keep_ms AND `+validClaim),
+			AND r.expire_time > excluded.expire_time - excluded.retention_ms AND `+validClaim),
 		update: upsert(all, unchanged(`NO KEY UPDATE`), `UPDATE SET `+list(record, "{name} = excluded.{name}", ", ")),
 		remove: newStatement(`DELETE FROM ` + records + ` r USING {input} WHERE ` + sameKey + ` AND ` +
 			unchanged(`UPDATE`) + returning),
-		insertDone: upsert(`'CONSUMED', i.owner, 1, 0, 0, 0, i.keep_ms, 0, i.keep_ms + `+nowMillis+`, i.fingerprint, ''`,
-			tryLock+` AND `+markTransaction, `NOTHING`),
+		insertDone: upsert(`'CONSUMED', i.owner, 1, 0, 0, 0, i.retention_ms, 0,
+			i.retention_ms + `+nowMillis+`, i.fingerprint, ''`, tryLock+` AND `+markTransaction, `NOTHING`),
 		saveSteps: changeOwn(`steps = excluded.steps`, // The first eight bytes are the version.
 			` AND (r.steps < substr(excluded.steps, 1, 8) OR r.steps = excluded.steps)`),
-		renewOwn: changeOwn(`expire_time = excluded.expire_time + r.lease_ms + r.horizon_ms`, ``),
+		renewOwn: changeOwn(`expire_time = excluded.expire_time + r.lease_ms + r.attempt_retention_ms`, ``),
 		lockOwn:  changeOwn(`owner = r.owner`, ``),
 	}
 }
@@ -123,9 +124,9 @@ func newStatement(text string) statement {
 
 // validClaim is true for a claim that sqlstore.Row would not call corrupt. Statements that write without reading first
 // need this check in SQL. Unlike sqlstore.Row, it also rejects a lease of about 25 days or more.
-var validClaim = `least(r.lease_ms, r.horizon_ms) > 0 AND least(r.attempts, r.runs, r.fence) >= 0
+var validClaim = `least(r.lease_ms, r.attempt_retention_ms) > 0 AND least(r.attempts, r.runs, r.fencing_token) >= 0
 	AND greatest(r.attempts, r.runs, r.lease_ms) < 2147483647
-	AND r.horizon_ms <= ` + strconv.FormatInt(store.MaxDuration.Milliseconds(), 10)
+	AND r.attempt_retention_ms <= ` + strconv.FormatInt(store.MaxDuration.Milliseconds(), 10)
 
 // read fills in the rows from the table. It takes no locks, and fails on a standby, whose rows may be old.
 func (t *table) read(ctx context.Context, q sqlrows.Querier, rows []*row) error {

@@ -21,7 +21,7 @@ import (
 type Options struct {
 	// Table names the table of the records, as "name" or "schema.name". Without a schema, the search_path applies. Both
 	// parts are case-sensitive, and consist of letters, digits, _ and -. The name has at most 52 characters. A second
-	// table, with the suffix _notes, holds heartbeats and metadata. Default "dedup_record".
+	// table, with the suffix _metadata, holds heartbeats and metadata. Default "dedup_record".
 	Table string
 }
 

@@ -27,23 +27,23 @@ type column struct{ name, kind string }
 var columns = []column{
 	{"application", "bytea"}, {"topic", "bytea"}, {"tag", "bytea"}, {"id", "bytea"},
 	{"status", "text"}, {"owner", "bytea"}, {"attempts", "integer"}, {"runs", "integer"},
-	{"lease_ms", "bigint"}, {"horizon_ms", "bigint"}, {"keep_ms", "bigint"}, {"fence", "bigint"},
-	{"expire_time", "bigint"}, {"fingerprint", "bigint"}, {"steps", "bytea"},
+	{"lease_ms", "bigint"}, {"attempt_retention_ms", "bigint"}, {"retention_ms", "bigint"},
+	{"fencing_token", "bigint"}, {"expire_time", "bigint"}, {"fingerprint", "bigint"}, {"steps", "bytea"},
 }
 
-// noteColumns lists the columns of the table of metadata, beginning with noteKey.
-var noteColumns = []column{
-	{"board", "bytea"}, {"name", "bytea"}, {"text", "bytea"}, {"post_time", "bigint"}, {"expire_time", "bigint"},
+// metadataColumns lists the columns of the table of metadata, beginning with metadataKey.
+var metadataColumns = []column{
+	{"group_hash", "bytea"}, {"name", "bytea"}, {"text", "bytea"}, {"write_time", "bigint"}, {"expire_time", "bigint"},
 }
 
-const noteKey = `board, name`
+const metadataKey = `group_hash, name`
 
 // table has the names of the store's tables, and the statements that read and write records.
 type table struct {
-	schema, name   string // without quotes; schema may be empty
-	records, notes string // as SQL, with quotes and schema
-	statements     statements
-	sizeClass      atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
+	schema, name      string // without quotes; schema may be empty
+	records, metadata string // as SQL, with quotes and schema
+	statements        statements
+	sizeClass         atomic.Int64 // rises by one when the table grows fourfold; see [table.query]
 }
 
 // tablePattern matches the optional schema and the name of a table. It leaves room for the suffix of the index,
@@ -57,7 +57,7 @@ func newTable(name string) (*table, error) {
 			"want name or schema.name, of letters, digits, _ and -, with at most 52 characters in the name")
 	}
 	quoted := `"` + strings.Replace(name, ".", `"."`, 1)
-	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, notes: quoted + `_notes"`}
+	t := &table{schema: parts[1], name: parts[2], records: quoted + `"`, metadata: quoted + `_metadata"`}
 	t.statements = newStatements(t.records)
 	return t, nil
 }
@@ -70,8 +70,8 @@ func (t *table) createStatements() []string {
 )`,
 		`CREATE INDEX IF NOT EXISTS "` + t.name + `_unfinished" ON ` + t.records + ` (` + keyColumns + `)
   WHERE ` + sqlstore.Unfinished,
-		`CREATE TABLE IF NOT EXISTS ` + t.notes + " (\n" + list(noteColumns, "  {name} {kind} NOT NULL", ",\n") + `,
-  PRIMARY KEY (` + noteKey + `)
+		`CREATE TABLE IF NOT EXISTS ` + t.metadata + " (\n" + list(metadataColumns, "  {name} {kind} NOT NULL", ",\n") + `,
+  PRIMARY KEY (` + metadataKey + `)
 )`,
 	}
 }

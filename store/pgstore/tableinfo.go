@@ -78,8 +78,8 @@ func (t *table) inspect(ctx context.Context, q sqlrows.Querier) ([]tableInfo, er
 		schema: t.schema, name: t.name, index: t.name + "_unfinished", quoted: t.records,
 		columns: columns, key: keyColumns, statements: create[:2],
 	}, {
-		schema: t.schema, name: t.name + "_notes", quoted: t.notes,
-		columns: noteColumns, key: noteKey, statements: create[2:],
+		schema: t.schema, name: t.name + "_metadata", quoted: t.metadata,
+		columns: metadataColumns, key: metadataKey, statements: create[2:],
 	}}
 	for i, info := range tables {
 		var entry []byte

@@ -99,24 +99,24 @@ func TestCheckFindsWhatWasDoneToTheTable(t *testing.T) {
 		}
 		execute(t, db, `DROP TRIGGER x`)
 	}
-	execute(t, db, `ALTER TABLE dedup_record ADD remark TEXT; ALTER TABLE dedup_record_notes ADD remark TEXT`)
+	execute(t, db, `ALTER TABLE dedup_record ADD remark TEXT; ALTER TABLE dedup_record_metadata ADD remark TEXT`)
 	note := []store.Metadata{{Group: "g", Name: "n", Text: "text", Retention: time.Hour}}
 	if err := errors.Join(s.Check(t.Context()), s.PutMetadata(t.Context(), note)); err != nil {
 		t.Errorf("with more columns: %v", err)
 	}
 	for _, c := range []struct{ statement, want string }{
 		{`CREATE UNIQUE INDEX by_id ON dedup_record (id)`, `"by_id" could make`},
-		{`CREATE UNIQUE INDEX by_name ON dedup_record_notes (name)`, `"by_name" could make`},
+		{`CREATE UNIQUE INDEX by_name ON dedup_record_metadata (name)`, `"by_name" could make`},
 		{`DROP INDEX dedup_record_unfinished`, `_unfinished" is missing`},
-		{`DROP TABLE dedup_record_notes; CREATE TABLE dedup_record_notes (n INTEGER PRIMARY KEY)`, "(board, name)"},
+		{`DROP TABLE dedup_record_metadata; CREATE TABLE dedup_record_metadata (n INTEGER PRIMARY KEY)`, "(group_name, name)"},
 	} {
 		execute(t, db, c.statement)
 		if err := s.Check(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want it to say %q", err, c.want)
 		}
 	}
-	execute(t, db, `ALTER TABLE dedup_record DROP COLUMN fence`)
-	if err := s.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "fence is missing") {
+	execute(t, db, `ALTER TABLE dedup_record DROP COLUMN fencing_token`)
+	if err := s.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "fencing_token is missing") {
 		t.Errorf("got %v, want the missing column", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
-func (s *Store) metadataTable() string { return `"` + s.options.Table + `_notes"` }
+func (s *Store) metadataTable() string { return `"` + s.options.Table + `_metadata"` }
 
 // Heartbeat returns no replies: the store does not detect lost records, because a local file has no failover.
 func (s *Store) Heartbeat(_ context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
@@ -30,7 +30,7 @@ func (s *Store) PutMetadata(ctx context.Context, entries []store.Metadata) error
 		for i := 0; i < len(entries) && err == nil; i++ {
 			n := &entries[i]
 			_, err = w.conn.ExecContext(ctx,
-				`REPLACE INTO `+s.metadataTable()+` (board, name, text, post_time, expire_time) VALUES (?, ?, ?, ?, ?)`,
+				`REPLACE INTO `+s.metadataTable()+` (group_name, name, text, write_time, expire_time) VALUES (?, ?, ?, ?, ?)`,
 				[]byte(n.Group), n.Name, []byte(n.Text), now, now+n.Retention.Milliseconds())
 		}
 		return true, err
@@ -44,8 +44,8 @@ func (s *Store) GetMetadata(ctx context.Context, groups []string) ([]store.Metad
 	for _, group := range groups {
 		args = append(args, []byte(group))
 	}
-	query := `SELECT board, name, text, ? - post_time FROM ` + s.metadataTable() +
-		` WHERE +expire_time > ? AND board IN (NULL` + strings.Repeat(", ?", len(groups)) + `)`
+	query := `SELECT group_name, name, text, ? - write_time FROM ` + s.metadataTable() +
+		` WHERE +expire_time > ? AND group_name IN (NULL` + strings.Repeat(", ?", len(groups)) + `)`
 	entries, err := sqlstore.ReadMetadata(ctx, s.db, query, args...)
 	if err != nil {
 		return nil, storeError("get metadata", classify(err), err)

@@ -115,8 +115,9 @@ func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 		"no column for steps": {before: strings.Replace(sqlitestore.Schema, "  steps ", "  other ", 1), want: "steps is missing, want BLOB"},
 		"a view":              {before: `CREATE VIEW dedup_record AS SELECT 1`, want: `"dedup_record" is already the name of a view, want table`},
 		"a table for index":   {before: `CREATE TABLE dedup_record_unfinished (x)`, want: `"dedup_record_unfinished" is already the name of a table, want index`},
-		"a lost column":       {after: `ALTER TABLE dedup_record DROP COLUMN fence`, want: "fence is missing, want INTEGER"},
-		"another type":        {after: `ALTER TABLE dedup_record DROP COLUMN fence; ALTER TABLE dedup_record ADD COLUMN fence TEXT`, want: "fence is TEXT"},
+		"a renamed column":    {after: `ALTER TABLE dedup_record RENAME COLUMN retention_ms TO keep_ms`, want: " retention_ms is missing"},
+		"a lost column":       {after: `ALTER TABLE dedup_record DROP COLUMN fencing_token`, want: "fencing_token is missing, want INTEGER"},
+		"another type":        {after: `ALTER TABLE dedup_record DROP COLUMN fencing_token; ALTER TABLE dedup_record ADD COLUMN fencing_token TEXT`, want: "fencing_token is TEXT"},
 		"upper case":          {before: `CREATE TABLE DEDUP_RECORD (id)`, want: "has the wrong columns"},
 	} {
 		path := filepath.Join(t.TempDir(), "dedup.db")

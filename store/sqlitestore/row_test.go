@@ -22,8 +22,8 @@ func TestARowOfWrongValuesIsCorruptAndIsRepairedByAComplete(t *testing.T) {
 	for _, set := range []string{
 		"status = 'consumed'", "status = x'00'", "status = 7", "status = ''", "owner = 'text'", "owner = x'00'",
 		"attempts = -1", "attempts = 'many'", "attempts = 1.5", "attempts = 9223372036854775807", "runs = -1", "lease_ms = 0",
-		"lease_ms = 9223372036854775807", "horizon_ms = -1", "keep_ms = x'01'", "fence = -1", "fence = 'x'",
-		"expire_time = 'never'", "expire_time = 1e300", "status = 'CONSUMED', keep_ms = 0", "fingerprint = 'x'",
+		"lease_ms = 9223372036854775807", "attempt_retention_ms = -1", "retention_ms = x'01'", "fencing_token = -1", "fencing_token = 'x'",
+		"expire_time = 'never'", "expire_time = 1e300", "status = 'CONSUMED', retention_ms = 0", "fingerprint = 'x'",
 	} {
 		r := claim(t, s, set, store.Claimed)
 		execute(t, db, `UPDATE dedup_record SET `+set+` WHERE id = ?`, []byte(set))
@@ -50,14 +50,14 @@ func FuzzRow(f *testing.F) {
 	f.Add("CONSUMING", []byte("0123456789abcdef"), int64(1), int64(0), int64(30000), int64(60000), int64(0), int64(0), int64(1<<40))
 	f.Add("CONSUMED", make([]byte, 16), int64(1), int64(1), int64(0), int64(0), int64(1), int64(9), int64(math.MaxInt64))
 	f.Fuzz(func(
-		t *testing.T, status string, owner []byte, attempts, runs, lease, horizon, retention, fence, expires int64,
+		t *testing.T, status string, owner []byte, attempts, runs, lease, attemptRetention, retention, token, expires int64,
 	) {
 		const now = int64(1) << 40
 		most := store.MaxDuration.Milliseconds()
-		row := (&sqlstore.Row{status, owner, attempts, runs, lease, horizon, retention, fence, expires, int64(0)}).Record()
+		row := (&sqlstore.Row{status, owner, attempts, runs, lease, attemptRetention, retention, token, expires, int64(0)}).Record()
 		if row.Status != "" && (row.Status != status || row.Owner.String() != hexOf(owner) || row.Attempts != attempts ||
-			row.Expires != expires || row.FencingToken != fence) {
-			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, fence, expires)
+			row.Expires != expires || row.FencingToken != token) {
+			t.Errorf("got %+v from %q %x %d %d %d", row, status, owner, attempts, token, expires)
 		}
 		if row.Lease < 0 || row.Lease > most || row.AttemptRetention < 0 || row.AttemptRetention > most || row.Retention < 0 || row.Retention > most {
 			t.Errorf("got %+v, want durations of the contract", row)

@@ -20,8 +20,8 @@ var schema string
 var columns = []struct{ name, kind string }{
 	{"application", "BLOB"}, {"topic", "BLOB"}, {"tag", "BLOB"}, {"id", "BLOB"},
 	{"status", "TEXT"}, {"owner", "BLOB"}, {"attempts", "INTEGER"}, {"runs", "INTEGER"},
-	{"lease_ms", "INTEGER"}, {"horizon_ms", "INTEGER"}, {"keep_ms", "INTEGER"}, {"fence", "INTEGER"},
-	{"expire_time", "INTEGER"}, {"fingerprint", "INTEGER"}, {"steps", "BLOB"},
+	{"lease_ms", "INTEGER"}, {"attempt_retention_ms", "INTEGER"}, {"retention_ms", "INTEGER"},
+	{"fencing_token", "INTEGER"}, {"expire_time", "INTEGER"}, {"fingerprint", "INTEGER"}, {"steps", "BLOB"},
 }
 
 // ensureSchema checks the tables that exist and creates the missing ones. The caller runs it in one write
@@ -86,18 +86,19 @@ func checkColumns(ctx context.Context, c *sql.Conn, table string) error {
 // another primary key of the metadata, or the loss of the index that scans name.
 func checkAdditions(ctx context.Context, c *sql.Conn, table string) error {
 	const query = `SELECT name FROM pragma_index_list(?) WHERE "unique" AND origin <> 'pk'`
-	notes := table + "_notes"
+	metadata := table + "_metadata"
 	var errs []error
-	for _, checked := range []string{table, notes} {
+	for _, checked := range []string{table, metadata} {
 		var name string
 		err := sqlrows.ForEach(ctx, c, query, []any{&name}, func() {
 			errs = append(errs, fmt.Errorf("the unique index %q could make two rows of %q collide; drop it", name, checked))
 		}, checked)
 		errs = append(errs, err)
 	}
-	found, err := columnsOf(ctx, c, notes)
-	if err == nil && found[primaryKey] != "board, name" {
-		err = fmt.Errorf("table %q lacks the primary key (board, name); rename it, and open the store again", notes)
+	found, err := columnsOf(ctx, c, metadata)
+	if err == nil && found[primaryKey] != "group_name, name" {
+		err = fmt.Errorf("table %q lacks the primary key (group_name, name); rename it, and open the store again",
+			metadata)
 	}
 	errs = append(errs, err)
 	kinds, err := objectTypes(ctx, c, table)

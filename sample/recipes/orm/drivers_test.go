@@ -44,7 +44,7 @@ func onEveryDriver(t *testing.T, test func(*testing.T, *database)) {
 			open(d, t)
 			must(d.pool.Exec("CREATE TABLE " + d.orders + " (no VARCHAR(64) NOT NULL, item VARCHAR(64))"))
 			t.Cleanup(func() {
-				for _, suffix := range []string{"", "_r", "_r_notes"} {
+				for _, suffix := range []string{"", "_r", "_r_metadata"} {
 					must(d.pool.Exec("DROP TABLE IF EXISTS " + d.orders + suffix))
 				}
 			})

@@ -9,7 +9,8 @@ import (
 
 // RecordColumns lists the columns of a [rule.Record], in the order in which they are scanned and bound. The column
 // steps comes after them, except in a scan.
-const RecordColumns = `status, owner, attempts, runs, lease_ms, horizon_ms, keep_ms, fence, expire_time, fingerprint`
+const RecordColumns = `status, owner, attempts, runs, lease_ms, attempt_retention_ms, retention_ms, ` +
+	`fencing_token, expire_time, fingerprint`
 
 // Row holds the scanned RecordColumns and steps. They have no fixed types, so that one corrupt row cannot fail a
 // statement that reads many.

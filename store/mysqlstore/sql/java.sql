@@ -1,6 +1,6 @@
 -- The table of the Java original after its upgrade. Java consumers use only the first six columns and
 -- leave the others at their defaults. Keys are compared byte for byte. status stays a text column, because Java
--- consumers read it as a string. mark is RELEASED or DEAD for a row that they must see as CONSUMING.
+-- consumers read it as a string. substatus is RELEASED or DEAD for a row that they must see as CONSUMING.
 -- skew_ms is how long after the end of its lease a claim's expire_time lies. sql/native.sql explains the other columns.
 CREATE TABLE IF NOT EXISTS {table} (
   application_name VARBINARY(766) NOT NULL,
@@ -12,7 +12,7 @@ CREATE TABLE IF NOT EXISTS {table} (
   owner            BINARY(16)     NOT NULL DEFAULT X'',
   retention_ms     BIGINT         NOT NULL DEFAULT 0,
   skew_ms          BIGINT         NOT NULL DEFAULT 0,
-  mark             VARBINARY(16)  NOT NULL DEFAULT X'',
+  substatus        VARBINARY(16)  NOT NULL DEFAULT X'',
   lease_ms         BIGINT         NULL,
   attempts         INT            NULL,
   runs             INT            NULL,

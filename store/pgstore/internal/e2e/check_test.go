@@ -55,16 +55,17 @@ func TestAWrongTableIsRefusedWithARemedyThatWorks(t *testing.T) {
 		table := map[Route]string{PGX: name + ".inbox", PQ: "inbox"}[r]
 		s := unmigrated(t, r.Open(t, "user="+name, "search_path="+name+",public"), table)
 		for _, c := range []struct{ change, want string }{
-			{"DROP TABLE inbox, inbox_notes", "call Migrate"},
-			{"DROP TABLE inbox_notes", "call Migrate"},
+			{"DROP TABLE inbox, inbox_metadata", "call Migrate"},
+			{"DROP TABLE inbox_metadata", "call Migrate"},
 			{"DROP INDEX inbox_unfinished", "lacks the index"},
 			{"ALTER TABLE inbox RENAME TO old", "the name of its index is taken"},
 			{"ALTER TABLE inbox SET UNLOGGED", "unlogged"},
 			{"ALTER TABLE inbox ENABLE ROW LEVEL SECURITY", "row security"},
 			{"REVOKE USAGE ON SCHEMA NAME FROM NAME", "GRANT USAGE"},
 			{"REVOKE SELECT, DELETE ON inbox FROM NAME", "GRANT SELECT, DELETE ON"},
-			{"REVOKE UPDATE ON inbox_notes FROM NAME", "GRANT UPDATE ON"},
-			{"ALTER TABLE inbox DROP fence", "fence is missing"},
+			{"REVOKE UPDATE ON inbox_metadata FROM NAME", "GRANT UPDATE ON"},
+			{"ALTER TABLE inbox DROP fencing_token", "fencing_token is missing"},
+			{"ALTER TABLE inbox RENAME retention_ms TO keep_ms; DROP TABLE inbox_metadata", "column retention_ms is missing"},
 			{"ALTER TABLE inbox ALTER id TYPE text", "id is text"},
 			{"ALTER TABLE inbox DROP CONSTRAINT inbox_pkey", "PRIMARY KEY"},
 			{"ALTER TABLE inbox ADD UNIQUE (id)", "no other unique key"},
@@ -100,6 +101,19 @@ func TestTheSearchPathFindsTheTable(t *testing.T) {
 	wantProblem(t, in(first).Check(t.Context()), "not in the search_path") // Migrate has made no second table.
 	wantProblem(t, in("missing").Migrate(t.Context()), "search_path: it has no schema")
 	wantProblem(t, unmigrated(t, PGX.Open(t), "missing.inbox").Migrate(t.Context()), "CREATE SCHEMA")
+}
+
+// PostgreSQL cuts names after 63 bytes, so the generated names of two long tables can collide:
+// https://github.com/timescale/promscale/pull/110.
+func TestTwoTablesWithTheLongestNamesCanBeCreatedAtOnce(t *testing.T) {
+	t.Parallel()
+	prefix := Schema(t) + "." + strings.Repeat("a", 51)
+	var instances backport.WaitGroup
+	for _, last := range []string{"1", "2"} {
+		s := unmigrated(t, PGX.Open(t), prefix+last)
+		instances.Go(func() { wantReady(t, s) })
+	}
+	instances.Wait()
 }
 
 func TestManyInstancesCanMigrateAtOnce(t *testing.T) {

@@ -46,7 +46,7 @@ func TestContract(t *testing.T) {
 				name := table + strings.ToLower(rand.Text())
 				own := storeWithTable(t, db, name)
 				tables.Store(own, name)
-				t.Cleanup(func() { Exec(t, db, "DROP TABLE "+name+", "+name+"_notes") })
+				t.Cleanup(func() { Exec(t, db, "DROP TABLE "+name+", "+name+"_metadata") })
 				return own
 			}
 			storetest.Run(t, storetest.Harness{New: storeFor, Hooks: hooks})

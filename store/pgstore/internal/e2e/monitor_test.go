@@ -38,7 +38,7 @@ func TestAFailoverToAStandbyThatIsBehindIsReportedAsALoss(t *testing.T) {
 		guards = append(guards, guard)
 	}
 	wait.Until(t, "three heartbeats of each guard", func() bool {
-		return o.count("_notes WHERE board = sha256('') AND text NOT IN ('1', '2')") >= len(guards)
+		return o.count("_metadata WHERE group_hash = sha256('') AND text NOT IN ('1', '2')") >= len(guards)
 	})
 	for _, guard := range guards {
 		must(t, guard.Healthy())

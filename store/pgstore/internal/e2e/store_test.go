@@ -144,8 +144,8 @@ func TestAHostileRowIsCorruptUntilItIsCompleted(t *testing.T) {
 	table := Schema(t) + ".record"
 	s := storeWithTable(t, db, table)
 	for _, assignment := range []string{
-		`status = '",{'`, "owner = ''", "attempts = -1", "attempts = 2147483647", "runs = 2147483647", "fence = -1",
-		"lease_ms = 0", "lease_ms = 9223372036854775807", "horizon_ms = 9223372036854775807", "status = 'CONSUMED'",
+		`status = '",{'`, "owner = ''", "attempts = -1", "attempts = 2147483647", "runs = 2147483647", "fencing_token = -1",
+		"lease_ms = 0", "lease_ms = 9223372036854775807", "attempt_retention_ms = 9223372036854775807", "status = 'CONSUMED'",
 	} {
 		t.Run(assignment, func(t *testing.T) {
 			claims := newClaims(2)

@@ -104,8 +104,8 @@ func TestTheSweeperRemovesRecordsAndMetadata(t *testing.T) {
 	loop, err := sweep.New(o, sweep.Options{})
 	must(t, err)
 	runService(t, loop.Run)
-	wait.Until(t, "the expired entry is removed", func() bool { return o.count("_notes WHERE name = 'short'") == 0 })
-	if records, entries := o.count(""), o.count("_notes WHERE text = 'test'"); records != 2000 || entries != 1 {
+	wait.Until(t, "the expired entry is removed", func() bool { return o.count("_metadata WHERE name = 'short'") == 0 })
+	if records, entries := o.count(""), o.count("_metadata WHERE text = 'test'"); records != 2000 || entries != 1 {
 		t.Errorf("got %d records and %d entries, want 2000 and 1", records, entries)
 	}
 }
