@@ -110,8 +110,8 @@
 //
 // # Rights
 //
-// The database user needs SELECT, INSERT, UPDATE and DELETE on the table, and CREATE,
-// ALTER and INDEX to call Migrate.
+// The database user needs SELECT, INSERT, UPDATE and DELETE on the table, and CREATE to call Migrate.
+// The upgrade of the Java library's table also needs ALTER and INDEX.
 //
 // # Beside the Java original
 //

@@ -42,8 +42,8 @@ type schemaRules interface {
 	replacesPrimaryKey() bool
 	// obstacles returns the problems that are specific to this format and that only the user can fix.
 	obstacles(have *tableInfo, want *layout) []obstacle
-	// altersDespiteObstacles reports whether Migrate may alter a table that has a problem that only the user can fix.
-	altersDespiteObstacles() bool
+	// needsUpgrade reports whether Migrate alters this table. It leaves the changes of all other tables to the user.
+	needsUpgrade(have *tableInfo) bool
 	// firstChanges returns the ALTER TABLE clauses that must run in a statement of their own, before all others.
 	firstChanges(have *tableInfo, want *layout) []string
 	// explain adds a remedy to the error of a migration's statement, if it knows one.

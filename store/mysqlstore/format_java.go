@@ -145,8 +145,11 @@ type javaSchemaRules struct{}
 
 func (javaSchemaRules) replacesPrimaryKey() bool { return false }
 
-// altersDespiteObstacles returns false, because such a table may belong to another program.
-func (javaSchemaRules) altersDespiteObstacles() bool { return false }
+// needsUpgrade reports whether the table lacks skew_ms, one of the columns that the upgrade adds in a single statement.
+func (javaSchemaRules) needsUpgrade(have *tableInfo) bool {
+	_, upgraded := have.columns["skew_ms"]
+	return !upgraded
+}
 
 // obstacles reports each column that the Java library's table has and this table lacks.
 func (javaSchemaRules) obstacles(have *tableInfo, want *layout) []obstacle {

@@ -83,11 +83,11 @@ func (nativeFormat) interpret(r rule.Record, _ int64) rule.Record {
 	return r
 }
 
-// nativeSchemaRules lets Migrate repair as much of our own table as it can.
+// nativeSchemaRules are the rules for our own table, which Migrate creates but never alters.
 type nativeSchemaRules struct{}
 
 func (nativeSchemaRules) replacesPrimaryKey() bool                  { return true }
 func (nativeSchemaRules) obstacles(*tableInfo, *layout) []obstacle  { return nil }
-func (nativeSchemaRules) altersDespiteObstacles() bool              { return true }
+func (nativeSchemaRules) needsUpgrade(*tableInfo) bool              { return false }
 func (nativeSchemaRules) firstChanges(*tableInfo, *layout) []string { return nil }
 func (nativeSchemaRules) explain(err error, _ *table) error         { return err }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// schema compares the table with the schema of its format, and creates or alters it.
+// schema compares the table with the schema of its format, and creates or upgrades it.
 type schema struct {
 	pool  *pool
 	table *table
@@ -32,13 +32,16 @@ func (s *schema) migrate(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	var plan []string
+	var info *tableInfo
 	err = onPrimary(ctx, conn, func() (err error) {
-		plan, err = s.plan(ctx, conn)
+		info, err = s.inspect(ctx, conn)
 		return err
 	})
-	if err != nil || len(plan) == 0 {
+	if err != nil {
 		return err
+	}
+	if !s.migrates(info) {
+		return s.problems(info)
 	}
 	// Strict mode makes ALTER TABLE fail instead of truncating a key. The lock timeouts are long because
 	// schema changes to other tables can delay this one.
@@ -47,13 +50,19 @@ func (s *schema) migrate(ctx context.Context) error {
 		return err
 	}
 	defer discard(conn) // The changed session settings must not return to the pool.
-	for _, statement := range plan {
+	for _, statement := range s.migrationStatements(info) {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
 			return s.rules.explain(statementError{err, statement}, s.table)
 		}
 	}
 	_, err = s.table.lookUpIndexes(ctx, conn)
 	return err
+}
+
+// migrates reports whether Migrate creates or upgrades the table. It never undoes the change of a DBA, because the
+// server would copy the table while consumers use it.
+func (s *schema) migrates(info *tableInfo) bool {
+	return info == nil || (!info.view && s.rules.needsUpgrade(info) && s.obstacleErrors(info) == nil)
 }
 
 // statementError is an error together with the statement that caused it. The statement must contain no keys,
@@ -105,7 +114,7 @@ func (s *schema) plan(ctx context.Context, conn *sql.Conn) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if obstacles := s.obstacleErrors(info); obstacles != nil && !s.rules.altersDespiteObstacles() {
+	if obstacles := s.obstacleErrors(info); obstacles != nil {
 		return nil, obstacles
 	}
 	return s.migrationStatements(info), nil
@@ -149,19 +158,28 @@ func (s *schema) check(ctx context.Context, conn *sql.Conn) (problems, err error
 	if err != nil {
 		return nil, err
 	}
+	return s.problems(info), nil
+}
+
+// problems returns all differences from the expected schema, each with its remedy, or nil.
+func (s *schema) problems(info *tableInfo) error {
 	field := "table " + s.table.name
 	if info != nil && info.view {
-		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table"), nil
+		return newProblem(field, "it is a view", "drop it and call Migrate, or choose another Options.Table")
 	}
 	obstacles := s.obstacleErrors(info)
-	if obstacles != nil && !s.rules.altersDespiteObstacles() {
-		return obstacles, nil
+	if obstacles != nil && s.rules.needsUpgrade(info) { // The table may belong to another program.
+		return obstacles
+	}
+	remedy := "run: "
+	if s.migrates(info) {
+		remedy = "call Migrate, or run: "
 	}
 	var errs []error
 	for _, statement := range s.migrationStatements(info) {
-		errs = append(errs, newProblem(field, info.problem(s.table.layout, s.rules), "call Migrate, or run: "+statement))
+		errs = append(errs, newProblem(field, info.problem(s.table.layout, s.rules), remedy+statement))
 	}
-	return errors.Join(errors.Join(errs...), obstacles), nil
+	return errors.Join(errors.Join(errs...), obstacles)
 }
 
 // inspect reads the table's engine, columns and indexes. It returns nil if the table does not exist.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -77,7 +78,7 @@ func TestCheckSaysWhatIsWrongWithATableAndHowToRepairIt(t *testing.T) {
 	})
 }
 
-// wantRepairable wants Check to report a problem, and its remedies to be statements that
+// wantRepairable wants Check and Migrate to report a problem, and its remedies to be statements that
 // mend it when they are executed as they are. Migrate then finds nothing to do.
 func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem string) {
 	t.Helper()
@@ -90,6 +91,11 @@ func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem strin
 	}
 	if err == nil || !strings.Contains(err.Error(), problem) {
 		t.Fatalf("check: got %v, want something about %q", err, problem)
+	}
+	if problem != "it is missing" { // An ALTER TABLE could copy a large table at the start of every consumer.
+		if got := s.Migrate(within(t, ample)); !reflect.DeepEqual(problems(got), problems(err)) {
+			t.Fatalf("migrate: got %v, want no change and %v", got, err)
+		}
 	}
 	for _, f := range problems(err) {
 		_, statement, found := strings.Cut(f.Remedy, "run: ")
@@ -108,7 +114,7 @@ func wantRepairable(t *testing.T, db *sql.DB, s *mysqlstore.Store, problem strin
 	}
 }
 
-func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
+func TestThePlanRepairsATableAndKeepsItsRows(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
@@ -124,11 +130,7 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 		if err != nil || len(plan) != 1 {
 			t.Fatalf("plan: got %q, %v, want one statement", plan, err)
 		}
-		for range 2 { // the second has nothing to do
-			if err := s.Migrate(within(t, ample)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		executes(t, db, "%s", plan[0])
 		for i, r := range all {
 			if i < 10 {
 				answers(t, s, r.Key, store.Done)
@@ -138,21 +140,6 @@ func TestMigrateRepairsATableAndKeepsItsRows(t *testing.T) {
 		}
 		if err := s.Check(within(t, ample)); err != nil {
 			t.Errorf("check: %v", err)
-		}
-	})
-}
-
-func TestMigrateRepairsOurTableBesideAProblemThatItLeavesToTheUser(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := pool(t, address, "")
-		s := migrated(t, db, mysqlstore.Options{})
-		executes(t, db, "ALTER TABLE %s DROP COLUMN runs, ADD UNIQUE KEY by_id (id)", s.Table())
-		if err := s.Migrate(within(t, ample)); err != nil {
-			t.Fatal(err)
-		}
-		if found := problems(s.Check(within(t, ample))); len(found) != 1 || !strings.Contains(found[0].Text, "by_id") {
-			t.Errorf("got %v, want only the problem of by_id", found)
 		}
 	})
 }
@@ -177,6 +164,20 @@ func TestMigrateKeepsThePrimaryKeyOfAJavaTable(t *testing.T) {
 	})
 }
 
+// A statement that alters a table waits for every open transaction, even if it changes nothing:
+// https://github.com/openobserve/openobserve/pull/13469.
+func TestMigrateDoesNotWaitForTheTransactionsOnItsTable(t *testing.T) {
+	t.Parallel()
+	testserver.OnSQL(t, func(t *testing.T, address string) {
+		s := migrated(t, pool(t, address, ""), mysqlstore.Options{})
+		r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+		_, err := s.Transact(within(t, ample), r, func(ctx context.Context, _ *sql.Tx, _ int) error { return s.Migrate(ctx) })
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
@@ -187,10 +188,7 @@ func TestManyInstancesMayMigrateAtOnce(t *testing.T) {
 		for range instances {
 			stores = append(stores, over(t, pool(t, address, ""), name))
 		}
-		for round := range 2 {
-			if round == 1 {
-				executes(t, first, "ALTER TABLE %s DROP COLUMN fencing_token, DROP PRIMARY KEY", name)
-			}
+		for round := range 2 { // The second round has nothing to do.
 			errs := make(chan error)
 			for _, s := range stores {
 				go func() { errs <- errors.Join(s.Migrate(within(t, ample)), claimAndComplete(s, newKey())) }()

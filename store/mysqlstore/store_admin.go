@@ -15,7 +15,7 @@ import (
 // statement does nothing if the table exists.
 func (s *Store) Schema() string { return s.schema.createStatement() + ";\n" }
 
-// Plan returns the statements that Migrate would run, in order, and none if the table is up to date. It
+// Plan returns the statements that create, upgrade or repair the table, in order, and none if it is up to date. It
 // changes nothing.
 func (s *Store) Plan(ctx context.Context) ([]string, error) {
 	plan, err := readFromPrimary(ctx, s.pool, func(conn *sql.Conn) ([]string, error) {
@@ -27,11 +27,12 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 	return plan, nil
 }
 
-// Migrate creates the table, or alters it to the right columns and keys. Any number of
-// instances may call it at once: one works while the others wait, for as long as ctx
-// allows. The database user needs the right to create or alter the table. Stop the
-// consumers before you alter a large table, because the server copies it, or run the
-// statements of [Store.Plan] with a tool for online schema changes.
+// Migrate creates the table, or upgrades that of the Java library for [NewJavaCompatible]. Any number of instances may
+// call it at once: one works while the others wait, for as long as ctx allows. The server copies a table to upgrade it,
+// so for a large one, run the statements of [Store.Plan] with a tool for online schema changes.
+//
+// Migrate alters no other table. If somebody has changed the columns or keys so that the Store cannot work, the error
+// has a [*store.Problem] with the statement that repairs them.
 func (s *Store) Migrate(ctx context.Context) error {
 	if err := s.schema.migrate(ctx); err != nil {
 		return asProblem(s.pool.storeError("migrate", err))

@@ -33,7 +33,7 @@ type columnInfo struct {
 // fixes it.
 type change struct{ problem, clause string }
 
-// obstacle is a problem of the table that Migrate does not fix, with the remedy for the user.
+// obstacle is a problem of the table that the statements of Plan do not fix, with the remedy for the user.
 type obstacle struct{ problem, remedy string }
 
 // satisfies reports whether the existing column can be used in place of the expected one. A longer column can.
@@ -135,8 +135,8 @@ func (l *tableInfo) hasUniqueKey(want *layout) bool {
 	return false
 }
 
-// needsPrimaryKey reports whether Migrate must make the key columns the primary key. Migrate never replaces an
-// AUTO_INCREMENT primary key.
+// needsPrimaryKey reports whether the key columns must become the primary key. An AUTO_INCREMENT primary key is never
+// replaced.
 func (l *tableInfo) needsPrimaryKey(want *layout, rules schemaRules) bool {
 	return rules.replacesPrimaryKey() && !l.hasUniqueKey(want) && !l.isSurrogate(l.indexes[primaryKey], want)
 }
@@ -159,7 +159,7 @@ func (l *tableInfo) unusedIndexName() string {
 
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// obstacles returns the schema problems that Migrate leaves to the user, because they are in the user's own additions.
+// obstacles returns the schema problems that Plan leaves to the user, because they are in the user's own additions.
 func (l *tableInfo) obstacles(want *layout, rules schemaRules, table string) []obstacle {
 	found := rules.obstacles(l, want)
 	for _, c := range append(l.indexObstacles(want, rules), l.columnObstacles(want)...) {
