@@ -92,7 +92,8 @@ func (c *client) complete(o owner) (answer, bool) {
 }
 
 func (c *client) release(o owner, ran bool) (answer, bool) {
-	return c.do(c.id, call{op: flakystore.Release, key: o.key, owner: o.number, ran: ran}, func(k store.Key) (answer, error) {
+	release := call{op: flakystore.Release, key: o.key, owner: o.number, ran: ran}
+	return c.do(c.id, release, func(k store.Key) (answer, error) {
 		return answer{}, c.store.Release(c.x.ctx, k, o.id, ran)
 	})
 }

@@ -50,7 +50,9 @@ func (x *tester) checkHistories(f *flakystore.Faults) {
 		if x.err != nil {
 			return
 		}
-		faults := flakystore.Faults{Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause()}
+		faults := flakystore.Faults{
+			Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause(),
+		}
 		flaky := faults.Wrap(x.store)
 		h := &history{x: x, flaky: flaky, store: single.Of(flaky), seed: uint64(seed)}
 		operations := h.record()
