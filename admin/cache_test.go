@@ -296,3 +296,17 @@ func TestAForgetWithoutMemoryCachesNeedsNoMetadata(t *testing.T) {
 		s.wantChange(forget, admin.Absent, "")
 	})
 }
+
+func TestTheCacheIsFoundInsideAWrapper(t *testing.T) {
+	inShop(t, func(s *shop) {
+		cache := store.Cache{Retention: time.Minute}
+		layers := &oneKeyCache{remoteCache: remoteCache{s.records, cache}, done: true}
+		a, err := admin.New(remoteCache{layers, cache}, admin.Options{})
+		if err != nil {
+			s.Fatal(err)
+		}
+		if e, err := a.Get(s.Context(), key("1")); err != nil || e.Cached != admin.CachedDone {
+			s.Errorf("got %q, %v, want %q", e.Cached, err, admin.CachedDone)
+		}
+	})
+}

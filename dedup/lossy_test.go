@@ -32,7 +32,7 @@ func newLossy(t *testing.T, f *flakystore.Faults) (*fixture, *lossy) {
 		l.away = (&flakystore.Faults{
 			Before: f.Before, After: f.After, Lagging: f.Lagging, Delay: f.Delay,
 		}).Wrap(s)
-		return struct{ store.Store }{l} // not Instant
+		return l
 	})
 	return b, l
 }

@@ -177,7 +177,8 @@ func TestCheckSuggestsMigrateOnlyIfThatWouldAlterTheTable(t *testing.T) {
 		indexes resultSet
 		want    bool
 	}{
-		"our table with an obstacle":    {mysqlstore.New, uniqueTag, true},
+		"our table with an obstacle":    {mysqlstore.New, uniqueTag, false},
+		"our table without one":         {mysqlstore.New, nil, false},
 		"a Java table with an obstacle": {mysqlstore.NewJavaCompatible, uniqueTag, false},
 		"a Java table without one":      {mysqlstore.NewJavaCompatible, nil, true},
 	} {

@@ -252,7 +252,7 @@ func TestCheckFindsAViewAndAMissingTable(t *testing.T) {
 		if len(found) != 1 || found[0].Text != "it is a view" || found[0].Remedy == "" {
 			t.Errorf("a view: got %v, want that it is one", found)
 		}
-		fails(t, "migrate of a view", over(t, db, name).Migrate(within(t, ample)), store.NotRetryable)
+		wantMentions(t, over(t, db, name).Migrate(within(t, ample)), "it is a view")
 		wantRepairable(t, db, over(t, db, table(t, db)), "it is missing")
 	})
 }
