@@ -3,7 +3,8 @@
 // store to a constructor.
 //
 // The contract for writing a store may still change: a release can add methods and rules. The constructors of the
-// stores in this module, and the formats in which they keep their records, are stable.
+// stores in this module, and the formats in which they keep their records, are stable. So are the name [Store],
+// [Gauge], [Gauger] and the types for which package dedup has an alias.
 //
 // Start with [Store]: its methods move one record per [Key] through its life.
 //

@@ -109,6 +109,12 @@ func isStable(folder, name string) bool {
 	switch folder {
 	case "admin", "admin/console", "store/storetest":
 		return false
+	case "dedup":
+		return !slices.Contains([]string{"BatchOptions", "Delivery", "PendingEvent"}, name)
+	case "listener/rmqadmin":
+		return name != "NewBroker"
+	case "store": // Package dedup has aliases for all of these but the first three.
+		return slices.Contains([]string{"Store", "Gauge", "Gauger", "Key", "Fingerprint", "Verdict", "Verifier"}, name)
 	}
 	return true
 }
