@@ -1,5 +1,7 @@
 // Package rocketmqdedup is a tour of this module, and has no code. The module makes message consumers idempotent: a
 // handler runs once for each business key, such as an order number, although brokers and producers send duplicates.
+// A record in a store remembers that a key is running or done, by default for 24 hours. Each consumer group, topic and
+// RocketMQ tag has its own keys.
 //
 // # A consumer
 //
@@ -11,6 +13,10 @@
 //	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 //	err = c.Subscribe("orders", consumer.MessageSelector{}, l.Each(charge))
 //	err = l.Run(ctx)
+//
+// Package redis is github.com/redis/go-redis/v9; consumer and primitive belong to
+// github.com/apache/rocketmq-client-go/v2. The topic must exist. A new group starts at the end of the topic on
+// RocketMQ, and at the beginning on Kafka.
 //
 // The handler returns nil when its work is done, an error to get the message again, or dedup.Permanent(err) to send
 // it to the dead-letter queue:
@@ -49,6 +55,7 @@
 //	config, config/open         make the store and the listener from a YAML file; for Kafka, config/openkafka *
 //	metrics/prommetrics *       metrics for Prometheus; for OpenTelemetry, metrics/otelmetrics *
 //	store/layeredstore          puts Redis and a Bloom filter in front of a database
+//	store/reconcile             asks your service about keys that a crash has left unfinished
 //	cmd/dedupctl *              shows and replays orders; package admin does the same from Go
 //
 // # What is stable

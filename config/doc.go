@@ -19,7 +19,7 @@
 //
 // Spell keys exactly and write each key once. Give durations a unit, and put texts
 // that look like numbers in quotes. A file has one document and is at most 1 MiB long.
-// A number must not begin with 0.
+// Numbers must have no leading zeros.
 //
 // # Environment and secrets
 //
@@ -29,7 +29,7 @@
 // DEDUP_STORE_ or DEDUP_DEFAULTS_ is an error, and any other unknown DEDUP_ variable a warning.
 //
 // Put secrets into the environment, or into a file that you name in the key that ends in
-// _file; line ends at its end are cut off. The whole DSN of a database is a secret. Paths
+// _file; trailing newlines are removed. The whole DSN of a database is a secret. Paths
 // are relative to the folder of the configuration file. Printing a Config never shows a
 // secret.
 //

@@ -19,7 +19,7 @@ import (
 )
 
 // Validate makes the checks of [Load] on a configuration that was written or changed in Go. Its error is [Problems].
-// It connects to nothing and reads only the TLS files.
+// It fills in no defaults, connects to nothing and reads only the TLS files.
 func (c Config) Validate() error {
 	r := newReport(c.source)
 	c.check(r)

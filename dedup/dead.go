@@ -22,7 +22,7 @@ const markPause = 200 * time.Millisecond
 // same ID, such a claim is never refused as busy.
 var deadLetterOwner = store.Owner{1}
 
-// MarkDead logs a dead letter as an error, and lists it for dedupctl and the live page for 14 days. Call it once
+// MarkDead logs a dead letter as an error, and lists it for dedupctl and the web page for 14 days. Call it once
 // before you move a message to the dead-letter queue, with its last result. It counts no delivery.
 //
 // It also marks the key as dead, for Policy.Retention or until the key is claimed again. Saved steps last at least 14

@@ -11,7 +11,7 @@ type Event struct {
 	Redelivered bool // the broker said that it had delivered this message before
 	Fallback    bool // the message had no business key: a default key was used
 	Result
-	WaitTime      time.Duration // waiting for another run of the key in this process, see BusyWait
+	WaitTime      time.Duration // waiting for a busy key; see BusyWait
 	ClaimTime     time.Duration // claiming the key, retries and StoreWaitTime included
 	StoreWaitTime time.Duration // waiting for a store that did not answer
 	RunTime       time.Duration // in the handler and the Verifier

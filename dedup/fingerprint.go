@@ -29,7 +29,7 @@ func FingerprintOf(value string) Fingerprint {
 type ConflictAction uint8
 
 const (
-	// DeadLetterConflict defers the message with [ErrConflict], so that it goes to the dead-letter queue.
+	// DeadLetterConflict ends the delivery with the outcome [Dead] and the error [ErrConflict].
 	DeadLetterConflict ConflictAction = iota + 1
 	// SkipConflict skips the message like a duplicate. It is still logged, and has [Result].Conflict.
 	SkipConflict

@@ -22,7 +22,7 @@ type Options struct {
 	// for 3 s, before Policy.OnStoreDown decides.
 	CallTimeout time.Duration
 
-	// SaveErrorText saves the first 200 characters of errors in the store, for dedupctl and the live page. It is off by
+	// SaveErrorText saves the first 200 characters of errors in the store, for dedupctl and the web page. It is off by
 	// default, because the text may contain customer data. The class of an error is always saved; see [WithClass].
 	SaveErrorText bool
 

@@ -101,15 +101,15 @@ type Policy struct {
 	AttemptRetention time.Duration
 
 	// MaxAttempts is how often a message may run before it becomes a dead letter; 0 means no limit. Unlike the
-	// listener's own limit on retries, it is counted in the store, so it also stops a message that crashes the process.
-	// docs/retries.md compares the limits.
+	// listener's own limit on retries, it is counted in the store, so it also stops a message that crashes the process,
+	// except in a transaction handler. docs/retries.md compares the limits.
 	MaxAttempts int
 
 	Mode        Mode            // whether duplicates are skipped or only counted
 	OnStoreDown StoreDownAction // what happens to messages while the store is down
 	OnConflict  ConflictAction  // what happens to a message whose key is done with another fingerprint
 	StoreWait   time.Duration   // how long a success, and with WaitForStore a claim, waits for the store; default 100 s
-	BusyWait    time.Duration   // how long a message waits while another consumer has its key; 0: deferred at once
+	BusyWait    time.Duration   // how long a message waits for a busy key; 0: none, unless the listener has a default
 	Verifier    Verifier        // optional: asked before an interrupted key runs again, and after a Loss before any run
 }
 

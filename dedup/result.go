@@ -13,7 +13,8 @@ import (
 )
 
 // Outcome is how one delivery ended. Acknowledge the message only if its method
-// Finished returns true. The zero Outcome is invalid and must be treated like Deferred.
+// Finished returns true, or after you have stored it as a dead letter.
+// The zero Outcome is invalid and must be treated like Deferred.
 type Outcome uint8
 
 // The outcomes of a delivery.

@@ -51,7 +51,8 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 // There is no lease: the record's row is locked while fn runs. Duplicates wait for the lock as long as the server
 // allows, then they are deferred. A rollback leaves no attempt behind, so the Verifier is not asked after one.
 // MaxAttempts counts errors, panics and refused commits, but not crashes. Without MaxAttempts, [Permanent] does
-// not block the key. RunUnprotected works like RetryLater, and listeners refuse it. [FencingToken] returns an error.
+// not block the key. DoTx treats RunUnprotected as RetryLater; listeners refuse it for transaction handlers.
+// [FencingToken] returns an error.
 //
 // If fn returns an error marked by [AlreadyDone], its changes are rolled back and the key is
 // recorded as done. [AfterTx] tells fn how the transaction ended.

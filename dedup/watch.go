@@ -89,7 +89,7 @@ func (g *Guard) Healthy() error {
 }
 
 // Watch checks every second whether the store has lost records, and leaves the counts of this
-// process and its failed messages there, for dedupctl and the live page. Run it once, beside
+// process and its failed messages there, for dedupctl and the web page. Run it once, beside
 // the deliveries, with the Application of your keys. It returns nil when ctx ends, and an error
 // at once if application is empty. [Guard.Flush] saves what is counted after that.
 //

@@ -47,6 +47,7 @@ func (l *base) Wrap(cb Callback) Callback {
 // Each returns a callback that calls h for every message of a batch that is no duplicate.
 // Up to Options.BatchParallel messages run at once, and each has its own outcome: when the
 // broker delivers a batch again because one failed, those that succeeded are skipped.
+// An orderly listener runs one message at a time in each queue.
 func (l *base) Each(h Handler) Callback {
 	if h == nil {
 		return l.refuse(new(handler), "Each was given a nil handler")
@@ -65,7 +66,13 @@ func (l *base) Each(h Handler) Callback {
 // [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
-// Up to Options.BatchParallel messages of a batch run at once; each has its own outcome.
+// The messages of a batch run as with Each. For example:
+//
+//	saveOrder := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+//		_, err := tx.ExecContext(ctx, "INSERT INTO orders (body) VALUES (?)", m.Body)
+//		return err
+//	}
+//	err = c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(saveOrder))
 func (l *base) Tx(h TxHandler) Callback {
 	if h == nil {
 		return l.refuse(new(handler), "Tx was given a nil handler")

@@ -22,7 +22,7 @@
 //
 // If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way.
 //
-// Messages with the same business key are duplicates. Order A-1 with the tag created
+// Messages with the same topic, tag and business key are duplicates. Order A-1 with the tag created
 // and order A-1 with the tag paid are two pieces of work, unless [Options].KeyWithoutTag
 // is set. Without a business key only the broker's redeliveries are recognised, not an
 // order that the producer sends again; see Options.MissingKey.
@@ -32,8 +32,8 @@
 // fails, panics or crashes runs again.
 //
 // While the store is down, messages wait up to 100 s, or as long as the consumer's
-// timeout allows, and use up no retry. A success waits as long for its record. Only if the
-// store has not taken it by then is the message acknowledged first and recorded later.
+// timeout allows, and use up no retry. After a handler has succeeded, the listener tries equally long to record that.
+// Only if the store has not taken it by then is the message acknowledged first and recorded later.
 //
 // Package txmsg publishes messages if the transaction of a handler commits, and only then.
 //

@@ -29,8 +29,7 @@ const minLastWait = 100 * time.Second
 // DefaultDelayLevels is RocketMQ's own table (messageDelayLevel of the broker).
 func DefaultDelayLevels() []time.Duration { return settings.RocketMQDelayLevels() }
 
-// Options are the settings of a listener. The zero value works for a consumer
-// with the client's defaults.
+// Options are the settings of a listener. Set Key; the other fields have working defaults.
 type Options struct {
 	// Key finds the business key of a message, such as key.JSON("order.no"). Set it: nil means [DefaultKey], which
 	// recognizes only redeliveries, so an order that the producer sends again runs again.
@@ -52,7 +51,7 @@ type Options struct {
 
 	Logger *slog.Logger // nil: Guard.Logger, or else slog.Default(); two different loggers are refused
 
-	// Application is the first part of every key, behind Namespace and a %. Leave it empty: it
+	// Application is the first part of every key, as in Namespace%Application. Leave it empty: it
 	// is then the consumer group, so that each group runs every message. Two groups with the
 	// same Application and store skip each other's messages. Set it only if they are to share
 	// the work, or to the application name of Java consumers that share the records.

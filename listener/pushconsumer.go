@@ -17,7 +17,8 @@ import (
 //
 // Subscribe with a callback from Each, Wrap, Tx or TxBatch; your middleware may surround it. The consumer's Subscribe
 // refuses a plain callback, and a second subscription to a topic. Then call [DedupConcurrentListener.Run]. An existing
-// service can keep calling the consumer's Start and Shutdown: they are the listener's Start and Close.
+// service can keep calling the consumer's Start and Shutdown: they are the listener's Start and Close. The process
+// must not exit before Shutdown has returned, or running handlers are cut off and run again.
 //
 // The listener takes the namespace, the batch size, the number of retries and the timeout from the options, and repeats
 // the checks of its constructor with them. It returns an error for a value that contradicts its own group or [Options],

@@ -23,13 +23,13 @@ import (
 // records.
 //
 // Run returns an error at once if the store cannot be used, if a topic, the group or a right is missing, or if
-// the key setting of a topic has changed; see [key.Topic].SameKeyAs. You can then call it again. It waits up to
+// the key setting of a topic has changed; see [key.Topic].SameKeyAs. A failed start may be repeated. It waits up to
 // 30 seconds for the brokers of each topic.
 //
 // When ctx ends, Run starts no more handlers, lets the running ones finish and be recorded, stops the consumer and
 // returns nil. The rest of the group takes over at once, and no message loses a retry. After Options.DrainTimeout, Run
 // cancels the handlers' contexts with cause [dedup.ErrDraining]. Its error then tells how many were still running, and
-// how many successes the store has not recorded; the log names their keys. The listener cannot be used again.
+// how many successes the store has not recorded; the log names their keys. A stopped listener cannot run again.
 func (l *base) Run(ctx context.Context) error {
 	c := l.own.Load()
 	if c == nil {

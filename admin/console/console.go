@@ -1,4 +1,4 @@
-// Package console is a live page for the person on call. Use this when you want the page inside your own
+// Package console is a web page for the person on call. Use this when you want the page inside your own
 // service; "dedupctl serve" shows it without code.
 //
 // [New] returns an http.Handler. It shows business keys to everybody who can reach it, so put it behind

@@ -25,7 +25,7 @@ type serveFlags struct {
 
 func (t *tool) page() *cobra.Command {
 	var p serveFlags
-	c, op := t.operate("serve", "Show the live page in a browser", p.run)
+	c, op := t.operate("serve", "Show the web page in a browser", p.run)
 	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; any but loopback needs --password-file")
 	c.Flags().StringVar(&p.passwordFile, "password-file", "",
 		"`FILE` with the password of the page; visitors choose their name. There is no TLS: use a tunnel or a proxy")

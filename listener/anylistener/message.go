@@ -30,7 +30,7 @@ type Message struct {
 	Source any
 
 	// NoMarkers turns off Handle's check for Kafka's transaction markers, which ends Run with an error if Key and Body
-	// look like a marker. Set it if your client filters markers, as Sarama does and kafka-go's Reader does not.
+	// look like a marker. Set it if your client filters markers, as Sarama does. Leave it off with kafka-go's Reader.
 	NoMarkers bool
 
 	// group and retries say in which consumer group, and after how many retries, the message became a dead letter.

@@ -75,7 +75,7 @@ func NewTryListener(group string, s store.Store, o Options) (*TryListener, error
 	return l, nil
 }
 
-// Try runs handler at most once, unless the message is a duplicate, and returns what to tell the broker. The handler
+// Try skips a duplicate, otherwise calls handler at most once, and returns what to tell the broker. The handler
 // returns nil when its work is done, and must not acknowledge the message itself. An error or a panic uses an attempt,
 // and a [dedup.Permanent] error makes the message a dead letter at once.
 //

@@ -33,7 +33,7 @@
 //
 // Up to Options.Parallel handlers run at once. An offset is committed only when all records
 // before it are finished, so none is lost whatever ends first. After a crash or a rebalance
-// Kafka delivers the records behind the committed offset again; those that were finished are
+// Kafka redelivers all records from the committed offset on; those that were finished are
 // skipped. A success is finished only when the store has recorded it, however long that takes.
 //
 // What happens with a record that fails depends on the [Order]: either it is tried again

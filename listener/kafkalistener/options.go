@@ -43,7 +43,7 @@ func (o Order) String() string {
 	return fmt.Sprintf("Order(%d)", uint8(o))
 }
 
-// Options are the settings of a listener. The zero value works.
+// Options are the settings of a listener. Set Key; the other fields have working defaults.
 type Options struct {
 	// Key finds the business key of a record, such as key.JSON("order.no"). Set it: nil means [DefaultKey], which
 	// recognizes only redeliveries, so an order that the producer sends again runs again.

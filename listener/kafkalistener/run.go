@@ -31,7 +31,7 @@ type run struct {
 // kgo.OnPartitionsRevoked; docs/kafka.md lists them. If the dead-letter topic or the retry topic is
 // missing, Run creates it. It returns an error if the store cannot be used, if Kafka refuses the user or does not
 // answer at the start, or if the key setting of a topic has changed; see [Listener.Ready] for other problems.
-// While it runs, it detects lost records, saves the counts for dedupctl, and deletes expired records.
+// While it runs, it watches the store for lost data, deletes what has expired there, and saves the counts for dedupctl.
 //
 // A group's first start on a topic begins at its oldest record, or at its end with
 // kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()). kgo.ConsumeResetOffset means the same. Later

@@ -1,4 +1,4 @@
-// Command monitored is a consumer with metrics and the live page. Use this when you want to add both to a
+// Command monitored is a consumer with metrics and the web page. Use this when you want to add both to a
 // service of your own, or to look at them. It needs no server: it makes up its orders, some of them twice and
 // some of them faulty, and keeps the records in a temporary file.
 //
