@@ -71,7 +71,7 @@ func TestOrdersFromKafkaRunOnce(t *testing.T) {
 	if got := s.read("got"); strings.Count(got, "\n") != 10 || !strings.Contains(got, `orders A-3 {"order":{"no":"A-3"}}`) {
 		t.Errorf("got\n%s\nwant each of ten orders once", got)
 	}
-	for _, part := range []string{"group=billing", "ran=10 skipped=5 deferred=0 failed=0 dead=1", "duplicates=5"} {
+	for _, part := range []string{"consumerGroup=billing", "ran=10 skipped=5 deferred=0 failed=0 dead=1", "duplicates=5"} {
 		if !strings.Contains(c.stderr.String(), part) {
 			t.Errorf("got the log\n%s\nwant %s", &c.stderr, part)
 		}
