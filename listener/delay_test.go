@@ -43,7 +43,7 @@ func TestTheDelayCoversTheLeaseInAnyTable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, err := listener.NewDedupConcurrentListener("g", busy{left: c.left}, listener.Options{
-					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Logger: quiet(), ConsumeTimeout: 2,
+					DelayLevels: c.table, MaxReconsumeTimes: math.MaxInt32, Logger: quiet(), ConsumeTimeout: time.Second,
 				})
 				if err != nil {
 					t.Fatal(err)

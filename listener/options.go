@@ -136,13 +136,14 @@ func (o Options) validate(group string) error {
 	check(o.Namespace == "" || !strings.HasPrefix(group, o.Namespace+"%"), groupField, group,
 		"it begins with Options.Namespace: pass it without")
 	check(o.MaxReconsumeTimes > 0, "Options.MaxReconsumeTimes", o.MaxReconsumeTimes, "want 1 or more")
-	check(o.ConsumeTimeout > 0, "Options.ConsumeTimeout", o.ConsumeTimeout, "want more than 0")
+	check(o.ConsumeTimeout >= time.Second && o.ConsumeTimeout <= store.MaxDuration, "Options.ConsumeTimeout",
+		o.ConsumeTimeout, "want 1s to %v", store.MaxDuration)
 	check(o.BatchSize >= 1 && o.BatchSize <= 1024, "Options.BatchSize", o.BatchSize, "want 1 to 1024")
-	check(o.BatchParallel >= 1, "Options.BatchParallel", o.BatchParallel, "want 1 or more")
+	check(o.BatchParallel >= 1 && o.BatchParallel <= 1024, "Options.BatchParallel", o.BatchParallel, "want 1 to 1024")
 	check(len(o.DelayLevels) > 0, "Options.DelayLevels", nil, "the list is empty, want the broker's messageDelayLevel")
 	for i, d := range o.DelayLevels {
-		check(d > 0 && d <= store.MaxDuration, fmt.Sprintf("Options.DelayLevels[%d]", i), d,
-			"want more than 0, up to %v", store.MaxDuration)
+		check(d >= time.Millisecond && d <= store.MaxDuration, fmt.Sprintf("Options.DelayLevels[%d]", i), d,
+			"want 1ms to %v", store.MaxDuration)
 	}
 	if o.orderly {
 		check(o.BatchParallel <= 1, "Options.BatchParallel", o.BatchParallel, "an orderly consumer runs the messages "+

@@ -49,7 +49,9 @@ func (o Options) Validate(listener string, s store.Store) error {
 	errStore := traits.Validate(s)
 	refuse(errStore != nil, "%w", errStore)
 	withJava := traits.Of(s).SharesWithJava
-	refuse(o.DrainTimeout < 0, "Options.DrainTimeout is %v, want 0 or more", o.DrainTimeout)
+	drain := cmp.Or(o.DrainTimeout, settings.DrainTimeout)
+	refuse(drain < time.Millisecond || drain > store.MaxDuration, "%w",
+		settings.Invalid("Options.DrainTimeout", drain, "want 1ms to %v", store.MaxDuration))
 	refuse(o.Logger != nil && o.Guard.Logger != nil && o.Logger != o.Guard.Logger,
 		"Options.Logger and Options.Guard.Logger differ: set only Options.Logger")
 	validateTopic := func(where string, t key.Topic) {
