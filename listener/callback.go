@@ -3,6 +3,7 @@ package listener
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -32,7 +33,7 @@ func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse(new(handler), "Wrap was given a nil callback")
 	}
-	if c := callbackOf(cb); c != nil && c.listener == l { // Wrapped twice, each message would wait for its own claim.
+	if c := callbackOf(cb); c != nil && c.listener == l { // Wrapped twice, each message would fail with errNested.
 		return cb
 	}
 	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
@@ -134,10 +135,20 @@ type callbackQuery struct {
 	receiver *callback
 }
 
+// insideHandlerKey is a context key that only the contexts of a listener's handlers have.
+type insideHandlerKey struct{ listener *base }
+
+// errNested fails a handler that calls a callback of its own listener. That callback would find the key taken, and
+// could move the message to the retry topic and answer success. The key would then be recorded as done without a run.
+var errNested = errors.New("listener: a handler has called another callback of its listener: remove the outer Wrap")
+
 func (c *callback) call(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 	if query, ok := ctx.(*callbackQuery); ok {
 		query.receiver = c
 		return consumer.ConsumeRetryLater, nil
+	}
+	if ctx.Value(insideHandlerKey{c.listener}) != nil {
+		return consumer.ConsumeRetryLater, errNested
 	}
 	return c.consume(ctx, msgs...)
 }

@@ -69,7 +69,7 @@ func (l *DedupConcurrentListener) consume(
 	if !l.sender.CanSend() {
 		l.warned.Do(l.warnOfPlainConsumer)
 	}
-	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
+	ctx, cancel := cancelledWith(ctx, l.handlerContext)
 	defer cancel()
 	if slices.ContainsFunc(msgs, isDirect) { // It has a random number, so its dead letter would not replace its entry.
 		ctx = inventory.WithoutRetry(ctx)

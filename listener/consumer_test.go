@@ -160,6 +160,10 @@ func TestAWrongWayToStartIsRefused(t *testing.T) {
 			r.Each(nil)
 			return r.Attach(t.Context(), new(stopper))
 		},
+		"has not started": func(r *fixture) error {
+			hidden := struct{ listener.Stopper }{newPushConsumer(t, unstarted()...)}
+			return errors.Join(r.Attach(t.Context(), hidden), r.Close())
+		},
 		"the consumer of topic orders": func(r *fixture) error {
 			first := consumerOf(t, r, unstarted()...)
 			err := first.Subscribe("orders", listener.Tags(), r.Each(succeed))
@@ -197,6 +201,41 @@ func TestSubscribeTakesOnlyCallbacksThatCanBeProtected(t *testing.T) {
 	}
 	want(t, twice, success, 0, orders("2")...)
 	r.wantRan(t, "2")
+}
+
+func TestAFunctionThatBypassesTheListenerIsReported(t *testing.T) {
+	t.Parallel()
+	for bypasses, wantLines := range map[bool]int{false: 0, true: 1} {
+		log := make(logLines, 100)
+		r := newFixture(t, listener.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+		cb := r.Wrap(r.callback())
+		if bypasses {
+			cb = r.callback()
+		}
+		cb = r.WarnOfBypass("orders", cb)
+		want(t, cb, success, 0, orders("1")...)
+		want(t, cb, success, 0, orders("2")...)
+		if len(log) != wantLines {
+			t.Errorf("bypasses: %v: got %d log lines, want %d", bypasses, len(log), wantLines)
+		}
+	}
+}
+
+// The inner callback would publish the message again and answer success, and the outer one would record it as done.
+func TestACallbackInsideAnotherOneAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
+	p := new(producer)
+	r := newFixture(t, listener.Options{MaxReconsumeTimes: 3}).sendingTo(p)
+	inner := r.Each(r.handler())
+	outer := r.Wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		return inner(ctx, msgs...)
+	})
+	for _, ctx := range []context.Context{context.Background(), t.Context()} {
+		if got, _ := outer(ctx, delivered("orders", "1", 2)); got != retry || len(p.sent) > 0 {
+			t.Errorf("got %v and %d published messages, want only a retry", got, len(p.sent))
+		}
+		wantError(t, r.events[len(r.events)-1].Err, "remove the outer Wrap")
+	}
 }
 
 func TestASecondSubscriptionToATopicIsRefused(t *testing.T) {
@@ -245,7 +284,10 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 			}
 			switch name {
 			case "Start": // Some services start the consumer after each subscription.
-				err = errors.Join(l.Start(t.Context()), c.Start())
+				other := make(chan error)
+				go func() { other <- c.Start() }()
+				err = c.Start()
+				err = errors.Join(err, <-other)
 			case "Attach first":
 				err = errors.Join(l.Attach(t.Context(), c), c.Start())
 			case "Attach afterwards":

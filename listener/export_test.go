@@ -32,3 +32,6 @@ func texts(warnings []*settings.FieldError) (all []string) {
 	}
 	return all
 }
+
+// WarnOfBypass returns the function that the client gets for a callback that the listener has not made.
+func (l *base) WarnOfBypass(topic string, cb Callback) Callback { return l.warnOfBypass(topic, cb) }

@@ -48,6 +48,7 @@ func (l *base) Attach(ctx context.Context, c Stopper) error {
 		}
 		l.fixLimits()
 		l.warnOfMissingProtection()
+		l.warnOfPlainCallbacks(c)
 		return l.run(ctx, c, func(ctx context.Context) error { return l.prepareAttached(ctx, c) })
 	})
 }
@@ -77,6 +78,15 @@ func (l *base) checkAttached(c Stopper) error {
 		return err
 	}
 	return push.CheckPlain(c, l.sharedSettings(), l.options.limits())
+}
+
+// warnOfPlainCallbacks logs a warning if a topic of a framework's consumer seems to have no callback of the listener.
+func (l *base) warnOfPlainCallbacks(c Stopper) {
+	if len(l.subscribedTopics(c)) > len(l.core.Topics())+len(l.core.UnroutedHandlers()) {
+		l.core.Log.Warn("dedup: the consumer has more topics than the listener has callbacks: call Each, Wrap or Tx for "+
+			"each topic; any other callback runs duplicates, and can acknowledge retries of other topics in its batch",
+			"consumerGroup", l.group)
+	}
 }
 
 // warnOfMissingProtection logs once what a framework's consumer loses without ConsumerOptions, and without Attach.

@@ -69,14 +69,14 @@ func (g *gate) isStopped() bool {
 	}
 }
 
-// cancelledWith returns a context that has the values of ctx and is also cancelled when other is.
+// cancelledWith returns a context that has the values of both contexts, and is cancelled when either is.
 func cancelledWith(ctx, other context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Done() == nil { // The client's own contexts are never cancelled, which allows a cheaper way.
 		return valuesContext{other, ctx}, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
-	return valuesContext{ctx, context.Background()}, func() {
+	return valuesContext{ctx, other}, func() {
 		stop()
 		cancel(nil)
 	}

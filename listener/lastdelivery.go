@@ -81,7 +81,7 @@ func worthWaiting(it *item) bool {
 		return false
 	}
 	err := it.Result.Err
-	for _, lasting := range []error{dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining} {
+	for _, lasting := range []error{dedup.ErrCorrupt, dedup.ErrExhausted, dedup.ErrDraining, dedup.ErrNested} {
 		if errors.Is(err, lasting) {
 			return false
 		}

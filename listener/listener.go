@@ -117,6 +117,8 @@ type base struct {
 	ready   chan struct{} // closed when Run has started the consumer
 	done    chan struct{} // closed when shutdown has ended
 
+	handlerContext context.Context // the shared consumer's context for handlers, with insideHandlerKey
+
 	consumers *push.Factory
 	sender    *push.Sender
 	copies    push.Copies
@@ -173,6 +175,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	if err != nil {
 		return err
 	}
+	l.handlerContext = context.WithValue(l.core.HandlerContext(), insideHandlerKey{l}, true)
 	l.keyed = l.core
 	l.configured = rmq.SettingsFunc(func() rmq.Settings {
 		l.namespaceFixed.Store(true)

@@ -117,7 +117,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 func (l *DedupOrderlyListener) consume(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
-	ctx, cancel := cancelledWith(ctx, l.core.HandlerContext())
+	ctx, cancel := cancelledWith(ctx, l.handlerContext)
 	defer cancel()
 	for began := time.Now(); ; {
 		finished, pause := l.consumeNext(ctx, c, r, msgs)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
@@ -65,7 +67,7 @@ type pushConsumer struct {
 	managed  *push.Consumer
 	replaces bool // the listener has made another consumer before, which can no longer start
 
-	mu            sync.Mutex // guards hasMiddleware, and is held during a subscription
+	mu            sync.Mutex // guards hasMiddleware, and is held during a subscription and a start
 	hasMiddleware bool       // a function of the user was accepted, because it may call a callback of the listener
 }
 
@@ -106,7 +108,29 @@ func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector
 	if err := c.managed.CheckNewTopic(topic, selector); err != nil {
 		return err
 	}
+	if callbackOf(cb) == nil {
+		cb = c.listener.warnOfBypass(topic, cb)
+	}
 	return c.PushConsumer.Subscribe(topic, selector, cb)
+}
+
+// warnOfBypass returns a function that calls the user's cb, and logs a warning if the first success of cb has not come
+// from a callback of the listener.
+func (l *base) warnOfBypass(topic string, cb Callback) Callback {
+	check := sync.OnceFunc(func() {
+		if !slices.Contains(l.core.Topics(), topic) {
+			l.core.Log.Warn("dedup: your callback has acknowledged a message without the listener: unless it filters "+
+				"messages on purpose, duplicates of this topic run; subscribe with the result of Wrap",
+				"consumerGroup", l.group, "topic", topic)
+		}
+	})
+	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		result, err := cb(ctx, msgs...)
+		if result == consumer.ConsumeSuccess {
+			check()
+		}
+		return result, err
+	}
 }
 
 // checkCallback refuses a handler that does not suit the topic, and a callback that cannot be protected. A function of
@@ -124,12 +148,15 @@ func (c *pushConsumer) checkCallback(topic string, cb Callback) error {
 	case c.hasMiddleware || len(l.core.UnroutedHandlers()) > 0:
 		return nil
 	}
-	return errors.New("this callback would run duplicates: pass it through the listener's Wrap; if the topic must " +
-		"not skip duplicates, also set its Policy.Mode to dedup.Shadow")
+	return errors.New("the listener has made no callback for this topic, so duplicates would run: call the " +
+		"listener's Wrap or Each once for each topic, on your own function; if the topic must not skip duplicates, " +
+		"also set its Policy.Mode to dedup.Shadow")
 }
 
 // Start starts the listener. As with the plain client, a further call only looks up the topics of new subscriptions.
 func (c *pushConsumer) Start() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	l := c.listener
 	if c.isReplaced() {
 		return fmt.Errorf("listener: start: %w", push.ErrSecondConsumer)

@@ -73,11 +73,6 @@ func (l *base) run(ctx context.Context, c Stopper, start func(context.Context) e
 		return errors.New("listener: run: the listener was shut down: make a new one")
 	}
 	topics := slices.Sorted(maps.Keys(l.subscribedTopics(c)))
-	if len(topics) > len(l.core.Topics())+len(l.core.UnroutedHandlers()) {
-		l.core.Log.Warn("dedup: the consumer has more topics than the listener has callbacks: call Each, Wrap or Tx for "+
-			"each topic; any other callback runs duplicates, and can acknowledge retries of other topics in its batch",
-			"consumerGroup", l.group)
-	}
 	l.reportSelectors(c)
 	return l.core.Run(ctx, topics, func() error {
 		if err := start(ctx); err != nil {

@@ -421,7 +421,8 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 		}
 		c.AddHandler(&consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }})
 		run := func(topics ...string) error { return c.Run(t.Context(), topics, func() error { return nil }) }
-		for _, err := range []error{c.CheckTx("orders"), run("orders")} {
+		c.SetHandler("mails", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
+		for _, err := range []error{c.CheckTx("orders"), run("orders"), run("orders", "mails")} {
 			if err == nil || !strings.Contains(err.Error(), words) {
 				t.Errorf("got %v, want an error with %q", err, words)
 			}

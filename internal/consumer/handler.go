@@ -85,13 +85,16 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 	return nil
 }
 
-// checkHandlers returns an error if a handler does not suit its topic or, if that is not known yet, any of the topics.
+// checkHandlers returns an error if a handler does not suit its topic. If that is not known yet, the handler must suit
+// one of the topics that have none.
 func (c *Consumer[M]) checkHandlers(topics []string) error {
-	for _, topic := range c.Topics() {
+	routed := c.Topics()
+	for _, topic := range routed {
 		if err := c.CheckHandler(topic, c.handlers.find(topic, Route[M]{})); err != nil {
 			return fmt.Errorf("topic %s: %w", topic, err)
 		}
 	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return slices.Contains(routed, topic) })
 	if len(topics) == 0 { // The empty name stands for all topics that the options do not list.
 		topics = slices.AppendSeq([]string{""}, maps.Keys(c.rules))
 	}

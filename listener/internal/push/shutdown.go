@@ -56,8 +56,19 @@ func Shutdown(c Stopper) error {
 	}
 	endHeartbeats(c)
 	errCommit := commitOffsets(c)
-	errShutdown := c.Shutdown()
+	errShutdown := callShutdown(c)
 	return errors.Join(errCommit, errShutdown, leaveGroup(c))
+}
+
+// callShutdown turns a panic of c into an error. A wrapper hides whether its consumer has started, and the user cannot
+// recover in the listener's goroutine.
+func callShutdown(c Stopper) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("it has panicked, as the client does if it has not started: %v", v)
+		}
+	}()
+	return c.Shutdown()
 }
 
 // heartbeatSender is the part of the client that all consumers and producers with one instance name share.
