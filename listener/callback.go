@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"reflect"
+	"reflect" //nolint:depguard // It only compares functions of this package.
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"

@@ -39,7 +39,7 @@ func ExampleDedupConcurrentListener_Tx() {
 }
 
 // SubscribeTxBatch saves the new orders of a batch with one statement and one commit.
-func ExampleDedupConcurrentListener_SubscribeTxBatch() {
+func ExampleDedupConcurrentListener_TxBatch() {
 	var records store.Store // a mysqlstore whose pool uses mysqlstore.Connector
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.Keys(), BatchSize: 32})
 	if err != nil {

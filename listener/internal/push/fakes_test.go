@@ -336,6 +336,7 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		m.client.subscribe(ordersTopic, "*")
 		settings := rmq.Settings{Group: "billing", Namespace: "shop", Log: m.logger()}
 		settings.Health = health.NewReporter("app", "billing", m.records, settings.Log)
+		settings.Health.ProtectKeys(m.records, func(string) health.KeySetting { return health.KeySetting{} })
 		m.factory = &Factory{
 			Listener:      settings,
 			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
