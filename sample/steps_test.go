@@ -34,7 +34,7 @@ import (
 var stepsChanges = []string{
 	`"syscall"`, `"syscall"; "time"; random "math/rand/v2"`,
 	`return id, ctx.Err()`, `time.Sleep(random.N(10 * time.Millisecond)); return id, ctx.Err()`,
-	`"})...)`, `"}, consumer.WithInstance("killed"))...)`,
+	`l.NewPushConsumer(`, `l.NewPushConsumer(consumer.WithInstance("killed"), `,
 	`listener.Options{`, `listener.Options{
 		Policy: dedup.Policy{Lease: 3 * time.Second}, Guard: dedup.Options{Observer: observer{}},`,
 	`func main() {`, `type observer struct{}

@@ -43,7 +43,7 @@ func TestPrometheusAnswersEveryQueryOfTheDashboardAndTheAlerts(t *testing.T) {
 	alerts := string(must(os.ReadFile("../../metrics/alerts.yml")))
 	queries = append(queries, regexp.MustCompile(`dedup_\w+(\{.*?\})?`).FindAllString(alerts, -1)...)
 	// The sample has no broker. The tests of the packages health and listener check the names of these gauges.
-	queries = slices.DeleteFunc(queries, regexp.MustCompile(`offset_reset|blocked_|broker_problems`).MatchString)
+	queries = slices.DeleteFunc(queries, regexp.MustCompile(`offset_reset|blocked_|send_refused|broker_problems`).MatchString)
 	for _, query := range append(queries, "dedup_duplicates_prevented_total > 0", `dedup_deliveries_total{outcome="dead"} > 0`) {
 		for end := time.Now().Add(time.Minute); ask(address, query) != nil; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(end) {
