@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -135,9 +136,12 @@ func TestBrokerAMessageThatNeverBeginsIsDeadLetteredInTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newEnv(t, inProcess, 1)
 	o := listener.Options{MaxReconsumeTimes: 2, Policy: dedup.Policy{Lease: lease}}
-	o.ConsumeTimeout = 4 * time.Second // Each of the last two deliveries waits for half of it.
+	o.ConsumeTimeout = time.Second // Each of the last two deliveries waits for half of it.
 	stalls := wait.WatchStalls(t.Context())
-	s.join(o, func(context.Context, *primitive.MessageExt) error { return dedup.NotStarted(errBoom) })
+	s.joinWith(o, func(m *member) error {
+		pushtest.DisableConsumeTimeout(m.client)
+		return s.subscribe(m, s.Topic, func(context.Context, *primitive.MessageExt) error { return dedup.NotStarted(errBoom) })
+	})
 	s.send("order")
 	wait.Until(t, "it is a dead letter", func() bool { return s.dead() > 0 })
 	begun := 0

@@ -106,6 +106,13 @@ func ClientOf(c rocketmq.PushConsumer) rocketmq.PushConsumer {
 	return c
 }
 
+// DisableConsumeTimeout keeps a consumer that has not started from sending back messages that run too long. A test can
+// then shorten the listener's waits with ConsumeTimeout. The client's own check also races with its pulls.
+func DisableConsumeTimeout(c rocketmq.PushConsumer) {
+	timeout := reflect.ValueOf(ClientOf(c)).Elem().FieldByName("option").FieldByName("ConsumeTimeout")
+	*(*time.Duration)(timeout.Addr().UnsafePointer()) = time.Hour
+}
+
 // DisableRacyShutdown makes the client's Shutdown do nothing under the race detector, because it races with the
 // client's own rebalance. The goroutines that remain only fail to connect.
 func DisableRacyShutdown(c rocketmq.PushConsumer) {
