@@ -160,6 +160,9 @@ func (b *rocketMQ) subscribe(l listener.Listener, c rocketmq.PushConsumer, topic
 	batch := func(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range messages {
 			if err := handle(ctx, nil, m); err != nil {
+				if len(messages) > 1 {
+					b.s.record(failedInBatch + m.GetProperty("id"))
+				}
 				return consumer.ConsumeRetryLater, err
 			}
 		}

@@ -156,6 +156,10 @@ func (s *scenario) checkSubject(end ending) {
 		return
 	}
 	want := s.expect()
+	// Permanent and NotStarted do not count in a call with several messages, so the Verifier is asked before the retry.
+	if s.count(failedInBatch+subject) > 0 && s.is("Verifier", "happened") && !s.shadow() {
+		want = expectation{done, 1}
+	}
 	fewest := want.runs
 	most := want.runs
 	if want.runs == retries+1 { // A delivery that fails before the handler may use up a retry.

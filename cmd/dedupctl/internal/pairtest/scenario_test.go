@@ -215,6 +215,7 @@ func (s *scenario) isDead(id string) bool {
 const (
 	runs          = "runs of "
 	batchTxRuns   = "runs in the transaction of a batch of "
+	failedInBatch = "failures in a call with several messages of "
 	finished      = "finished deliveries of "
 	failed        = "failed deliveries of "
 	outageAction  = "deliveries that met the outage with "
