@@ -15,8 +15,8 @@
 //	err = l.Run(ctx)
 //
 // Package redis is github.com/redis/go-redis/v9; consumer and primitive belong to
-// github.com/apache/rocketmq-client-go/v2. The topic must exist. A new group starts at the end of the topic on
-// RocketMQ, and at the beginning on Kafka.
+// github.com/apache/rocketmq-client-go/v2. The topic must exist. On RocketMQ a new group starts with the next
+// new message, unless the broker still has the first one. On Kafka it starts with the oldest message.
 //
 // The handler returns nil when its work is done, an error to get the message again, or dedup.Permanent(err) to send
 // it to the dead-letter queue:
