@@ -36,7 +36,7 @@ func (c MySQL) check(r *report) {
 	r.atLeast(path+".max_lifetime", c.MaxLifetime, time.Second)
 }
 
-// checkLogin requires either the DSN or the separate keys.
+// checkLogin requires either a DSN or the keys address, database and username, and refuses both together.
 func (c MySQL) checkLogin(path string, r *report) {
 	if c.DSN == "" {
 		c.checkFields(path, r)

@@ -31,7 +31,8 @@ func (l *base) adopt(limits push.Limits) (rmq.Settings, error) {
 	return l.sharedSettings(), nil
 }
 
-// checkChange returns an error for each limit that differs from one that the user has set or that is in use.
+// checkChange returns an error for each client option, such as the batch size, that contradicts a value in Options or
+// would change one that the listener already works with.
 func (l *base) checkChange(to push.Limits) error {
 	var errs []error
 	check := func(option, field string, got, have any, explicit bool) {

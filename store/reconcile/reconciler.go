@@ -111,7 +111,7 @@ func (r *Reconciler) singlePass(ctx context.Context) (stats, error) {
 	return s, s.Err
 }
 
-// currentStats returns what all finished passes have done.
+// currentStats returns the totals of all passes that have finished.
 func (r *Reconciler) currentStats() stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
