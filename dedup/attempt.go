@@ -3,6 +3,8 @@ package dedup
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -163,9 +165,13 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 // handlerReturned passes the handler's result to the state machine. A failure counts towards MaxAttempts, unless the
 // run was counted at its start. shared says that one handler call covered several messages.
 func (g *Guard) handlerReturned(r *run, err error, shared bool) {
-	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err, Aborted: r.ctx.parent.Err()}
+	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err}
 	if err != nil {
 		in.ErrorKind = errorKind(err, shared)
+		in.Aborted = r.interruption(in.Now)
+	}
+	if in.Aborted == retry.ErrLateStart {
+		in.Err = fmt.Errorf("%w: %w", retry.ErrLateStart, err)
 	}
 	// The lease is not renewed from here on, so goroutines that the handler has left behind must stop. A transaction has
 	// no lease, and its AfterTx functions may still use the context.
@@ -178,6 +184,22 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	if r.action.Kind == protocol.CountRun {
 		g.limiter.countRun(context.WithoutCancel(r.ctx.parent), r, false)
 	}
+}
+
+// interruption returns an error if the end of the caller's context excuses the failure of a handler. A cancellation
+// does, because it means a shutdown. A deadline does only if the message has waited for longer than its handler had
+// time. Otherwise a message that always reaches the deadline would be retried for ever.
+func (r *run) interruption(now time.Duration) error {
+	if err := r.ctx.parent.Err(); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	deadline, _ := r.ctx.parent.Deadline()
+	waited := r.waitTime + r.started - r.machine.Began
+	allowed := now - r.started - time.Since(deadline)
+	if waited > allowed {
+		return retry.ErrLateStart
+	}
+	return nil
 }
 
 // conclude stops renewing the lease of a run and records its result in the store.

@@ -163,6 +163,9 @@ type Delivery struct {
 // The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim ends early.
 // Do then still waits for fn, because only fn knows what it has done. fn runs in its own goroutine, so that
 // its panics and runtime.Goexit become errors. It does not start if ctx has ended.
+//
+// If ctx is cancelled, as in a shutdown, a failure of fn does not count towards Policy.MaxAttempts. If the deadline of
+// ctx expires in fn, it counts, unless more than half of the time had passed before fn started.
 func (g *Guard) Do(ctx context.Context, k Key, p Policy, fn func(context.Context) error) (Outcome, error) {
 	r := g.Deliver(ctx, Delivery{Key: k, Policy: p}, fn)
 	return r.Outcome, r.Err

@@ -599,3 +599,42 @@ func TestASuspectIsUncountedEvenDuringAShutdown(t *testing.T) {
 		}
 	})
 }
+
+func TestADeadlineUsesAnAttemptOnlyIfTheHandlerHadMostOfTheTime(t *testing.T) {
+	const limit = 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		claimTime time.Duration
+		cancel    bool
+		attempts  int
+	}{
+		"it expires in the handler":       {attempts: 1},
+		"it expires after a short wait":   {claimTime: limit * 4 / 10, attempts: 1},
+		"it expires after a long wait":    {claimTime: limit * 6 / 10},
+		"it expires before the handler":   {claimTime: 2 * limit},
+		"the context is cancelled sooner": {cancel: true},
+	} {
+		for way, deliver := range ways {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScripted()
+				ds := limited(1, 3)
+				s.on("claim", ds[0].Key, func(context.Context) error {
+					time.Sleep(c.claimTime)
+					return nil
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				deliver(ctx, s.guard, ds, func(string) error {
+					if c.cancel {
+						cancel()
+					}
+					<-ctx.Done()
+					return ctx.Err()
+				})
+				counter, _ := s.Get(t.Context(), ds[0].Key.OfMessage(0)) // Without a record, no attempt is counted.
+				if counter.Attempt != c.attempts {
+					t.Errorf("%s, %s: got %d attempts, want %d", name, way, counter.Attempt, c.attempts)
+				}
+			})
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -125,14 +126,18 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 			err = nil
 		}
 	}
+	rolledBack := err != nil && store.ErrorClassOf(err) != store.MaybeApplied
 	switch {
 	case granted && failure != nil:
 		if r.action.Kind == protocol.Complete { // a done record with the old owner ID would suggest a commit
 			r.owner = g.owners.next(r.message).AsTx()
 		}
 		return
+	case granted && r.action.Kind == protocol.Run && rolledBack && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		r.runTime = 0 // handlerReturned adds it again.
+		g.handlerReturned(r, fmt.Errorf("dedup: the handler has outlasted the deadline of its context: %w", err), false)
+		return
 	case granted:
-		rolledBack := err != nil && store.ErrorClassOf(err) != store.MaybeApplied
 		r.uncommitted = rolledBack && r.action.Kind == protocol.Run && ctx.Err() == nil
 		r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
 		return

@@ -160,17 +160,23 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], paralle
 	})
 }
 
-// FailedInOutage reports whether a handler has failed through no fault of its message: it lost its lease, or
-// its transaction or one of its steps failed while the store is down. It may ask the store.
+// FailedInOutage reports whether a handler has failed through no fault of its message: it lost its lease, it started
+// too late for its deadline, or its transaction or one of its steps failed while the store is down. It may ask the
+// store.
 func (c *Consumer[M]) FailedInOutage(ctx context.Context, it *Item[M]) bool {
 	if it.Result.Outcome != dedup.Failed || ctx.Err() != nil {
 		return false
 	}
-	needsStore := it.Delivery.Tx != nil || (errors.Is(it.Result.Err, retry.ErrStep) && !it.Result.Shadow)
-	return errors.Is(it.Result.Err, dedup.ErrLeaseLost) || (needsStore && c.Health.StoreIsDown(ctx))
+	err := it.Result.Err
+	if errors.Is(err, dedup.ErrLeaseLost) || errors.Is(err, retry.ErrLateStart) {
+		return true
+	}
+	needsStore := it.Delivery.Tx != nil || (errors.Is(err, retry.ErrStep) && !it.Result.Shadow)
+	return needsStore && c.Health.StoreIsDown(ctx)
 }
 
-// Interrupted reports whether a handler has failed because ctx has ended or because of an outage.
+// Interrupted reports whether a handler has failed because ctx has ended or because of an outage. Pass a context that
+// only the listener ends, so that a timeout of the user's code counts as a failure.
 func (c *Consumer[M]) Interrupted(ctx context.Context, it *Item[M]) bool {
 	return (it.Result.Outcome == dedup.Failed && ctx.Err() != nil) || c.FailedInOutage(ctx, it)
 }

@@ -9,6 +9,10 @@ import (
 // ErrStep matches, with errors.Is, every error that a step returns.
 var ErrStep = errors.New("dedup: a step has failed")
 
+// ErrLateStart is wrapped in the error of a handler that has reached its caller's deadline, if waiting had used up most
+// of the time before it started.
+var ErrLateStart = errors.New("dedup: the handler started shortly before the deadline of its context")
+
 // FailurePause is the shortest pause before a handler or a Verifier is called again after a failure that uses no retry.
 const FailurePause = time.Second
 

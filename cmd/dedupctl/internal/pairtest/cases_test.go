@@ -81,6 +81,7 @@ func TestEveryPairWorksOrIsRefused(t *testing.T) {
 		t.Run("moved back on "+name, func(t *testing.T) { testMovedBack(t, b, false) })
 		if b.db != nil {
 			t.Run("moved back in a transaction on "+name, func(t *testing.T) { testMovedBack(t, b, true) })
+			t.Run("a deadline in a transaction on "+name, func(t *testing.T) { testDeadlineInTx(t, b) })
 		}
 	}
 	for i, c := range pairwiseCases() {
