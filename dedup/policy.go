@@ -95,8 +95,8 @@ type Policy struct {
 	MaxConsumeTime time.Duration
 	// Retention is how long a done key is remembered. The default is 24 hours.
 	Retention time.Duration
-	// AttemptRetention is how long the attempts and saved steps of a key that is not done are remembered. It should
-	// exceed the longest retry delay plus Lease. The default is Retention or 3 hours, whichever is longer. A dead
+	// AttemptRetention is how long the attempts and saved steps of a key that is not done are remembered. Listeners
+	// want at least their longest retry delay plus Lease. The default is Retention or 3 hours, whichever is longer. A dead
 	// letter then keeps its steps for as long as dedupctl lists it.
 	AttemptRetention time.Duration
 

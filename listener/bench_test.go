@@ -16,12 +16,12 @@ import (
 )
 
 func benchListener(b testing.TB) listener.Callback {
-	mem, err := memstore.New(memstore.Options{})
+	mem, err := memstore.New(memstore.Options{MaxRecords: 100_000_000})
 	if err != nil {
 		b.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", mem, listener.Options{
-		Key: key.Keys(), Policy: dedup.Policy{Retention: time.Second, MaxConsumeTime: time.Second / 4}, Logger: quiet(), BatchSize: 32,
+		Key: key.Keys(), Policy: dedup.Policy{Retention: 2 * time.Minute, MaxConsumeTime: time.Second / 4}, Logger: quiet(), BatchSize: 32,
 		DelayLevels: []time.Duration{time.Second / 5}, MaxReconsumeTimes: 1,
 	})
 	if err != nil {

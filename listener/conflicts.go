@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -18,13 +19,19 @@ type conflict struct {
 // conflicts lists the fields of a policy that do not fit the consumer's retry and timeout settings. canSend is false
 // for a consumer made without ConsumerOptions: the listener then cannot publish retries itself, so more rules apply.
 func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
-	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
-		return nil
-	}
 	o = o.withDefaults()
 	p = p.WithDefaults()
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
 		return nil // validation reports these errors
+	}
+	checkAttemptRetention := func(longestPause time.Duration) {
+		for _, err := range core.CheckAttemptRetention(p, longestPause) {
+			found = append(found, conflict{err, true})
+		}
+	}
+	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
+		checkAttemptRetention(maxPause)
+		return found
 	}
 	table := levels(o.DelayLevels)
 	latest := table.longestRetryDelay(p.Lease, o.MaxReconsumeTimes)
@@ -58,10 +65,7 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
 			"a retry can come after %v, when the record of its finished key has expired, and run again: "+
 				"raise Retention above that", latest)
 	}
-	needsAttempts := p.MaxAttempts > 0 || p.Verifier != nil
-	add(p.AttemptRetention < latest+p.Lease, needsAttempts, "AttemptRetention", p.AttemptRetention,
-		"a retry can come after earlier attempts are forgotten; MaxAttempts is then never reached and no Verifier "+
-			"is asked: want %v or more", latest+p.Lease)
+	checkAttemptRetention(latest)
 	endsInTime := p.MaxConsumeTime < o.ConsumeTimeout
 	add(!endsInTime, false, "MaxConsumeTime", p.MaxConsumeTime,
 		"after ConsumeTimeout, %v, the client sends back a message that is still running: "+
@@ -141,22 +145,4 @@ func (l levels) longestRetryDelay(lease time.Duration, attempts int32) time.Dura
 // dead letter. That is the longest delay for every retry but the last, plus lastWait.
 func (l levels) crashWait(attempts int32, lastWait time.Duration) time.Duration {
 	return addTimes(lastWait, l[l.covering(store.MaxDuration)-1], attempts-1)
-}
-
-// minOrderlyRetention makes records last until another consumer has taken over the queue of a crashed one. That takes
-// up to 60 seconds for the queue's lock to expire, and up to 20 more for the next rebalance.
-const minOrderlyRetention = 2 * time.Minute
-
-// checkOrderly returns an error for each field of a policy with which an orderly consumer cannot keep order.
-func checkOrderly(p dedup.Policy) (errs []*settings.FieldError) {
-	if p.Retention < minOrderlyRetention {
-		errs = append(errs, settings.Invalid("Retention", p.Retention,
-			"want %v or more: after a crash, finished messages come "+
-				"again for that long, and would run after their successors", minOrderlyRetention))
-	}
-	if p.OnStoreDown == dedup.RunUnprotected {
-		errs = append(errs, settings.Invalid("OnStoreDown", p.OnStoreDown,
-			"RunUnprotected can repeat a message after its successors: leave it out for an orderly consumer"))
-	}
-	return errs
 }

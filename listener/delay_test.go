@@ -106,7 +106,7 @@ func TestADelayBeyondAllRecordsIsRefused(t *testing.T) {
 		!strings.Contains(err.Error(), "DelayLevels[1]") {
 		t.Errorf("got %v, want it to name the level", err)
 	}
-	o.DelayLevels[1]--
+	o.DelayLevels[1] -= time.Minute
 	o.Logger = quiet()
 	o.Policy.Retention = store.MaxDuration
 	if _, err := listener.NewDedupConcurrentListener("g", busy{}, o); err != nil {

@@ -157,11 +157,7 @@ func (o Options) validate(group string) error {
 	if o.orderly {
 		check(o.BatchParallel <= 1, "Options.BatchParallel", o.BatchParallel, "an orderly consumer runs the messages "+
 			"of a queue one at a time: leave it out, and add queues to the topic for more throughput")
-		for where, p := range o.shared("").Policies {
-			for _, err := range checkOrderly(p.WithDefaults()) {
-				refuse(err.In(where + "."))
-			}
-		}
+		errs = append(errs, o.shared(group).ValidateOrder("listener"))
 	}
 	o.eachConflict(true, func(c conflict) {
 		if c.fatal {

@@ -99,13 +99,12 @@ func TestDefaultsHaveNoConflicts(t *testing.T) {
 }
 
 func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
-	verifier := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Happened, nil }
 	fits := func() listener.Options { // everything touches, nothing is over
 		return listener.Options{
-			Key: key.MessageID(), MaxReconsumeTimes: 2, DelayLevels: []time.Duration{time.Minute},
+			Key: key.MessageID(), MaxReconsumeTimes: 2, DelayLevels: []time.Duration{2 * time.Minute},
 			ConsumeTimeout: time.Minute, Policy: dedup.Policy{
-				Lease: 30*time.Second - 1, MaxConsumeTime: time.Minute - 1, Retention: time.Minute + 1,
-				AttemptRetention: 90*time.Second - 1, OnStoreDown: dedup.RetryLater,
+				Lease: 30*time.Second - 1, MaxConsumeTime: time.Minute - 1, Retention: 2*time.Minute + 1,
+				AttemptRetention: 150*time.Second - 1, OnStoreDown: dedup.RetryLater,
 			},
 		}
 	}
@@ -117,6 +116,7 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"nothing is over": {func(*listener.Options) {}, "", false},
 		"a lease below all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes = 1
+			o.DelayLevels = []time.Duration{time.Minute}
 		}, "shorten MaxConsumeTime or raise MaxReconsumeTimes", false},
 		"a lease as long as all retries": {func(o *listener.Options) {
 			o.MaxReconsumeTimes = 1
@@ -126,10 +126,8 @@ func TestSettingsThatLoseOrRepeatMessagesAreRefused(t *testing.T) {
 		"keep of a topic": {func(o *listener.Options) {
 			o.Topics = []key.Topic{{Name: "orders", Policy: dedup.Policy{Retention: time.Second}}}
 		}, "Options.Topics[0] (orders): Policy.Retention is 1s", true},
-		"horizon":                    {func(o *listener.Options) { o.Policy.AttemptRetention-- }, "AttemptRetention", false},
-		"horizon, with a Verifier":   {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.Verifier = verifier }, "AttemptRetention", true},
-		"horizon, with max attempts": {func(o *listener.Options) { o.Policy.AttemptRetention--; o.Policy.MaxAttempts = 3 }, "AttemptRetention", true},
-		"max consume":                {func(o *listener.Options) { o.Policy.MaxConsumeTime++ }, "shorten MaxConsumeTime", false},
+		"attempt retention": {func(o *listener.Options) { o.Policy.AttemptRetention-- }, "AttemptRetention", true},
+		"max consume":       {func(o *listener.Options) { o.Policy.MaxConsumeTime++ }, "shorten MaxConsumeTime", false},
 		"a callback and its busy wait": {func(o *listener.Options) {
 			o.Policy.MaxConsumeTime = 50 * time.Second
 			o.Policy.BusyWait = 10 * time.Second

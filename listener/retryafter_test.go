@@ -48,7 +48,7 @@ func TestRetryAfterChoosesTheDelayLevel(t *testing.T) {
 		"a broker with long ones":  {options{DelayLevels: []time.Duration{1e9, 2e9, 3e9, 6 * h, 48 * h}, MaxReconsumeTimes: 1, Policy: dedup.Policy{Lease: 1e9}}, []string{"999h"}, 0, 4},
 		"levels out of order":      {options{DelayLevels: []time.Duration{h, 6e10, 1e9}}, []string{"2s"}, 0, 2},
 		"a short Retention":        {options{MaxReconsumeTimes: 3, Policy: dedup.Policy{Retention: h}}, []string{"2h"}, 0, 16},
-		"a short AttemptRetention": {options{Policy: dedup.Policy{AttemptRetention: h}}, []string{"50m"}, 0, 16},
+		"a short AttemptRetention": {options{MaxReconsumeTimes: 3, Policy: dedup.Policy{AttemptRetention: h}}, []string{"50m"}, 0, 16},
 		"batches and 24 hours":     {options{BatchSize: 8}, []string{"2h"}, 0, 17},
 		"batches and 48 hours":     {options{BatchSize: 8, Policy: dedup.Policy{Retention: 48 * h}}, []string{"2h"}, 0, 18},
 	} {

@@ -11,9 +11,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // newCallback connects to the store, and wraps the handler in the deduplication that s names. The listener is nil for
@@ -73,17 +73,29 @@ func newListener(ctx context.Context, s workload, calls *roundTrips) (listener.L
 		o.Topics[0].Fingerprint = key.Keys()
 	}
 	if s.Retention > 0 {
-		o.Policy = dedup.Policy{Retention: s.Retention, MaxConsumeTime: s.Retention * 3 / 4}
-		if s.Batch > 1 { // the retention must outlast 16 retries of a batch
-			o.Policy.MaxConsumeTime = s.Retention / 20
-		}
-		o.DelayLevels = []time.Duration{s.retryDelay()}
+		records = shortRetention{records, s.Retention}
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if s.Orderly {
 		return listener.NewDedupOrderlyListener(s.Group, records, o)
 	}
 	return listener.NewDedupConcurrentListener(s.Group, records, o)
+}
+
+// shortRetention is a store whose done records expire sooner than a listener allows, so that a steady state is reached
+// within minutes.
+type shortRetention struct {
+	store.Store
+	retention time.Duration
+}
+
+func (s shortRetention) Unwrap() store.Store { return s.Store }
+
+func (s shortRetention) Settle(ctx context.Context, settlements []store.Settlement) {
+	for i := range settlements {
+		settlements[i].Retention = min(settlements[i].Retention, s.retention)
+	}
+	s.Store.Settle(ctx, settlements)
 }
 
 // batchHandler handles the messages of one callback.

@@ -211,6 +211,7 @@ func (s *settings) problems(command string, rest []string) (all []error) {
 		"-store is %q, want redis, mysql, postgres, sqlite or memory", s.Store)
 	check(s.Distance >= 0, "-distance is %v, want 0 or more", s.Distance)
 	check(s.Distance == 0 || onServer, "-distance needs -store redis, mysql or postgres")
+	check(command != steadyCommand || !s.Transact, "steady cannot shorten the retention of transactions: leave -tx out")
 	check(!s.Transact || s.Store == inMySQL || s.Store == inPostgres, "-tx needs -store mysql or postgres")
 	check(!s.Pgxpool || (s.Transact && s.Store == inPostgres), "-pgxpool needs -tx and -store postgres")
 	check(!s.has(batchTxName) || (s.Transact && s.Batch > 1), "-contenders: batch-tx needs -tx, and -batch above 1")

@@ -58,7 +58,9 @@ func TestValidateShowsTheChecksOfConstructorsUnderTheirKeys(t *testing.T) {
 		{rocket + ", orderly: true, batch_parallel: 4}", "rocketmq.batch_parallel: 4: an orderly consumer"},
 		{rocket + ", orderly: true}, defaults: {on_store_down: run}", "defaults.on_store_down: run: …can repeat a message"},
 		{rocket + ", orderly: true}, defaults: {retention: 1m}", "defaults.retention: 1m: want 2m or more"},
-		{"defaults: {max_attempts: 3, attempt_retention: 1h}", "defaults.attempt_retention: 1h: …max_attempts…2h0m30s"},
+		{rocket + ", orderly: true}, defaults: {attempt_retention: 15s}", "defaults.attempt_retention: 15s: want 2m or more"},
+		{"defaults: {attempt_retention: 1h}", "defaults.attempt_retention: 1h: want 2h0m30s or more"},
+		{kafka + "}, defaults: {on_store_down: run}", "defaults.on_store_down: run: …can repeat a message"},
 		{second + "retention: 1h}]", "topics[1].retention: 1h: a retry can come after 2h, …raise retention"},
 		{second + "fingerprint: default}]", "topics[1].fingerprint: a message that is sent again has another ID"},
 		{second + "fingerprint: '{json:a}/{message_id}'}]", "topics[1].fingerprint: a message that is sent again"},
@@ -93,7 +95,6 @@ func TestValidateShowsTheChecksOfConstructorsUnderTheirKeys(t *testing.T) {
 
 		{kafka + "}, application: shop", `warning: application: "shop": consumer groups with the same application`},
 		{"topics: [{name: a, key: message_id}]", `warning: topics[0].key: "message_id": set a business key`},
-		{"defaults: {attempt_retention: 1h}", "warning: defaults.attempt_retention: 1h: a retry can come"},
 		{"defaults: {max_consume_time: 15m}", "warning: defaults.max_consume_time: 15m: after rocketmq.consume_timeout, 15m,"},
 		{"defaults: {max_consume_time: 14m30s}", "warning: defaults.store_wait: 1m40s: …set on_store_down: retry"},
 	} {

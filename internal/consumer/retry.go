@@ -119,9 +119,8 @@ func (o Options) ValidateRetries(listener string, pauses []time.Duration) error 
 // checkRetentions returns an error for each retention of a policy that would end while messages are
 // still being retried with the given pauses.
 func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.FieldError) {
-	if len(retries) > 0 && p.AttemptRetention < slices.Max(retries)+p.Lease {
-		errs = append(errs, settings.Invalid("AttemptRetention", p.AttemptRetention,
-			"want %v or more: the longest of Retries and Lease", slices.Max(retries)+p.Lease))
+	if len(retries) > 0 {
+		errs = CheckAttemptRetention(p, slices.Max(retries))
 	}
 	total := p.Lease
 	for _, pause := range retries {
@@ -132,4 +131,45 @@ func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.
 			"done records behind a failing one can be delivered again for that long", total))
 	}
 	return errs
+}
+
+// CheckAttemptRetention returns an error if the record of a failed key can expire during the longest pause before its
+// retry. That is refused even without MaxAttempts and a Verifier, because any handler may use steps.
+func CheckAttemptRetention(p dedup.Policy, longestPause time.Duration) []*settings.FieldError {
+	least := longestPause + p.Lease
+	if p.AttemptRetention >= least {
+		return nil
+	}
+	return []*settings.FieldError{settings.Invalid("AttemptRetention", p.AttemptRetention, "want %v or more: a retry can "+
+		"come after %v, and would repeat finished steps and count its attempts from the start", least, longestPause)}
+}
+
+// takeOverTime is how long a broker can take to give the messages of a crashed consumer to another one. RocketMQ needs
+// up to 80 seconds for an ordered queue and two minutes for a silent consumer, and Kafka by default 45 seconds.
+const takeOverTime = 2 * time.Minute
+
+// checkTakeOver returns an error for each retention that can end before a crashed consumer's messages come again.
+func checkTakeOver(p dedup.Policy) (errs []*settings.FieldError) {
+	const reason = "want %v or more: after a crash, messages can come again that much later, and %s would run again"
+	if p.Retention < takeOverTime {
+		errs = append(errs, settings.Invalid("Retention", p.Retention, reason, takeOverTime, "finished ones"))
+	}
+	if p.AttemptRetention < takeOverTime {
+		errs = append(errs, settings.Invalid("AttemptRetention", p.AttemptRetention, reason, takeOverTime, "their steps"))
+	}
+	return errs
+}
+
+// ValidateOrder reports the policies with which a listener cannot keep order. Each error begins with the name of the
+// listener's package.
+func (o Options) ValidateOrder(listener string) error {
+	var errs []error
+	for where, p := range o.Policies {
+		if p.OnStoreDown == dedup.RunUnprotected {
+			err := settings.Invalid("OnStoreDown", p.OnStoreDown,
+				"RunUnprotected can repeat a message after its successors: leave it out, or consume without order")
+			errs = append(errs, fmt.Errorf("%s: %w", listener, err.In(where+".")))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -67,6 +67,9 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	shared := o.shared(group)
 	err := errors.Join(
 		shared.Validate("kafkalistener", s), o.validate(), shared.ValidateRetries("kafkalistener", o.Retries))
+	if o.Order != OrderNone {
+		err = errors.Join(err, shared.ValidateOrder("kafkalistener"))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func limitScenarios() []scenario {
 		{name: "Retries bounds the runs", run: retriesBoundRuns},
 		{name: "MaxAttempts bounds the runs", run: maxAttemptsBoundRuns},
 		{name: "MaxConsumeTime bounds a run", run: maxConsumeBoundsRun},
-		{name: "Retention shorter than the retries is refused", run: shortRetentionIsRefused},
+		{name: "retentions that end before a takeover are refused", run: shortRetentionIsRefused},
 		{name: "a message without its key is a warning", run: missingKeyWarns},
 		{name: "a message without its key can be a dead letter", short: true, run: missingKeyIsDeadLetter},
 		{name: "a key function can ask for a later try", short: true, run: keyFunctionAsksForRetry},
@@ -128,11 +128,15 @@ func maxConsumeBoundsRun(f *Fixture) {
 
 func shortRetentionIsRefused(f *Fixture) {
 	f.Options.Policy = dedup.Policy{
-		Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond, Retention: time.Second,
+		Lease: 100 * time.Millisecond, MaxConsumeTime: 200 * time.Millisecond,
+		Retention: time.Minute, AttemptRetention: 15 * time.Second,
 	}
 	f.Create(Orders, 1)
-	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "Retention") {
-		f.Errorf("got %v, want an error that names Retention", err)
+	_, err := f.TryConsume()
+	for _, field := range []string{"Policy.Retention", "Policy.AttemptRetention"} {
+		if err == nil || !strings.Contains(err.Error(), field) {
+			f.Errorf("got %v, want an error that names %s", err, field)
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ func BenchmarkDeliveryWithRedis(b *testing.B) {
 		b.Fatal(err)
 	}
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-		Key: key.Keys(), Policy: dedup.Policy{Retention: 5 * time.Second, MaxConsumeTime: time.Second}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}, BatchSize: 32,
+		Key: key.Keys(), Policy: dedup.Policy{Retention: 2 * time.Minute, MaxConsumeTime: time.Second}, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)}, BatchSize: 32,
 		DelayLevels: []time.Duration{time.Second}, MaxReconsumeTimes: 1,
 	})
 	if err != nil {

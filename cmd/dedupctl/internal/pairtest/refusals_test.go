@@ -40,9 +40,12 @@ var refusals = []struct {
 		},
 	},
 	{
-		"the orderly listener, and `on_store_down: run`", "顺序监听器，搭配 `on_store_down: run`",
-		"leave it out for an orderly consumer",
-		func(c testCase) bool { return c.orderly() && c.is("OnStoreDown", "run") },
+		"the orderly listener or Kafka's order by key or partition, and `on_store_down: run`",
+		"顺序监听器，或 Kafka 按 key、按分区保序，搭配 `on_store_down: run`",
+		"leave it out, or consume without order",
+		func(c testCase) bool {
+			return (c.orderly() || c.is("listener", "Kafka by key", "Kafka by partition")) && c.is("OnStoreDown", "run")
+		},
 	},
 	{
 		"`KeyWithoutTag`, and records that are shared with Java", "`KeyWithoutTag`，搭配与 Java 共用的记录",

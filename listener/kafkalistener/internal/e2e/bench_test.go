@@ -45,7 +45,7 @@ func BenchmarkConsume(b *testing.B) {
 	b.Run("ours", func(b *testing.B) {
 		consume(b, seeds, func(ctx context.Context, topic, group string, ran func()) error {
 			l, err := kafkalistener.New(group, records, kafkalistener.Options{
-				Key: body, Policy: dedup.Policy{Retention: 40 * time.Second}, Retries: []time.Duration{},
+				Key: body, Policy: dedup.Policy{Retention: 2 * time.Minute}, Retries: []time.Duration{},
 				Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 			})
 			if err != nil {
