@@ -51,11 +51,11 @@ func (g *Guard) DeliverAndClaimNext(
 // run here, so their claims replace neither a claim whose lease is over nor the record of another message.
 //
 // A claim that is not used within 100 ms is released, and counts as no attempt. To release the unused claims sooner,
-// call release, which reports whether there were any. After a crash, their keys are busy for one lease.
+// call release. After a crash, their keys are busy for one lease.
 //
 // It claims nothing during an outage or a drain, and leaves out deliveries with a Tx or in shadow mode. It returns no
 // error, because a delivery without a usable answer claims its key as always.
-func (g *Guard) ClaimEarly(ctx context.Context, ds ...*Delivery) (release func() (unused bool)) {
+func (g *Guard) ClaimEarly(ctx context.Context, ds ...*Delivery) (release func()) {
 	call := &earlyCall{guard: g, claims: make([]earlyClaim, 0, len(ds)), lock: make(chan struct{}, 1)}
 	requests := g.claims.Take(len(ds))
 	defer g.claims.Give(requests)
@@ -223,7 +223,7 @@ func (c *earlyCall) add(d *Delivery, p *Policy) *earlyClaim {
 // send asks the store for the claims, saves the answers and starts the timer. The caller holds the lock.
 func (c *earlyCall) send(ctx context.Context, requests []store.Claim) {
 	g := c.guard
-	defer func() { c.timer = time.AfterFunc(settings.EarlyClaimTime, func() { c.release() }) }()
+	defer func() { c.timer = time.AfterFunc(settings.EarlyClaimTime, c.release) }()
 	call, done := g.deadlines.Limit(ctx)
 	defer done()
 	sent := g.now()
@@ -265,17 +265,15 @@ func (c *earlyCall) use(ctx context.Context, e *earlyClaim, a *attempt) {
 	a.action = a.machine.Step(in)
 }
 
-func (c *earlyCall) release() (unused bool) { return c.end(context.Background()) }
+func (c *earlyCall) release() { c.end(context.Background()) }
 
-// end releases the unused claims. It returns true if there are any and this is its first call. A release that fails
-// is repeated until the record has expired.
-func (c *earlyCall) end(ctx context.Context) bool {
+// end releases the unused claims. A release that fails is repeated until the record has expired.
+func (c *earlyCall) end(ctx context.Context) {
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
 	if c.unused == 0 {
-		return false
+		return
 	}
-	first := !c.ended
 	c.ended = true
 	c.timer.Stop()
 	c.releaseUnused(ctx)
@@ -286,7 +284,6 @@ func (c *earlyCall) end(ctx context.Context) bool {
 			c.guard.earlyClaims.remove(e)
 		}
 	}
-	return first
 }
 
 // releaseUnused asks the store to free the keys that it may hold for unused claims, without counting an attempt. The

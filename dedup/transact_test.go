@@ -91,7 +91,6 @@ func TestATransactionIsCommittedOnceAndItsDuplicatesAreSkipped(t *testing.T) {
 	})
 }
 
-// Middleware can choose a transaction handler for a message that was claimed early.
 func TestATransactionDoesNotWaitForTheEarlyClaimOfItsKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 // answer returns the single ConsumeResult that the client takes for a whole batch. If any message needs a retry, all
 // are redelivered, and the done ones are then skipped. The batch is dead-lettered only if all its messages are dead.
-func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) consumer.ConsumeResult {
+func (l *DedupConcurrentListener) answer(ctx context.Context, r route, items []*item) consumer.ConsumeResult {
 	if allFinished(items) {
 		return consumer.ConsumeSuccess
 	}
@@ -30,7 +30,7 @@ func (l *DedupConcurrentListener) answer(ctx context.Context, items []*item) con
 	for _, it := range items {
 		rmq.SetOrigin(it.Source)
 	}
-	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil {
+	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil && !r.regrouped {
 		c.DelayLevelWhenNextConsume = l.level(ctx, items, openItems(items))
 	}
 	return consumer.ConsumeRetryLater

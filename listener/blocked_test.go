@@ -3,7 +3,6 @@
 package listener_test
 
 import (
-	"context"
 	"log/slog"
 	"sync"
 	"testing"
@@ -84,10 +83,9 @@ func TestAnOpenRequestLeavesTheSameMessageInTheRetryTopicAlone(t *testing.T) {
 		if status, err := a.Unblock(t.Context(), admin.Change{Who: "me", Reason: "r"}, first); err == nil {
 			t.Errorf("got %q, want that the request stays open", status)
 		}
-		c := primitive.NewConsumeOrderlyContext()
-		c.MQ.Topic = "%RETRY%billing"
-		if result, err := cb(primitive.WithOrderlyCtx(context.Background(), c), msgs...); result != success {
-			t.Errorf("got %v, %v; want a success", result, err)
+		msgs[0].Queue = &primitive.MessageQueue{Topic: "%RETRY%billing"}
+		if !q.once(cb, msgs) {
+			t.Error("the retry is not committed")
 		}
 		q.want("b b")
 	})

@@ -28,7 +28,7 @@ import (
 // If a framework has made the consumer without ConsumerOptions and cb is the listener's only callback, cb also gets
 // retries of other topics that the client has put into its batch; see docs/rocketmq.md#limits.
 //
-// A [DedupOrderlyListener] always calls cb with one message at a time.
+// A [DedupOrderlyListener] always calls cb with one message at a time, and takes consumer.Commit as a success, too.
 func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse(new(handler), "Wrap was given a nil callback")
@@ -37,7 +37,8 @@ func (l *base) Wrap(cb Callback) Callback {
 		return cb
 	}
 	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
-		return push.AsError(cb(ctx, push.CopyAll(msgs, l.copies.ForHandler)...))
+		result, err := cb(ctx, push.CopyAll(msgs, l.copies.ForHandler)...)
+		return push.AsError(result, err, l.options.orderly)
 	}
 	return l.accept(&handler{
 		One:   func(ctx context.Context, m *primitive.MessageExt) error { return batch(ctx, m) },
@@ -140,7 +141,8 @@ type insideHandlerKey struct{ listener *base }
 
 // errNested fails a handler that calls a callback of its own listener. That callback would find the key taken, and
 // could move the message to the retry topic and answer success. The key would then be recorded as done without a run.
-var errNested = errors.New("listener: a handler has called another callback of its listener: remove the outer Wrap")
+var errNested = errors.New("listener: a handler has called another callback of its listener: remove the outer Wrap, " +
+	"and put your middleware inside the other one, as in l.Each(middleware(handler))")
 
 func (c *callback) call(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 	if query, ok := ctx.(*callbackQuery); ok {
@@ -168,16 +170,26 @@ func callbackOf(cb Callback) *callback {
 type route struct {
 	core.Route[*primitive.MessageExt]
 	err error // wraps ErrGroup if the caller is a consumer of another group
+
+	queue primitive.MessageQueue // only for the orderly listener
+
+	// regrouped says that middleware has split or filtered the client's batch. The client's answer and delay level
+	// then also apply to messages that this call does not have.
+	regrouped bool
+	// expired says that the deadline of the context was over before the listener got the batch.
+	expired bool
 }
 
-// routeOf returns the route of a call whose batch begins with first. The client chooses the callback by that message,
-// so routeOf also notes that its topic belongs to h.
-func (l *base) routeOf(ctx context.Context, first *primitive.MessageExt, h *handler) (r route) {
+// routeOf returns the route of a call with at least one message. The client chooses the callback by the first
+// message, so routeOf also notes that its topic belongs to h.
+func (l *base) routeOf(ctx context.Context, msgs []*primitive.MessageExt, h *handler) (r route) {
 	l.fixLimits()
-	r.Topic = rmq.OriginalTopic(first, l.options.Namespace)
+	r.Topic = rmq.OriginalTopic(msgs[0], l.options.Namespace)
 	r.Handler = h
+	r.expired = isExpired(ctx)
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		r.err = l.checkGroup(c.ConsumerGroup)
+		r.regrouped = len(c.Msgs) > len(msgs)
 		if rmq.SimulationOf(ctx) == nil {
 			l.warnOfMissingProtection()
 		}
@@ -187,6 +199,8 @@ func (l *base) routeOf(ctx context.Context, first *primitive.MessageExt, h *hand
 	}
 	return r
 }
+
+func isExpired(ctx context.Context) bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
 
 // checkGroup returns ErrGroup if a consumer's group is known and is not the listener's.
 func (l *base) checkGroup(group string) error {

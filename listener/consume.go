@@ -26,7 +26,7 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 		if len(msgs) == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
-		r := l.routeOf(ctx, msgs[0], h)
+		r := l.routeOf(ctx, msgs, h)
 		managed := l.consumers.Current()
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
 		if managed == nil || c == nil || r.err != nil {
@@ -85,11 +85,11 @@ func (l *DedupConcurrentListener) consume(
 		return consumer.ConsumeSuccess, false
 	}
 	if r.err == nil { // Another group's messages must not reach this group's retry topic or records.
-		l.rescueLastDeliveries(ctx, items)
-		sent := l.split(ctx, items)
-		l.markDead(ctx, append(sent, l.deadWithBatch(ctx, items)...))
+		l.rescueLastDeliveries(ctx, r, items)
+		sent := l.split(ctx, r, items)
+		l.markDead(ctx, append(sent, l.deadWithBatch(ctx, r, items)...))
 	}
-	result := l.answer(ctx, items)
+	result := l.answer(ctx, r, items)
 	return result, result != consumer.ConsumeSuccess && l.draining(items)
 }
 

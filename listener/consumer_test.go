@@ -185,7 +185,7 @@ func TestSubscribeTakesOnlyCallbacksThatCanBeProtected(t *testing.T) {
 	if err := subscribe(twice); err != nil {
 		t.Error(err)
 	}
-	wantError(t, subscribe(nil), "is nil")
+	wantError(t, subscribe(nil), "the listener's Wrap")
 	wantError(t, subscribe(r.Tx(func(context.Context, *sql.Tx, *primitive.MessageExt) error { return nil })), "transaction")
 	wantError(t, subscribe(newFixture(t, listener.Options{}).Each(succeed)), "another listener")
 	wantError(t, subscribe(r.callback()), "the listener's Wrap")
@@ -193,32 +193,9 @@ func TestSubscribeTakesOnlyCallbacksThatCanBeProtected(t *testing.T) {
 	middleware := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		return inner(ctx, msgs...)
 	}
-	for range 2 {
-		if err := subscribe(middleware); err != nil {
-			t.Error(err)
-		}
-		want(t, middleware, success, 0, orders("1")...)
-	}
+	wantError(t, subscribe(middleware), "l.Each(middleware(handler))")
 	want(t, twice, success, 0, orders("2")...)
 	r.wantRan(t, "2")
-}
-
-func TestAFunctionThatBypassesTheListenerIsReported(t *testing.T) {
-	t.Parallel()
-	for bypasses, wantLines := range map[bool]int{false: 0, true: 1} {
-		log := make(logLines, 100)
-		r := newFixture(t, listener.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
-		cb := r.Wrap(r.callback())
-		if bypasses {
-			cb = r.callback()
-		}
-		cb = r.WarnOfBypass("orders", cb)
-		want(t, cb, success, 0, orders("1")...)
-		want(t, cb, success, 0, orders("2")...)
-		if len(log) != wantLines {
-			t.Errorf("bypasses: %v: got %d log lines, want %d", bypasses, len(log), wantLines)
-		}
-	}
 }
 
 // The inner callback would publish the message again and answer success, and the outer one would record it as done.
@@ -230,6 +207,14 @@ func TestACallbackInsideAnotherOneAcknowledgesNothing(t *testing.T) {
 	outer := r.Wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		return inner(ctx, msgs...)
 	})
+	replacing := r.Wrap(func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond) // It ends the wait for the key.
+		defer cancel()
+		return inner(ctx, msgs...)
+	})
+	if got, _ := replacing(t.Context(), delivered("orders", "2", 2)); got != retry || len(p.sent) > 0 {
+		t.Errorf("with a new context: got %v and %d published messages, want only a retry", got, len(p.sent))
+	}
 	for _, ctx := range []context.Context{context.Background(), t.Context()} {
 		if got, _ := outer(ctx, delivered("orders", "1", 2)); got != retry || len(p.sent) > 0 {
 			t.Errorf("got %v and %d published messages, want only a retry", got, len(p.sent))

@@ -93,7 +93,7 @@ func TestADeadLetterThatCannotLeaveItsBatchIsNotReportedYet(t *testing.T) {
 	want(t, r.Each(r.handler()), success, 0, orders("done")...)
 	for listed, sendErr := range []error{errBoom, nil} {
 		p.err = sendErr
-		r.Each(permanent)(t.Context(), orders("done", "1")...)
+		consume(t, r.Each(permanent), orders("done", "1")...)
 		if list, err := status.ReadInventory(t.Context(), r.store, ""); err != nil || len(list.Entries) != listed {
 			t.Errorf("got %+v, %v, want %d dead letters", list, err, listed)
 		}

@@ -39,6 +39,3 @@ func (l *base) Limit(size int, queue push.Queue, cb Callback) Callback {
 	queueOf := func(primitive.MessageQueue) push.Queue { return queue }
 	return (&callbackLimiter{listener: l, size: size, queueOf: queueOf}).limit("orders", cb)
 }
-
-// WarnOfBypass returns the function that the client gets for a callback that the listener has not made.
-func (l *base) WarnOfBypass(topic string, cb Callback) Callback { return l.warnOfBypass(topic, cb) }

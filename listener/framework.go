@@ -16,9 +16,13 @@ import (
 //
 // The framework may add options of its own, but must not set the name servers after these. If an option is refused,
 // Attach returns the error and the consumer gets no messages. Subscribe once to each topic, and do not unsubscribe.
+//
+// The framework's middleware may surround the listener's callback. It gets copies of the messages. A message whose
+// handler has not succeeded comes again whatever the middleware answers, and so does one on which it panics. A message
+// whose handler has succeeded is done, even if the middleware fails afterwards; see docs/rocketmq.md#interceptors.
 func (l *base) ConsumerOptions(o ...consumer.Option) []consumer.Option {
 	l.gaveOptions.Store(true)
-	return l.consumers.Options(o)
+	return l.consumers.FrameworkOptions(o)
 }
 
 // Stopper stops the push consumer of a framework; a rocketmq.PushConsumer is one. If it also has a method Suspend, the
@@ -84,7 +88,7 @@ func (l *base) checkAttached(c Stopper) error {
 func (l *base) warnOfPlainCallbacks(c Stopper) {
 	if len(l.subscribedTopics(c)) > len(l.core.Topics())+len(l.core.UnroutedHandlers()) {
 		l.core.Log.Warn("dedup: the consumer has more topics than the listener has callbacks: call Each, Wrap or Tx for "+
-			"each topic; any other callback runs duplicates, and can acknowledge retries of other topics in its batch",
+			"each topic; any other callback runs duplicates",
 			"consumerGroup", l.group)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -199,8 +198,8 @@ func TestABareMessageIsDeadLetteredToo(t *testing.T) {
 			return &primitive.MessageExt{Message: primitive.Message{Topic: "orders"}, OffsetMsgId: id}
 		}
 		want(t, r.Each(permanent), success, 0, bare("a"), bare("b"))
-		want(t, r.Each(permanent), retry, -1, bare("c"))
-		if got := fmt.Sprint(len(p.sent)); got != "2" || p.sent[0].GetProperty(primitive.PropertyRetryTopic) != "orders" {
+		want(t, r.Each(permanent), success, 0, bare("c"))
+		if len(p.sent) != 3 || p.sent[0].GetProperty(primitive.PropertyRetryTopic) != "orders" {
 			t.Errorf("sent: got %v", p.sent)
 		}
 	})

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
@@ -18,17 +20,19 @@ import (
 // that [dedup.RetryAfter] has delayed never runs here.
 //
 // A message without a handler is republished on any delivery, and keeps its retry count. That separates it from its
-// batch, so the client of this or another member can choose its callback.
-func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, items []*item) {
+// batch, so the client of this or another member can choose its callback. The same happens if a deadline of middleware
+// has ended a message's wait, because a store outage would otherwise use up its retries within minutes.
+func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, r route, items []*item) {
 	var waiting []*item
 	for _, it := range items {
-		if errors.Is(it.Delivery.Err, core.ErrNoHandler) {
+		timedOut := isExpired(ctx) && !r.expired && worthWaiting(it) && it.Result.Attempt == 0 && !isDirect(it.Source)
+		if timedOut || errors.Is(it.Delivery.Err, core.ErrNoHandler) {
 			retries := it.Source.ReconsumeTimes
 			level := levels(l.options.DelayLevels).forRetry(&it.Result, retries)
-			it.Moved = l.sender.SendRetry(ctx, it.Source, level, retries)
+			it.Moved = mayMove(ctx) && l.sender.SendRetry(ctx, it.Source, level, retries)
 			continue
 		}
-		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(ctx, it))
+		blameless := l.isLast(it) && (worthWaiting(it) || l.core.FailedInOutage(l.handlerContext, it))
 		if blameless && !l.republish(ctx, it) && !isDelayed(it) {
 			it.Delivery.MaxWait = l.options.lastWait(it.Delivery.Policy.Lease)
 			waiting = append(waiting, it)
@@ -42,6 +46,13 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, item
 	}
 }
 
+// mayMove reports whether the listener may publish a message elsewhere and answer success. Without the client's
+// context, the caller can be a handler of the same message, and that answer would record its key as done.
+func mayMove(ctx context.Context) bool {
+	_, fromClient := primitive.GetConcurrentlyCtx(ctx)
+	return fromClient
+}
+
 // isLast reports whether one more failure may make the message a dead letter. That includes the second-to-last
 // delivery, because the client counts an extra retry if the broker refuses its retry request.
 func (l *DedupConcurrentListener) isLast(it *item) bool {
@@ -50,11 +61,14 @@ func (l *DedupConcurrentListener) isLast(it *item) bool {
 
 // deadWithBatch returns the messages that the answer for the whole batch will make dead letters. A message that has
 // failed permanently is not among them as long as it is retried with its batch.
-func (l *DedupConcurrentListener) deadWithBatch(ctx context.Context, items []*item) []*item {
+func (l *DedupConcurrentListener) deadWithBatch(ctx context.Context, r route, items []*item) []*item {
 	if l.draining(items) {
 		return nil
 	}
-	level := l.level(ctx, items, openItems(items))
+	level := push.HandlersLevel(ctx)
+	if !r.regrouped {
+		level = l.level(ctx, items, openItems(items))
+	}
 	return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return it.Finished() || l.getsRetry(it, level) })
 }
 
@@ -95,7 +109,7 @@ const maxRepublished = 3
 
 // republish sends the message to the group's retry topic with its retry count reset, and reports whether that worked.
 func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool {
-	if push.TimesRepublished(it.Source) >= maxRepublished {
+	if !mayMove(ctx) || push.TimesRepublished(it.Source) >= maxRepublished {
 		return false
 	}
 	it.Moved = l.sender.Republish(ctx, it.Source, levels(l.options.DelayLevels).forRetry(&it.Result, 0))
@@ -106,16 +120,17 @@ func (l *DedupConcurrentListener) republish(ctx context.Context, it *item) bool 
 // dead letters that it has sent.
 //
 // A message that has failed permanently always leaves its batch. Otherwise it could run again, because a failed
-// transaction may leave no record. The other messages follow only if mustSplit says so.
-func (l *DedupConcurrentListener) split(ctx context.Context, items []*item) (dead []*item) {
-	if l.draining(items) {
+// transaction may leave no record. The other messages follow if middleware has regrouped the batch, or if mustSplit
+// says so.
+func (l *DedupConcurrentListener) split(ctx context.Context, r route, items []*item) (dead []*item) {
+	if !mayMove(ctx) || l.draining(items) {
 		return nil
 	}
 	isDead := func(it *item) bool { return it.Result.Outcome == dedup.Dead }
-	if len(items) > 1 {
+	if !isDirect(items[0].Source) {
 		dead = l.sendBack(ctx, items, isDead)
 	}
-	if l.mustSplit(items) {
+	if r.regrouped || l.mustSplit(items) {
 		dead = append(dead, l.sendBack(ctx, items, func(it *item) bool { return !isDead(it) })...)
 	}
 	return dead

@@ -232,6 +232,7 @@ func (l *base) initPush() {
 		Limits:        o.limits(),
 		Adopt:         l.adopt,
 		Sender:        l.sender,
+		Copies:        &l.copies,
 		HandledTopics: l.core.Topics,
 		Decompress:    l.decoder().restore,
 		OnAttach:      l.core.DisableFallback,

@@ -1,11 +1,13 @@
 package listener
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -51,8 +53,8 @@ var errDirect = errors.New("listener: a message that is resent directly could ov
 // does not set it, the client's option WithSuspendCurrentQueueTimeMillis applies.
 //
 // If a framework makes the consumer without ConsumerOptions, the listener cannot publish dead letters, so a message
-// that should become one blocks its queue. It also cannot refuse WithAutoCommit(false), which makes the client skip
-// failed messages.
+// that should become one blocks its queue. It also cannot correct the framework's answer: the client skips a failed
+// message after ConsumeRetryLater, and with WithAutoCommit(false).
 type DedupOrderlyListener struct {
 	base
 	queues orderedQueues
@@ -62,8 +64,7 @@ type DedupOrderlyListener struct {
 // [NewDedupConcurrentListener].
 //
 // Options.MaxReconsumeTimes has no limit by default. BatchSize and ConsumeTimeout have no effect.
-// BatchParallel above 1, [dedup.RunUnprotected] and a Retention below two minutes cannot keep order and are refused.
-// The store is not contacted.
+// BatchParallel above 1 and [dedup.RunUnprotected] cannot keep order and are refused. The store is not contacted.
 func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrderlyListener, error) {
 	l := &DedupOrderlyListener{queues: orderedQueues{byName: map[primitive.MessageQueue]*orderedQueue{}}}
 	o.orderly = true
@@ -71,6 +72,7 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
 	}
+	l.consumers.Failures = l.queues.failuresOf
 	return l, nil
 }
 
@@ -102,17 +104,29 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			l.core.Log.Error("dedup: no message runs: "+push.ErrConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
 		}
-		r := l.routeOf(ctx, msgs[0], h)
+		r := l.routeOf(ctx, msgs, h)
 		if r.err != nil { // Another group may read the same queue, so it must not touch the queue's state.
 			l.core.Log.Error("dedup: a queue is blocked", "consumerGroup", l.group, "topic", r.Topic, "error", r.err)
 			return push.Suspend(c, msgs, maxQueueWait), nil
 		}
-		if c == nil { // The context has none if a test calls the callback directly.
+		if c == nil { // A test calls the callback directly, or middleware has dropped the client's context.
 			c = primitive.NewConsumeOrderlyContext()
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
+		r.queue = queueOf(ctx, msgs[0])
 		return l.consume(ctx, c, r, msgs), nil
 	}
+}
+
+// queueOf returns the queue of a message. It does not rely on the client's context, which middleware may have replaced.
+func queueOf(ctx context.Context, m *primitive.MessageExt) primitive.MessageQueue {
+	if s := rmq.SimulationOf(ctx); s != nil {
+		return s.Queue
+	}
+	if m.Queue == nil { // A test has made the message.
+		return primitive.MessageQueue{}
+	}
+	return *m.Queue
 }
 
 // consume works through a batch until it is finished, a message must wait, or batchTime is over. In the last case it
@@ -120,6 +134,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 func (l *DedupOrderlyListener) consume(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
+	batch := push.ClientsBatch(ctx)
 	ctx, cancel := cancelledWith(ctx, l.handlerContext)
 	defer cancel()
 	for began := time.Now(); ; {
@@ -128,7 +143,7 @@ func (l *DedupOrderlyListener) consume(
 			return consumer.ConsumeSuccess
 		}
 		if pause > 0 || time.Since(began) >= batchTime {
-			return push.Suspend(c, msgs, min(pause, maxQueueWait))
+			return push.Suspend(c, slices.Concat(msgs, batch), min(pause, maxQueueWait))
 		}
 	}
 }
@@ -142,13 +157,17 @@ func (l *DedupOrderlyListener) consumeNext(
 		return false, firstPause
 	}
 	defer l.gate.leave()
-	q := l.queues.enter(c.MQ, msgs[0])
-	defer q.leave()
+	q := l.queues.enter(r.queue)
+	defer l.queues.leave(q)
+	if !q.continues(msgs) {
+		q.reset()
+	}
 	if q.head.batch == nil {
-		l.beginHead(ctx, c, r, q, msgs[q.finished:])
+		l.beginHead(ctx, r, q, msgs[q.finished:])
 	}
 	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && rmq.SimulationOf(ctx) == nil
 	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
+		l.queues.noteFailures(q, msgs[q.finished])
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
 	l.core.Release(q.head.batch)
@@ -156,35 +175,34 @@ func (l *DedupOrderlyListener) consumeNext(
 	q.early = q.head.nextBatch
 	q.head = head{}
 	q.finished++
-	if q.finished == len(msgs) {
-		q.first = nil
+	if q.finished < len(msgs) {
+		return false, 0
 	}
-	return q.first == nil, 0
+	q.reset()
+	return true, 0
 }
 
 // beginHead makes the first of the unfinished messages of a batch the head of its queue.
-func (l *DedupOrderlyListener) beginHead(
-	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, q *orderedQueue, msgs []*primitive.MessageExt,
-) {
+func (l *DedupOrderlyListener) beginHead(ctx context.Context, r route, q *orderedQueue, msgs []*primitive.MessageExt) {
 	h := &q.head
 	m := msgs[0]
 	if h.Head == nil {
 		h.Head = l.core.NewHead(core.Position{
-			Topic: c.MQ.Topic, Broker: c.MQ.BrokerName, Queue: c.MQ.QueueId, Offset: m.QueueOffset, MessageID: m.MsgId,
+			Topic: r.queue.Topic, Broker: r.queue.BrokerName, Queue: r.queue.QueueId, Offset: m.QueueOffset,
+			MessageID: m.MsgId,
 		})
 	}
 	h.batch = l.core.NewRoutedBatch(r.Route, msgs[:1])
-	changed := q.wastesEarlyClaim(h.batch.Items[0])
+	h.failures = l.queues.failuresOf(m)
+	h.body = l.copies.AfterInterceptors(m).Body
+	q.begun = append(q.begun[:q.finished], m)
 	if q.early != nil {
 		l.core.Release(q.early)
 		q.early = nil
 	}
 	if managed := l.consumers.Current(); managed != nil {
-		if changed {
-			managed.StopLookingAhead()
-		}
 		managed.Observe(ctx, m)
-		h.next = managed.After(c.MQ, m)
+		h.next = managed.After(r.queue, m)
 	}
 	if len(msgs) > 1 {
 		h.next = msgs[1]
@@ -196,9 +214,12 @@ func (l *DedupOrderlyListener) beginHead(
 func (l *DedupOrderlyListener) advance(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
 ) bool {
-	// The batch is kept, so that every attempt has the same key.
-	if h.action != 0 && h.action != core.DeadLetter && h.batch.Items[0].Delivery.Err != nil {
+	// The batch is kept, so that every attempt has the same key. Another body can be another part of the message.
+	body := l.copies.AfterInterceptors(m).Body
+	isStale := h.batch.Items[0].Delivery.Err != nil || !bytes.Equal(body, h.body)
+	if h.action != 0 && h.action != core.DeadLetter && isStale {
 		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
+		h.body = body
 	}
 	if h.action != core.DeadLetter {
 		l.deliver(ctx, c, r, h)
@@ -233,16 +254,18 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
 		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
 	}
-	if it.Delivery.Err != nil && it.Result.Outcome == dedup.Deferred {
+	policy := &it.Delivery.Policy
+	pauses[0] = min(pauses[0], policy.AttemptRetention-policy.Lease) // The saved steps must outlast the pause.
+	cannotRun := it.Delivery.Err != nil || r.expired
+	if cannotRun && it.Result.Outcome == dedup.Deferred {
 		it.Result.Outcome = dedup.Failed // For example, the body cannot be decompressed. Waiting does not change that.
 	}
 	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run.
-	countsHere := it.Delivery.Err != nil
-	if (countsHere && h.failures+1 == it.Delivery.Policy.MaxAttempts) || h.failures >= int(l.options.MaxReconsumeTimes) {
+	if (cannotRun && h.failures+1 == policy.MaxAttempts) || h.failures >= int(l.options.MaxReconsumeTimes) {
 		pauses = nil
 	}
 	var failed int
-	action, pause := core.NextAction(&it.Result, l.core.Interrupted(ctx, it), pauses, &failed)
+	action, pause := core.NextAction(&it.Result, l.core.Interrupted(l.handlerContext, it), pauses, &failed)
 	h.action = action
 	h.due = time.Now().Add(pause)
 	h.Pause(pause, nil)
@@ -263,7 +286,7 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 		h.published = true
 	}
 	if !h.published {
-		recorded, err := l.core.Guard.IsDeadLetter(ctx, it.Delivery)
+		recorded, err := l.core.Guard.IsDeadLetter(l.handlerContext, it.Delivery) // The deadline of ctx may be over.
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -500,8 +499,10 @@ func TestAnOrderlyListenerRefusesWhatCannotKeepOrder(t *testing.T) {
 	t.Parallel()
 	q := newOrderedQueue(t)
 	for want, o := range map[string]listener.Options{
-		"Options.BatchParallel":    {BatchParallel: 2},
-		"Options.Policy.Retention": {Policy: dedup.Policy{Retention: time.Minute}},
+		"Options.BatchParallel":                  {BatchParallel: 2},
+		"Options.Policy.Retention":               {Policy: dedup.Policy{Retention: time.Minute}},
+		"Options.Policy.AttemptRetention is 15s": {Policy: dedup.Policy{AttemptRetention: 15 * time.Second}},
+		"want 5m30s or more":                     {Policy: dedup.Policy{AttemptRetention: 5 * time.Minute, Lease: 5 * time.Minute}},
 		"(orders): Policy.OnStoreDown": {
 			Topics: []key.Topic{{Name: "orders", Policy: dedup.Policy{OnStoreDown: dedup.RunUnprotected}}},
 		},
@@ -568,85 +569,60 @@ func TestTheClientsOwnRetryLimitMakesNoDeadLetter(t *testing.T) {
 	}
 }
 
-// The listener claims a message early, before the middleware has seen it.
-func TestMiddlewareAroundAnOrderlyCallback(t *testing.T) {
-	t.Parallel()
-	skipRacyClient(t, "its orderly loop")
-	type message = *primitive.MessageExt
-	for name, test := range map[string]struct {
-		middleware func(m message) (callback string) // "" skips the message
-		want       string
-	}{
-		"sets the key": {want: "a b c d", middleware: func(m message) string {
-			m.WithKeys([]string{m.GetKeys()[:1]})
-			return "first"
-		}},
-		"only sets the fingerprint": {want: "a1 a2 b1 b2 c1 c2 d1 d2", middleware: func(message) string { return "first" }},
-		"chooses the handler": {want: "a1 second b1 second c1 second d1 second", middleware: func(m message) string {
-			return map[byte]string{'1': "first", '2': "second"}[m.GetKeys()[1]]
-		}},
-		"chooses a transaction": {want: "a1 tx b1 tx c1 tx d1 tx", middleware: func(m message) string {
-			return map[byte]string{'1': "first", '2': "tx"}[m.GetKeys()[1]]
-		}},
-		"skips messages": {want: "a1 b1 c1 d1", middleware: func(m message) string {
-			return map[byte]string{'1': "first"}[m.GetKeys()[1]]
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			q := newOrderedQueue(t)
-			amount := func(m *key.Message) (string, error) { return m.Property("amount"), nil }
-			q.options.Topics = []key.Topic{{Name: "orders", Fingerprint: amount}}
-			var log strings.Builder
-			q.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			l, first := q.member()
-			callbacks := map[string]listener.Callback{
-				"":       func(context.Context, ...message) (consumer.ConsumeResult, error) { return success, nil },
-				"first":  first,
-				"second": l.Each(func(context.Context, message) error { q.note("second"); return nil }),
-				"tx":     l.Tx(func(context.Context, *sql.Tx, message) error { q.note("tx"); return nil }),
-			}
-			q.consumeWithClient(l, "a1 a2 b1 b2 c1 c2 d1 a1 d2", func(ctx context.Context, msgs ...message) (consumer.ConsumeResult, error) {
-				msgs[0].WithProperty("amount", "5")
-				return callbacks[test.middleware(msgs[0])](ctx, msgs...)
-			})
-			q.want(test.want)
-			if strings.Contains(log.String(), "fingerprint is missing") {
-				t.Errorf("got a false warning: %s", &log)
-			}
-			unused, err := q.store.Store.Scan(t.Context(), store.Query{Status: store.StatusRetrying, Limit: 100})
-			if len(unused.Records) > 1 || err != nil {
-				t.Errorf("got %d unused claims (%v), want at most one", len(unused.Records), err)
-			}
-		})
-	}
+func TestAWrappedOrderlyCallbackMayAnswerCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		l, _ := q.member()
+		q.consume(l.Wrap(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+			return consumer.Commit, q.run(ctx, msgs[0])
+		}), "a b a")
+		q.want("a b")
+	})
 }
 
-// consumeWithClient runs a real client until it has consumed one queue with these messages.
-func (q *orderedQueue) consumeWithClient(l listener.Listener, ids string, cb listener.Callback) {
-	b := rmqtest.Start(q, rmqtest.Options{Queues: 1})
-	all := strings.Fields(ids)
-	for _, id := range all {
-		if err := b.Produce("orders", primitive.NewMessage("orders", []byte(id)).WithKeys([]string{id})); err != nil {
-			q.Fatal(err)
-		}
-	}
-	ctx, stop := context.WithTimeout(q.Context(), wait.Limit)
-	defer stop()
-	c := consumerOf(q.T, l, consumer.WithNameServer([]string{b.NameServer()}), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
-	err := c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		result, err := cb(ctx, msgs...)
-		if result == success && int(msgs[0].QueueOffset) == len(all)-1 {
-			stop()
-		}
-		return result, err
+func TestADeadlineThatExpiresInAnOutageUsesNoRetryOfAnOrderedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		q.options.MaxReconsumeTimes = 1
+		q.options.Policy.MaxAttempts = 1
+		_, cb := q.member()
+		q.store.down.Store(true)
+		time.AfterFunc(time.Minute, func() { q.store.down.Store(false) })
+		q.consume(func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return cb(ctx, msgs...)
+		}, "a b")
+		q.want("a b")
 	})
-	if err := errors.Join(err, l.Run(ctx)); err != nil {
-		q.Fatal(err)
-	}
-	if dead := b.DLQ("billing"); len(dead) > 0 {
-		q.Errorf("got %d dead letters, want none", len(dead))
-	}
+}
+
+// Middleware can pass on another part of a message, or other messages of a batch, in each call.
+func TestAnOrderedQueueDoesNotMistakeOneCallForAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newOrderedQueue(t)
+		q.handle = func(id string, run int) error {
+			if strings.HasPrefix(id, "fails") && run == 1 {
+				return errBoom
+			}
+			return nil
+		}
+		_, cb := q.member()
+		msgs := pulled("a b fails1 c")
+		q.once(cb, msgs[:3])
+		if !q.once(cb, []*primitive.MessageExt{msgs[0], msgs[3], msgs[2]}) {
+			t.Error("the batch with another message is not committed")
+		}
+		q.want("a b fails1 c fails1")
+
+		m := pulled("whole")[0]
+		for _, part := range strings.Fields("d fails2 d fails2") {
+			m.WithKeys([]string{part})
+			m.Body = []byte(part)
+			q.once(cb, []*primitive.MessageExt{m})
+		}
+		q.want("a b fails1 c fails1 d fails2 fails2")
+	})
 }
 
 // The client does not report that it has lost a queue. When the queue returns, another member has advanced its offset.

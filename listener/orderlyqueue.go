@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -11,14 +12,24 @@ import (
 
 // orderedQueues has the state that the orderly listener keeps between the callbacks of each queue.
 type orderedQueues struct {
-	mu     sync.Mutex // guards byName
+	mu     sync.Mutex // guards byName, and inUse and failing of each queue
 	byName map[primitive.MessageQueue]*orderedQueue
 }
 
-// orderedQueue is the state of one queue. The client runs one callback of a queue at a time.
+// orderedQueue is the state of one queue. Only the callback between enter and leave uses it.
 type orderedQueue struct {
-	first    *primitive.MessageExt // identifies the unfinished batch by its first message; nil if there is none
-	finished int                   // how many messages of that batch are finished
+	inUse     bool
+	temporary bool // the state is dropped when its callback ends
+
+	// failing is the latest message that had to be repeated. It outlasts the head, because middleware may pass on other
+	// parts or copies of a message before the one that fails.
+	failing struct {
+		offsetID string
+		failures int
+	}
+
+	begun    []*primitive.MessageExt // the finished messages of the current batch, and then its head
+	finished int                     // how many messages of that batch are finished
 	head     head
 	early    *core.Batch[*primitive.MessageExt] // the next message to deliver, if it was claimed early
 }
@@ -28,6 +39,7 @@ type head struct {
 	*core.Head // nil before its first delivery
 
 	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message
+	body      []byte                             // its body, as middleware has passed it on
 	action    core.Action                        // what to do next, as decided after its latest delivery
 	due       time.Time                          // when its pause ends
 	deadEvent *core.DeadEvent                    // nil unless action is DeadLetter
@@ -39,8 +51,11 @@ type head struct {
 	nextBatch *core.Batch[*primitive.MessageExt] // that message with its early claim, once the handler has succeeded
 }
 
-// enter returns the state of a queue for a callback whose batch begins with first. Call leave afterwards.
-func (s *orderedQueues) enter(name primitive.MessageQueue, first *primitive.MessageExt) *orderedQueue {
+// enter returns the state of a queue for a callback. Call leave afterwards.
+//
+// The client runs one callback of a queue at a time, but middleware can start more. Those get a state of their own, and
+// only the records keep them from running a key twice.
+func (s *orderedQueues) enter(name primitive.MessageQueue) *orderedQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.byName[name]
@@ -48,29 +63,59 @@ func (s *orderedQueues) enter(name primitive.MessageQueue, first *primitive.Mess
 		q = new(orderedQueue)
 		s.byName[name] = q
 	}
-	if q.first != first {
-		q.head.deadEvent.Report(false)
-		q.head.Drop()
-		*q = orderedQueue{first: first, early: q.early}
+	if q.inUse {
+		return &orderedQueue{temporary: true}
 	}
+	q.inUse = true
 	q.head.ExpireAt(time.Time{})
 	return q
 }
 
-// wastesEarlyClaim reports whether a message was claimed before its turn, and the user's own callback has since changed
-// the message or chosen another handler, so that it cannot use the claim.
-func (q *orderedQueue) wastesEarlyClaim(it *core.Item[*primitive.MessageExt]) bool {
-	if q.early == nil || q.early.Items[0].Source != it.Source {
-		return false
-	}
-	early := &q.early.Items[0].Delivery
-	d := &it.Delivery
-	if early.Err != nil || early.Tx != nil || d.Err != nil {
-		return false
-	}
-	return d.Key != early.Key || d.Message != early.Message || d.Tx != nil
-}
-
 // leave ends a callback. The client does not report that it has lost a queue, so a queue that gets no callback for
 // twice maxQueueWait no longer counts as blocked.
-func (q *orderedQueue) leave() { q.head.ExpireAt(time.Now().Add(2 * maxQueueWait)) }
+func (s *orderedQueues) leave(q *orderedQueue) {
+	if q.temporary {
+		q.reset()
+		return
+	}
+	q.head.ExpireAt(time.Now().Add(2 * maxQueueWait))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q.inUse = false
+}
+
+// noteFailures remembers how often the head of a queue has failed. m is its message.
+func (s *orderedQueues) noteFailures(q *orderedQueue, m *primitive.MessageExt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q.failing.offsetID = m.OffsetMsgId
+	q.failing.failures = q.head.failures
+}
+
+// failuresOf returns how often a message has failed in this process, as long as it blocks its queue.
+func (s *orderedQueues) failuresOf(m *primitive.MessageExt) int {
+	if m.Queue == nil || m.OffsetMsgId == "" {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[*m.Queue]; q != nil && q.failing.offsetID == m.OffsetMsgId {
+		return q.failing.failures
+	}
+	return 0
+}
+
+// continues reports whether msgs is the batch that the state belongs to. It is not if the client has pulled the queue
+// again, or if middleware passes on other messages than before.
+func (q *orderedQueue) continues(msgs []*primitive.MessageExt) bool {
+	return len(msgs) > q.finished && len(msgs) >= len(q.begun) && slices.Equal(msgs[:len(q.begun)], q.begun)
+}
+
+// reset forgets the current batch.
+func (q *orderedQueue) reset() {
+	q.head.deadEvent.Report(false)
+	q.head.Drop()
+	q.head = head{}
+	q.begun = slices.Delete(q.begun, 0, len(q.begun))
+	q.finished = 0
+}

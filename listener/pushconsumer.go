@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
-	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
@@ -17,10 +15,11 @@ import (
 // NewPushConsumer replaces rocketmq.NewPushConsumer, and takes the same options. Only the name servers are required,
 // such as consumer.WithNameServer([]string{"rocketmq:9876"}). One listener serves one consumer.
 //
-// Subscribe with a callback from Each, Wrap, Tx or TxBatch; your middleware may surround it. The consumer's Subscribe
-// refuses a plain callback, and a second subscription to a topic. Then call [DedupConcurrentListener.Run]. An existing
-// service can keep calling the consumer's Start and Shutdown: they are the listener's Start and Close. The process
-// must not exit before Shutdown has returned, or running handlers are cut off and run again.
+// Subscribe with a callback from Each, Wrap, Tx or TxBatch, and put your middleware inside it, as in
+// l.Each(withTimeout(charge)). The consumer's Subscribe refuses any other function, and a second subscription to a
+// topic. Then call [DedupConcurrentListener.Run]. An existing service can keep calling the consumer's Start and
+// Shutdown: they are the listener's Start and Close. The process must not exit before Shutdown has returned, or running
+// handlers are cut off and run again.
 //
 // The listener takes the namespace, the batch size, the number of retries and the timeout from the options, and repeats
 // the checks of its constructor with them. It returns an error for a value that contradicts its own group or [Options],
@@ -33,10 +32,13 @@ import (
 //     that appears later is read from its oldest message.
 //   - The offsets are compared with the queues every five seconds, or once a minute while a queue is idle. One that
 //     is out of range is reported and moved, and a topic that was created again is read from its oldest message.
-//   - If an interceptor fails or panics, the messages that it has not passed on come again.
+//   - If an interceptor fails or panics, the messages that it has not passed on come again. It cannot turn the
+//     failure of a handler into a success.
 //   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
 //     does not become a dead letter with the rest of its batch, and one that finds its key taken on its last
 //     retry gets all its retries again, up to 3 times. An orderly listener sends only dead letters.
+//
+// It prefetches about 64 MB of messages, unless you set WithPullThresholdSizeForTopic.
 //
 // Under a backlog it claims the next messages while the handlers run, if that saves time; see docs/benchmarks.md.
 // WithConsumeGoroutineNums is still the number of callbacks that run at once for a topic.
@@ -46,7 +48,7 @@ import (
 // afterwards, or use [LogTo].
 func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
 	earlier := l.consumers.Current()
-	client, err := rocketmq.NewPushConsumer(l.consumers.OptionsWithExtraGoroutines(o)...)
+	client, err := rocketmq.NewPushConsumer(l.consumers.OwnOptions(o)...)
 	managed := l.consumers.Current()
 	if managed == earlier {
 		return nil, fmt.Errorf("listener: new push consumer: %w", push.ErrSecondConsumer)
@@ -74,30 +76,32 @@ type pushConsumer struct {
 	limiter  *callbackLimiter // nil if the client starts only as many callbacks as the user has asked for
 	replaces bool             // the listener has made another consumer before, which can no longer start
 
-	mu            sync.Mutex // guards hasMiddleware, and is held during a subscription and a start
-	hasMiddleware bool       // a function of the user was accepted, because it may call a callback of the listener
+	mu sync.Mutex // is held during a subscription and a start
 }
+
+// errForeignCallback refuses a function that the listener has not made. Without the listener, duplicates would run.
+// Around the listener's callback, a function could change its context, its batch or its answer.
+var errForeignCallback = errors.New("pass the result of the listener's Wrap, Each, Tx or TxBatch itself, and put " +
+	"your middleware inside it, as in l.Wrap(middleware(callback)) or l.Each(middleware(handler)); if the topic must " +
+	"not skip duplicates, also set its Policy.Mode to dedup.Shadow")
 
 // Subscribe checks the callback and the selector, and tells the listener the topic of the handler.
 func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector, cb Callback) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := callbackOf(cb)
-	if err := c.subscribe(topic, selector, cb); err != nil {
-		if known != nil {
-			known.listener.core.RemoveHandler(known.handler)
-		}
-		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
-	}
 	if known == nil {
-		c.hasMiddleware = true
-		return nil
+		return fmt.Errorf("listener: subscribe to %s: %w", topic, errForeignCallback)
+	}
+	if err := c.subscribe(topic, selector, known); err != nil {
+		known.listener.core.RemoveHandler(known.handler)
+		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
 	}
 	c.listener.core.SetHandler(topic, known.handler)
 	return nil
 }
 
-func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector, cb Callback) error {
+func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector, cb *callback) error {
 	if c.isReplaced() {
 		return push.ErrSecondConsumer
 	}
@@ -109,58 +113,20 @@ func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector
 		return errors.New("the consumer has subscribed to this topic already, and would drop the messages of " +
 			"the first subscription: subscribe once, with tags such as \"created || paid\"")
 	}
-	if err := c.checkCallback(topic, cb); err != nil {
+	if cb.listener != c.listener {
+		return errors.New("the callback belongs to another listener: take it from the one that has made this consumer")
+	}
+	if err := c.listener.core.CheckHandler(topic, cb.handler); err != nil {
 		return err
 	}
 	if err := c.managed.CheckNewTopic(topic, selector); err != nil {
 		return err
 	}
-	if callbackOf(cb) == nil {
-		cb = c.listener.warnOfBypass(topic, cb)
-	}
+	consume := cb.consume
 	if c.limiter != nil {
-		cb = c.limiter.limit(topic, cb)
+		consume = c.limiter.limit(topic, consume)
 	}
-	return c.PushConsumer.Subscribe(topic, selector, cb)
-}
-
-// warnOfBypass returns a function that calls the user's cb, and logs a warning if the first success of cb has not come
-// from a callback of the listener.
-func (l *base) warnOfBypass(topic string, cb Callback) Callback {
-	check := sync.OnceFunc(func() {
-		if !slices.Contains(l.core.Topics(), topic) {
-			l.core.Log.Warn("dedup: your callback has acknowledged a message without the listener: unless it filters "+
-				"messages on purpose, duplicates of this topic run; subscribe with the result of Wrap",
-				"consumerGroup", l.group, "topic", topic)
-		}
-	})
-	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		result, err := cb(ctx, msgs...)
-		if result == consumer.ConsumeSuccess {
-			check()
-		}
-		return result, err
-	}
-}
-
-// checkCallback refuses a handler that does not suit the topic, and a callback that cannot be protected. A function of
-// the user counts as middleware if the listener has made a callback that was not subscribed directly.
-func (c *pushConsumer) checkCallback(topic string, cb Callback) error {
-	l := c.listener
-	known := callbackOf(cb)
-	switch {
-	case cb == nil:
-		return errors.New("the callback is nil")
-	case known != nil && known.listener != l:
-		return errors.New("the callback belongs to another listener: take it from the one that has made this consumer")
-	case known != nil:
-		return l.core.CheckHandler(topic, known.handler)
-	case c.hasMiddleware || len(l.core.UnroutedHandlers()) > 0:
-		return nil
-	}
-	return errors.New("the listener has made no callback for this topic, so duplicates would run: call the " +
-		"listener's Wrap or Each once for each topic, on your own function; if the topic must not skip duplicates, " +
-		"also set its Policy.Mode to dedup.Shadow")
+	return c.PushConsumer.Subscribe(topic, selector, consume)
 }
 
 // Start starts the listener. As with the plain client, a further call only looks up the topics of new subscriptions.

@@ -3,7 +3,6 @@ package listener
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -26,12 +25,8 @@ type callbackLimiter struct {
 	topics   sync.Map // from the name of a topic, or of the retry topic, to its *topicSlots
 }
 
-// limit returns a callback that calls cb when a slot is free. cb includes the user's middleware, so that the
-// middleware is limited too, and its timeouts do not count the wait.
+// limit returns a callback that calls cb when a slot is free.
 func (s *callbackLimiter) limit(topic string, cb Callback) Callback {
-	// This is set once the user's middleware has skipped or changed a message that was claimed early. More such claims
-	// would cost two store calls each, and leave records that never become done.
-	var wasted atomic.Bool
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
 		if c == nil || len(msgs) == 0 || isDirect(msgs[0]) { // The client does not limit such a call either.
@@ -44,20 +39,14 @@ func (s *callbackLimiter) limit(topic string, cb Callback) Callback {
 		}
 		push.StopConsumeTimeout(msgs[0])
 		queue := s.queueOf(c.MQ)
-		isDropped := func() bool { return queue != nil && queue.IsDroppd() }
-		if l := s.listener; slots.pace.ShouldClaimEarly() && !wasted.Load() && l.core.MayClaimEarly(topic) {
+		if l := s.listener; slots.pace.ShouldClaimEarly() && l.core.MayClaimEarly(topic) {
 			pool.Stack()
 			release := l.core.ClaimEarly(l.handlerContext, &slots.pace, msgs)
-			defer func() {
-				unused := release()
-				if unused && !isDropped() {
-					wasted.Store(true)
-				}
-			}()
+			defer release()
 		}
 		slots.taken <- struct{}{}
 		defer slots.release()
-		if isDropped() { // Another member has the message now, and the client ignores this answer.
+		if queue != nil && queue.IsDroppd() { // Another member has the message now, and the client ignores this answer.
 			return consumer.ConsumeRetryLater, nil
 		}
 		push.StartConsumeTimeout(msgs[0])

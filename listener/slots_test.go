@@ -37,12 +37,11 @@ type backlog struct {
 	work    time.Duration
 	runs    atomic.Int64
 
-	// middleware may change a message. If it returns false, the message is acknowledged without the listener.
-	middleware func(*primitive.MessageExt) bool
+	beforeRun func() // is called when a message has got its slot
 }
 
 func newBacklog(t *testing.T, p dedup.Policy) *backlog {
-	b := &backlog{T: t, work: 4 * time.Millisecond, middleware: func(*primitive.MessageExt) bool { return true }}
+	b := &backlog{T: t, work: 4 * time.Millisecond, beforeRun: func() {}}
 	b.distant.RoundTrip = time.Millisecond
 	b.fixture = newFixtureOn(t, listener.Options{Policy: p}, func(s *memstore.Store) store.Store {
 		b.distant.Store = s
@@ -70,9 +69,7 @@ func (b *backlog) consume(n int) time.Duration {
 			if got, now := msgs[0].GetProperty(primitive.PropertyConsumeStartTime), nowMillis(); got != now {
 				b.Errorf("the client's ConsumeTimeout counts from %s, want %s", got, now)
 			}
-			if !b.middleware(msgs[0]) {
-				return success, nil
-			}
+			b.beforeRun()
 			return each(ctx, msgs...)
 		})
 	began := time.Now()
@@ -144,11 +141,10 @@ func TestWaitingCallbacksClaimEarly(t *testing.T) {
 			b.wantEarly(0)
 		}},
 		"claims go back when handlers become slow": {test: func(b *backlog) {
-			b.middleware = func(*primitive.MessageExt) bool {
+			b.beforeRun = func() {
 				if b.runs.Load() > 50 {
 					time.Sleep(time.Minute)
 				}
-				return true
 			}
 			b.consume(100)
 			if b.distant.Unused.Load() == 0 {
@@ -161,27 +157,15 @@ func TestWaitingCallbacksClaimEarly(t *testing.T) {
 			}
 		}},
 		"the messages of a lost queue do not run": {test: func(b *backlog) {
-			b.middleware = func(*primitive.MessageExt) bool {
+			b.beforeRun = func() {
 				if b.runs.Load() >= 40 {
 					b.dropped.Store(true)
 				}
-				return true
 			}
 			b.consume(40 + 2*goroutines)
 			if b.runs.Load() == 40+2*goroutines || b.distant.Unused.Load() == 0 {
 				b.Errorf("got %d runs and %d released claims", b.runs.Load(), b.distant.Unused.Load())
 			}
-		}},
-		"it ends when middleware skips messages": {test: func(b *backlog) {
-			b.middleware = func(m *primitive.MessageExt) bool { return m.GetKeys()[len(m.GetKeys())-1] > '3' }
-			b.consume(400)
-		}},
-		"it ends when middleware changes keys": {test: func(b *backlog) {
-			b.middleware = func(m *primitive.MessageExt) bool {
-				m.WithKeys([]string{"changed-" + m.GetKeys()})
-				return true
-			}
-			b.consume(400)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -217,17 +201,16 @@ func TestTheUsersNumberOfGoroutinesLimitsTheCallbacks(t *testing.T) {
 			var running [2]atomic.Int64
 			open := make(chan struct{})
 			for i, topic := range []string{"orders", "refunds"} {
-				each := l.Each(succeed)
 				err := c.Subscribe(topic, listener.Tags(),
-					func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+					l.Wrap(func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 						defer finished.Add(int64(len(msgs)))
 						defer running[i].Add(-1)
 						if got := running[i].Add(1); got > goroutines {
 							t.Errorf("%d callbacks of %s run at once, want at most %d", got, topic, goroutines)
 						}
 						<-open
-						return each(ctx, msgs...)
-					})
+						return success, nil
+					}))
 				if name == "in a namespace" {
 					topic = "shop%" + topic
 				}

@@ -117,6 +117,9 @@ func failAfterChange(t *testing.T, orderly bool, by string) {
 		})
 	}
 	ctx := primitive.WithConsumerCtx(context.Background(), &primitive.ConsumeMessageContext{Msgs: msgs})
+	if !orderly {
+		ctx = primitive.WithConcurrentlyCtx(ctx, primitive.NewConsumeConcurrentlyContext())
+	}
 	for range 3 {
 		result, _ := cb(ctx, msgs...)
 		use("the client", msgs...)

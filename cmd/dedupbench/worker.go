@@ -16,6 +16,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -66,7 +67,7 @@ func runWorkload(ctx context.Context, s workload) (r report, err error) {
 		defer pprof.StopCPUProfile()
 	}
 	stopped := make(chan error, 1)
-	go func() { stopped <- consume(ctx, s, l, t.wrap(cb)) }()
+	go func() { stopped <- consume(ctx, s, l, cb, t) }()
 	select {
 	case <-t.done:
 		return t.report(), nil
@@ -76,12 +77,12 @@ func runWorkload(ctx context.Context, s workload) (r report, err error) {
 }
 
 // consume runs a push consumer until ctx ends: through the listener's Run, or as a plain client if l is nil.
-func consume(ctx context.Context, s workload, l listener.Listener, cb listener.Callback) error {
+func consume(ctx context.Context, s workload, l listener.Listener, cb listener.Callback, t *recorder) error {
 	c, err := newPushConsumer(s, l)
 	if err != nil {
 		return err
 	}
-	if err := c.Subscribe(s.Topic, consumer.MessageSelector{}, cb); err != nil {
+	if err := pushwrap.Subscribe(c, s.Topic, cb, t.wrap); err != nil {
 		return err
 	}
 	if l != nil {

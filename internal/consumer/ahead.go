@@ -24,7 +24,7 @@ func (c *Consumer[M]) MayClaimEarly(topic string) bool {
 
 // ClaimEarly claims the keys of messages that wait for a handler of a concurrent listener; see
 // [dedup.Guard.ClaimEarly]. It leaves out retries, and the topics for which MayClaimEarly is false.
-func (c *Consumer[M]) ClaimEarly(ctx context.Context, pace *Pace, messages []M) (release func() (unused bool)) {
+func (c *Consumer[M]) ClaimEarly(ctx context.Context, pace *Pace, messages []M) (release func()) {
 	batch := c.NewRoutedBatch(Route[M]{Preview: true}, messages)
 	defer c.Release(batch)
 	deliveries := make([]*dedup.Delivery, 0, len(messages))

@@ -44,7 +44,7 @@ func NewTxBatchHandler[M, Copy any](h func(context.Context, *sql.Tx, []Copy) err
 type Route[M any] struct {
 	Topic   string
 	Handler *Handler[M]
-	Preview bool // the messages may still change and are decoded again at their turn, so they cause no warning
+	Preview bool // the messages are decoded again at their turn, so they cause no warning
 }
 
 // handlers maps topics to their handlers.

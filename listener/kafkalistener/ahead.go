@@ -18,7 +18,7 @@ func (r *run) claimAhead(ctx context.Context) {
 // rebalance and a drain wait until its claim is used or released.
 type claimedItem struct {
 	*item
-	release func() bool // releases the unused claims that were sent together with this one
+	release func() // releases the unused claims that were sent together with this one
 }
 
 // takeToClaim blocks until ready items have to wait for a worker, and returns up to maxBatch of them. At most as many
@@ -52,7 +52,7 @@ func (s *scheduler) shouldClaimAhead() bool {
 }
 
 // addClaimed queues the items of takeToClaim for the workers, before all other ready items.
-func (s *scheduler) addClaimed(items []*item, release func() bool) {
+func (s *scheduler) addClaimed(items []*item, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, it := range items {

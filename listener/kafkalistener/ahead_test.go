@@ -16,7 +16,7 @@ func TestARevokedPartitionIsIdleOnlyAfterItsEarlyClaimsAreReleased(t *testing.T)
 				s.ahead++
 				items := []*item{s.popReady()}
 				released := make(chan bool)
-				answer := func() { s.addClaimed(items, func() bool { return <-released }) }
+				answer := func() { s.addClaimed(items, func() { <-released }) }
 				if answeredFirst {
 					answer()
 				}

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -50,21 +50,12 @@ func (s *testEnv) occupy(key store.Key) (release func(error)) {
 	return func(err error) { result <- err; <-over }
 }
 
-// afterCallback is a subscriber that does something between the return of a callback
-// and what the client makes of it.
-type afterCallback struct {
-	rocketmq.PushConsumer
-	do func()
-}
-
-// Subscribe puts the interlude behind f.
-func (i afterCallback) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
-	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return i.PushConsumer.Subscribe(topic, selector,
-		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-			defer i.do()
-			return f(ctx, msgs...)
-		})
+// afterCallback returns a callback that calls do after cb has returned, and before the client has its answer.
+func afterCallback(cb listener.Callback, do func()) listener.Callback {
+	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		defer do()
+		return cb(ctx, msgs...)
+	}
 }
 
 func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) {
@@ -90,13 +81,13 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 				var once sync.Once
 				taken := make(chan func(error), 1)
 				m := s.joinWith(o, func(m *member) error {
-					before := afterCallback{m.client, func() { // before the copy is on its way
+					occupy := func() { // before the copy is on its way
 						if failed := s.find(outcome(dedup.Failed)); len(failed) == c.failures {
 							once.Do(func() { taken <- s.occupy(failed[0].Key) })
 						}
-					}}
-					return watched{before, &s.recorder, m.name}.Subscribe(s.Topic, consumer.MessageSelector{},
-						m.Each(s.counted(m.name, failingFirst(c.failures))))
+					}
+					return pushwrap.Subscribe(m.client, s.Topic, m.Each(s.counted(m.name, failingFirst(c.failures))),
+						func(cb listener.Callback) listener.Callback { return afterCallback(s.watching(m.name, cb), occupy) })
 				})
 				s.send("order")
 				wait.Until(t, "the copy is busy", func() bool { return s.count(because(dedup.ErrBusy))+m.Stats().Waiting > 0 })

@@ -15,6 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -129,8 +130,9 @@ func (s *testEnv) joinWith(o listener.Options, subscribe func(*member) error, mo
 
 // subscribe has m run h for the messages of topic and the recorder see them.
 func (s *testEnv) subscribe(m *member, topic string, h listener.Handler) error {
-	return watched{m.client, &s.recorder, m.name}.Subscribe(topic, consumer.MessageSelector{},
-		m.Each(s.counted(m.name, h)))
+	return pushwrap.Subscribe(m.client, topic, m.Each(s.counted(m.name, h)), func(cb listener.Callback) listener.Callback {
+		return s.watching(m.name, cb)
+	})
 }
 
 // leave drains m, once.

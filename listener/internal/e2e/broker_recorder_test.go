@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -82,19 +81,7 @@ func (l *recorder) Observe(_ context.Context, e dedup.Event) {
 	l.events = append(l.events, e)
 }
 
-// watched is a subscriber that notes what the client delivers.
-type watched struct {
-	rocketmq.PushConsumer
-	ledger *recorder
-	by     string
-}
-
-// Subscribe puts the recorder between the client and f.
-func (w watched) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
-	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return w.PushConsumer.Subscribe(topic, selector, w.ledger.watching(w.by, f))
-}
-
+// watching returns a callback that notes what the client delivers, and then calls cb.
 func (l *recorder) watching(by string, cb listener.Callback) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		var topics []string

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -80,8 +81,8 @@ func (s *chaosWorker) joinShipping(records store.Store) (leave func() error, err
 	p := s.Place
 	p.Group += "-next"
 	return s.register(p, records, nil, func(m *member) error {
-		client := recordingSubscriber{m.client, func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }}
-		return client.Subscribe(s.Place.Next, consumer.MessageSelector{}, m.Tx(s.ship))
+		note := func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }
+		return pushwrap.Subscribe(m.client, s.Place.Next, m.Tx(s.ship), noting(note))
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
@@ -193,10 +194,10 @@ func (c *chain) ships() {
 	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return recordingSubscriber{m.client, c.note}.Subscribe(c.next, consumer.MessageSelector{},
+		return pushwrap.Subscribe(m.client, c.next,
 			m.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
-			}))
+			}), noting(c.note))
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -238,21 +239,14 @@ func (c *chain) shipped(ids ...string) {
 	}
 }
 
-// recordingSubscriber is a consumer whose deliveries are noted.
-type recordingSubscriber struct {
-	rocketmq.PushConsumer
-	note func(*primitive.MessageExt)
-}
-
-func (n recordingSubscriber) Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context,
-	...*primitive.MessageExt) (consumer.ConsumeResult, error)) error {
-	return n.PushConsumer.Subscribe(topic, selector,
-		func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-			for _, m := range msgs {
-				n.note(m)
-			}
-			return f(ctx, msgs...)
-		})
+// noting returns a wrapper that passes each message to note before the callback gets it.
+func noting(note func(*primitive.MessageExt)) func(listener.Callback) listener.Callback {
+	return middleware(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		for _, m := range msgs {
+			note(m)
+		}
+		return next(ctx, msgs...)
+	}).around
 }
 
 // txFaultStore is a store whose transactions may be stopped before their commit and

@@ -24,7 +24,7 @@ import (
 // ErrSecondConsumer says that two consumers were made for one listener.
 var ErrSecondConsumer = errors.New("its listener serves another consumer: give each consumer a listener of its own")
 
-// Consumer starts and stops a push consumer that was made with [Factory.Options], and keeps its offsets valid.
+// Consumer starts and stops a push consumer that was made with a [Factory], and keeps its offsets valid.
 type Consumer struct {
 	settings *clientSettings
 	err      error // lists the settings that the listener cannot work with
@@ -91,9 +91,6 @@ func (c *Consumer) Queue(q primitive.MessageQueue) Queue {
 func (c *Consumer) After(q primitive.MessageQueue, msg *primitive.MessageExt) *primitive.MessageExt {
 	return c.pulled.after(q, msg)
 }
-
-// StopLookingAhead makes After return nil from now on.
-func (c *Consumer) StopLookingAhead() { c.pulled.stopped.Store(true) }
 
 // Start commits the group's initial offsets, creates its retry topic, and starts the consumer and the monitor.
 func (c *Consumer) Start(

@@ -5,40 +5,99 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// Copies links the client's messages to the copies that the user's interceptors have got. The zero value works, and
-// it is safe for concurrent use.
+// Copies links the client's messages to the copies that interceptors and a framework's middleware have got. The zero
+// value works, and it is safe for concurrent use.
 type Copies struct {
-	intercepted sync.Map // from a message of the client to the interceptors' copy, while its callback runs
+	used        atomic.Bool // a message has been intercepted
+	byPlace     sync.Map    // from a place to its *interceptedMessage, until the client has its answer
+	intercepted sync.Map    // from a message of the client to the middleware's copy, while the listener has it
 }
 
-// OnOriginals returns a callback that calls cb with the client's messages in place of the interceptors' copies.
-// During that call, AfterInterceptors finds the copies.
+// place identifies a stored message, also if middleware has copied it or dropped its context.
+type place struct {
+	offsetID string
+	storedAt int64
+}
+
+func placeOf(m *primitive.MessageExt) place { return place{m.OffsetMsgId, m.StoreTimestamp} }
+
+// OnOriginals returns a callback that calls cb with the client's messages in place of the middleware's copies, and
+// with the values of the client's context. During that call, AfterInterceptors finds the copies.
+//
+// The interception learns the answer of cb, whatever the middleware makes of it. If cb has moved a message to the retry
+// topic or the dead-letter queue, the middleware is told of a failure, so that it does not commit half of the work.
 func (s *Copies) OnOriginals(cb Callback) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		call, _ := ctx.Value(interceptionKey{}).(*interception)
-		if call == nil {
+		if !s.used.Load() {
 			return cb(ctx, msgs...)
 		}
+		result := consumer.ConsumeRetryLater // This stays if cb panics.
 		msgs = slices.Clone(msgs)
-		for n, m := range msgs {
-			i := call.indexOf(m)
-			if i < 0 {
+		movesBefore := map[*interceptedMessage]int{}
+		for i, m := range msgs {
+			var end func(consumer.ConsumeResult)
+			linked := s.link(ctx, m)
+			switch call := interceptionOf(ctx); {
+			case linked != nil:
+				end = linked.call.begin(&linked.listener)
+				movesBefore[linked] = linked.moveCount()
+				msgs[i] = linked.original
+				ctx = linked.call.restore(ctx)
+			case call != nil:
+				end = call.beginUnlinked()
+			default:
 				continue
 			}
-			_, inUse := s.intercepted.LoadOrStore(call.originals[i], m)
-			if !inUse {
-				msgs[n] = call.originals[i]
-				defer s.intercepted.Delete(msgs[n])
+			defer func() {
+				if linked != nil {
+					s.intercepted.Delete(linked.original)
+				}
+				end(result)
+			}()
+		}
+		var err error
+		result, err = cb(ctx, msgs...)
+		for linked, before := range movesBefore {
+			if linked.moveCount() > before {
+				return failure(linked.call.orderly), err
 			}
 		}
-		return cb(ctx, msgs...)
+		return result, err
 	}
 }
+
+// link finds the client's message of which m is a copy, and makes AfterInterceptors return m for it. It returns nil if
+// there is none, or if the listener already has that message.
+func (s *Copies) link(ctx context.Context, m *primitive.MessageExt) (linked *interceptedMessage) {
+	if call := interceptionOf(ctx); call != nil {
+		linked = call.find(m)
+	}
+	if linked == nil {
+		entry, found := s.byPlace.Load(placeOf(m))
+		if !found {
+			return nil
+		}
+		linked = entry.(*interceptedMessage)
+	}
+	if _, inUse := s.intercepted.LoadOrStore(linked.original, m); inUse {
+		return nil
+	}
+	return linked
+}
+
+// add lets link find a message until remove is called.
+func (s *Copies) add(m *interceptedMessage) {
+	s.used.Store(true)
+	s.byPlace.Store(placeOf(m.original), m)
+}
+
+func (s *Copies) remove(m *interceptedMessage) { s.byPlace.CompareAndDelete(placeOf(m.original), m) }
 
 // AfterInterceptors returns m with the changes that interceptors have made, such as a decrypted body. Without
 // interceptors, it returns m itself.

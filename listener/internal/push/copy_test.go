@@ -48,14 +48,14 @@ func TestTheListenerGetsTheOriginalsAndTheHandlerTheInterceptorsChanges(t *testi
 	delivery := &primitive.ConsumeMessageContext{Msgs: originals}
 	var passed messageList
 	chain := func(ctx context.Context, request, reply any, next primitive.Invoker) error {
-		for _, m := range delivery.Msgs {
+		shown, _ := primitive.GetConsumerCtx(ctx)
+		for _, m := range shown.Msgs {
 			m.Body = []byte("decrypted " + m.OffsetMsgId)
 		}
 		msgs := request.(messageList)
-		msgs[0].OffsetMsgId = "changed"
 		slices.Reverse(msgs)
 		passed = messageList{{Message: primitive.Message{Body: []byte("added")}}, msgs[2], Clone(msgs[1]), msgs[1]}
-		return next(ctx, passed, reply)
+		return next(context.Background(), passed, reply)
 	}
 	var copies Copies
 	var got []string
@@ -73,7 +73,7 @@ func TestTheListenerGetsTheOriginalsAndTheHandlerTheInterceptorsChanges(t *testi
 		_, err := cb(ctx, request.(messageList)...)
 		return err
 	}
-	i := &interceptor{chain: chain, log: discard}
+	i := &interceptor{chain: chain, copies: &copies, log: discard}
 	must(t, i.intercept(primitive.WithConsumerCtx(t.Context(), delivery), originals, new(consumer.ConsumeResultHolder),
 		invoke))
 	want := []string{"-1 added", "0 decrypted first", "1 decrypted second", "-1 decrypted second"}

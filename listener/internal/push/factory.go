@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -21,10 +22,14 @@ type Factory struct {
 	Listener rmq.Settings
 	Limits   Limits
 	Sender   *Sender
+	Copies   *Copies
 
 	// Adopt gets the limits of each new consumer. It returns the settings that the listener has with those limits, or
 	// an error if the listener cannot work with them.
 	Adopt func(Limits) (rmq.Settings, error)
+
+	// Failures returns how often the orderly listener has seen a message fail. It is nil for the concurrent listener.
+	Failures func(*primitive.MessageExt) int
 
 	HandledTopics func() []string                   // returns the topics that have a handler, without the namespace
 	Decompress    func(*primitive.MessageExt) error // works in place
@@ -50,25 +55,30 @@ func DefaultMaxReconsumeTimes(orderly bool) int32 {
 	return settings.RocketMQMaxReconsumeTimes
 }
 
-// Current returns the consumer that the listener serves, or nil if none was made with Options. A new consumer replaces
-// the current one unless that one is running.
+// Current returns the consumer that the listener serves, or nil if none was made with its options. A new consumer
+// replaces the current one unless that one is running.
 func (f *Factory) Current() *Consumer { return f.current.Load() }
 
-// Options returns the options for rocketmq.NewPushConsumer, including the user's own in more.
-func (f *Factory) Options(more []consumer.Option) []consumer.Option { return f.options(more, false) }
-
-// OptionsWithExtraGoroutines is like Options, but may give the client twice as many goroutines as the user has asked
-// for; see [Consumer.HasExtraGoroutines]. The caller must then wrap the callback of every subscription, so that only
-// [Consumer.Goroutines] of them run at once for a topic.
-func (f *Factory) OptionsWithExtraGoroutines(more []consumer.Option) []consumer.Option {
-	return f.options(more, true)
+// FrameworkOptions returns the options for a consumer that a framework makes, including the user's own in more. The
+// framework's middleware is treated like an interceptor.
+func (f *Factory) FrameworkOptions(more []consumer.Option) []consumer.Option {
+	return f.options(more, false)
 }
 
-func (f *Factory) options(more []consumer.Option, double bool) []consumer.Option {
+// OwnOptions returns the options for a consumer whose subscriptions all have a callback of the listener. They may give
+// the client twice as many goroutines as the user has asked for; see [Consumer.HasExtraGoroutines]. The caller must
+// then wrap the callback of every subscription, so that only [Consumer.Goroutines] of them run at once for a topic.
+func (f *Factory) OwnOptions(more []consumer.Option) []consumer.Option { return f.options(more, true) }
+
+func (f *Factory) options(more []consumer.Option, own bool) []consumer.Option {
 	quietBuiltInLogger()
-	last := afterAllOptions(func(given *clientSettings) []consumer.Option { return f.attach(given, double) })
+	last := afterAllOptions(func(given *clientSettings) []consumer.Option { return f.attach(given, own) })
 	return slices.Concat([]consumer.Option{withSettings(f.defaults)}, more, []consumer.Option{last})
 }
+
+// prefetchMegabytes limits the bodies that a consumer has pulled and not finished. The client divides it among all its
+// queues, and gives each at least one. Its own default is 51,200.
+const prefetchMegabytes = 64
 
 // defaults returns an option with the listener's value for each setting that still has the client's default. So an
 // option that a framework has put before those of the listener is not overwritten.
@@ -87,6 +97,7 @@ func (f *Factory) defaults(s *clientSettings) (options []consumer.Option) {
 	add(s.ConsumeMessageBatchMaxSize == 0, consumer.WithConsumeMessageBatchMaxSize(f.Limits.BatchSize))
 	add(s.MaxReconsumeTimes == -1, consumer.WithMaxReconsumeTimes(f.Limits.MaxReconsumeTimes))
 	add(s.ConsumeTimeout == settings.RocketMQConsumeTimeout, consumer.WithConsumeTimeout(f.Limits.ConsumeTimeout))
+	add(s.PullThresholdSizeForTopic == 0, consumer.WithPullThresholdSizeForTopic(prefetchMegabytes))
 	add(!s.ConsumeOrderly, consumer.WithConsumerOrder(f.Listener.Orderly))
 	return options
 }
@@ -110,25 +121,26 @@ func (f *Factory) adopt(given *clientSettings) error {
 
 // attach runs while NewPushConsumer builds a consumer. It creates the matching [Consumer], and returns the options that
 // must override the user's.
-func (f *Factory) attach(given *clientSettings, double bool) []consumer.Option {
+func (f *Factory) attach(given *clientSettings, own bool) []consumer.Option {
 	err := f.adopt(given)
 	log := f.Listener.Log.With("consumerGroup", f.Listener.Group)
 	brokers := rmq.NewGroupClient(given.client(), f.Listener)
 	c := &Consumer{
 		settings: given, err: err, brokers: brokers, monitor: newMonitor(brokers), log: log, current: &f.current,
-		doubled: double && given.mayDoubleGoroutines(),
+		doubled: own && given.mayDoubleGoroutines(),
 	}
 	if earlier := f.Current(); earlier == nil || !earlier.IsRunning() {
 		f.current.Store(c)
 		f.Sender.Use(brokers.Send)
 		f.OnAttach()
 	}
+	intercepted := !own || len(given.Interceptors) > 0
 	filter := &pullFilter{
-		hooks: given.filterHooks, namespace: f.Listener.Namespace, orderly: f.Listener.Orderly,
+		hooks: given.filterHooks, namespace: f.Listener.Namespace, orderly: f.Listener.Orderly, intercepted: intercepted,
 		batches: f.Limits.BatchSize > 1, subscriptions: c.subscriptions, handledTopics: f.HandledTopics,
 		decompress: f.Decompress, sender: f.Sender, stopped: f.Stopped, log: log,
 	}
-	if f.Listener.Orderly && len(given.Interceptors) == 0 { // An interceptor may change or skip the next message.
+	if f.Listener.Orderly && !intercepted { // Middleware may change or skip the next message.
 		filter.pulled = &c.pulled
 	}
 	overrides := []consumer.Option{
@@ -139,8 +151,11 @@ func (f *Factory) attach(given *clientSettings, double bool) []consumer.Option {
 		consumer.WithStrategy(c.assign),
 		consumer.WithFilterMessageHook([]hooks.FilterMessageHook{filter.apply}),
 	}
-	if chain := primitive.ChainInterceptors(given.Interceptors...); chain != nil {
-		i := &interceptor{chain: chain, orderly: f.Listener.Orderly, sender: f.Sender, log: log}
+	if intercepted {
+		i := &interceptor{
+			chain: primitive.ChainInterceptors(given.Interceptors...), copies: f.Copies, orderly: f.Listener.Orderly,
+			pause: cmp.Or(given.SuspendCurrentQueueTimeMillis, retryPause), failures: f.Failures, sender: f.Sender, log: log,
+		}
 		overrides = append(overrides, withOnlyInterceptor(i.intercept))
 	}
 	if c.doubled {

@@ -65,7 +65,14 @@ func TestTheClientsHooksFitTheListener(t *testing.T) {
 			must(t, err)
 			m.wantLog(t, "consumerGroup=billing topic=refunds")
 			var reply consumer.ConsumeResultHolder
-			must(t, primitive.ChainInterceptors(m.applied.Interceptors...)(t.Context(), kept, &reply, askForRetry))
+			fail := m.factory.Copies.OnOriginals(func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+				return consumer.ConsumeRetryLater, nil
+			})
+			hideFailure := func(ctx context.Context, request, _ any) error {
+				_, err := fail(ctx, request.(messageList)...)
+				return err
+			}
+			must(t, primitive.ChainInterceptors(m.applied.Interceptors...)(t.Context(), kept, &reply, hideFailure))
 			got.batchSize = m.applied.ConsumeMessageBatchMaxSize
 			got.kept = len(kept)
 			got.sent = len(m.broker.received(remoting.SendMessage, "topic"))
@@ -114,6 +121,14 @@ func TestARetryLimitOfMinusOneMeansTheClientsDefault(t *testing.T) {
 	})
 }
 
+func TestThePrefetchIsLimitedUnlessTheUserSetsTheLimit(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		wantEqual(t, "megabytes by default", m.applied.PullThresholdSizeForTopic, 64)
+		m.configure(consumer.WithPullThresholdSizeForTopic(1000))
+		wantEqual(t, "megabytes", m.applied.PullThresholdSizeForTopic, 1000)
+	})
+}
+
 func TestAClientWithOtherOptionsIsRefused(t *testing.T) {
 	var s clientSettings
 	s.err = s.copyFrom(reflect.ValueOf(struct{}{}))
@@ -135,7 +150,7 @@ func TestRequestsUseTheClientsCredentialsAndTLS(t *testing.T) {
 func TestEachConsumerHasItsOwnInstanceName(t *testing.T) {
 	f := &Factory{Listener: rmq.Settings{Group: "billing", Log: discard}, Sender: new(Sender), OnAttach: func() {}}
 	instance := func() string {
-		c, err := consumer.NewPushConsumer(f.Options([]consumer.Option{consumer.WithNameServer([]string{"127.0.0.1:1"})})...)
+		c, err := consumer.NewPushConsumer(f.OwnOptions([]consumer.Option{consumer.WithNameServer([]string{"127.0.0.1:1"})})...)
 		must(t, err)
 		return *PrivateField[string](c, "defaultConsumer", "option", "ClientOptions", "InstanceName")
 	}

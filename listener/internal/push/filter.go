@@ -15,11 +15,12 @@ import (
 
 // pullFilter sees the messages of each pull before the client forms batches of them.
 type pullFilter struct {
-	hooks     []hooks.FilterMessageHook // the user's filter hooks
-	namespace string
-	orderly   bool
-	batches   bool            // the batch size is above 1
-	pulled    *pulledMessages // nil unless the listener claims the next message early
+	hooks       []hooks.FilterMessageHook // the user's filter hooks
+	namespace   string
+	orderly     bool
+	batches     bool            // the batch size is above 1
+	intercepted bool            // interceptors or a framework stand between the client and the listener
+	pulled      *pulledMessages // nil unless the listener claims the next message early
 
 	subscriptions func() map[string]consumer.MessageSelector // returns nil if they are unknown
 	handledTopics func() []string
@@ -45,8 +46,14 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 		}
 		msgs = kept
 	}
+	// The client adds the size of each body to its prefetched bytes after this hook, and subtracts it after the callback.
+	// If a body shrank in between, the client would in the end pull no more.
+	for _, m := range msgs {
+		m.Queue = pull.MQ   // The client sets it only after the hooks.
+		_ = f.decompress(m) // After an error, the message has a property that names its compression.
+	}
 	if pull.MQ.Topic == rmq.RetryPrefix+f.sender.group {
-		return f.checkRetries(pull.MQ, msgs), nil
+		return f.separateTopics(f.checkRetries(msgs)), nil
 	}
 	if f.pulled != nil && len(msgs) > 1 {
 		f.pulled.add(*pull.MQ, msgs)
@@ -60,9 +67,7 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 // (TestClientFailsABatchThatBeginsWithAnUnknownTopic). An orderly consumer would skip the retry, so it becomes a dead
 // letter here. With a concurrent consumer, checkRetries sends the retry back separately if a later message of the pull
 // has a callback.
-func (f *pullFilter) checkRetries(
-	q *primitive.MessageQueue, msgs []*primitive.MessageExt,
-) (kept []*primitive.MessageExt) {
+func (f *pullFilter) checkRetries(msgs []*primitive.MessageExt) (kept []*primitive.MessageExt) {
 	subscribed := f.subscriptions()
 	if subscribed == nil {
 		return msgs
@@ -85,14 +90,29 @@ func (f *pullFilter) checkRetries(
 			kept = append(kept, m)
 			continue
 		}
-		m.Queue = q         // The client sets it only after the hooks.
-		_ = f.decompress(m) // After an error, the copy has a property that names its compression.
 		if f.orderly {
 			f.awaitDeadLetter(m)
 			continue
 		}
 		sent := f.sender.SendBack(context.Background(), m, 0)
 		if !sent {
+			kept = append(kept, m)
+		}
+	}
+	return kept
+}
+
+// separateTopics returns the retries that have the topic of the first one. It publishes the others again, without a
+// delay and with their retry counts. Middleware may differ between topics, and the client passes a whole batch to the
+// callback of its first message. Without middleware or batches, it returns all messages.
+func (f *pullFilter) separateTopics(msgs []*primitive.MessageExt) (kept []*primitive.MessageExt) {
+	if !f.intercepted || !f.batches || f.orderly {
+		return msgs
+	}
+	for _, m := range msgs {
+		differs := rmq.OriginalTopic(m, f.namespace) != rmq.OriginalTopic(msgs[0], f.namespace)
+		moved := differs && f.sender.SendRetry(context.Background(), m, 0, m.ReconsumeTimes)
+		if !moved {
 			kept = append(kept, m)
 		}
 	}

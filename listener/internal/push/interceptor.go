@@ -3,9 +3,7 @@ package push
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,128 +11,124 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// retryPause is how long an orderly consumer waits after an interceptor or the sending of a dead letter has failed.
+// retryPause is how long an orderly consumer waits after middleware or the sending of a dead letter has failed.
 const retryPause = time.Second
 
-// interceptor runs the user's interceptors on copies of the messages, and corrects their result.
+// interceptor surrounds all middleware between the client and the listener: the user's interceptors, and the code of a
+// framework. It gives the middleware copies of the messages, and corrects its answer.
 //
 // Client bug: the client acknowledges a batch whose interceptor returns an error (TestClientAcknowledgesAfterAnError).
 type interceptor struct {
-	chain   primitive.Interceptor
-	orderly bool
-	sender  *Sender
-	log     *slog.Logger
-	warned  sync.Once // for the warning that an interceptor has not passed messages on
+	chain    primitive.Interceptor // the user's interceptors, or nil
+	copies   *Copies
+	orderly  bool
+	pause    time.Duration                   // how long an ordered queue waits after middleware has failed
+	failures func(*primitive.MessageExt) int // see Factory.Failures
+	sender   *Sender
+	log      *slog.Logger
+	warned   sync.Once // for the warning that an interceptor has not passed messages on
 }
 
 // intercept is the only primitive.Interceptor that the client gets.
 func (i *interceptor) intercept(ctx context.Context, request, reply any, callback primitive.Invoker) error {
 	msgs := request.([]*primitive.MessageExt)
-	call := &interception{callback: callback, originals: msgs, passed: make([]bool, len(msgs))}
-	result, err := call.run(ctx, i.chain)
-	call.mu.Lock() // An interceptor with a timeout may have left the callback running.
-	defer call.mu.Unlock()
-	call.ended = true
-	holder := reply.(*consumer.ConsumeResultHolder)
-	skipped := slices.Contains(call.passed, false)
+	call := newInterception(ctx, msgs, CopyAll(msgs, i.copyOf), callback)
+	for n := range call.messages {
+		i.copies.add(&call.messages[n])
+		defer i.copies.remove(&call.messages[n])
+	}
+	end := call.run(i.chain)
+	reply.(*consumer.ConsumeResultHolder).ConsumeResult = i.answer(ctx, msgs, end)
+	return end.err
+}
+
+// copyOf returns the middleware's copy of a message. Its retry count includes the failures that the orderly listener
+// hides from the client.
+func (i *interceptor) copyOf(m *primitive.MessageExt) *primitive.MessageExt {
+	c := Clone(m)
+	if i.failures != nil && i.failures(m) > 0 {
+		rmq.SetOrigin(c)
+		c.ReconsumeTimes += int32(i.failures(m))
+	}
+	return c
+}
+
+// answer returns the result that the client gets for a batch.
+func (i *interceptor) answer(
+	ctx context.Context, msgs []*primitive.MessageExt, end interceptionEnd,
+) consumer.ConsumeResult {
+	listenerFailed := end.has(func(m messageState) bool { return m.listener == failed })
+	moved := end.has(func(m messageState) bool { return m.moves > 0 })
+	skipped := end.has(func(m messageState) bool { return m.callback == notCalled })
+	_, panicked := backport.AsType[*dedup.PanicError](end.err)
 	switch {
-	case call.panicked:
-		holder.ConsumeResult = i.retry(ctx, msgs, cmp.Or(err, errors.New("the callback has panicked")))
-	case call.failed && i.orderly:
-		holder.ConsumeResult = consumer.SuspendCurrentQueueAMoment
-	case call.failed:
-		holder.ConsumeResult = consumer.ConsumeRetryLater
-	case result != consumer.ConsumeSuccess, skipped && err != nil:
-		holder.ConsumeResult = i.retry(ctx, msgs, AsError(result, err))
+	case listenerFailed && i.orderly && !panicked:
+		return consumer.SuspendCurrentQueueAMoment
+	case moved && !listenerFailed && i.sendRestBack(ctx, msgs, end):
+		return consumer.ConsumeSuccess
+	case listenerFailed && !panicked:
+		return consumer.ConsumeRetryLater
+	case panicked, end.failed, skipped && end.err != nil:
+		return i.retry(ctx, msgs, cmp.Or(end.err, errRetryLater))
 	case skipped:
 		i.warned.Do(func() {
 			i.log.Warn("dedup: messages that an interceptor does not pass on are acknowledged without a run: " +
 				"return an error to get them again")
 		})
 	}
-	return err
+	return consumer.ConsumeSuccess
 }
 
-// retry logs the failure of an interceptor, and returns the result that makes the client redeliver the batch.
-func (i *interceptor) retry(ctx context.Context, msgs []*primitive.MessageExt, err error) consumer.ConsumeResult {
-	log := i.log.With("error", err)
-	if c, _ := primitive.GetOrderlyCtx(ctx); c != nil {
-		log.Error("dedup: an interceptor has failed and blocks its queue", "topic", msgs[0].Topic, "msgId", msgs[0].MsgId)
-		i.sender.ReportBlocked(c.MQ.String())
-		return Suspend(c, msgs, retryPause)
+// sendRestBack publishes a retry for each message that the listener has neither finished nor moved, and reports whether
+// the batch may then be acknowledged. The client could only retry the whole batch, and would double the moved messages.
+func (i *interceptor) sendRestBack(ctx context.Context, msgs []*primitive.MessageExt, end interceptionEnd) bool {
+	for n, m := range msgs {
+		state := end.messages[n]
+		sent := true
+		switch {
+		case state.moves > 0:
+		case state.listener == unanswered:
+			sent = i.sender.SendBack(ctx, m, 0)
+		case state.listener == notCalled && (end.failed || end.err != nil):
+			// The middleware has stopped at another message's failure, so this one keeps its retry count.
+			sent = i.sender.SendRetry(ctx, m, 0, m.ReconsumeTimes)
+		}
+		if !sent {
+			return false
+		}
 	}
+	return true
+}
+
+// retry logs a failure of middleware, and returns the result that makes the client redeliver the batch. The client
+// counts that retry, as it would without the listener.
+func (i *interceptor) retry(ctx context.Context, msgs []*primitive.MessageExt, err error) consumer.ConsumeResult {
+	const what = "dedup: an interceptor or a framework's callback has failed"
+	log := i.log.With("error", err)
 	for _, m := range msgs {
-		log.Error("dedup: an interceptor has failed; the message is sent back", "topic", m.Topic, "msgId", m.MsgId,
-			"deadLetter", i.sender.noRetryLeft(m))
 		rmq.SetOrigin(m)
 	}
-	return i.sender.PrepareSendBack(ctx, msgs, HandlersLevel(ctx))
-}
-
-// interception is one call of the user's interceptors.
-type interception struct {
-	callback  primitive.Invoker
-	originals []*primitive.MessageExt
-	copies    []*primitive.MessageExt
-
-	mu       sync.Mutex // guards the fields below, and is held while the callback runs
-	passed   []bool     // which messages the callback has got
-	failed   bool       // a call of the callback has not returned ConsumeSuccess
-	panicked bool       // a call of the callback has panicked
-	ended    bool       // the interceptors have returned
-}
-
-// interceptionKey is the context key for the *interception of a callback.
-type interceptionKey struct{}
-
-// run calls the interceptors, and turns a panic into an error.
-func (c *interception) run(ctx context.Context, chain primitive.Interceptor) (_ consumer.ConsumeResult, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &dedup.PanicError{Value: v}
+	if c, _ := primitive.GetOrderlyCtx(ctx); c != nil {
+		m := msgs[0]
+		isLast := m.ReconsumeTimes > i.sender.maxReconsumeTimes // An orderly client allows one retry more.
+		if isLast && i.sender.health.StoreIsDown(ctx) {         // The middleware may have timed out because of the outage.
+			m.ReconsumeTimes = 0
+			isLast = false
 		}
-	}()
-	c.copies = CopyAll(c.originals, Clone)
-	request := slices.Clone(c.copies)
-	if delivery, _ := primitive.GetConsumerCtx(ctx); delivery != nil {
-		delivery.Msgs = request
-	}
-	var reply consumer.ConsumeResultHolder
-	err = chain(ctx, request, &reply, c.next)
-	return reply.ConsumeResult, err
-}
-
-// next is called by the last interceptor. It calls the callback, and notes its messages and its result.
-func (c *interception) next(ctx context.Context, request, reply any) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ended {
-		return errors.New("listener: an interceptor has called next after it returned")
-	}
-	msgs := request.([]*primitive.MessageExt)
-	if len(msgs) == 0 {
-		return nil
+		log.Error(what+" and blocks its queue", "topic", m.Topic, "msgId", m.MsgId, "deadLetter", isLast)
+		i.sender.ReportBlocked(c.MQ.String())
+		if c.SuspendCurrentQueueTimeMillis <= 0 {
+			setPause(c, i.pause)
+		}
+		return consumer.SuspendCurrentQueueAMoment
 	}
 	for _, m := range msgs {
-		if i := c.indexOf(m); i >= 0 {
-			c.passed[i] = true
-		}
+		log.Error(what+"; the message is sent back", "topic", m.Topic, "msgId", m.MsgId,
+			"deadLetter", i.sender.noRetryLeft(m))
 	}
-	panickedBefore := c.panicked
-	c.panicked = true // An interceptor may recover, so run cannot tell.
-	err := c.callback(context.WithValue(ctx, interceptionKey{}, c), msgs, reply)
-	c.panicked = panickedBefore
-	c.failed = c.failed || reply.(*consumer.ConsumeResultHolder).ConsumeResult != consumer.ConsumeSuccess
-	return err
-}
-
-// indexOf returns the index of the original of a message that an interceptor passes on, or -1.
-func (c *interception) indexOf(m *primitive.MessageExt) int {
-	if i := slices.Index(c.copies, m); i >= 0 {
-		return i
-	}
-	return slices.IndexFunc(c.originals, func(o *primitive.MessageExt) bool { return o.OffsetMsgId == m.OffsetMsgId })
+	return i.sender.PrepareSendBack(ctx, msgs, HandlersLevel(ctx))
 }

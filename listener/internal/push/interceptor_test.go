@@ -7,6 +7,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -18,7 +19,7 @@ import (
 // interceptOne passes one message through an interceptor, and returns the result that the client gets.
 func interceptOne(t *testing.T, chain primitive.Interceptor, callback primitive.Invoker) consumer.ConsumeResult {
 	sender, _ := recordingSender(0)
-	i := &interceptor{chain: chain, sender: sender, log: discard}
+	i := &interceptor{chain: chain, copies: new(Copies), sender: sender, log: discard}
 	var reply consumer.ConsumeResultHolder
 	_ = i.intercept(t.Context(), []*primitive.MessageExt{retryOf("orders", 0)}, &reply, callback) // The client only logs it.
 	return reply.ConsumeResult
@@ -34,29 +35,42 @@ func TestAPanicThatAnInterceptorRecoversIsRetried(t *testing.T) {
 	}
 }
 
-func TestALaterCallOfTheCallbackDoesNotHideAFailure(t *testing.T) {
-	result := consumer.ConsumeRetryLater
-	got := interceptOne(t, func(ctx context.Context, request, reply any, next primitive.Invoker) error {
-		_ = next(ctx, request, reply) // The failure is in the reply.
-		result = consumer.ConsumeSuccess
-		return next(ctx, request, reply)
-	}, func(_ context.Context, _, reply any) error {
-		reply.(*consumer.ConsumeResultHolder).ConsumeResult = result
-		return nil
-	})
-	if got != consumer.ConsumeRetryLater {
-		t.Errorf("got the result %v, want a retry", got)
+func TestTheLatestCallWithAMessageDecides(t *testing.T) {
+	twice := func(ctx context.Context, request, reply any, next primitive.Invoker) error {
+		_ = next(ctx, request, new(consumer.ConsumeResultHolder)) // Only the callback's answers count here.
+		return next(ctx, request, new(consumer.ConsumeResultHolder))
+	}
+	for want, calls := range map[consumer.ConsumeResult][]primitive.Invoker{
+		consumer.ConsumeSuccess:    {askForRetry, acknowledge},
+		consumer.ConsumeRetryLater: {acknowledge, askForRetry},
+	} {
+		got := interceptOne(t, twice, func(ctx context.Context, request, reply any) error {
+			call := calls[0]
+			calls = calls[1:]
+			return call(ctx, request, reply)
+		})
+		wantEqual(t, "the result", got, want)
 	}
 }
 
-func TestAnInterceptorThatHasReturnedCannotCallTheCallback(t *testing.T) {
-	var late func() error
-	got := interceptOne(t, func(ctx context.Context, request, reply any, next primitive.Invoker) error {
-		late = func() error { return next(ctx, request, reply) }
-		return context.DeadlineExceeded
-	}, func(context.Context, any, any) error { return nil })
-	if err := late(); err == nil || got != consumer.ConsumeRetryLater {
-		t.Errorf("got the result %v, and %v for the late call; want a retry and an error", got, err)
+func TestACallbackThatAnInterceptorLeavesRunningIsNotAcknowledged(t *testing.T) {
+	for takes, want := range map[time.Duration]consumer.ConsumeResult{
+		lateAnswerWait / 2: consumer.ConsumeSuccess, time.Hour: consumer.ConsumeRetryLater,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			got := interceptOne(t, func(ctx context.Context, request, _ any, next primitive.Invoker) error {
+				go func() { _ = next(ctx, request, new(consumer.ConsumeResultHolder)) }() // Nobody reads its answer.
+				synctest.Wait()
+				return nil
+			}, func(context.Context, any, any) error {
+				time.Sleep(takes)
+				return nil
+			})
+			wantEqual(t, "the result", got, want)
+			wantEqual(t, "the wait", time.Since(began), min(takes, lateAnswerWait))
+			time.Sleep(takes)
+		})
 	}
 }
 
@@ -100,37 +114,20 @@ func TestABatchIsRetriedIfAnInterceptorMayHaveLostAMessage(t *testing.T) {
 		"it fails after one":   {passing(1, errBroken), acknowledge, retry, errBroken, []string{"broken", "broken"}},
 		"it rejects a success": {reject, acknowledge, retry, nil, []string{"did not answer", "did not answer"}},
 		"it gets an error":     {passing(2, nil), fail, success, errBroken, nil},
-		"the callback fails":   {passing(2, nil), askForRetry, retry, nil, nil},
+		"the callback fails":   {passing(2, nil), askForRetry, retry, nil, []string{"did not answer", "did not answer"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log logRecorder
 			var reply consumer.ConsumeResultHolder
-			i := &interceptor{chain: c.chain, sender: new(Sender), log: log.logger()}
-			err := i.intercept(t.Context(), messageList{retryOf("orders", 0), retryOf("orders", 0)}, &reply, c.callback)
+			msgs := messageList{retryOf("orders", 0), retryOf("orders", 0)}
+			msgs[1].OffsetMsgId = "another place"
+			i := &interceptor{chain: c.chain, copies: new(Copies), sender: new(Sender), log: log.logger()}
+			err := i.intercept(t.Context(), msgs, &reply, c.callback)
 			wantEqual(t, "the error", err, c.err)
 			wantEqual(t, "the result", reply.ConsumeResult, c.result)
 			log.wantLog(t, c.log...)
 		})
 	}
-}
-
-func TestALaterCallOfTheCallbackDoesNotHideAPanic(t *testing.T) {
-	calls := 0
-	got := interceptOne(t, func(ctx context.Context, request, reply any, next primitive.Invoker) (err error) {
-		defer func() {
-			if recover() != nil {
-				err = next(ctx, request, reply)
-			}
-		}()
-		return next(ctx, request, reply)
-	}, func(context.Context, any, any) error {
-		calls++
-		if calls == 1 {
-			panic("broken")
-		}
-		return nil
-	})
-	wantEqual(t, "the result", got, consumer.ConsumeRetryLater)
 }
 
 func TestTheRetryAfterAPanicKeepsItsOriginAndItsLevel(t *testing.T) {
@@ -159,7 +156,7 @@ func TestAFailedInterceptorBlocksAnOrderlyQueue(t *testing.T) {
 		wantError(t, err, "broken")
 		wantEqual(t, "the result", reply.ConsumeResult, consumer.SuspendCurrentQueueAMoment)
 		wantEqual(t, "the pause", queue.SuspendCurrentQueueTimeMillis, 1000)
-		wantEqual(t, "the retries", msgs[0].ReconsumeTimes, -1)
+		wantEqual(t, "the retries, which the client counts", msgs[0].ReconsumeTimes, 2)
 		wantEqual(t, "blocked queues", gauge(m.brokers.Health, "send_refused_queues"), 1)
 		m.wantLog(t, "blocks its queue")
 	})

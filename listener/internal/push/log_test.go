@@ -191,11 +191,11 @@ func (strictLogger) Level(string) { panic("the level of the user's logger was ch
 
 func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
 	out := outputOf(t, func() {
-		new(push.Factory).Options(nil)
+		new(push.Factory).OwnOptions(nil)
 		rlog.Warning("noise", nil)
 		rlog.Error("trouble", nil)
 		rlog.SetLogger(strictLogger{})
-		new(push.Factory).Options(nil)
+		new(push.Factory).OwnOptions(nil)
 	})
 	if strings.Contains(out, "noise") || !strings.Contains(out, "trouble") {
 		t.Errorf("got the output %s, want the error and no warning", out)
@@ -205,7 +205,7 @@ func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
 func TestConsumerOptionsKeepALogLevelFromTheEnvironment(t *testing.T) {
 	out := outputOf(t, func() {
 		t.Setenv("ROCKETMQ_GO_LOG_LEVEL", "info")
-		new(push.Factory).Options(nil)
+		new(push.Factory).OwnOptions(nil)
 		rlog.Warning("wanted", nil)
 	})
 	if !strings.Contains(out, "wanted") {
@@ -219,7 +219,7 @@ func TestLogTo(t *testing.T) {
 		push.NewLogger(nil).Info("to the default logger", nil)
 		rlog.Fatal("still alive", nil)
 		rlog.Error("failed", map[string]any{"message": secretMessage("U1")})
-		new(push.Factory).Options(nil)
+		new(push.Factory).OwnOptions(nil)
 	})
 	for _, want := range []string{`level=ERROR+4 msg="still alive"`, "message.msgId=[U1]", "to the default logger"} {
 		if !strings.Contains(out, want) {

@@ -3,7 +3,6 @@ package push
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"weak"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -12,10 +11,6 @@ import (
 // pulledMessages has the messages that an orderly consumer has pulled but not delivered yet. The pointers are weak,
 // because the client does not say when it drops a queue and its messages.
 type pulledMessages struct {
-	// stopped is set once the user's own callback has changed or skipped a message. Early claims for such messages would
-	// leave records that never become done.
-	stopped atomic.Bool
-
 	mu      sync.Mutex // guards byQueue
 	byQueue map[primitive.MessageQueue][]weakMessage
 }
@@ -50,11 +45,5 @@ func (p *pulledMessages) after(q primitive.MessageQueue, m *primitive.MessageExt
 		return nil
 	}
 	p.byQueue[q] = waiting[i+1:]
-	if i > 0 && waiting[i-1] != (weakMessage{}) { // The previous message of this pull has not reached the listener.
-		p.stopped.Store(true)
-	}
-	if p.stopped.Load() {
-		return nil
-	}
 	return waiting[i+1].Value()
 }

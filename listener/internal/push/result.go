@@ -19,15 +19,28 @@ const DeadLetterLevel = -1
 
 var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuccess")
 
-// AsError turns the two results of a client callback into one error. Only ConsumeSuccess without an error is nil.
+// AsError turns the two results of a client callback into one error. Only a success without an error is nil.
 //
 // Client bug: the client acknowledges a batch whose callback returns an error with the zero result
 // (TestClientAcknowledgesAfterAnError).
-func AsError(r consumer.ConsumeResult, err error) error {
-	if err == nil && r != consumer.ConsumeSuccess {
+func AsError(r consumer.ConsumeResult, err error, orderly bool) error {
+	if err == nil && !isSuccess(r, orderly) {
 		return errRetryLater
 	}
 	return err
+}
+
+// isSuccess reports whether a callback means its result as a success.
+func isSuccess(r consumer.ConsumeResult, orderly bool) bool {
+	return r == consumer.ConsumeSuccess || (orderly && r == consumer.Commit)
+}
+
+// failure returns the result with which a callback asks for a retry.
+func failure(orderly bool) consumer.ConsumeResult {
+	if orderly {
+		return consumer.SuspendCurrentQueueAMoment
+	}
+	return consumer.ConsumeRetryLater
 }
 
 // HandlersLevel returns the delay level that the handler has set in the client's context. With 0 the broker chooses,
@@ -50,9 +63,22 @@ func Suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d
 		m.ReconsumeTimes = -1 // The client adds one before it delivers the message again.
 	}
 	if c != nil {
-		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
+		setPause(c, d)
 	}
 	return consumer.SuspendCurrentQueueAMoment
+}
+
+func setPause(c *primitive.ConsumeOrderlyContext, d time.Duration) {
+	c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
+}
+
+// ClientsBatch returns the messages that the client has passed to its callback, or nil if ctx does not have them.
+// Middleware may pass other messages on.
+func ClientsBatch(ctx context.Context) []*primitive.MessageExt {
+	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
+		return c.Msgs
+	}
+	return nil
 }
 
 // StopConsumeTimeout keeps the client from sending a message back while it waits in its callback. The client measures

@@ -50,7 +50,7 @@ func NewSender(l rmq.Settings, maxReconsumeTimes int32, defaultLevel func(recons
 // Use sets the function that sends the requests to the brokers.
 func (s *Sender) Use(send SendFunc) { s.send.Store(&send) }
 
-// CanSend reports whether Use was called. That is the case if the consumer was made with [Factory.Options].
+// CanSend reports whether Use was called. That is the case if the consumer was made with a [Factory].
 func (s *Sender) CanSend() bool { return s.send.Load() != nil }
 
 // ReportBlocked makes the metrics show a queue as blocked until blockedTime has passed.
@@ -102,23 +102,29 @@ func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level in
 
 // SendRetry publishes one message to the retry topic.
 func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
-	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-	if TimesRepublished(m) > 0 {
-		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
-	}
-	return s.publish(ctx, m, retry, reconsumeTimes)
+	return s.publish(ctx, m, reconsumeTimes, func(m *primitive.MessageExt) *primitive.Message {
+		retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+		if TimesRepublished(m) > 0 {
+			retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
+		}
+		return retry
+	})
 }
 
 // SendDeadLetter publishes one message to the dead-letter queue.
 func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) bool {
-	return s.publish(ctx, m, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes)
+	return s.publish(ctx, m, reconsumeTimes, func(m *primitive.MessageExt) *primitive.Message {
+		return rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m)
+	})
 }
 
 // Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
 func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-	retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
-	return s.publish(ctx, m, retry, 0)
+	return s.publish(ctx, m, 0, func(m *primitive.MessageExt) *primitive.Message {
+		retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+		retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
+		return retry
+	})
 }
 
 // sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
@@ -132,20 +138,29 @@ func (s *Sender) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, 
 	return true
 }
 
-// publish sends the retry or dead letter made from a message, and reports whether the original may be acknowledged.
+// publish sends the retry or dead letter that build makes from a message, and reports whether the original may be
+// acknowledged. Behind middleware, it sends the client's message, and only once.
 func (s *Sender) publish(
-	ctx context.Context, m *primitive.MessageExt, c *primitive.Message, reconsumeTimes int32,
+	ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32,
+	build func(*primitive.MessageExt) *primitive.Message,
 ) bool {
-	send := s.send.Load()
-	if send == nil {
+	request := s.send.Load()
+	if request == nil {
 		return false
 	}
-	err := (*send)(context.WithoutCancel(ctx), c, reconsumeTimes)
-	if err != nil {
-		s.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
-			"topic", c.Topic, "msgId", m.MsgId, "error", err)
+	send := func(m *primitive.MessageExt) bool {
+		c := build(m)
+		err := (*request)(context.WithoutCancel(ctx), c, reconsumeTimes)
+		if err != nil {
+			s.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
+				"topic", c.Topic, "msgId", m.MsgId, "error", err)
+		}
+		return err == nil
 	}
-	return err == nil
+	if call := interceptionOf(ctx); call != nil {
+		return call.move(m, send)
+	}
+	return send(m)
 }
 
 func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {

@@ -43,6 +43,7 @@ type clientSettings struct {
 	Strategy                   consumer.AllocateStrategy
 	ConsumeMessageBatchMaxSize int
 	ConsumeGoroutineNums       int
+	PullThresholdSizeForTopic  int
 	MaxReconsumeTimes          int32
 	ConsumeTimeout             time.Duration
 	Interceptors               []primitive.Interceptor
@@ -185,7 +186,7 @@ func (s *clientSettings) validate(l rmq.Settings) error {
 	return errors.Join(errs...)
 }
 
-// CheckPlain returns an error if a push consumer that was made without [Factory.Options] does not suit the listener.
+// CheckPlain returns an error if a push consumer that was made without a [Factory] does not suit the listener.
 // The caller compares the group. For other types it returns nil.
 func CheckPlain(c any, l rmq.Settings, want Limits) error {
 	options := privateField(c, "defaultConsumer", "option")

@@ -146,7 +146,17 @@ func (b *rocketMQ) intercept(ctx context.Context, request, reply any, next primi
 	if call == 1 && b.s.is("client hook", "fails once") {
 		return errFailure
 	}
-	return next(ctx, request, reply)
+	if b.s.is("client hook", "replaces the context") {
+		ctx = context.Background()
+	}
+	if !b.s.is("client hook", "passes one by one") {
+		return next(ctx, request, reply)
+	}
+	var errs []error
+	for _, m := range request.([]*primitive.MessageExt) {
+		errs = append(errs, next(ctx, []*primitive.MessageExt{m}, reply))
+	}
+	return errors.Join(errs...)
 }
 
 func (b *rocketMQ) subscribe(l listener.Listener, c rocketmq.PushConsumer, topic string) error {

@@ -31,7 +31,7 @@ var dimensions = map[string][]string{
 	},
 	"subject":       {"first in its queue", "claimed early"},
 	"push consumer": {"limits in Options", "limits in the client's options", "framework"},
-	"client hook":   {"none", "passes", "fails once"},
+	"client hook":   {"none", "passes", "fails once", "replaces the context", "passes one by one"},
 	"BatchSize":     {"1", "8"},
 	"topics":        {"one", "two", "one is added", "one is dropped"},
 	"handler":       {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
@@ -193,7 +193,8 @@ func pairwiseCases() (cases []testCase) {
 func (c testCase) covers() func(pair) bool {
 	runs := len(c.remedies()) == 0 && c.expect().runs > 0
 	inEffect := maps.Clone(c)
-	if !c.hasPrevious() || c.inTx() || c.shadow() || (c.orderly() && !c.is("client hook", "none")) {
+	intercepted := !c.is("client hook", "none") || c.is("push consumer", "framework")
+	if !c.hasPrevious() || c.inTx() || c.shadow() || (c.orderly() && intercepted) {
 		inEffect["subject"] = "first in its queue"
 	}
 	return func(p pair) bool { return runs && p.in(inEffect) }

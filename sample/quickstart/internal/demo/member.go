@@ -93,37 +93,36 @@ func (s *simulation) join() error {
 		consumer.WithNameServer(primitive.NamesrvAddr{s.broker.nameServer}),
 		consumer.WithInstance(m.instance), // clients in one process need different instance names
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+		consumer.WithInterceptor(m.countAcks),
 	)
 	if err != nil {
 		return err
 	}
-	if err := m.client.Subscribe(s.name, consumer.MessageSelector{}, m.countAcks(cb)); err != nil {
+	if err := m.client.Subscribe(s.name, consumer.MessageSelector{}, cb); err != nil {
 		return err
 	}
 	s.alive = append(s.alive, m)
 	return m.client.Start()
 }
 
-// countAcks wraps a callback to count the messages that it acknowledges. After the consumer has crashed, the
-// wrapper blocks until the simulation ends, so that the broker gets no answer.
-func (m *member) countAcks(cb listener.Callback) listener.Callback {
-	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-		result := consumer.ConsumeRetryLater
-		err := error(nil)
-		if !m.crashed.Load() {
-			result, err = cb(ctx, msgs...)
-		}
-		if m.crashed.Load() {
-			<-m.ended
-			return consumer.ConsumeRetryLater, nil
-		}
-		if result == consumer.ConsumeSuccess && err == nil {
-			for _, msg := range msgs {
-				m.ledger.finish(msg.MsgId)
-			}
-		}
-		return result, err
+// countAcks is an interceptor of the client that counts the acknowledged messages. After the consumer has crashed, it
+// blocks until the simulation ends, so that the broker gets no answer.
+func (m *member) countAcks(ctx context.Context, request, reply any, next primitive.Invoker) (err error) {
+	answer := reply.(*consumer.ConsumeResultHolder)
+	if !m.crashed.Load() {
+		err = next(ctx, request, reply)
 	}
+	if m.crashed.Load() {
+		<-m.ended
+		answer.ConsumeResult = consumer.ConsumeRetryLater
+		return nil
+	}
+	if answer.ConsumeResult == consumer.ConsumeSuccess && err == nil {
+		for _, msg := range request.([]*primitive.MessageExt) {
+			m.ledger.finish(msg.MsgId)
+		}
+	}
+	return err
 }
 
 // Observe counts the outcomes of deliveries.
