@@ -6,6 +6,10 @@
 //
 // Owners, classes of errors and counts come from consumers that use Run or Attach; otherwise they are missing.
 //
+// Anyone who can write to the store or to a topic can choose the texts that this package returns. Owners, errors
+// and settings have their invisible characters escaped. Keys and bodies are raw: print them with
+// [store.Key.String] and [Message.Text].
+//
 // The API of this package may still change.
 package admin
 

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -178,8 +180,8 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 			s.Err = fmt.Errorf("%w among the latest %d of each queue: raise --depth, or add --message-id",
 				errNoMessage, search.depth)
 		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
-			s.Err = fmt.Errorf("%w, only another one with this key: to send that, add --message-id %q",
-				errNoMessage, s.MessageID)
+			s.Err = fmt.Errorf("%w, only another one with this key: to send that, add --message-id %s",
+				errNoMessage, shell.Quote(s.MessageID))
 		}
 	}
 	if incomplete {
@@ -191,7 +193,7 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 // consider picks m as the message to replay if the operator or the record names it (exact is then true), or if m is
 // the newest found so far.
 func (s *keyChange) consider(m Message, id string) (exact bool) {
-	exact = m.ID == id
+	exact = printable.Line(m.ID) == printable.Line(id)
 	if id == "" {
 		exact = m.Number == s.Entry.Record.Owner.Message()
 	}

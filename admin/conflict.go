@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -23,7 +24,7 @@ func (m *Message) conflictsWith(r store.Record) bool {
 func conflictError(messageID string) error {
 	return fmt.Errorf("message %s has another fingerprint than the message that ran: if it is wrong, dismiss it; "+
 		"if it is right, undo the earlier work, send a message with a new business key, and dismiss this one; "+
-		"to replay another message, use --message-id", printable(messageID, ""))
+		"to replay another message, use --message-id", printable.Line(messageID))
 }
 
 // markConflicts sets Conflict in each message that has another fingerprint than the record of its key.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -121,7 +122,9 @@ func (l *letter) name() string {
 	return fmt.Sprintf("%016x", digest.Sum64())
 }
 
-func (l *letter) messageID() string { return printable(cmp.Or(l.queued.ID, l.MessageID, l.name()), "") }
+func (l *letter) messageID() string {
+	return printable.Line(cmp.Or(l.queued.ID, l.MessageID, l.name()))
+}
 
 // reread returns a copy of the letter with its present state.
 func (l *letter) reread(ctx context.Context, s store.Store) (*letter, error) {
@@ -168,7 +171,7 @@ func (l *letter) entry(queueRead bool) Entry {
 	}
 	return Entry{
 		Key: k, Status: Dead, Message: m, Since: localtime.Of(l.Died), Age: max(time.Since(l.Died), 0),
-		Owner: l.Process, Error: cmp.Or(l.Error, "unknown"), ErrorText: printable(l.ErrorText, ""),
+		Owner: l.Process, Error: cmp.Or(l.Error, "unknown"), ErrorText: l.ErrorText,
 	}
 }
 
@@ -259,7 +262,7 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 			l := &letter{Failure: e, recorded: e.Dead(), queued: m}
 			l.Died = cmp.Or(e.Died, m.Stored)
 			if lr.group != "" && !inQueue && len(e.Groups) > 0 && !slices.Contains(e.Groups, lr.group) {
-				l.otherGroup = e.Groups[0]
+				l.otherGroup = printable.Line(e.Groups[0])
 			}
 			set.add(l)
 		} else if k := e.Key.Bounded(); e.State == status.Open && k.ID != "" && e.LastFailed.After(set.retrying[k]) {

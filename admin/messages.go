@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
-	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -132,7 +130,7 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 			m.Send = nil
 			m.Size = len(m.Body)
 			m.Body = shortened(m.Body)
-			m.ID = printable(m.ID, "") // a producer can choose the ID
+			m.ID = printable.Line(m.ID) // a producer can choose the ID
 			found = append(found, m)
 		}
 		return true
@@ -221,19 +219,4 @@ func (m *Message) merge(other Message) {
 
 // Text returns the body as text that is safe to print. Line feeds and tabs stay; other invisible characters, and
 // bytes that are not UTF-8, are escaped as in Go, such as \x1b.
-func (m Message) Text() string { return printable(string(m.Body), "\n\t") }
-
-// printable escapes all invisible characters of text but those in keep.
-func printable(text, keep string) string {
-	var b strings.Builder
-	for text != "" {
-		r, size := utf8.DecodeRuneInString(text)
-		if (r != utf8.RuneError && unicode.IsGraphic(r)) || strings.ContainsRune(keep, r) {
-			b.WriteRune(r)
-		} else {
-			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
-		}
-		text = text[size:]
-	}
-	return b.String()
-}
+func (m Message) Text() string { return printable.Lines(string(m.Body)) }

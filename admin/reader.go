@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -198,11 +199,13 @@ func (rd reader) annotate(
 	for _, n := range metadata {
 		switch e := byGroup[n.Group]; n.Name {
 		case status.MetaError:
-			e.Error, e.ErrorText = status.SplitError(n.Text)
+			class, text := status.SplitError(n.Text)
+			e.Error = printable.Line(class)
+			e.ErrorText = printable.Line(text)
 		case status.MetaDead:
-			e.Error = cmp.Or(e.Error, n.Text)
+			e.Error = cmp.Or(e.Error, printable.Line(n.Text))
 		case status.MetaOperator:
-			e.Operator = n.Text
+			e.Operator = printable.Line(n.Text)
 			e.OperatorAt = localtime.Of(time.Now().Add(-n.Age))
 		case status.MetaMemoryCaches:
 			if e.Status != Done && anyCacheAlive(n.Text, nodes) {

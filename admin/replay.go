@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
@@ -95,7 +96,7 @@ func (mf messageFinder) findByPosition(ctx context.Context, changes []*keyChange
 	}
 	err := mf.broker.Read(ctx, slices.Collect(maps.Values(ranges)), func(m Message) bool {
 		s := wanted[MessageRef{Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}]
-		if s != nil && printable(s.Entry.Message.ID, "") == printable(m.ID, "") {
+		if s != nil && printable.Line(s.Entry.Message.ID) == printable.Line(m.ID) {
 			s.setMessage(m)
 		}
 		return true
@@ -154,7 +155,7 @@ func checkFound(changes []*keyChange, errSearch error, where string) error {
 
 func (s *keyChange) setMessage(m Message) {
 	s.message = &m
-	s.MessageID = m.ID
+	s.MessageID = printable.Line(m.ID)
 	s.orderGroup = m.orderGroup()
 	s.sequence = m.Sequence
 }

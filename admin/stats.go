@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
@@ -114,7 +115,7 @@ func (s *Stats) count(r *status.Report) {
 }
 
 func (s *Stats) gauge(r *status.Report) {
-	s.Consumers = append(s.Consumers, Consumer{r.Application, r.Process, r.Gauges})
+	s.Consumers = append(s.Consumers, Consumer{printable.Line(r.Application), r.Process, r.Gauges})
 	for name, c := range r.LastMinute {
 		t := s.topic(r.Application, name)
 		t.LastMinute.add(c)
@@ -131,7 +132,7 @@ func (s *Stats) gauge(r *status.Report) {
 
 // topic returns the counts of a topic, and adds the topic to the sorted list if it is new.
 func (s *Stats) topic(application, name string) *Topic {
-	t := Topic{Application: application, Name: name}
+	t := Topic{Application: printable.Line(application), Name: printable.Line(name)}
 	at, found := slices.BinarySearchFunc(s.Topics, t, func(a, b Topic) int {
 		return cmp.Or(cmp.Compare(a.Application, b.Application), cmp.Compare(a.Name, b.Name))
 	})

@@ -1,6 +1,9 @@
 package admin
 
-import "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+import (
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+)
 
 // Step is a step that a handler has saved for an unfinished key; see dedup.Step. Its texts are safe to print.
 type Step struct {
@@ -23,9 +26,9 @@ func (e Entry) Steps() (list []Step) {
 	}
 	words := map[steps.State]string{steps.Done: "finished", steps.Started: "outcome unknown", steps.Lost: "result lost"}
 	for _, s := range saved {
-		step := Step{Name: printable(s.Name, ""), Status: words[s.State]}
+		step := Step{Name: printable.Line(s.Name), Status: words[s.State]}
 		if e.withResults {
-			step.Result = printable(s.Result, "")
+			step.Result = printable.Line(s.Result)
 		}
 		list = append(list, step)
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -240,7 +241,7 @@ func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, f
 func (c *console) render(name string, v *view) (string, error) {
 	var b strings.Builder
 	err := c.pages[v.Language].ExecuteTemplate(&b, name, v)
-	return b.String(), err
+	return printable.Lines(b.String()), err // HTML escaping lets a character through that reverses the text.
 }
 
 func statusOf(err error) int {

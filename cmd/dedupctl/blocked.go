@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 )
 
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. Its finished steps are " +
@@ -93,7 +94,8 @@ func (o *deadLetterFlags) find(ctx context.Context, a *admin.Admin, id string) (
 	for _, q := range found {
 		if q.Queue != first.Queue || q.Application != first.Application {
 			return admin.BlockedQueue{}, usageError(fmt.Sprintf("messages with this ID block %s of %s and %s of %s: "+
-				"choose one with --queue or --application", first.Queue, first.Application, q.Queue, q.Application))
+				"choose one with --queue or --application", first.Queue, shell.Quote(first.Application), q.Queue,
+				shell.Quote(q.Application)))
 		}
 	}
 	return first, nil

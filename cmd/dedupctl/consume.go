@@ -52,6 +52,9 @@ func (t *tool) consume() *cobra.Command {
 }
 
 func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
+	// The output of the user's commands passes unchanged, and the logger quotes its values itself.
+	t.stdout = unescaped(t.stdout)
+	t.stderr = unescaped(t.stderr)
 	if s.grace < 0 {
 		return usageError("consume: --kill-after is below zero, want a duration such as 5s")
 	}

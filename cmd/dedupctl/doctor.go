@@ -77,8 +77,10 @@ func (op *operator) printDiagnosis(all []diag.Finding) error {
 }
 
 func (op *operator) printFinding(w io.Writer, f diag.Finding) {
-	f.What = op.completeCommands(f.What)
-	f.Fix = op.completeCommands(f.Fix)
+	oneLine := func(text string) string { return op.completeCommands(strings.ReplaceAll(text, "\n", "; ")) }
+	f.What = oneLine(f.What) // It may quote a server or another client.
+	f.Why = oneLine(f.Why)
+	f.Fix = oneLine(f.Fix)
 	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
 	if f.Level != diag.Fine {
 		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)

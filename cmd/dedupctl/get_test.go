@@ -52,7 +52,6 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`,
 			`"body":"\{.*4111\\u009b\\u007f\\u202e\\udb40\\udc41.*"complete":true`)
 
-		open := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
 			"--password-file", s.write(t, "password", "a-long-password"))
 		v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
@@ -62,10 +61,9 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		matches(t, v.click(page, "body="), `&lt;b&gt;4111\\u009b2J\\xff`)
 		for _, text := range []string{
 			page, server.stderr.String(), s.ctl(t, 0, "get", "订单1"), s.ctl(t, 0, "get", "订单1", "-o", "json"),
-			open.click(page, "body="),
 		} {
 			if regexp.MustCompile(`(>|&gt;|u003e)4111|base64`).MatchString(text) {
-				t.Errorf("got a body without a request or a login in\n%.3000s", text)
+				t.Errorf("got a body without a request in\n%.3000s", text)
 			}
 		}
 		matches(t, v.text(http.Get(v.site+"find?lang=zh&q="+s.topic+":other::1")), "属于其他消费者")

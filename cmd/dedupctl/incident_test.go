@@ -163,10 +163,14 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	}
 }
 
-// address returns the host, port and slash at which p serves.
+// address returns the host, port and slash at which p serves. It begins with a login if p has printed a password.
 func (p *process) address(t *testing.T) string {
 	p.says(t, " at http://")
-	return regexp.MustCompile(` at http://(.*?/)`).FindStringSubmatch(p.stderr.String())[1]
+	address := regexp.MustCompile(` at http://(.*?/)`).FindStringSubmatch(p.stderr.String())[1]
+	if password := regexp.MustCompile(`and the password (\w+)`).FindStringSubmatch(p.stderr.String()); password != nil {
+		return "ann:" + password[1] + "@" + address
+	}
+	return address
 }
 
 // visitor uses only the links and forms that the page has.

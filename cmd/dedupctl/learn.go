@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -41,6 +42,9 @@ type consumers struct {
 	missingShards error
 	missingCache  error
 	otherCache    error // the given Redis is not the consumers' cache
+
+	// unconfirmed says that only the store names the group or the topics that a replay would use.
+	unconfirmed error
 
 	// unusedStore says that the store knows no consumer of the application, so that the tool relies on the file. The
 	// store may have been emptied, or it may be the wrong one.
@@ -83,6 +87,7 @@ func (op *operator) learn(ctx context.Context, keyApplication string) error {
 	}
 	if group != nil {
 		err = op.learnGroup(ctx, *group)
+		op.unconfirmed = cmp.Or(op.checkNamed(*group, application), saved.UnconfirmedTopics(op.given, op.config))
 	}
 	op.application = cmp.Or(op.application, op.config.KeyApplication())
 	return err
@@ -302,6 +307,15 @@ func (op *operator) learnGroup(ctx context.Context, g status.Group) (err error) 
 	return err
 }
 
+// checkNamed returns an error if the operator has named a group neither as such nor as the application.
+func (op *operator) checkNamed(g status.Group, application string) error {
+	if op.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
+		return nil
+	}
+	return fmt.Errorf("--group is missing, and the store alone must not decide which group gets a replay. %s",
+		op.describeGroups())
+}
+
 func (op *operator) noteDifferences(differences []saved.Difference) {
 	source := cmp.Or(op.connection.file, "your flags or variables")
 	var contradictions []string
@@ -328,7 +342,9 @@ func (op *operator) readScopeTopics(ctx context.Context, application string) (to
 	defer cancel()
 	scopes, err := status.ReadScopes(ctx, op.records, application)
 	for _, s := range scopes {
-		topics = append(topics, s.Topic)
+		if printable.Is(s.Topic) {
+			topics = append(topics, s.Topic)
+		}
 	}
 	slices.Sort(topics)
 	return slices.Compact(topics), err

@@ -35,7 +35,13 @@ func withAService(t *testing.T, test func(t *testing.T, s fixture, operators []o
 	t.Parallel()
 	onBothBrokers(t, func(t *testing.T, s fixture) {
 		s = s.variant(t, "consumer.yaml", "\n  max_reconsume_times: 1", "", "retries: [1s], ", "")
-		test(t, s, []onCall{s.withFile(t), s.withoutFile(t)})
+		operators := []onCall{s.withFile(t), s.withoutFile(t)}
+		for i := range operators {
+			if strings.HasPrefix(s.read("consumer.yaml"), "kafka:") { // A replay needs the service's own name for this topic.
+				operators[i].env = append(operators[i].env, "DEDUP_KAFKA_DEAD_LETTER_TOPIC="+s.topic+".dlq")
+			}
+		}
+		test(t, s, operators)
 	}, ", key: keys", "")
 }
 

@@ -41,9 +41,10 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriter(op.stdout)
-	watched := isTerminal(op.stdout)
-	defer func() { err = cmp.Or(w.Flush(), err) }()
+	buffer := bufio.NewWriter(unescaped(op.stdout)) // It may split a character, so it comes after the safeWriter.
+	w := safeWriter{buffer}
+	watched := isTerminal(unescaped(op.stdout))
+	defer func() { err = cmp.Or(buffer.Flush(), err) }()
 	if op.format == "table" {
 		fmt.Fprintf(w, listRow, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
 	}
@@ -52,7 +53,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 			err = op.printRow(w, e)
 		}
 		if err == nil && watched {
-			err = w.Flush()
+			err = buffer.Flush()
 		}
 		if err != nil {
 			return err

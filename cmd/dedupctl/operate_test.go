@@ -261,9 +261,4 @@ func TestLogMetricsToolAndPageShowOneNumber(t *testing.T) {
 	if strings.Contains(got, "never-shown") || !strings.Contains(got, "<dt>store.type<dd>redis") {
 		t.Errorf("got %s, want the consumer's settings without a secret", got)
 	}
-	rebound, _ := http.NewRequest("GET", v.site, nil)
-	rebound.Host = "evil.example"
-	if got := v.text(http.DefaultClient.Do(rebound)); !strings.Contains(got, "as localhost") {
-		t.Errorf("got %s under a foreign name, want a refusal", got)
-	}
 }

@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 )
 
 // print writes a value as JSON with -o json. Otherwise it calls table, and aligns the tab-separated columns.
@@ -59,6 +61,25 @@ func writeJSON(w io.Writer, v any) error {
 	return err
 }
 
+// safeWriter escapes what a terminal would obey. It cannot tell a forged line feed from ours, so texts from a store or
+// a broker are also escaped where they are read. Each write must end with a whole character.
+type safeWriter struct{ out io.Writer }
+
+func (w safeWriter) Write(text []byte) (int, error) {
+	if _, err := io.WriteString(w.out, printable.Lines(string(text))); err != nil {
+		return 0, err
+	}
+	return len(text), nil
+}
+
+// unescaped returns the stream behind a safeWriter, or else w.
+func unescaped(w io.Writer) io.Writer {
+	if safe, ok := w.(safeWriter); ok {
+		return safe.out
+	}
+	return w
+}
+
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
@@ -74,7 +95,10 @@ type progress struct {
 	drawn time.Time  // when the bar was last drawn; zero if it is not on the screen
 }
 
-func newProgress(out io.Writer) *progress { return &progress{out: out, terminal: isTerminal(out)} }
+func newProgress(out io.Writer) *progress {
+	out = unescaped(out)
+	return &progress{out: out, terminal: isTerminal(out)}
+}
 
 const eraseLine = "\r\x1b[K"
 
@@ -82,12 +106,12 @@ const eraseLine = "\r\x1b[K"
 func (p *progress) show(n, total int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.terminal || total == 0 || time.Since(p.drawn) < 100*time.Millisecond {
+	if !p.terminal || total <= 0 || time.Since(p.drawn) < 100*time.Millisecond {
 		return
 	}
 	p.drawn = time.Now()
 	const width = 30
-	fmt.Fprintf(p.out, "%s[%-*s] %d of %d", eraseLine, width, strings.Repeat("#", width*n/total), n, total)
+	fmt.Fprintf(p.out, "%s[%-*s] %d of %d", eraseLine, width, strings.Repeat("#", width*min(n, total)/total), n, total)
 }
 
 func (p *progress) clear() { fmt.Fprint(p) }
@@ -99,5 +123,5 @@ func (p *progress) Write(text []byte) (int, error) {
 		p.drawn = time.Time{}
 		fmt.Fprint(p.out, eraseLine)
 	}
-	return p.out.Write(text)
+	return safeWriter{p.out}.Write(text)
 }

@@ -5,6 +5,7 @@ package main_test
 import (
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -88,20 +89,29 @@ func TestAConsumerThatStillConnectsIsAliveButNotReady(t *testing.T) {
 	wantProbes(t, "http://"+p.address(t), "while the store is silent", http.StatusServiceUnavailable)
 }
 
-func TestOnlyTheProbesOfThePageNeedNoLogin(t *testing.T) {
+func TestThePageAlwaysHasAPassword(t *testing.T) {
 	t.Parallel()
 	f := file(t, `{application: billing, store: {redis: {addrs: ["`+testserver.Shared(t, "DEDUP_TEST_REDIS")+`"]}}}`)
-	for refusal, flags := range map[int][]string{
-		http.StatusForbidden:    nil,
-		http.StatusUnauthorized: {"--password-file", file(t, "a long password")},
-	} {
+	logins := map[string]bool{}
+	for _, flags := range [][]string{nil, {"--allow-changes"}, {"--password-file", file(t, "a-long-password")}} {
 		p := call(t, nil, append([]string{"serve", "-c", f, "--listen", "127.0.0.1:0"}, flags...)...)
-		site := "http://" + p.address(t)
-		wantProbes(t, site, "serve", http.StatusOK)
-		for _, path := range []string{"", "healthz/../", "keys/readyz"} {
-			if got := statusCode(t, http.MethodGet, site+path); got != refusal {
-				t.Errorf("/%s: got %d, want %d", path, got, refusal)
+		login, address, generated := strings.Cut(p.address(t), "@")
+		if !generated {
+			address = login
+			login = "ann:a-long-password"
+		}
+		if logins[login] || strings.Contains(p.stderr.String(), "a-long-password") {
+			t.Errorf("%q: got %q, want a new password, and never that of the file", flags, &p.stderr)
+		}
+		logins[login] = true
+		wantProbes(t, "http://"+address, "serve", http.StatusOK)
+		for _, path := range []string{"", "events", "healthz/../", "keys/readyz"} {
+			if got := statusCode(t, http.MethodGet, "http://"+address+path); got != http.StatusUnauthorized {
+				t.Errorf("%q, /%s: got %d, want 401", flags, path, got)
 			}
+		}
+		if got := statusCode(t, http.MethodGet, "http://"+login+"@"+address); got != http.StatusOK {
+			t.Errorf("%q: got %d with the password, want 200", flags, got)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (t *tool) root() *cobra.Command {
 	root.AddGroup(&cobra.Group{ID: "operate", Title: "On call:"})
 	root.SilenceErrors = true
 	root.SilenceUsage = true
-	root.SetOut(t.stdout)
+	root.SetOut(unescaped(t.stdout)) // The scripts for shell completion are printed there.
 	root.SetErr(t.stderr)
 	root.SetFlagErrorFunc(flagError)
 	t.addShared(root)
@@ -94,7 +94,7 @@ func flagError(c *cobra.Command, err error) error {
 
 // run executes the command line and returns the exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env []string) int {
-	t := &tool{stdin: stdin, stdout: stdout, stderr: stderr, env: env}
+	t := &tool{stdin: stdin, stdout: safeWriter{stdout}, stderr: safeWriter{stderr}, env: env}
 	root := t.root()
 	args = twoDashes(root, args)
 	root.SetArgs(args)

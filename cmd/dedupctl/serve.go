@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -26,10 +26,10 @@ type serveFlags struct {
 func (t *tool) page() *cobra.Command {
 	var p serveFlags
 	c, op := t.operate("serve", "Show the web page in a browser", p.run)
-	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; any but loopback needs --password-file")
+	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; there is no TLS: use a tunnel or a proxy")
 	c.Flags().StringVar(&p.passwordFile, "password-file", "",
-		"`FILE` with the password of the page; visitors choose their name. There is no TLS: use a tunnel or a proxy")
-	c.Flags().BoolVar(&p.writes, "allow-changes", false, "let visitors change records; needs --password-file")
+		"`FILE` with the password of the page; visitors choose their name (default: print a generated one)")
+	c.Flags().BoolVar(&p.writes, "allow-changes", false, "let visitors change records")
 	c.Flags().Lookup("output").Hidden = true
 	op.changeLogFlag(c)
 	return c
@@ -40,7 +40,7 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		return err
 	}
-	o := console.Options{ShowBodies: password != ""}
+	o := console.Options{ShowBodies: true}
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}
@@ -57,9 +57,12 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	defer page.close()
 	log := logger(op.stderr, op.config.Log.Format, slog.LevelWarn)
 	probes := consumer.Probes(func() bool { return ctx.Err() == nil })
-	address, stop, err := listen(ctx, p.address, withProbes(probes, restrictAccess(password, log, page)))
+	address, stop, err := listen(ctx, p.address, withProbes(probes, newLogin(password, log, page)))
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
+	}
+	if p.passwordFile == "" {
+		fmt.Fprintln(op.stderr, "dedupctl: log in with any name and the password", password)
 	}
 	fmt.Fprintf(op.stderr, "dedupctl: the page is at http://%s/\n", address)
 	page.follow(ctx)
@@ -68,12 +71,10 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 
 const minPassword = 12
 
+// password returns the password in the file, or a random one if no file is given.
 func (p *serveFlags) password() (string, error) {
 	if p.passwordFile == "" {
-		if p.writes || !isLoopback(p.address) {
-			return "", usageError("--password-file is missing: without it the page only reads, and only on loopback")
-		}
-		return "", nil
+		return rand.Text(), nil
 	}
 	text, err := os.ReadFile(p.passwordFile)
 	if err != nil {
@@ -83,26 +84,6 @@ func (p *serveFlags) password() (string, error) {
 		return password, nil
 	}
 	return "", usageError(fmt.Sprintf("--password-file: want a password of %d characters or more", minPassword))
-}
-
-// restrictAccess requires the password if one is set. Otherwise it accepts only loopback host names, because another
-// website could point its own name at 127.0.0.1 and read the page (DNS rebinding).
-func restrictAccess(password string, log *slog.Logger, next http.Handler) http.Handler {
-	if password != "" {
-		return newLogin(password, log, next)
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isLoopback(r.Host) {
-			http.Error(w, "Open this page as localhost, or start it with --password-file.", http.StatusForbidden)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-func isLoopback(address string) bool {
-	host := (&url.URL{Host: address}).Hostname()
-	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // listen serves HTTP until stop is called. Requests are cancelled when ctx ends. There is no write timeout, because

@@ -20,7 +20,7 @@ import (
 func TestWrongPasswordsAreSlowedAndLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		page := restrictAccess("right-password", slog.New(slog.NewTextHandler(&log, nil)),
+		page := newLogin("right-password", slog.New(slog.NewTextHandler(&log, nil)),
 			http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		visit := func(want int, password string, cookies ...*http.Cookie) []*http.Cookie {
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
@@ -68,7 +68,7 @@ func TestOnlyTheReadingOfARequestIsLimited(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	late := make(chan struct{})
-	address, stop, err := listen(ctx, "127.0.0.1:0", restrictAccess("right-password", slog.New(slog.DiscardHandler),
+	address, stop, err := listen(ctx, "127.0.0.1:0", newLogin("right-password", slog.New(slog.DiscardHandler),
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = r.ParseForm() // as the page does
 			w.(http.Flusher).Flush()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -61,6 +62,9 @@ func (g *generation) open(ctx context.Context, o console.Options) error {
 	if op.whyNoBroker() == nil && !op.otherClient {
 		if err := op.openBroker(ctx); err != nil {
 			return err
+		}
+		if o.Authorize != nil { // A page that allows changes also offers replays.
+			op.contradiction = cmp.Or(op.contradiction, op.unconfirmed)
 		}
 	}
 	a, err := op.admin(ctx)

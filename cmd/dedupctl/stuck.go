@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
@@ -264,5 +264,5 @@ func nameOf(e admin.Entry) string {
 	if e.Message == nil {
 		return e.Key.String()
 	}
-	return strings.Trim(strconv.Quote(e.Message.ID), `"`) + "  " + e.Key.String()
+	return printable.Line(e.Message.ID) + "  " + e.Key.String()
 }

@@ -50,6 +50,8 @@ func (op *operator) whyNoReplay() error {
 		return errOtherClient + ": " + instead
 	case errors.Is(err, errNoBroker) && !op.learned:
 		return errNoBroker + ". If the consumers use another client, " + instead
+	case err == nil && op.unconfirmed != nil:
+		return usageError(op.unconfirmed.Error())
 	}
 	return err
 }

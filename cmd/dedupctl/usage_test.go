@@ -105,8 +105,6 @@ func TestWrongUsage(t *testing.T) {
 		{"get -c " + f + " --topic refunds billing:orders::1", []string{"another topic"}},
 		{"mark-done -c " + f + " --reason r --status done g:t::1", []string{"not both"}},
 		{"forget -c " + file(t, twiceWrong) + " --reason r A1", []string{"--group is missing"}},
-		{"serve -c " + f + " --allow-changes", []string{"--password-file is missing"}},
-		{"serve -c " + f + " --listen :0", []string{"--password-file is missing"}},
 		{"version redis", []string{`"redis" is not a flag`}},
 	} {
 		stdout, stderr := once(t, 2, strings.Fields(row.args)...)

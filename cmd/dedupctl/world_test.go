@@ -113,10 +113,7 @@ func (w *world) awaitCounted() {
 // run returns the output of a command, with its exit code in the last line. Only the consumer has the file.
 func (w *world) run(line string) string { return w.withoutFile(w.t).run(line) }
 
-func (w *world) usePostgres() {
-	section, _ := inPostgres(w.t)
-	w.edit("store: {", "store: {type: postgres, "+section+"} #")
-}
+func (w *world) usePostgres() { w.fixture.usePostgres(w.t) }
 
 func (w *world) damageRecord() {
 	c := redis.NewClient(&redis.Options{Addr: w.redis.Addr()})

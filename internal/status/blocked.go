@@ -79,8 +79,14 @@ func ReadBlocked(ctx context.Context, s store.Monitor) ([]BlockedReport, error) 
 	entries, err := decodeGroups[BlockedReport](ctx, s, blockedGroup)
 	var all []BlockedReport
 	for _, entry := range entries {
-		entry.value.Age = entry.Age
-		all = append(all, entry.value)
+		r := entry.value
+		r.Age = entry.Age
+		escape(&r.Process)
+		for i := range r.Messages {
+			m := &r.Messages[i]
+			escape(&m.Topic, &m.Queue, &m.MessageID, &m.Key, &m.Why, &m.Error)
+		}
+		all = append(all, r)
 	}
 	return all, err
 }
@@ -122,6 +128,7 @@ func ReadRequests(ctx context.Context, s store.Monitor, application string) ([]R
 	entries, err := decodeGroups[Request](ctx, s, requestGroup(application))
 	var all []Request
 	for _, entry := range entries {
+		escape((*string)(&entry.value.Outcome))
 		all = append(all, entry.value)
 	}
 	return all, err

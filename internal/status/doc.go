@@ -1,6 +1,9 @@
 // Package status defines the metadata that consumers save in their store for operators, and the [Writer] that saves it.
 // No entry decides whether a message runs. Readers start with the functions whose names begin with Read.
 //
+// Anyone who can write to the store can forge an entry. So the readers escape the texts that are meant for people, and
+// skip settings that no consumer would save.
+//
 // These are all kinds of entry. "Tools" are package admin, dedupctl and the web page.
 //
 //	entry                    writer             readers                     lifetime

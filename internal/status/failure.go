@@ -144,6 +144,7 @@ func decode(text string) (Failure, error) {
 		k.ID = string(saved.BusinessID)
 	}
 	saved.Key = k
+	escape(&saved.Error, &saved.ErrorText, &saved.Process)
 	return saved.Failure, err
 }
 

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -32,7 +34,16 @@ func decodeGroups[T any](ctx context.Context, m store.Monitor, groups ...string)
 func get(ctx context.Context, m store.Monitor, groups ...string) ([]store.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return m.GetMetadata(ctx, groups)
+	entries, err := m.GetMetadata(ctx, groups)
+	forged := func(e store.Metadata) bool { return len(e.Text) > limits.MaxMetadata } // No store accepts such a text.
+	return slices.DeleteFunc(entries, forged), err
+}
+
+// escape makes texts from the store safe to print.
+func escape(texts ...*string) {
+	for _, text := range texts {
+		*text = printable.Line(*text)
+	}
 }
 
 func put(ctx context.Context, m store.Monitor, items []store.Metadata) error {

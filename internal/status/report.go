@@ -85,6 +85,7 @@ func ReadReports(ctx context.Context, s store.Monitor) ([]Report, error) {
 	for _, entry := range entries {
 		entry.value.Hour = hours[entry.Group]
 		entry.value.Age = entry.Age
+		escape(&entry.value.Process)
 		all = append(all, entry.value)
 	}
 	slices.SortFunc(all, func(a, b Report) int { return a.Hour.Compare(b.Hour) })

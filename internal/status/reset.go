@@ -72,8 +72,10 @@ func ReadResets(ctx context.Context, s store.Monitor) ([]Reset, error) {
 	entries, err := decodeGroups[Reset](ctx, s, resetGroup)
 	var all []Reset
 	for _, entry := range entries {
-		entry.value.Age = entry.Age
-		all = append(all, entry.value)
+		r := entry.value
+		r.Age = entry.Age
+		escape(&r.Group, &r.Topic, &r.Queue, (*string)(&r.Cause))
+		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b Reset) int { return cmp.Compare(a.Age, b.Age) })
 	return all, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -64,6 +65,25 @@ func (s Settings) Topic(name string) Values {
 
 // Digest returns a text that is the same only for equal settings.
 func (s Settings) Digest() string { return metadataName(encodeJSON(s))[:32] }
+
+// Limits of the settings that readers accept.
+const (
+	maxTopics   = 1000
+	maxVersions = 20 // of the running processes of one group
+)
+
+// plausible reports whether a consumer could have saved the settings. Their names end up in commands and in requests
+// to the broker, so escaping them would not be enough.
+func (s Settings) plausible() bool {
+	texts := []string{s.Group, s.Namespace, s.Application}
+	for name, values := range s.Topics {
+		texts = append(texts, name)
+		texts = slices.AppendSeq(slices.AppendSeq(texts, maps.Keys(values)), maps.Values(values))
+	}
+	texts = slices.AppendSeq(slices.AppendSeq(texts, maps.Keys(s.Values)), maps.Values(s.Values))
+	knownBroker := s.Broker == "" || s.Broker == RocketMQ || s.Broker == Kafka
+	return knownBroker && len(s.Topics) <= maxTopics && printable.Is(texts...)
+}
 
 // settingsGroup has one entry for each distinct Settings, without its topics.
 const settingsGroup = "settings"
@@ -144,6 +164,9 @@ func ReadGroups(ctx context.Context, s store.Monitor) ([]Group, error) {
 	byName := map[[2]string][]Version{}
 	known := map[string]bool{}
 	for _, entry := range entries {
+		if !entry.value.plausible() {
+			continue
+		}
 		v := Version{Settings: entry.value, digest: entry.Name, age: entry.Age}
 		if i := slices.IndexFunc(starts, func(e store.Metadata) bool { return e.Name == v.digest }); i >= 0 {
 			v.started = true
@@ -205,10 +228,14 @@ func currentVersions(all []Version) []Version {
 	return []Version{slices.MinFunc(all, func(a, b Version) int { return cmp.Compare(a.age, b.age) })}
 }
 
-// readTopics adds the topics to each version, and drops the versions of which the store has only a part.
+// readTopics adds the topics to each version, and drops the versions that are incomplete or implausible.
 func (g *Group) readTopics(ctx context.Context, s store.Monitor) error {
 	var complete []Version
-	for _, v := range g.Versions {
+	for i, v := range g.Versions {
+		if i >= maxVersions {
+			g.Unsaved = append(g.Unsaved, v.Processes...)
+			continue
+		}
 		entries, err := decodeGroups[savedTopic](ctx, s, topicsGroup(v.digest))
 		if err != nil {
 			return err
@@ -217,7 +244,7 @@ func (g *Group) readTopics(ctx context.Context, s store.Monitor) error {
 		for _, entry := range entries {
 			v.Topics[entry.value.Name] = entry.value.Values
 		}
-		if v.Digest() == v.digest {
+		if v.Digest() == v.digest && v.plausible() {
 			complete = append(complete, v)
 		} else {
 			g.Unsaved = append(g.Unsaved, v.Processes...)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -84,7 +85,7 @@ func readNotes(ctx context.Context, m store.Monitor, entries []Failure) error {
 	notes := map[string]Note{}
 	for _, item := range items {
 		state, reason, _ := strings.Cut(item.Text, " ")
-		notes[item.Group] = Note{State: State(state), Reason: reason, At: asked.Add(-item.Age)}
+		notes[item.Group] = Note{State: State(state), Reason: printable.Line(reason), At: asked.Add(-item.Age)}
 	}
 	for i := range entries {
 		switch note := notes[groups[i]]; note.State {

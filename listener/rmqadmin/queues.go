@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2/primitive"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -65,6 +65,9 @@ func (b *groupBroker) unlistedMasters(ctx context.Context, topic string, listed 
 
 // queuesOf returns the queues of a topic on one broker.
 func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.QueueSet) (all []admin.Queue, _ error) {
+	if !printable.Is(set.Broker) { // The names of its queues would be printed.
+		return nil, fmt.Errorf("the broker %q is not read, because its name has invisible characters", set.Broker)
+	}
 	if !set.Readable {
 		return nil, fmt.Errorf("%s is closed for reading: give it perm 6 with mqadmin updateTopicPerm", set.Topic)
 	}
@@ -99,7 +102,7 @@ func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) 
 	for high := q.End; low < high; {
 		middle := low + (high-low)/2
 		body, next, err := reader.Read(ctx, set, id, middle, 1)
-		found := primitive.DecodeMessage(body)
+		found := slices.Collect(decode(body))
 		switch {
 		case err != nil:
 			return 0, incomplete(ctx, []error{unreadable(set, err)})
@@ -139,7 +142,7 @@ func unreadable(set rmq.QueueSet, err error) error {
 	if rmq.IsRefused(err) {
 		return fmt.Errorf("%s cannot be read: check the account's rights and the topic's perm: %w", set.Topic, err)
 	}
-	return fmt.Errorf("the master of %s does not answer: %w", set.Broker, err)
+	return fmt.Errorf("the master of %s does not answer: %w", printable.Line(set.Broker), err)
 }
 
 func missing(set rmq.QueueSet, id int, offset int64) error {

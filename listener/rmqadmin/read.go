@@ -1,12 +1,16 @@
 package rmqadmin
 
 import (
+	"bytes"
 	"cmp"
+	"compress/zlib"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"iter"
 	"math"
+	"math/bits"
 	"strconv"
 	"time"
 
@@ -136,7 +140,7 @@ func decode(body []byte) iter.Seq[*primitive.MessageExt] {
 			if size <= 0 || size > len(body) {
 				size = len(body)
 			}
-			for _, m := range primitive.DecodeMessage(body[:size]) {
+			for _, m := range decodeOne(body[:size]) {
 				if !yield(m) {
 					return
 				}
@@ -144,6 +148,49 @@ func decode(body []byte) iter.Seq[*primitive.MessageExt] {
 			body = body[size:]
 		}
 	}
+}
+
+// maxPlainBody bounds the memory that one compressed message can take.
+const maxPlainBody = 64 << 20
+
+// decodeOne decodes a stored message. The client would unpack a zlib body of any size, and a producer can pack
+// gigabytes into one message. So a body that is too large stays packed, and the listener then treats it as damaged.
+func decodeOne(stored []byte) []*primitive.MessageExt {
+	if !unpacksTooFar(stored) {
+		return primitive.DecodeMessage(stored)
+	}
+	stored[sysFlagAt+3] &^= primitive.FlagCompressed
+	messages := primitive.DecodeMessage(stored)
+	for _, m := range messages {
+		m.SysFlag |= primitive.FlagCompressed
+	}
+	return messages
+}
+
+// The positions of fields in a stored message, in bytes. Each IPv6 address moves the body by ipv6Extra.
+const (
+	sysFlagAt = 36
+	bodyAt    = 88
+	ipv6Extra = 12
+)
+
+// unpacksTooFar reports whether a stored message has a zlib body of more than maxPlainBody bytes.
+func unpacksTooFar(stored []byte) bool {
+	const highestRatio = 1032 // of zlib
+	if len(stored) < maxPlainBody/highestRatio {
+		return false
+	}
+	flags := binary.BigEndian.Uint32(stored[sysFlagAt:])
+	if flags&primitive.FlagCompressed == 0 {
+		return false
+	}
+	addresses := bits.OnesCount32(flags & (primitive.FlagBornHostV6 | primitive.FlagStoreHostV6))
+	r, err := zlib.NewReader(bytes.NewReader(stored[bodyAt+addresses*ipv6Extra:]))
+	if err != nil {
+		return false
+	}
+	n, _ := io.CopyN(io.Discard, r, maxPlainBody+1) // The client stops at the same error.
+	return n > maxPlainBody
 }
 
 // LookUp implements [admin.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.

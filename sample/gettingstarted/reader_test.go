@@ -87,7 +87,9 @@ func (r *reader) enter(t *testing.T, line string) {
 	case is("dedupctl dev-broker"):
 		r.startServer(t, line+" --port 0", nameServer)
 	case is("dedupctl serve"):
-		checkWebPage(t, r.startServer(t, line+" --listen 127.0.0.1:0", webPage))
+		address := r.startServer(t, line+" --listen 127.0.0.1:0", webPage)
+		password := regexp.MustCompile(`the password (\w+)`).FindStringSubmatch(r.last.output(t))[1]
+		checkWebPage(t, "ann:"+password+"@"+address)
 	case is("go run "):
 		r.stopConsumer(t)
 		r.consumer = r.start(t, r.replace(line))

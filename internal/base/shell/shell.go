@@ -4,16 +4,21 @@ package shell
 import (
 	"regexp"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 )
 
 var plainWord = regexp.MustCompile(`^[\w./:@%+,-]+$`)
 
-// Quote returns a text in a form that a shell reads as one word.
+// Quotes and backslashes stand outside the quotes, because the shell fish reads a backslash inside them as an escape.
+var outsideQuotes = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
+
+// Quote returns a text in a form that a shell reads as one word. Invisible characters are replaced by their escapes.
 func Quote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return "'" + outsideQuotes.Replace(printable.Line(text)) + "'"
 }
 
 // Join returns the command line that has these words.

@@ -59,6 +59,15 @@ func (c Client) AskNameServer(ctx context.Context, code int, fields map[string]s
 	return nil, cmp.Or(errors.Join(errs...), errors.New("no name server is known"))
 }
 
+// preferredNameServer returns the name server that has answered last, or "" if none is known.
+func (c Client) preferredNameServer() string {
+	nameServers := c.nameServers()
+	if len(nameServers) == 0 {
+		return ""
+	}
+	return nameServers[int(c.preferred.Load())%len(nameServers)]
+}
+
 func routeRequest(topic string) map[string]string {
 	return map[string]string{"topic": topic, "acceptStandardJsonOnly": "true"}
 }

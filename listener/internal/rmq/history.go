@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
@@ -109,6 +110,8 @@ func (g GroupClient) oldestStoreTime(
 
 // UnlistedMasters returns a problem for each known master of a topic that the name servers no longer list and that
 // does not answer. An unlisted master that does answer is removed from the map, because the topic was deleted there.
+//
+// It ignores the addresses in masters. They may come from the store, and a request carries the account's access key.
 func (g GroupClient) UnlistedMasters(
 	ctx context.Context, topic string, masters map[string]string, listed []QueueSet,
 ) (all []*Problem) {
@@ -116,7 +119,7 @@ func (g GroupClient) UnlistedMasters(
 		if slices.ContainsFunc(listed, func(s QueueSet) bool { return s.Broker == broker }) {
 			continue
 		}
-		s := QueueSet{Topic: topic, Broker: broker, Master: masters[broker]}
+		s := QueueSet{Topic: topic, Broker: printable.Line(broker), Master: g.masterOf(ctx, broker)}
 		err := g.Ping(ctx, s)
 		if err == nil {
 			err = g.checkPull(ctx, s)
@@ -130,4 +133,14 @@ func (g GroupClient) UnlistedMasters(
 		all = append(all, p)
 	}
 	return all
+}
+
+// masterOf returns the address of a broker's master, or "" if the name servers know none.
+func (g GroupClient) masterOf(ctx context.Context, broker string) string {
+	body, err := g.AskNameServer(ctx, remoting.GetCluster, nil)
+	if IsRefused(err) { // A proxy lists no brokers, but forwards requests to them by name.
+		return g.preferredNameServer()
+	}
+	brokers, _ := remoting.ParseCluster(body) // Without an answer, no master is known.
+	return brokers[broker].Master()
 }

@@ -4,14 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // placeholder is the expression that stands in a configuration for a Go function. It works on every broker and with
@@ -25,12 +26,9 @@ type Functions struct{ Key, Fingerprint bool }
 // settings name. The other topics are added if status.AnyTopic covers them.
 // It also returns the topics that have Go functions.
 func Apply(c config.Config, s status.Settings, other []string) (config.Config, map[string]Functions, error) {
-	var errs []error
-	for key, value := range s.Values {
-		if !strings.HasPrefix(key, "store.") {
-			errs = append(errs, set(&c, key, value))
-		}
-	}
+	consumer := consumerOf(c)
+	errs := []error{consumer.fields().parse(s.Values)}
+	consumer.applyTo(&c)
 	c.RocketMQ.Namespace = s.Namespace
 	c.Defaults = config.Policy{}
 	c.Topics = nil
@@ -39,9 +37,7 @@ func Apply(c config.Config, s status.Settings, other []string) (config.Config, m
 	slices.Sort(names) // status.AnyTopic comes before all names but those that begin with a percent sign.
 	for _, name := range slices.Compact(names) {
 		t := config.Topic{Name: name}
-		for key, value := range s.Topic(name) {
-			errs = append(errs, set(&t, key, value))
-		}
+		errs = append(errs, topicFields(&t).parse(s.Topic(name)))
 		f := Functions{Key: replaceFunction(&t.Key), Fingerprint: replaceFunction(&t.Fingerprint)}
 		if name == status.AnyTopic || c.Defaults == (config.Policy{}) {
 			// The library's own defaults may not suit the consumers' retries, and a listener would refuse them.
@@ -60,12 +56,26 @@ func Apply(c config.Config, s status.Settings, other []string) (config.Config, m
 	return c, functions, errors.Join(errs...)
 }
 
+// replaceFunction replaces an expression that the tool cannot or must not evaluate.
 func replaceFunction(expression *string) (replaced bool) {
-	if *expression != status.Function {
+	if *expression != status.Function && !isCostly(*expression) {
 		return false
 	}
 	*expression = placeholder
 	return true
+}
+
+// Limits of a saved key expression.
+const (
+	maxExpression = 500 // bytes
+	maxModifiers  = 3   // such as @fromstr
+)
+
+// isCostly reports whether an expression could use up the tool's memory. In a JSON path, each pair of brackets and
+// each modifier can double the size of the body.
+func isCostly(expression string) bool {
+	_, path, _ := strings.Cut(expression, "json:")
+	return len(expression) > maxExpression || strings.Contains(path, "[") || strings.Count(path, "@") > maxModifiers
 }
 
 // ApplyToStore returns c with the record format and the layers of the consumers. It keeps the addresses and the table
@@ -75,13 +85,12 @@ func ApplyToStore(c config.Config, versions []status.Version) (config.Config, er
 		return c, nil
 	}
 	v := versions[max(slices.IndexFunc(versions, hasRedisCache), 0)]
-	var errs []error
-	for key, value := range v.Values {
-		isLayer := key == "store.type" || key == "store.layered.index" || key == "store.layered.recent"
-		if strings.HasPrefix(key, "store.") && !strings.HasSuffix(key, ".table") && !isLayer {
-			errs = append(errs, set(&c, key, value))
-		}
+	format := formatOf(c.Store)
+	err := format.fields().parse(v.Values)
+	if c.Store.Type == "redis" { // The settings were found under this prefix, so another one is forged.
+		format.prefix = c.Store.Redis.Prefix
 	}
+	format.applyTo(&c.Store)
 	s := &c.Store
 	recent := v.Values["store.layered.recent"]
 	reachable := recent == "memory" || (recent == "redis" && len(s.Redis.Addrs) > 0)
@@ -94,7 +103,7 @@ func ApplyToStore(c config.Config, versions []status.Version) (config.Config, er
 	case recent == "redis":
 		s.Layered.Recent = recent
 	}
-	return c, errors.Join(errs...)
+	return c, err
 }
 
 func hasRedisCache(v status.Version) bool { return v.Values["store.layered.recent"] == "redis" }
@@ -115,6 +124,25 @@ func MissingCache(s config.Store, versions []status.Version) error {
 	return nil
 }
 
+// UnconfirmedTopics returns an error if the tool would replay through a Kafka topic that only the store names. Anyone
+// who can write to the store could otherwise direct the operator's account to any topic.
+func UnconfirmedTopics(given, learned config.Config) error {
+	k := learned.Kafka
+	var variables []string
+	check := func(variable, name, givenName, suffix string) {
+		if name != "" && name != givenName && name != k.Group+suffix {
+			variables = append(variables, variable+"="+shell.Quote(name))
+		}
+	}
+	check("DEDUP_KAFKA_RETRY_TOPIC", k.RetryTopic, given.Kafka.RetryTopic, "-retry")
+	check("DEDUP_KAFKA_DEAD_LETTER_TOPIC", k.DeadLetterTopic, given.Kafka.DeadLetterTopic, "-dead")
+	if len(variables) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the store alone must not decide which topics a replay uses: if your consumers have these "+
+		"settings, set %s", strings.Join(variables, " "))
+}
+
 // MissingShards returns an error if consumers spread their records over several databases. The tool opens only one.
 func MissingShards(versions []status.Version) error {
 	for _, v := range versions {
@@ -132,69 +160,8 @@ func LongestRetention(versions []status.Version) (longest time.Duration) {
 	for _, v := range versions {
 		for _, values := range v.Topics {
 			retention, _ := time.ParseDuration(values["retention"]) // Apply reports a value that cannot be read.
-			longest = max(longest, retention)
+			longest = max(longest, min(retention, store.MaxDuration))
 		}
 	}
 	return longest
-}
-
-// field returns the field with a key such as "kafka.order", given a pointer to a section of the configuration. The
-// result is not valid if there is no such key.
-func field(section any, key string) reflect.Value {
-	v := reflect.ValueOf(section).Elem()
-	for name := range strings.SplitSeq(key, ".") {
-		if v.Kind() != reflect.Struct {
-			return reflect.Value{}
-		}
-		fields := reflect.VisibleFields(v.Type())
-		i := slices.IndexFunc(fields, func(f reflect.StructField) bool {
-			tag, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
-			return tag == name && f.IsExported()
-		})
-		if i < 0 {
-			return reflect.Value{}
-		}
-		v = v.FieldByIndex(fields[i].Index)
-	}
-	return v
-}
-
-// get returns the value of a key that exists, in the form that consumers save.
-func get(section any, key string) string { return status.Text(field(section, key).Interface()) }
-
-// set is the inverse of get. It ignores a key that the configuration does not have, such as the number of shards.
-func set(section any, key, text string) (err error) {
-	f := field(section, key)
-	if !f.IsValid() {
-		return nil
-	}
-	switch to := f.Addr().Interface().(type) {
-	case *string:
-		*to = text
-	case *bool:
-		*to, err = strconv.ParseBool(text)
-	case *int:
-		*to, err = strconv.Atoi(text)
-	case *time.Duration:
-		*to, err = time.ParseDuration(text)
-	case *[]time.Duration:
-		*to, err = parseDurations(text)
-	}
-	if err != nil {
-		return fmt.Errorf("the consumers have saved a value of %s that this version cannot read: %w", key, err)
-	}
-	return nil
-}
-
-// parseDurations reads durations that are separated by spaces. The result is not nil, which would mean the default.
-func parseDurations(text string) ([]time.Duration, error) {
-	list := []time.Duration{}
-	for word := range strings.FieldsSeq(text) {
-		d, err := time.ParseDuration(word)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, d)
-	}
-	return list, nil
 }

@@ -1,5 +1,8 @@
 // Package saved turns the settings that consumers have saved in their store into a configuration for dedupctl, and
 // compares them with the configuration that the operator has given. It does no I/O. Start with [Choose].
+//
+// Anyone who can write to the store can forge the settings. So only those in fields.go are read, and none of them is an
+// address, an account, a file or a part of TLS.
 package saved
 
 import (
@@ -118,12 +121,8 @@ func withBroker(s status.Settings) status.Values {
 // compareGiven returns the settings that a configuration sets to another value than the consumers. What it leaves out
 // is no difference.
 func compareGiven(c config.Config, s status.Settings) []Difference {
-	given := status.Values{}
-	for key := range s.Values {
-		if c.IsSet(key) {
-			given[key] = get(&c, key)
-		}
-	}
+	given := valuesOf(c)
+	maps.DeleteFunc(given, func(key, _ string) bool { return !c.IsSet(key) })
 	if s.Broker != "" && len(c.Kafka.Brokers) > 0 {
 		given[brokerKey] = status.Kafka
 	}
@@ -141,22 +140,22 @@ func compareGiven(c config.Config, s status.Settings) []Difference {
 		case theirs == nil:
 			differences = append(differences, Difference{Topic: name, Key: "name"})
 		case name != status.AnyTopic || len(c.Topics) == 0:
-			differences = append(differences, compare(name, givenTopic(c, name, theirs), theirs)...)
+			differences = append(differences, compare(name, givenTopic(c, name), theirs)...)
 		}
 	}
 	return differences
 }
 
-// givenTopic returns those of the wanted settings that a configuration sets for a topic, or for all topics.
-func givenTopic(c config.Config, name string, wanted status.Values) status.Values {
+// givenTopic returns the settings that a configuration sets for a topic, or for all topics.
+func givenTopic(c config.Config, name string) status.Values {
 	i := slices.IndexFunc(c.Topics, func(t config.Topic) bool { return t.Name == name })
 	given := status.Values{}
-	for key := range wanted {
+	for key, value := range topicFields(&config.Topic{Policy: c.Defaults}).values() {
 		switch {
 		case c.IsSet(fmt.Sprintf("topics[%d].%s", i, key)):
-			given[key] = get(&c.Topics[i], key)
+			given[key] = topicFields(&c.Topics[i]).values()[key]
 		case c.IsSet("defaults." + key):
-			given[key] = get(&c.Defaults, key)
+			given[key] = value
 		}
 	}
 	return given

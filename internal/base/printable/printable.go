@@ -1,0 +1,45 @@
+// Package printable makes untrusted text safe to show in a terminal, a log or a web page.
+package printable
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Line escapes invisible characters and bytes that are not UTF-8 as Go does, such as \x1b, \n and \u202e. The result
+// cannot steer a terminal, begin a new line or reverse the direction of text. Escaping it again does not change it.
+func Line(text string) string { return escape(text, "") }
+
+// Lines is like [Line], but keeps line feeds and tabs.
+func Lines(text string) string { return escape(text, "\n\t") }
+
+// Is reports whether [Line] leaves all the texts unchanged.
+func Is(texts ...string) bool {
+	for _, text := range texts {
+		if Line(text) != text {
+			return false
+		}
+	}
+	return true
+}
+
+func escape(text, keep string) string {
+	var b strings.Builder
+	copied := 0
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRuneInString(text[i:])
+		invalid := r == utf8.RuneError && size == 1
+		if invalid || (!unicode.IsGraphic(r) && !strings.ContainsRune(keep, r)) {
+			b.WriteString(text[copied:i])
+			b.WriteString(strings.Trim(strconv.Quote(text[i:i+size]), `"`))
+			copied = i + size
+		}
+		i += size
+	}
+	if copied == 0 {
+		return text
+	}
+	return b.String() + text[copied:]
+}
