@@ -31,6 +31,10 @@ type AuditedMessage struct {
 	Status string `json:"status"`
 	Reason string `json:"reason,omitempty"` // always set for "cannot_tell"
 
+	// Lost is true if the status is "cannot_tell" or "retrying", and a loss of records is the only known reason why the
+	// message lacks a done record. It is set only for a store with transactions; see [Change].EffectsLost.
+	Lost bool `json:"lost,omitempty"`
+
 	Topic     string    `json:"topic"`
 	Queue     string    `json:"queue"`
 	Offset    int64     `json:"offset"`
@@ -122,6 +126,7 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 		au.addTopic(ctx, k.Topic)
 	}
 	err = au.run(ctx)
+	au.reportLost(ctx)
 	return au.report, cmp.Or(err, ctx.Err())
 }
 
@@ -148,6 +153,7 @@ type auditor struct {
 	report    AuditReport
 	undecided []*auditItem
 	explained int // how many of undecided count against maxExplained
+	lost      []lostMessage
 
 	openLetters map[status.FailureID]bool // the open dead letters that the store listed before the first pass
 }
@@ -401,5 +407,33 @@ func (au *auditor) decide(it *auditItem, status, reason string) {
 	if it.key.ID != "" {
 		m.Key = it.key.String()
 	}
+	undone := status == auditCannotTell || status == auditRetrying
+	if undone && it.queue.topic.onlyLost(it) && au.database.Traits().HasTransactions && len(au.lost) < maxSuspects {
+		au.lost = append(au.lost, lostMessage{m, it.key})
+		return
+	}
 	au.options.Each(m)
+}
+
+// lostMessage is a message whose record may be lost. It is passed on at the end of the audit.
+type lostMessage struct {
+	AuditedMessage
+	key store.Key
+}
+
+// reportLost passes the lost messages on. A message is not Lost if it duplicates an earlier one whose record may have
+// expired, because a replay would then repeat that order.
+func (au *auditor) reportLost(ctx context.Context) {
+	for name, t := range au.topics {
+		lost := slices.DeleteFunc(slices.Clone(au.lost), func(m lostMessage) bool { return m.Topic != name })
+		hasEarlier := map[store.Key]bool{}
+		for _, m := range lost {
+			hasEarlier[m.key] = false
+		}
+		complete := len(lost) > 0 && au.readOldMessages(ctx, t, hasEarlier, t.tooOldWithoutLoss)
+		for _, m := range lost {
+			m.Lost = complete && !hasEarlier[m.key]
+			au.options.Each(m.AuditedMessage)
+		}
+	}
 }

@@ -172,6 +172,63 @@ func (g *auditedGroup) skippedDuplicate() {
 	g.consumeFor(2 * time.Hour)
 }
 
+// withTransactions is a store that claims to have transactions.
+type withTransactions struct {
+	*memstore.Store
+	unusedTransactor
+}
+
+type unusedTransactor struct{ store.Transactor }
+
+func (s withTransactions) Traits() store.Traits {
+	traits := s.Store.Traits()
+	traits.HasTransactions = true
+	return traits
+}
+
+func TestAMessageIsLostOnlyIfNothingElseExplainsItsMissingRecord(t *testing.T) {
+	type group = auditedGroup
+	for _, c := range []struct {
+		name  string
+		lost  bool
+		stage func(*group)
+	}{
+		{"without a record", true, func(g *group) { g.send("B"); g.send("A") }},
+		{"done by a retry", true, func(g *group) { g.copyTo(admin.RetryTopic, g.send("A")) }},
+		{"done", false, func(g *group) { g.complete(g.send("A"), 1) }},
+		{"dead", false, func(g *group) { g.copyTo(admin.DeadLetterTopic, g.send("A")) }},
+		{"before the first offset", false, func(g *group) { g.send("A"); g.startAt(1) }},
+		{"a duplicate of an expired record", false, (*group).skippedDuplicate},
+		{"expired", false, func(g *group) {
+			g.settings.Retention = time.Hour
+			g.consumeFor(time.Hour)
+			g.send("A")
+			g.consumeFor(2 * time.Hour)
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newAuditedGroup(t)
+				c.stage(g)
+				g.must(g.process().SaveCoverage(t.Context(), time.Now(), nil))
+				a, err := admin.New(withTransactions{Store: g.records}, admin.Options{
+					Application: "billing", Topics: []string{"orders"}, Broker: g,
+				})
+				g.must(err)
+				var got []bool
+				_, err = a.Audit(t.Context(), admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour), Each: func(m admin.AuditedMessage) {
+					if m.MessageID == "A" {
+						got = append(got, m.Lost)
+					}
+				}})
+				if err != nil || len(got) != 1 || got[0] != c.lost {
+					t.Errorf("got %v and %v, want one message with Lost %v", got, err, c.lost)
+				}
+			})
+		})
+	}
+}
+
 func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 	type group = auditedGroup
 	// during sends A while the consumers use other settings. after sends it when they have changed them back.

@@ -264,7 +264,7 @@ func (au *auditor) checkEarlierDuplicates(ctx context.Context) {
 		if len(hasEarlier) == 0 {
 			continue
 		}
-		complete := au.readOldMessages(ctx, t, hasEarlier) && au.reachesBack(ctx, t, earliest)
+		complete := au.readOldMessages(ctx, t, hasEarlier, t.tooOld) && au.reachesBack(ctx, t, earliest)
 		au.decideBy(func(it *auditItem) (status, reason string) {
 			switch {
 			case it.queue.topic != t:
@@ -278,10 +278,12 @@ func (au *auditor) checkEarlierDuplicates(ctx context.Context) {
 	}
 }
 
-// readOldMessages sets those keys in found to true that also occur in a message whose record may be gone. It begins at
+// readOldMessages sets those keys in found to true that also occur in a message that isOld accepts. It begins at
 // the oldest message, because a lag or a replay lets a message run long after it was stored. It also reads the
 // audited messages again, because their records may have expired during the audit.
-func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found map[store.Key]bool) (complete bool) {
+func (au *auditor) readOldMessages(
+	ctx context.Context, t *auditedTopic, found map[store.Key]bool, isOld func(*auditItem) bool,
+) (complete bool) {
 	var ranges []Range
 	for _, q := range t.queues {
 		ranges = append(ranges, Range{Queue: q.Queue, From: q.Oldest, To: q.End})
@@ -289,7 +291,7 @@ func (au *auditor) readOldMessages(ctx context.Context, t *auditedTopic, found m
 	}
 	return au.readRanges(ctx, ranges, func(m Message) bool {
 		it := t.observe(&m)
-		if _, wanted := found[it.key]; wanted && t.tooOld(&it) {
+		if _, wanted := found[it.key]; wanted && isOld(&it) {
 			found[it.key] = true
 		}
 		return true

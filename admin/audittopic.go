@@ -41,6 +41,8 @@ type auditedQueue struct {
 
 	// oldUntil is the offset after the last message whose record may have expired or been lost.
 	oldUntil int64
+	// expiredUntil is like oldUntil, but ignores losses.
+	expiredUntil int64
 }
 
 // observe notes that a message was read. It copies the strings, which may share their memory with a body.
@@ -54,6 +56,9 @@ func (t *auditedTopic) observe(m *Message) auditItem {
 	t.unread--
 	if t.tooOld(&it) {
 		it.queue.oldUntil = max(it.queue.oldUntil, it.offset+1)
+	}
+	if t.tooOldWithoutLoss(&it) {
+		it.queue.expiredUntil = max(it.queue.expiredUntil, it.offset+1)
 	}
 	return it
 }
@@ -81,6 +86,18 @@ func (t *auditedTopic) doubt(it *auditItem) string {
 		return "no offset of the group is known for its queue"
 	case t.lost(it):
 		return "the store may have lost records at " + localtime.Format(t.loss)
+	}
+	return t.otherDoubt(it, it.queue.oldUntil)
+}
+
+// onlyLost reports whether a loss of records is the only reason why a message may lack its done record.
+func (t *auditedTopic) onlyLost(it *auditItem) bool {
+	return it.queue.Committed >= 0 && t.lost(it) && t.otherDoubt(it, it.queue.expiredUntil) == ""
+}
+
+// otherDoubt is like doubt, but ignores a loss. The messages before the offset oldUntil count as old.
+func (t *auditedTopic) otherDoubt(it *auditItem, oldUntil int64) string {
+	switch {
 	case len(t.history.Periods) == 0:
 		return "no consumer has saved its settings in this store: use Run or Attach of the RocketMQ or Kafka listener"
 	case t.withJava:
@@ -106,20 +123,22 @@ func (t *auditedTopic) doubt(it *auditItem) string {
 	switch {
 	case it.unreadable:
 		return "its key or fingerprint cannot be computed, and no dead letter was found"
-	case it.offset < it.queue.oldUntil || it.stored.After(t.loaded.Add(clockMargin)):
+	case it.offset < oldUntil || it.stored.After(t.loaded.Add(clockMargin)):
 		return "its age is unknown, because the timestamps of its queue are out of order"
 	}
 	return ""
 }
 
 // tooOld reports whether a message is from a time whose records may be missing.
-func (t *auditedTopic) tooOld(it *auditItem) bool {
+func (t *auditedTopic) tooOld(it *auditItem) bool { return t.lost(it) || t.tooOldWithoutLoss(it) }
+
+func (t *auditedTopic) tooOldWithoutLoss(it *auditItem) bool {
 	for p := range t.periodsOf(it) {
 		if p.Key != t.keySetting || p.Unprotected || expired(it.stored, p) {
 			return true
 		}
 	}
-	return t.lost(it) || t.beforeHistory(it)
+	return t.beforeHistory(it)
 }
 
 // periodsOf yields the periods in which a consumer may have got the message: those that ended after it was stored.

@@ -70,6 +70,11 @@ type Change struct {
 	// never repeats a done key.
 	NeverRan bool
 
+	// EffectsLost confirms that the handler's effects were lost together with the records, as those of a transaction
+	// handler are in a failover. A Replay then needs neither NeverRan nor Force because of that loss. Use it for the
+	// messages that an audit reports as Lost. Any effect outside the store's database is repeated.
+	EffectsLost bool
+
 	repeatsDone bool // set by replayAll
 }
 
@@ -146,6 +151,11 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	if err := c.Validate(); err != nil {
 		return err
 	}
+	if c.EffectsLost && !a.store.Traits().HasTransactions {
+		return fmt.Errorf("%w: this store has no transactions, so a handler's effects are not lost with its records: "+
+			"leave --lost (Change.EffectsLost) out", store.ErrInvalid)
+	}
+	c.NeverRan = c.NeverRan || c.EffectsLost
 	if c.Action == MarkDone && c.Retention == 0 {
 		c.Retention = settings.ChangeRetention
 		for _, retention := range a.options.Retentions {

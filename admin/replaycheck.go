@@ -206,7 +206,7 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 	// Only consumers that use Watch close a letter when its key is done, and not if it has another fingerprint.
 	neverDone := l.tracks(s.message) && !coverage.Since.IsZero() && l.Fingerprint == 0
 	switch {
-	case now.Cached == CachedDone:
+	case now.Cached == CachedDone && !rc.change.EffectsLost: // The cache has outlived the lost record.
 		return "the cache calls it done"
 	case r.Steps != "":
 	case ofKey.hadSteps:
@@ -214,7 +214,7 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 	case r.Status == store.StatusCorrupt:
 		return "its record is damaged"
 	case r.Status != 0:
-	case s.message.Sent.Before(lost):
+	case s.message.Sent.Before(lost) && !rc.change.EffectsLost:
 		return "its record may be lost, like all from before " + localtime.Format(lost)
 	case ofKey.stepsUnknown:
 		return "its key has no record, and the store cannot tell whether it had steps"

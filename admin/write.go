@@ -87,6 +87,9 @@ func (w writer) logAndAct(ctx context.Context, c Change, s *keyChange) error {
 	if c.Force {
 		log = log.With("forced", true)
 	}
+	if c.EffectsLost {
+		log = log.With("effects_lost", true)
+	}
 	if err := logChange(ctx, log); err != nil {
 		return err
 	}

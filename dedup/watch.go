@@ -131,7 +131,7 @@ func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) err
 		g.reachability.Observe(g.now(), settings.Lease, err)
 	}
 	for _, l := range losses {
-		g.reporter.reportLoss(ctx, Loss(l))
+		g.reporter.reportLoss(ctx, Loss(l), g.store.Traits().HasTransactions)
 	}
 	if ago, suspected := g.losses.SinceSuspected(); suspected && !suspectedBefore {
 		g.logger.log(ctx, slog.LevelInfo, "dedup: records may be lost: the Verifier is now asked before every run",
@@ -148,13 +148,17 @@ func (g *Guard) latestLoss() time.Time {
 	return time.Time{}
 }
 
-func (rp *reporter) reportLoss(ctx context.Context, l Loss) {
+func (rp *reporter) reportLoss(ctx context.Context, l Loss, hasTransactions bool) {
 	if o, ok := rp.observer.(LossObserver); ok {
 		rp.callObserver(ctx, func() { o.ObserveLoss(ctx, l) })
 	}
 	attrs := []slog.Attr{slog.String("server", l.Server)}
 	if l.Part != "" {
 		attrs = append(attrs, slog.String("part", l.Part))
+	}
+	if hasTransactions && (l.Certain() || l.Replaced) {
+		attrs = append(attrs, slog.String("fix", "the work of transaction handlers is lost with its records: "+
+			"see docs/runbook.md#a-database-failover-has-lost-orders"))
 	}
 	switch {
 	case l.Certain():

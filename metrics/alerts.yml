@@ -16,7 +16,7 @@ groups:
         expr: sum by (consumer_group) (increase(dedup_losses_total[10m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: The store may have lost records
+          summary: The store may have lost records, and with them the work of transaction handlers
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#deduprecordslost
 
       # A reset usually happens before the first scrape of a process, where increase() would miss it.

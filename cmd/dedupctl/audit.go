@@ -28,11 +28,16 @@ var auditStatuses = []string{
 const unaccountedDoubt = "unaccounted messages may have run without leaving a record, as after a rollback to a " +
 	"release without this library: check in your own database that they never ran"
 
+// mayBeLost is the value of --list that includes all messages whose records a failover may have lost.
+const mayBeLost = "cannot_tell,retrying"
+
 // auditFlags holds the flags of dedupctl audit.
 type auditFlags struct {
 	admin.AuditOptions
 	recheck time.Duration
 	list    []string
+
+	anyLost bool // see admin.AuditedMessage.Lost
 }
 
 func (t *tool) audit() *cobra.Command {
@@ -114,6 +119,7 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 		o.list = []string{"unaccounted"}
 	}
 	o.Each = func(m admin.AuditedMessage) {
+		o.anyLost = o.anyLost || m.Lost
 		switch {
 		case slices.Contains(o.list, m.Status) || slices.Contains(o.list, "all"):
 			bar.clear()
@@ -237,6 +243,11 @@ func (o *auditFlags) printSteps(w io.Writer, op *operator, found admin.AuditRepo
 		printStep(w, "to save the unaccounted ones", again("-o", "json")+" >audit.json")
 		printStep(w, "then, if your own database shows that they never ran",
 			op.suggest("replay", "--from", "audit.json", "--never-ran", "--reason", "WHY"))
+	}
+	if o.anyLost && op.records.Traits().HasTransactions && op.canReplay() {
+		printStep(w, "to save those whose records may be lost", again("--list", mayBeLost, "-o", "json")+" >lost.json")
+		printStep(w, "then, only for a transaction handler with no effect outside this database",
+			op.suggest("replay", "--from", "lost.json", "--lost", "--reason", "WHY"))
 	}
 	if found.CannotTell > 0 && !slices.Contains(o.list, "cannot_tell") {
 		printStep(w, "to list those that you must check in your own database", again("--list", "cannot_tell"))

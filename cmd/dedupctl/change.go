@@ -60,6 +60,8 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat work or overtake a dead letter; "+
 			"run done keys again if only such keys are selected")
 		f.BoolVar(&o.NeverRan, "never-ran", false, "confirm that your own database shows no run of these messages")
+		f.BoolVar(&o.EffectsLost, "lost", false, "with --from: send the messages whose records a failover has lost; "+
+			"only for a transaction handler\nwith no effect outside the store's database")
 		f.StringVar(&o.MessageID, "message-id", "", "send the message with this `ID`; in Kafka PARTITION@OFFSET")
 		f.IntVar(&o.Depth, "depth", settings.ReplayDepth, "how many of the latest messages to search in each queue")
 		f.DurationVar(&o.Wait, "wait", settings.ReplayWait, "how long to wait for the runs; 0: only send, and exit with 1")
@@ -162,6 +164,8 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 		return usageError("--reason is missing: say why, for the change log")
 	case o.Action == admin.MarkDone && o.Retention == 0 && op.unread != nil:
 		return usageError("--retention is missing, and the consumer's is unknown: see " + op.suggest("doctor"))
+	case o.EffectsLost && o.from == "":
+		return usageError("--lost needs --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
 		return errNoKeyGiven
 	case len(args) == 0 && o.keys != keySelector{} && op.application == "":

@@ -12,9 +12,9 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -120,17 +120,19 @@ func (o *changeFlags) selectFromFile(
 		defer f.Close()
 		input = f
 	}
-	entries, err := readUnaccounted(input)
+	entries, err := readAudited(input, o.EffectsLost)
 	if err != nil {
 		return nil, nil, usageError("--from wants the JSON output of an audit: " + err.Error())
 	}
 	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.ID != "" && !op.consumes(e.Key) }) {
 		return nil, nil, usageError("--from lists a key whose application, topic or tag is not the consumer's")
 	}
-	if len(entries) == 0 {
+	switch {
+	case len(entries) == 0 && o.EffectsLost:
+		return nil, nil, errors.New("--from lists no lost message: the audit needs --list " + mayBeLost)
+	case len(entries) == 0:
 		return nil, nil, errors.New("--from lists no unaccounted message")
-	}
-	if !o.NeverRan && !o.DryRun {
+	case !o.NeverRan && !o.EffectsLost && !o.DryRun:
 		return nil, nil, usageError("nothing was sent: " + unaccountedDoubt + ", then add --never-ran")
 	}
 	a, err := op.admin(ctx)
@@ -149,10 +151,19 @@ type auditedLine struct {
 	Status, Topic, Queue, Key string
 	Offset                    int64
 	MessageID                 string `json:"message_id"`
+	Lost                      bool
 }
 
-// readUnaccounted returns an entry for each unaccounted message in the JSON output of an audit, without duplicates.
-func readUnaccounted(input io.Reader) (entries []admin.Entry, _ error) {
+func (m auditedLine) selected(lost bool) bool {
+	if lost {
+		return m.Lost
+	}
+	return m.Status == "" || m.Status == "unaccounted"
+}
+
+// readAudited returns an entry for each unaccounted message in the JSON output of an audit, without duplicates. If lost
+// is true, it returns the lost messages instead.
+func readAudited(input io.Reader, lost bool) (entries []admin.Entry, _ error) {
 	lines := bufio.NewScanner(input)
 	lines.Buffer(nil, maxLineBytes)
 	seen := map[admin.MessageRef]bool{}
@@ -164,11 +175,11 @@ func readUnaccounted(input io.Reader) (entries []admin.Entry, _ error) {
 		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
 		names := m.Topic + m.Queue + m.MessageID + m.Key
 		switch {
-		case m.MessageID == "" || (m.Status != "" && m.Status != "unaccounted") || seen[ref]:
+		case m.MessageID == "" || !m.selected(lost) || seen[ref]:
 			continue
 		case m.Topic == "" || m.Queue == "" || m.Offset < 0 || m.Offset == math.MaxInt64:
 			return nil, fmt.Errorf("line %d lacks topic, queue or offset", n)
-		case len(names) > maxNameBytes || strings.ContainsFunc(m.Topic+m.Queue, unicode.IsControl):
+		case len(names) > maxNameBytes || !printable.Is(m.Topic, m.Queue):
 			return nil, fmt.Errorf("line %d has a control character or a name that is too long", n)
 		case len(entries) == maxListed:
 			return nil, fmt.Errorf("it lists more than %d messages: split it", maxListed)

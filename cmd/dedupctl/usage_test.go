@@ -105,6 +105,7 @@ func TestWrongUsage(t *testing.T) {
 		{"get -c " + f + " --topic refunds billing:orders::1", []string{"another topic"}},
 		{"mark-done -c " + f + " --reason r --status done g:t::1", []string{"not both"}},
 		{"forget -c " + file(t, twiceWrong) + " --reason r A1", []string{"--group is missing"}},
+		{"replay K --lost --reason r -c " + f, []string{"--lost needs --from"}},
 		{"version redis", []string{`"redis" is not a flag`}},
 	} {
 		stdout, stderr := once(t, 2, strings.Fields(row.args)...)

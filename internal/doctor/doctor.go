@@ -26,7 +26,8 @@ func Examine(ctx context.Context, a *admin.Admin, records store.Store, lease tim
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return slices.Concat(all, consumers(s), missingSweeper(records, s), resets(ctx, records, a.Application()))
+	return slices.Concat(all, consumers(s, records.Traits()), missingSweeper(records, s),
+		resets(ctx, records, a.Application()))
 }
 
 // missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
@@ -75,10 +76,10 @@ func latency(ctx context.Context, records store.Store, application string, lease
 }
 
 // consumers checks the gauges of the consumers, such as lost records and a full filter.
-func consumers(s admin.Stats) []diag.Finding {
+func consumers(s admin.Stats, t store.Traits) []diag.Finding {
 	all := []diag.Finding{diag.Found("consumers", "%d reporting to the store", len(s.Consumers)).
 		If(len(s.Consumers) == 0, diag.Warning, "counts, owners and lost records stay unknown",
-			"start a consumer; in Go code use l.Run, or l.Attach with a framework"), lostRecords(s.Coverage)}
+			"start a consumer; in Go code use l.Run, or l.Attach with a framework"), lostRecords(s.Coverage, t)}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
 			If(true, diag.Warning, "duplicates are counted, but they run",
@@ -138,7 +139,7 @@ func filterFinding(gauges map[string]float64) diag.Finding {
 
 // lostRecords checks for lost records. The level is "problem" only if the store was emptied while
 // consumers ran, because only that loss is certain.
-func lostRecords(c admin.Coverage) diag.Finding {
+func lostRecords(c admin.Coverage, t store.Traits) diag.Finding {
 	level := diag.Unknown
 	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
 		level = diag.Problem
@@ -147,12 +148,19 @@ func lostRecords(c admin.Coverage) diag.Finding {
 	if c.Since.IsZero() {
 		fix = "check the group, and the store's address, prefix or table; or start a consumer"
 	}
+	why := "an order without a record may have run, and its duplicate would run again"
+	if t.HasTransactions && !c.Loss.IsZero() {
+		why = "the work of a transaction handler is lost with its record, although its message was acknowledged; " +
+			"any other handler would run again for a duplicate"
+		fix = "if all of a handler's effects are in its transaction, deliver the orders again as in " +
+			"docs/runbook.md#a-database-failover-has-lost-orders; otherwise " + fix
+	}
 	check := "lost records"
 	if !c.Complete && !c.Since.IsZero() && c.Loss.IsZero() { // Nothing suggests a loss; the store is only new.
 		check = "earlier runs"
 	}
 	return diag.Found(check, "%s", cmp.Or(c.Warning(), "none seen since "+localtime.Format(c.Since))).
-		If(!c.Complete, level, "an order without a record may have run, and its duplicate would run again", fix)
+		If(!c.Complete, level, why, fix)
 }
 
 // Lag returns a problem if messages wait without a consumer, and a warning if one has waited for five minutes.

@@ -101,7 +101,8 @@
 // Set innodb_flush_log_at_trx_commit = 1: otherwise a crash of the server loses the
 // latest records. So does a fail-over to a replica that lags behind. Keys without
 // their records run again. Complete reports this as Recreated, and the Watch of a
-// guard detects it with [Store.Heartbeat].
+// guard detects it with [Store.Heartbeat]. The work of a transaction is lost with its
+// record, so its message must be delivered again; see docs/runbook.md.
 //
 // # Failovers and proxies
 //

@@ -45,6 +45,7 @@
 //
 // When a connection breaks, stops answering or leads to a standby, the store closes the pool's idle connections, so
 // that new ones can reach the new primary. Only a synchronous standby is sure to have every record after a failover.
+// The work of a transaction is lost with its record, so its message must be delivered again; see docs/runbook.md.
 //
 // A commit normally becomes visible after the synchronous standby has confirmed it. If that wait is cancelled, it
 // becomes visible at once, although a failover could still lose it. The store therefore waits for the standby itself

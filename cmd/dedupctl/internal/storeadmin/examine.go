@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -62,7 +63,7 @@ func examineRedis(ctx context.Context, c config.Redis, isCache bool) []diag.Find
 		return all
 	}
 	found, err := fromMasters(ctx, client, func(ctx context.Context, master *redis.Client) ([]diag.Finding, error) {
-		return examineMaster(ctx, master, c.NoInfo)
+		return examineMaster(ctx, master, c)
 	})
 	all = append(all, slices.Concat(found...)...)
 	if err != nil {
@@ -102,16 +103,17 @@ func infoField(info, name string) string {
 	return strings.TrimSpace(value)
 }
 
-func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]diag.Finding, error) {
+func examineMaster(ctx context.Context, master *redis.Client, c config.Redis) ([]diag.Finding, error) {
 	at := master.Options().Addr
 	again := ", and their keys run again"
 	clock := func() diag.Finding {
 		return checkClock(at, func() (time.Time, error) { return master.Time(ctx).Result() })
 	}
-	if noInfo {
+	if c.NoInfo {
 		return []diag.Finding{clock(), diag.Found("eviction", "not checked on %s: store.redis.no_info is set", at).
 			If(true, diag.Unknown, "a full memory or a crash can lose records unnoticed"+again,
-				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica")}, nil
+				"make sure that the server has maxmemory-policy noeviction, appendonly yes and a replica; "+
+					"with Sentinel, also min-replicas-to-write 1 and two replicas")}, nil
 	}
 	text, err := master.Info(ctx).Result()
 	if err != nil {
@@ -129,11 +131,36 @@ func examineMaster(ctx context.Context, master *redis.Client, noInfo bool) ([]di
 			diag.Found("persistence", "%s has aof_enabled %s", at, logs).
 				If(logs != "1", diag.Warning, "a crash loses records"+again,
 					"redis-cli CONFIG SET appendonly yes, then CONFIG REWRITE"))
+		if !c.Cluster && (c.Sentinel.MasterName != "" || hasSentinels(ctx, master)) {
+			all = append(all, checkSplitBrain(at, text))
+		}
 	}
 	replicas := cmp.Or(field("connected_slaves"), "none that INFO shows")
 	return append(all, diag.Found("replicas", "%s has %s", at, replicas).
 		If(replicas == "0" || field("connected_slaves") == "", diag.Warning, "while this server is down, all messages wait",
 			"on a second server: redis-cli REPLICAOF HOST PORT")), nil
+}
+
+// hasSentinels reports whether sentinels watch a server. It is false if the account may not ask.
+func hasSentinels(ctx context.Context, server *redis.Client) bool {
+	const channel = "__sentinel__:hello"
+	return server.PubSubNumSub(ctx, channel).Val()[channel] > 0
+}
+
+// checkSplitBrain checks that a master under sentinels stops accepting writes when it is cut off from its replicas. It
+// needs no CONFIG: INFO has min_slaves_good_slaves only if min-replicas-to-write and min-replicas-max-lag are both set.
+func checkSplitBrain(at, info string) diag.Finding {
+	const check = "split brain"
+	if infoField(info, "min_slaves_good_slaves") == "" {
+		return diag.Found(check, "%s accepts writes without a replica", at).If(true, diag.Warning,
+			"a master that is cut off from its sentinels goes on writing records that are then lost, and their keys run again",
+			"run two replicas or more, and set min-replicas-to-write 1 and min-replicas-max-lag 3 on every server; "+
+				"with only one replica, that would stop all messages after a failover")
+	}
+	replicas, _ := strconv.Atoi(infoField(info, "connected_slaves")) // A missing field counts as 0.
+	return diag.Found(check, "%s has min-replicas-to-write set, and connected_slaves %d", at, replicas).
+		If(replicas < 2, diag.Warning, "when one more server fails, the master refuses writes and all messages wait",
+			"run two replicas or more")
 }
 
 func examineMySQL(ctx context.Context, c config.MySQL) []diag.Finding {
@@ -156,13 +183,16 @@ func examineMySQL(ctx context.Context, c config.MySQL) []diag.Finding {
 	}), checkFlushing(ctx, db), checkReplication(ctx, db))
 }
 
+// lostCommits ends a sentence about commits that a database can lose.
+const lostCommits = "commits: the orders of transaction handlers are then lost, and other orders can run again"
+
 func checkFlushing(ctx context.Context, db *sql.DB) diag.Finding {
 	var flush int
 	if err := db.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush); err != nil {
 		return diag.Unchecked("persistence", err)
 	}
 	return diag.Found("persistence", "innodb_flush_log_at_trx_commit is %d", flush).
-		If(flush == 0 || flush == 2, diag.Warning, "a crash loses the last second of records, and their keys run again",
+		If(flush == 0 || flush == 2, diag.Warning, "a crash loses the last second of "+lostCommits,
 			"SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 }
 
@@ -173,7 +203,7 @@ func checkReplication(ctx context.Context, db *sql.DB) diag.Finding {
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return diag.Found("replicas", "neither semi-synchronous replication nor Galera is on").
-			If(true, diag.Warning, "a failover to a replica can lose records, and their keys run again",
+			If(true, diag.Warning, "a failover to a replica can lose the latest "+lostCommits,
 				"if you fail over: SET GLOBAL rpl_semi_sync_source_enabled = 1 (MariaDB: rpl_semi_sync_master_enabled)")
 	case err != nil:
 		return diag.Unchecked("replicas", err)

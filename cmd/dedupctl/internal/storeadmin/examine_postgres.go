@@ -32,7 +32,7 @@ func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
 		replicas := diag.Found("replicas", "commits wait, because %d of %d synchronous standbys are connected",
 			connected, needed).
 			If(true, diag.Problem, storeUnusable,
-				"start the standbys; or clear synchronous_standby_names, and accept that a failover can lose records")
+				"start the standbys; or clear synchronous_standby_names, and accept that a failover can lose orders")
 		return []diag.Finding{clock, replicas, vacuum}
 	}
 	commits := checkCommits(ctx, db)
@@ -75,7 +75,7 @@ func checkCommits(ctx context.Context, db *sql.DB) []diag.Finding {
 					"ALTER ROLE CURRENT_USER SET synchronous_commit = on"),
 		diag.Found("replicas", "synchronous_standby_names is %q, and synchronous_commit is %s", standbys, commit).
 			If(standbys == "" || commit == "off" || commit == "local", diag.Warning,
-				"a failover to a standby can lose records, and their keys run again",
+				"a failover to a standby can lose the latest "+lostCommits,
 				"if you fail over: name the standby in synchronous_standby_names, and set synchronous_commit = on"),
 	}
 }

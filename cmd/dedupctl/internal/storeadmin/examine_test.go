@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
@@ -82,6 +84,46 @@ func TestTheDoctorSaysWhatIsTheCase(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheDoctorWarnsOfASplitBrainOnlyUnderSentinels(t *testing.T) {
+	t.Parallel()
+	set := testserver.Sentinel(t)
+	master := redis.NewClient(&redis.Options{Addr: set.Master.Addr(), ReadTimeout: wait.Limit})
+	defer master.Close()
+	must(t, master.Do(t.Context(), "ACL", "SETUSER", "cloud", "on", ">secret", "~*", "+@all", "-config", "-@pubsub").Err())
+	throughSentinels := at(set.Addrs()...).Store
+	throughSentinels.Redis.Sentinel.MasterName = testserver.MasterName
+	throughSentinels.Redis.Username = "cloud"
+	throughSentinels.Redis.Password = "secret"
+	finds := func(c config.Store, pattern string) {
+		t.Helper()
+		wait.Until(t, "the finding matches "+pattern, func() bool {
+			var found string
+			all := storeadmin.Examine(t.Context(), c)
+			for _, f := range all {
+				if f.Check == "split brain" {
+					found = f.Level + ": " + f.Fix
+				}
+			}
+			return all[0].Level == "ok" && regexp.MustCompile(pattern).MatchString(found)
+		})
+	}
+	const unset = "^warning: run two replicas.* min-replicas-to-write 1 and min-replicas-max-lag"
+	finds(throughSentinels, unset)
+	finds(at(set.Master.Addr()).Store, unset)
+	finds(at(testserver.Redis(t).Addr()).Store, "^$")
+	cluster := at(strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")...).Store
+	cluster.Redis.Cluster = true
+	finds(cluster, "^$")
+
+	must(t, master.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
+	finds(throughSentinels, "^warning: run two replicas or more$")
+	host, port, _ := strings.Cut(set.Master.Addr(), ":")
+	testserver.Redis(t, "--replicaof", host, port)
+	finds(throughSentinels, "^ok")
+	must(t, master.ConfigSet(t.Context(), "min-replicas-max-lag", "0").Err()) // This turns the other setting off.
+	finds(throughSentinels, unset)
 }
 
 // at returns a valid configuration whose records are in the Redis at these addresses.
