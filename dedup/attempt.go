@@ -28,6 +28,7 @@ type attempt struct {
 	properties  properties
 	verifier    Verifier
 	maxDelay    time.Duration // the cap for RetryAfter
+	lease       time.Duration // that of the policy; the state machine of a transaction has another
 	machine     protocol.Machine
 	action      protocol.Action // the next step, as the state machine last returned it
 	observerCtx context.Context // the context that a RunObserver returned for the handler, or nil
@@ -94,6 +95,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 	p := d.Policy.WithDefaults()
 	a.machine = protocol.New(p.config(&g.options, d.Tx != nil))
 	a.verifier = p.Verifier
+	a.lease = p.Lease
 	a.maxDelay = min(cmp.Or(d.MaxRetryAfter, settings.MaxRetryAfter), p.AttemptRetention-p.Lease)
 	config := &a.machine.Config
 	config.Fingerprint = d.Fingerprint

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -106,6 +107,7 @@ func (x *batchTx) transact(ctx context.Context) ([]store.ClaimResult, error) {
 	}
 	timer := time.AfterFunc(g.options.claimTimeout, func() { x.cancel(nil) })
 	defer func() { timer.Stop() }()
+	ctx = txcall.With(ctx, txcall.Info{Lease: x.lease})
 	results, err := g.transactor.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, granted []int) error {
 		timer.Stop()
 		timer = time.AfterFunc(x.lease, func() { x.cancel(errSlowBatch) })

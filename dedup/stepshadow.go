@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -40,6 +41,7 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 	if !ok {
 		return nil, ErrTxUnsupported
 	}
+	ctx = txcall.With(ctx, txcall.Info{Lease: r.lease})
 	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
 		value, failure = c.fn(ctx, tx)
 		return "", failure

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -184,6 +185,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		}
 	}()
 	r := s.run
+	ctx = txcall.With(ctx, txcall.Info{Lease: r.lease})
 	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (_ store.Steps, err error) {
 		defer func() {
 			if v := recover(); v != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -90,7 +91,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	if g.answerLocally(ctx, &r.attempt) {
 		return
 	}
-	txCtx, cancel := context.WithCancel(ctx)
+	txCtx, cancel := context.WithCancel(txcall.With(ctx, txcall.Info{Lease: r.lease}))
 	defer cancel()
 	claimTimer := time.AfterFunc(g.options.claimTimeout, cancel)
 	defer claimTimer.Stop()
