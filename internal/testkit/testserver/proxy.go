@@ -42,6 +42,7 @@ type faults struct {
 	halveRequests int    // how many more requests to cut off in the middle
 	halveReplies  int    // how many more replies to cut off in the middle
 	hole          bool
+	vanished      bool // the server does not learn that a client has closed its connection
 	delay         time.Duration
 }
 
@@ -100,6 +101,15 @@ func (p *Proxy) BreakRequests(n int) { p.set(func(f *faults) { f.halveRequests =
 // BlackHole makes the proxy accept connections and requests without forwarding or
 // answering them. A connection that was made meanwhile stays dead.
 func (p *Proxy) BlackHole(on bool) { p.set(func(f *faults) { f.hole = on }) }
+
+// Vanish plays clients whose machine is lost: it is BlackHole, and the server's connections also stay open when the
+// clients close theirs.
+func (p *Proxy) Vanish() {
+	p.set(func(f *faults) {
+		f.hole = true
+		f.vanished = true
+	})
+}
 
 // Delay makes every reply d late, one after the other. Zero ends it.
 func (p *Proxy) Delay(d time.Duration) { p.set(func(f *faults) { f.delay = d }) }
@@ -212,7 +222,9 @@ func (p *Proxy) serve(client net.Conn) {
 			asked.Store(true)
 			return p.request(chunk)
 		})
-		server.Close() // This also ends the forwarding of replies.
+		if !p.current().vanished {
+			server.Close() // This also ends the forwarding of replies.
+		}
 	})
 	forward(client, server, func(chunk []byte) action {
 		if asked.Swap(false) {
