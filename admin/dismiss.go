@@ -108,7 +108,7 @@ func (w writer) checkNoTransaction(ctx context.Context, k store.Key) error {
 	r := store.TxRequest{Key: k, Owner: store.NewOwner().For(math.MaxUint64), Retention: limits.MinDuration}
 	v, err := transactor.Transact(ctx, r, func(context.Context, *sql.Tx, int) error { return errRollBack })
 	switch {
-	case errors.Is(err, errRollBack), errors.Is(err, store.ErrInvalid): // No handler can run a key that is refused.
+	case errors.Is(err, errRollBack), errors.Is(err, store.ErrInvalid): // A handler would be refused, too.
 		return nil
 	case err != nil:
 		return err

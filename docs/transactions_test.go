@@ -61,8 +61,7 @@ func afterTx(ctx context.Context, cache *redis.Client) error {
 }
 
 func connector(ctx context.Context) *mysqlstore.Store {
-	dsn := "billing:password@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&lock_wait_timeout=1" +
-		"&interpolateParams=true&timeout=5s&readTimeout=10s&writeTimeout=5s"
+	dsn := "billing:password@tcp(127.0.0.1:3306)/shop?interpolateParams=true&timeout=5s"
 	cfg, err := mysql.ParseDSN(dsn)
 	if err != nil {
 		log.Fatal("the DSN is malformed") // err can contain the password

@@ -68,7 +68,8 @@ func (l *base) Each(h Handler) Callback {
 // [dedup.Guard.DoTx] tells which fields of the policy count. sample/recipes/orm has handlers
 // with sqlx and GORM.
 //
-// The messages of a batch run as with Each. For example:
+// On MySQL, the start fails unless the pool uses mysqlstore.Connector. The messages of a batch run as with Each. For
+// example:
 //
 //	saveOrder := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 //		_, err := tx.ExecContext(ctx, "INSERT INTO orders (body) VALUES (?)", m.Body)
@@ -85,7 +86,7 @@ func (l *base) Tx(h TxHandler) Callback {
 }
 
 // TxBatch is Tx for a handler that saves the new messages of a batch in one transaction. It needs a concurrent listener
-// and a WithConsumeMessageBatchMaxSize above 1. On MySQL, the start fails unless the pool uses mysqlstore.Connector.
+// and a WithConsumeMessageBatchMaxSize above 1.
 func (l *base) TxBatch(h TxBatchHandler) Callback {
 	if h == nil {
 		return l.refuse(new(handler), "TxBatch was given a nil handler")

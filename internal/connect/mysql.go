@@ -80,8 +80,8 @@ func migrate(ctx context.Context, c config.MySQL) error {
 	return errors.Join(s.Migrate(ctx), db.Close())
 }
 
-// driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in timeouts and
-// session variables. The result contains the password: never print it.
+// driverOptions builds the MySQL driver's options from the DSN or the separate fields, and fills in the dial timeout
+// and session variables. The result contains the password: never print it.
 func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	encryption, err := c.TLS.Config()
 	if err != nil {
@@ -102,8 +102,6 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 		o.TLS = encryption
 	}
 	o.Timeout = cmp.Or(o.Timeout, settings.MySQLDialTimeout)
-	o.ReadTimeout = cmp.Or(o.ReadTimeout, settings.MySQLReadTimeout)
-	o.WriteTimeout = cmp.Or(o.WriteTimeout, settings.MySQLWriteTimeout)
 	o.Params = settings.MySQLSession(o.Params)
 	return o, nil
 }

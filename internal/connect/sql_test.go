@@ -73,15 +73,15 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 		return o
 	}
 	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
-	if filled.Timeout != 5*time.Second || filled.ReadTimeout != 10*time.Second || filled.WriteTimeout != 5*time.Second ||
-		filled.Params["innodb_lock_wait_timeout"] != "1" || filled.Params["time_zone"] != "'+08:00'" ||
-		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 6 {
+	if filled.Timeout != 5*time.Second || filled.ReadTimeout != 0 || filled.WriteTimeout != 0 ||
+		filled.Params["time_zone"] != "'+08:00'" ||
+		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 4 {
 		t.Errorf("got %v, %v, %v and %v, want what the configuration says", filled.Timeout, filled.ReadTimeout,
 			filled.WriteTimeout, filled.Params)
 	}
-	kept := driver("u:p@tcp(db:3306)/d?timeout=7s&readTimeout=8s&writeTimeout=9s&INNODB_lock_wait_timeout=2")
+	kept := driver("u:p@tcp(db:3306)/d?timeout=7s&readTimeout=8s&writeTimeout=9s&SQL_select_limit=2")
 	if kept.Timeout != 7*time.Second || kept.ReadTimeout != 8*time.Second || kept.WriteTimeout != 9*time.Second ||
-		len(kept.Params) != 5 || kept.Params["INNODB_lock_wait_timeout"] != "2" {
+		len(kept.Params) != 3 || kept.Params["SQL_select_limit"] != "2" {
 		t.Errorf("got %v, %v, %v and %v, want what the DSN says", kept.Timeout, kept.ReadTimeout, kept.WriteTimeout,
 			kept.Params)
 	}

@@ -27,16 +27,25 @@ func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
 		return err
 	}
 	c.warnOfUnusedFilter(topics)
-	c.logTransactionAdvice(ctx)
 	return nil
 }
 
-// checkStore tests the server and, if a topic needs that, whether the store lets a batch share a transaction.
+// transactionChecker is a store whose transactions depend on how its pool was opened, as those of package mysqlstore.
+type transactionChecker interface {
+	CheckTransactions(ctx context.Context) error
+}
+
+// checkStore tests the server, and whether the store can make the transactions that the handlers need.
 func (c *Consumer[M]) checkStore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
 	defer cancel()
 	if err := c.store.Check(ctx); err != nil {
 		return err
+	}
+	if s, ok := store.As[transactionChecker](c.store); ok && c.hasTxHandler() {
+		if err := s.CheckTransactions(ctx); err != nil {
+			return err
+		}
 	}
 	sharesTx := func(h *Handler[M]) bool { return h.TxBatch != nil }
 	if s, ok := c.store.(store.Transactor); ok && c.hasHandler(sharesTx) {
@@ -52,25 +61,6 @@ func (c *Consumer[M]) warnOfUnusedFilter(topics []string) {
 	if c.store.Traits().HasFilter && len(topics) > 0 && !c.hasTxHandler() {
 		c.Log.Warn("dedup: this listener has no transaction handler, so it does not use the store's filter: "+
 			"use one, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
-	}
-}
-
-// transactionAdviser is a store whose transactions can be slower than necessary, as those of package mysqlstore.
-type transactionAdviser interface {
-	TransactionAdvice(ctx context.Context) *store.Problem
-}
-
-// logTransactionAdvice logs how to make the handlers' transactions faster. It is no warning, because users may have
-// good reasons to keep their pool.
-func (c *Consumer[M]) logTransactionAdvice(ctx context.Context) {
-	s, ok := store.As[transactionAdviser](c.store)
-	if !ok || !c.hasTxHandler() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
-	defer cancel()
-	if advice := s.TransactionAdvice(ctx); advice != nil {
-		c.Log.Info("dedup: "+advice.Error(), "consumerGroup", c.Options.Group)
 	}
 }
 

@@ -468,44 +468,6 @@ func TestAFilterWithoutATransactionHandlerIsReported(t *testing.T) {
 	}
 }
 
-// advising is a store whose transactions could be faster, unless its advice is nil.
-type advising struct {
-	transactor
-	advice *store.Problem
-}
-
-func (a advising) TransactionAdvice(context.Context) *store.Problem { return a.advice }
-
-func TestAdviceIsLoggedOnceIfThereIsATransactionHandler(t *testing.T) {
-	t.Parallel()
-	memory, _ := memstore.New(memstore.Options{})
-	plain := &consumer.Handler[message]{One: func(context.Context, message) error { return nil }}
-	inTx := &consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }}
-	slow := advising{transactor{memory}, &store.Problem{Remedy: "use another pool"}}
-	for name, row := range map[string]struct {
-		store   store.Store
-		handler *consumer.Handler[message]
-		lines   int
-	}{
-		"a slow pool":    {slow, inTx, 1},
-		"a fast pool":    {advising{transactor{memory}, nil}, inTx, 0},
-		"no transaction": {slow, plain, 0},
-	} {
-		var log strings.Builder
-		guard := dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		c, err := consumer.New(broker, row.store, consumer.Options{Group: "billing", Key: key.Keys(), Guard: guard})
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.SetHandler("orders", row.handler)
-		c.SetHandler("refunds", row.handler)
-		err = c.Lifecycle.Run(t.Context(), c.Topics(), func() error { return nil })
-		if err != nil || strings.Count(log.String(), "use another pool") != row.lines {
-			t.Errorf("%s: got %v and the log %q, want %d lines of advice", name, err, log.String(), row.lines)
-		}
-	}
-}
-
 // withoutBatches is a store that refuses transactions for batches.
 type withoutBatches struct{ transactor }
 

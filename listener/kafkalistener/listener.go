@@ -98,6 +98,7 @@ func (l *Listener) Subscribe(topic string, h Handler) error {
 // SubscribeTx has h run the records of topic, each in a transaction of its own. The store must
 // be a [store.Transactor], such as mysqlstore, and h must write only through tx. Anything else
 // that h does can happen again. [dedup.Guard.DoTx] tells which fields of the policy count.
+// On MySQL, Run fails unless the pool uses mysqlstore.Connector.
 func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 	var handler consumer.Handler[*item]
 	if h != nil {
@@ -107,8 +108,7 @@ func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 }
 
 // SubscribeTxBatch is SubscribeTx for a handler that saves up to 32 waiting records in one transaction. It refuses
-// [OrderPartition]. With [OrderKey], records with the same Kafka key never share a transaction. On MySQL, Run fails
-// unless the pool uses mysqlstore.Connector.
+// [OrderPartition]. With [OrderKey], records with the same Kafka key never share a transaction.
 func (l *Listener) SubscribeTxBatch(topic string, h TxBatchHandler) error {
 	return l.subscribe(topic, consumer.NewTxBatchHandler(h, func(it *item) *kgo.Record { return cloneRecord(it.record) }))
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
-const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s&readTimeout=10s&writeTimeout=5s"
+const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s"
 
 func charge(_ context.Context, m *primitive.MessageExt) error {
 	log.Printf("charging %s", m.Body)

@@ -21,11 +21,9 @@ import (
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
 //
-// The two lock timeouts save MySQL three round trips for each message. They also apply to the handler: a statement that
-// waits a second for a lock fails, and the message is retried. interpolateParams saves a round trip for each of the
-// handler's statements that has arguments; never combine it with a character set such as GBK.
-const dsn = "root@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&lock_wait_timeout=1&interpolateParams=true" +
-	"&timeout=5s&readTimeout=10s&writeTimeout=5s"
+// interpolateParams saves a round trip for each of the handler's statements that has arguments. Never combine it with a
+// character set such as GBK.
+const dsn = "root@tcp(127.0.0.1:3306)/shop?interpolateParams=true&timeout=5s"
 
 // saveOrder writes only through tx. Returning nil commits the order together with its record.
 func saveOrder(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {

@@ -27,7 +27,7 @@ import (
 )
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
-const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s&readTimeout=10s&writeTimeout=5s"
+const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s"
 
 // shop stands for your business system, which knows whether an order was saved and can resend its message.
 type shop struct {

@@ -26,9 +26,7 @@ import (
 )
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
-// The two lock timeouts save round trips. They also make the handler's statements fail after waiting a second.
-const dsn = "root@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&lock_wait_timeout=1" +
-	"&timeout=5s&readTimeout=10s&writeTimeout=5s"
+const dsn = "root@tcp(127.0.0.1:3306)/shop?timeout=5s"
 
 var (
 	useRedis = flag.Bool("redis", false, "keep the records in Redis instead of MySQL")

@@ -86,10 +86,10 @@ func TestMigrateWorksOnlyWithItsLockAndLeavesNoChangedSession(t *testing.T) {
 		text                      string
 		creates, releases, closed int
 	}{
-		"it succeeds":        {script{"GET_LOCK": granted}, "<nil>", 1, 0, 1},
-		"the lock is taken":  {script{"GET_LOCK": {resultSet{{0}}}}, "still migrating", 0, 0, 0},
-		"strict mode fails":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}}, "1213", 0, 1, 0},
-		"the creation fails": {script{"GET_LOCK": granted, "CREATE": {errDeadlock}}, "in: CREATE TABLE", 1, 0, 1},
+		"it succeeds":        {script{"GET_LOCK": granted}, "<nil>", 1, 1, 1},
+		"the lock is taken":  {script{"GET_LOCK": {resultSet{{0}}}}, "still migrating", 0, 0, 1},
+		"strict mode fails":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}}, "1213", 0, 1, 1},
+		"the creation fails": {script{"GET_LOCK": granted, "CREATE": {errDeadlock}}, "in: CREATE TABLE", 1, 1, 1},
 		"the deadline comes": {script{"GET_LOCK": granted, "STRICT": {silence{}}}, "deadline", 0, 1, 3},
 		"the release hangs":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}, "DO ": {silence{}}}, "1213", 0, 1, 1},
 	} {

@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -17,34 +16,11 @@ type batchTransaction struct {
 	calls []call // in the order of the requests; those with the result Claimed are in the transaction
 }
 
-// errNoConnector refuses a batch whose handler could commit the done records of messages that it has not reached.
-var errNoConnector = fmt.Errorf("mysqlstore: %w: a transaction for a batch needs mysqlstore.Connector: open the pool"+
-	" with sql.OpenDB(mysqlstore.Connector(c)) and put other driver wrappers outside it, or use Tx or SubscribeTx",
-	store.ErrInvalid)
-
-// checkConnector returns errNoConnector unless a Connector sees all statements, including prepared ones.
-func (tr *transactor) checkConnector(ctx context.Context) error {
-	tx, err := txwatch.Begin(ctx, tr.pool.db)
-	if err != nil {
-		return tr.pool.transactFailed(tr.pool.noConn(err), store.NotApplied)
-	}
-	defer tx.Rollback(ctx)
-	stmt, err := tx.SQL.PrepareContext(ctx, "SELECT 1")
-	prepared := err == nil // Some proxies have no prepared statements.
-	if prepared {
-		defer stmt.Close()
-	}
-	if !tx.Watched() || (prepared && tx.MaybeRolledBack()) {
-		return errNoConnector
-	}
-	return nil
-}
-
 // transactBatch inserts the done records of the new keys, runs do and commits. The requests must be valid.
 func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	if len(requests) == 0 {
-		return nil, tr.checkConnector(ctx)
+		return nil, tr.pool.checkConnector(ctx)
 	}
 	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
 	if err != nil {
@@ -52,7 +28,7 @@ func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequ
 	}
 	defer release()
 	x := &batchTransaction{
-		transaction: transaction{pool: tr.pool, table: tr.table, shared: true},
+		transaction: transaction{pool: tr.pool, table: tr.table},
 		calls:       make([]call, min(len(requests), maxRows)),
 	}
 	sorted := make([]*call, len(x.calls))
@@ -127,30 +103,15 @@ func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sq
 		}
 	}
 	x.record = x.calls[granted[0]]
-	if err := x.limitLockWaits(ctx); err != nil {
-		return x.pool.transactFailed(err, store.NotApplied)
-	}
-	x.tx.BeginSharedHandler()
-	failure := x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, granted) })
+	// A batch that waits holds many locks, and InnoDB ends a deadlock by rolling back the smaller transaction, which is
+	// usually that of another program.
+	x.tx.SetLockWait(txwatch.ShortestLockWait)
+	x.tx.GuardShared()
+	failure := do(ctx, x.tx.SQL, granted)
 	if err := x.checkHandler(ctx, failure); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
 	return x.commit(ctx)
-}
-
-// limitLockWaits sets the shortest timeout for row locks that the server has, until the transaction ends: no wait on
-// MariaDB, and one second on MySQL. A batch that waits holds many locks, and InnoDB ends a deadlock by rolling back the
-// smaller transaction, which is usually that of another program.
-func (x *batchTransaction) limitLockWaits(ctx context.Context) error {
-	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, IF(VERSION() LIKE '%MariaDB%', 0, 1) FOR UPDATE"
-	var old lockTimeouts
-	short := lockTimeouts{table: 1}
-	if err := x.tx.SQL.QueryRowContext(ctx, query).Scan(&old.row, &old.table, &short.row); err != nil || old == short {
-		return err
-	}
-	x.tx.RestoreWith(old.setStatement())
-	_, err := x.tx.SQL.ExecContext(ctx, short.setStatement())
-	return err
 }

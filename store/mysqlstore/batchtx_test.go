@@ -3,7 +3,6 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"runtime"
 	"slices"
@@ -52,7 +51,7 @@ func txRequests(keys []store.Key) (requests []store.TxRequest) {
 func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "multiStatements=true")))
+		b := newShop(t, address, connectorTo(t, address, "multiStatements=true"))
 		other := b.newStock()
 		executes(t, b.db, "CREATE PROCEDURE %s() BEGIN START TRANSACTION; COMMIT; END", other)
 		defer executes(t, b.db, "DROP PROCEDURE %s", other)
@@ -116,7 +115,7 @@ func TestAHandlerThatEndsItsBatchNeitherLosesNorRepeatsTheOthers(t *testing.T) {
 func TestACancelledBatchCommitsNothing(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, longWaits)))
+		b := newShop(t, address, connectorTo(t, address, longWaits))
 		keys := newKeys(3)
 		ctx, cancel := context.WithCancel(within(t, ample))
 		defer cancel()
@@ -138,7 +137,7 @@ func TestACancelledBatchCommitsNothing(t *testing.T) {
 func TestABatchInsertsUpTo128RecordsInTheOrderOfTheirKeys(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "")))
+		b := newShop(t, address, connectorTo(t, address, ""))
 		keys := slices.Repeat(newKeys(1), 130)
 		for i := range keys {
 			keys[i].ID = strconv.Itoa(999 - i)
@@ -155,7 +154,7 @@ func TestABatchInsertsUpTo128RecordsInTheOrderOfTheirKeys(t *testing.T) {
 func TestABatchDoesNotWaitLongForALockedKey(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, longWaits)))
+		b := newShop(t, address, connectorTo(t, address, longWaits))
 		keys := newKeys(2)
 		_, err := b.transact(keys[1], func(context.Context, *sql.Tx, int) error {
 			_, err := b.sellBatch(keys, nil)
@@ -192,31 +191,10 @@ func TestABatchLeavesOutTheKeysOfOtherShards(t *testing.T) {
 	})
 }
 
-// Some tracing wrappers hide methods that a Connector needs: https://github.com/luna-duclos/instrumentedsql/issues/53.
-func TestABatchIsRefusedWithoutAConnector(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		c := connectorTo(t, address, "")
-		open := func(c driver.Connector) *mysqlstore.Store { return migrated(t, poolOver(t, c), mysqlstore.Options{}) }
-		for name, s := range map[string]store.Transactor{
-			"no Connector":     open(c),
-			"a wrapper inside": open(mysqlstore.Connector(plainConnector{c})),
-			"the second shard": newSharded(t, func(store.Key) int { return 1 }, open(mysqlstore.Connector(c)), open(c)),
-		} {
-			for _, keys := range [][]store.Key{nil, newKeys(2)} {
-				_, err := s.TransactBatch(within(t, ample), txRequests(keys), nil)
-				if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "mysqlstore.Connector(c)") {
-					t.Errorf("%s, %d keys: got %v, want ErrInvalid with the remedy", name, len(keys), err)
-				}
-			}
-		}
-	})
-}
-
 func TestOnlyABatchGivesUpAtALockedRow(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "innodb_lock_wait_timeout=4000&lock_wait_timeout=321")))
+		b := newShop(t, address, connectorTo(t, address, "innodb_lock_wait_timeout=4000&lock_wait_timeout=321"))
 		b.through.SetMaxOpenConns(1)
 		update := "UPDATE " + b.newStock() + " SET n = n + 1"
 		holder, err := b.db.BeginTx(t.Context(), nil)

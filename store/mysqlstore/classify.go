@@ -29,8 +29,6 @@ const (
 	erNoDatabase       = 1046
 	erNoTable          = 1146
 	erNoVariable       = 1193
-	erUnknown          = 1105
-	erNotSupported     = 1235
 	erCannotPrepare    = 1295
 	erNoSavepoint      = 1305
 	erManyPrepared     = 1461
@@ -217,12 +215,6 @@ func mayRollBack(err error) bool {
 		return true
 	}
 	return false
-}
-
-// isUnsupported reports whether a server or a proxy does not know a statement, or cannot prepare it.
-func isUnsupported(err error) bool {
-	n := errorNumber(err)
-	return n == erSyntax || n == erUnknown || n == erNotSupported || n == erCannotPrepare
 }
 
 // isReadOnly reports whether the server refused a write because it is read-only, as a replica is.

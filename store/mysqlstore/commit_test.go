@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
@@ -92,7 +90,7 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 			return store.NewSteps(1, "sold"), b.sell(k)(ctx, tx, 1)
 		})
 	}
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		for name, c := range map[string]struct {
 			sell    func(*shop, store.Key) error
 			arrives bool
@@ -104,16 +102,13 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 			"the commit of a step arrives":    {step, true},
 			"the commit at a shard arrives":   {sharded, true},
 		} {
-			if !tell && strings.Contains(name, "batch") { // A batch needs a Connector.
-				continue
-			}
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				network := &slowCommit{arrives: c.arrives}
 				defer network.endTransaction()
-				b := newShop(t, address, withConnector(tell, wrappedNetwork(t, address, func(conn net.Conn) net.Conn {
+				b := newShop(t, address, wrappedNetwork(t, address, func(conn net.Conn) net.Conn {
 					return &slowCommitConn{Conn: conn, network: network}
-				})))
+				}))
 				k := newKey()
 				err := c.sell(b, k)
 				if network.finish.Load() == nil {
@@ -137,10 +132,10 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 func TestAConnectionWhoseCommitWasNotSentIsNotReused(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(connectorTo(t, address, "")))
+		b := newShop(t, address, connectorTo(t, address, ""))
 		b.through.SetMaxOpenConns(1)
 		ctx := within(t, ample)
-		tx, err := txwatch.Begin(ctx, b.through)
+		tx, err := txwatch.Begin(ctx, b.through, ample)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -53,13 +53,9 @@ func newPlace(t testing.TB, address string) place {
 // open connects to the place. params are of the driver's DSN.
 func (p place) open(t testing.TB, params string) *sql.DB {
 	t.Helper()
-	db, err := sql.Open("mysql", "root@tcp("+p.address+")/"+p.name+"?innodb_lock_wait_timeout=1&"+params)
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := opened(t, "root@tcp("+p.address+")/"+p.name+"?innodb_lock_wait_timeout=1&"+params)
 	db.SetMaxOpenConns(16)
 	db.SetMaxIdleConns(16)
-	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
 	return db
 }
 

@@ -1,21 +1,48 @@
 package mysqlstore
 
 import (
+	"context"
 	"database/sql/driver"
+	"errors"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
-// Connector makes transactions faster and safer: pass its result to sql.OpenDB. It
-// wraps the connections of c, the connector of go-sql-driver/mysql or of a wrapper
-// around that, so that [Store.Transact] sees the errors of your statements.
+// Connector wraps c, the connector of go-sql-driver/mysql. Pass the result to sql.OpenDB. Transaction handlers and
+// dedup.StepTx need such a pool, and [Open] makes one. Put other driver wrappers, such as a tracer, around the result.
 //
-// A transaction then takes three round trips less. Your handler's Commit is refused, and so
-// are statements that commit, such as TRUNCATE. And if your handler hides a deadlock
-// or a lock wait timeout, its further statements fail and everything is rolled back.
-// Without a Connector, such statements can be committed without the earlier ones. Errors
-// that a stored procedure handles stay invisible, so these statements do not fail.
+// In a handler's transaction, the wrapper refuses Commit and statements that commit, such as TRUNCATE. If the handler
+// hides a deadlock or a lock wait timeout, its further statements fail and everything is rolled back. Errors that a
+// stored procedure handles stay invisible. The wrapper also makes the server end the transaction after a lease if the
+// consumer's machine vanishes; see "A vanished consumer" in the package comment.
 //
-// The connections behave as those of c, except in [database/sql.Conn.Raw], whose
-// function gets the wrapper. Connections of other drivers are returned unchanged.
+// Your other statements and transactions keep their settings. The connections behave as those of c, except in
+// [database/sql.Conn.Raw], whose function gets the wrapper.
 func Connector(c driver.Connector) driver.Connector { return txwatch.Connector(c, mayRollBack) }
+
+// CheckTransactions returns an error that wraps [store.ErrInvalid] unless the pool uses a [Connector]. A listener with
+// a transaction handler calls it when it starts. Call it yourself if you use only dedup.StepTx, or package anylistener,
+// whose handlers are not known at the start.
+func (s *Store) CheckTransactions(ctx context.Context) error { return s.pool.checkConnector(ctx) }
+
+// checkConnector returns an error unless a Connector sees all statements, including prepared ones, and their results.
+func (p *pool) checkConnector(ctx context.Context) error {
+	tx, err := txwatch.Begin(ctx, p.db, settings.Lease)
+	if err != nil {
+		return p.transactFailed(err, store.NotApplied)
+	}
+	defer tx.Rollback(ctx)
+	if err := tx.SQL.QueryRowContext(ctx, "SELECT 1").Scan(new(int)); err != nil {
+		return p.transactFailed(err, store.NotApplied)
+	}
+	stmt, err := tx.SQL.PrepareContext(ctx, "SELECT 1")
+	if errors.Is(err, txwatch.ErrNoConnector) {
+		return err
+	}
+	if err == nil { // Some proxies have no prepared statements.
+		defer stmt.Close()
+	}
+	return nil
+}

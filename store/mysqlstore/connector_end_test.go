@@ -45,7 +45,7 @@ func (c hookedConn) ExecContext(ctx context.Context, query string, args []driver
 // The driver sends nothing then, and the connection is as good as ever: what is
 // open on it must not be committed by the next transaction that begins.
 func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		for name, wrap := range map[string]func(driver.Connector) driver.Connector{
 			"as it is": func(c driver.Connector) driver.Connector { return c },
 			"wrapped":  func(c driver.Connector) driver.Connector { return plainConnector{c} },
@@ -59,7 +59,7 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 					}
 					return nil
 				}}
-				b := newShop(t, address, wrap(withConnector(tell, late)))
+				b := shopOver(t, address, wrap(mysqlstore.Connector(late)))
 				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
@@ -113,11 +113,11 @@ func drained(rows *sql.Rows, err error) error {
 
 // A procedure may handle errors, too, and then nobody hears of them.
 func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		for name, calls := range callsOf {
 			t.Run("called by "+name, func(t *testing.T) {
 				t.Parallel()
-				b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+				b := newShop(t, address, connectorTo(t, address, ""))
 				k := newKey()
 				b.stock = b.newStock()
 				procedure := b.stock + "_p"
@@ -139,8 +139,8 @@ func TestADeadlockThatAProcedureKeepsToItselfIsNotCommitted(t *testing.T) {
 
 func TestADeadlockThatABlockKeepsToItselfIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	b := newShop(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"),
-		mysqlstore.Connector(connectorTo(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), "")))
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
+	b := newShop(t, address, connectorTo(t, address, ""))
 	k := newKey()
 	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 		b.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
@@ -165,8 +165,7 @@ func TestADeadlockInALaterResultIsNotCommitted(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				c := mysqlstore.Connector(connectorTo(t, address, "multiStatements=true"))
-				b := newShop(t, address, c)
+				b := newShop(t, address, connectorTo(t, address, "multiStatements=true"))
 				k := newKey()
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, table string) error {
@@ -193,7 +192,7 @@ func TestATransactionWithoutAFailureIsNotCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		var looks atomic.Int32
-		b := newShop(t, address, mysqlstore.Connector(watched(t, address, "SELECT 1 FROM `", func() { looks.Add(1) })))
+		b := newShop(t, address, watched(t, address, "SELECT 1 FROM `", func() { looks.Add(1) }))
 		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			// Arguments have the driver tell package sql to prepare it, and rows have an end.
@@ -234,7 +233,7 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				b := newShop(t, address, wrap(mysqlstore.Connector(connectorTo(t, address, ""))))
+				b := shopOver(t, address, wrap(mysqlstore.Connector(connectorTo(t, address, ""))))
 				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
@@ -264,65 +263,50 @@ func TestATransactionThatWasRefusedLeavesItsConnectionToOthers(t *testing.T) {
 func TestATransactionThatAChangedRowHasRolledBackIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
-	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := newShop(t, address, withConnector(tell, connectorTo(t, address, "innodb_snapshot_isolation=1")))
-			k := newKey()
-			stock := b.newStock()
-			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-				if err := tx.QueryRowContext(ctx, "SELECT n FROM "+stock+" WHERE id = 1").Scan(new(int)); err != nil {
-					return err
-				}
-				executes(t, b.db, "UPDATE %s SET n = 7 WHERE id = 1", stock)
-				var met *mysql.MySQLError
-				_, err := tx.ExecContext(ctx, "UPDATE "+stock+" SET n = n + 1 WHERE id = 1")
-				if !errors.As(err, &met) || met.Number != 1020 {
-					t.Errorf("got %v, want error 1020", err)
-				}
-				if err := b.sell(k)(ctx, tx, attempt); (err != nil) != tell {
-					t.Errorf("a statement after that: got %v, want it refused: %t", err, tell)
-				}
-				return nil
-			})
-			fails(t, "transact", err, store.NotApplied)
-			if tell {
-				b.sold(k, 0)
-			}
-			b.answersTx(k, store.Claimed)
-		})
-	}
+	b := newShop(t, address, connectorTo(t, address, "innodb_snapshot_isolation=1"))
+	k := newKey()
+	stock := b.newStock()
+	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
+		if err := tx.QueryRowContext(ctx, "SELECT n FROM "+stock+" WHERE id = 1").Scan(new(int)); err != nil {
+			return err
+		}
+		executes(t, b.db, "UPDATE %s SET n = 7 WHERE id = 1", stock)
+		var met *mysql.MySQLError
+		_, err := tx.ExecContext(ctx, "UPDATE "+stock+" SET n = n + 1 WHERE id = 1")
+		if !errors.As(err, &met) || met.Number != 1020 {
+			t.Errorf("got %v, want error 1020", err)
+		}
+		if err := b.sell(k)(ctx, tx, attempt); err == nil {
+			t.Error("a statement after that is not refused")
+		}
+		return nil
+	})
+	fails(t, "transact", err, store.NotApplied)
+	b.sold(k, 0)
+	b.answersTx(k, store.Claimed)
 }
 
 // A statement of the pool stays prepared on its connections, transaction after
 // transaction.
-func TestAStatementThatIsOlderThanItsTransactionIsWatchedOrCheckedBeforeCommit(t *testing.T) {
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		for name, wrap := range map[string]func(driver.Connector) driver.Connector{
-			"watched":           func(c driver.Connector) driver.Connector { return c },
-			"cannot be watched": func(c driver.Connector) driver.Connector { return bareConnector{c, true} },
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				b := newShop(t, address, mysqlstore.Connector(wrap(connectorTo(t, address, ""))))
-				k := newKey()
-				b.through.SetMaxOpenConns(1)
-				b.stock = b.newStock()
-				old, err := b.through.PrepareContext(within(t, ample), "UPDATE "+b.stock+" SET n = n + 1 WHERE id = 2")
-				if err != nil {
-					t.Fatal(err)
-				}
-				_, err = b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
-					b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, _ string) error {
-						_, err := tx.StmtContext(ctx, old).ExecContext(ctx)
-						return err
-					})
-					return nil
-				})
-				fails(t, "transact", err, store.NotApplied)
-				b.answersTx(k, store.Claimed)
-			})
+func TestAStatementThatIsOlderThanItsTransactionIsWatched(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
+		k := newKey()
+		b.through.SetMaxOpenConns(1)
+		b.stock = b.newStock()
+		old, err := b.through.PrepareContext(within(t, ample), "UPDATE "+b.stock+" SET n = n + 1 WHERE id = 2")
+		if err != nil {
+			t.Fatal(err)
 		}
+		_, err = b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			b.deadlock(ctx, tx, func(ctx context.Context, tx *sql.Tx, _ string) error {
+				_, err := tx.StmtContext(ctx, old).ExecContext(ctx)
+				return err
+			})
+			return nil
+		})
+		fails(t, "transact", err, store.NotApplied)
+		b.answersTx(k, store.Claimed)
 	})
 }
 
@@ -382,25 +366,4 @@ func TestAPoolClosesTheConnectorThatIsWrapped(t *testing.T) {
 	if err := sql.OpenDB(mysqlstore.Connector(closing{err: failure})).Close(); !errors.Is(err, failure) {
 		t.Errorf("got %v, want its error", err)
 	}
-}
-
-// What cannot be watched cannot be refused, either, so it is not even prepared.
-func TestNothingIsPreparedAfterADeadlock(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), true}))
-		k := newKey()
-		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-			b.deadlock(ctx, tx, lastOnes["a text"])
-			if err := b.sell(k)(ctx, tx, attempt); err == nil {
-				t.Error("a statement after the deadlock is not refused")
-			}
-			if _, err := tx.PrepareContext(ctx, "UPDATE "+b.sales+" SET what = 'x'"); err == nil {
-				t.Error("a statement is prepared after the deadlock")
-			}
-			return nil
-		})
-		fails(t, "transact", err, store.NotApplied)
-		b.sold(k, 0)
-	})
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,23 +64,48 @@ func (c bareConn) PrepareContext(ctx context.Context, query string) (driver.Stmt
 	return struct{ driver.Stmt }{stmt}, nil
 }
 
-func TestWhatCannotBeWatchedIsCheckedBeforeCommit(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		for name, last := range lastOnes {
-			t.Run("with "+name, func(t *testing.T) {
-				t.Parallel()
-				statements := name != "a later row of a query"
-				through := mysqlstore.Connector(bareConnector{connectorTo(t, address, ""), statements})
-				b := newShop(t, address, through)
-				k := newKey()
-				_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
-					b.deadlock(ctx, tx, last)
-					return nil
-				})
-				fails(t, "transact", err, store.NotApplied)
-				b.answersTx(k, store.Claimed) // nothing says done
-			})
+// Some tracing wrappers hide methods that a Connector needs: https://github.com/luna-duclos/instrumentedsql/issues/53.
+func TestTransactionsAreRefusedWithoutAConnector(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		c := connectorTo(t, address, "")
+		open := func(c driver.Connector) *mysqlstore.Store { return migrated(t, poolOver(t, c), mysqlstore.Options{}) }
+		for name, s := range map[string]interface {
+			store.Store
+			store.Transactor
+			CheckTransactions(context.Context) error
+		}{
+			"no Connector":            open(c),
+			"connections are wrapped": open(mysqlstore.Connector(plainConnector{c})),
+			"statements are wrapped":  open(mysqlstore.Connector(bareConnector{c, true})),
+			"rows are wrapped":        open(mysqlstore.Connector(bareConnector{c, false})),
+			"the second shard":        newSharded(t, func(store.Key) int { return 1 }, open(mysqlstore.Connector(c)), open(c)),
+		} {
+			ctx := within(t, ample)
+			r := txRequests(newKeys(2))
+			query := func(tx *sql.Tx) error { return tx.QueryRowContext(ctx, "SELECT ?", 1).Scan(new(int)) }
+			if name == "rows are wrapped" {
+				query = func(tx *sql.Tx) error { return tx.QueryRowContext(ctx, "SELECT 1").Scan(new(int)) }
+			}
+			for call, err := range map[string]error{
+				"the check":            s.CheckTransactions(ctx),
+				"the check of batches": errorOf(s.TransactBatch(ctx, nil, nil)),
+				"a handler": errorOf(s.Transact(ctx, r[0], func(_ context.Context, tx *sql.Tx, _ int) error {
+					return query(tx)
+				})),
+				"a batch": errorOf(s.TransactBatch(ctx, r, func(_ context.Context, tx *sql.Tx, _ []int) error {
+					return query(tx)
+				})),
+				"a step": s.TransactStep(ctx, r[0].Key, r[0].Owner, func(_ context.Context, tx *sql.Tx) (store.Steps, error) {
+					return "", query(tx)
+				}),
+			} {
+				if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "mysqlstore.Connector(c)") {
+					t.Errorf("%s, %s: got %v, want ErrInvalid with the remedy", name, call, err)
+				}
+			}
+			if err := s.Check(ctx); err != nil {
+				t.Errorf("%s: got %v, want a store that works without transactions", name, err)
+			}
 		}
 	})
 }
@@ -94,10 +121,9 @@ func (c simpleConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}{conn, conn.(driver.ConnBeginTx)}, err
 }
 
-func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, mysqlstore.Connector(simpleConnector{connectorTo(t, address, "")}))
+func TestAWrapperThatPreparesEveryStatementMayBeOutsideAConnector(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		b := shopOver(t, address, simpleConnector{mysqlstore.Connector(connectorTo(t, address, ""))})
 		k := newKey()
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, _ int) error {
 			b.deadlock(ctx, tx, lastOnes["a text"])
@@ -120,8 +146,8 @@ func TestConnectionsThatTellNothingAreLeftAsTheyAre(t *testing.T) {
 }
 
 func TestAnErrorThatAHandlerDealsWithDoesNotMatter(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			if _, err := tx.ExecContext(ctx, "INSERT INTO "+b.sales+" (nothing) VALUES (1)"); err == nil {
@@ -141,19 +167,23 @@ func TestWatchedRowsTellAllAboutTheirColumns(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		const text = "SELECT 1 AS a, 'x' AS b, CAST(1.5 AS DECIMAL(5,2)) AS c; SELECT NOW() AS d"
-		var told [2][]string
-		for i, tell := range []bool{false, true} {
-			b := newShop(t, address, withConnector(tell, connectorTo(t, address, "multiStatements=true")))
-			_, err := b.transact(newKey(), func(ctx context.Context, tx *sql.Tx, _ int) (err error) {
-				told[i], err = columns(ctx, tx, text)
-				return err
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
+		b := newShop(t, address, connectorTo(t, address, "multiStatements=true"))
+		own, err := b.through.Begin()
+		if err != nil {
+			t.Fatal(err)
 		}
-		if len(told[0]) != 6 || !slices.Equal(told[0], told[1]) {
-			t.Errorf("got %q, want %q", told[1], told[0])
+		defer own.Rollback()
+		want, err := columns(t.Context(), own, text)
+		if err != nil || len(want) != 6 {
+			t.Fatalf("outside a handler: got %q, %v", want, err)
+		}
+		var got []string
+		_, err = b.transact(newKey(), func(ctx context.Context, tx *sql.Tx, _ int) (err error) {
+			got, err = columns(ctx, tx, text)
+			return err
+		})
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	})
 }
@@ -186,13 +216,13 @@ func columns(ctx context.Context, tx *sql.Tx, text string) (told []string, err e
 
 // The answer never comes, and the pool's connections have no timeouts.
 func TestACommitThatIsNotAnsweredMayBeApplied(t *testing.T) {
-	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
+	onOneServer(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		ctx, cancel := context.WithCancel(context.Background())
-		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b := newShop(t, address, watched(t, proxy.Addr(), "COMMIT", func() {
 			proxy.BlackHole(true)
 			cancel()
-		})))
+		}))
 		k := newKey()
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 		b.s.SetTimeouts(ample, 200*time.Millisecond)

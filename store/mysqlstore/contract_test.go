@@ -27,11 +27,7 @@ func TestContract(t *testing.T) {
 					extraContract(t)
 				}
 				t.Parallel()
-				connector := connectorTo(t, address, params)
-				if i > 0 {
-					connector = mysqlstore.Connector(connector)
-				}
-				db := poolOver(t, connector)
+				db := pool(t, address, params)
 				s := migrated(t, db, mysqlstore.Options{})
 				h := hooks(db, s)
 				h.Silent = func(t testing.TB) store.Store {
@@ -53,7 +49,7 @@ func TestContractBesideTheOriginal(t *testing.T) {
 	skipUnderRace(t)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		db := poolOver(t, mysqlstore.Connector(connectorTo(t, address, "")))
+		db := pool(t, address, "")
 		s, err := mysqlstore.NewJavaCompatible(db, mysqlstore.Options{Table: table(t, db), Skew: 100 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@
 // Start with [New]. Give it your service's pool or a new one, with the driver
 // github.com/go-sql-driver/mysql; you close the pool:
 //
-//	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s&readTimeout=10s&writeTimeout=5s")
+//	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s")
 //	db.SetMaxOpenConns(16)
 //	db.SetMaxIdleConns(16) // the default of 2 would open and close connections all the time
 //	records, err := mysqlstore.New(db, mysqlstore.Options{})
@@ -15,14 +15,13 @@
 // [Open] takes a DSN instead, opens a pool of its own and creates the table.
 //
 // Give your pool at least four connections. If handlers use it, too, it needs two more than they hold at once;
-// otherwise leases cannot be renewed. Set readTimeout to more than your longest statement takes; without it, a
-// transaction whose answer is lost waits until its context ends. Other parameters of the DSN, such as character set and
-// time zone, do not matter.
+// otherwise leases cannot be renewed. For transaction handlers and dedup.StepTx it must use a [Connector]. Parameters
+// of the DSN, such as character set and time zone, do not matter.
 //
 // The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MySQL, shortening and
-// restoring the timeouts takes three round trips for each transaction or series of statements. A pool with
-// innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves them; your statements then also fail after waiting a
-// second. For transaction handlers, use such a pool with a [Connector], as its example shows.
+// restoring the timeouts takes two round trips for each transaction, and three for each series of other statements. If
+// only the Store uses the pool, and no handler, innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves most
+// of them.
 //
 // MySQL 5.7, 8.4 and 9.6 and MariaDB 10.11 are tested. For other servers, [Store.Check]
 // runs every statement on test records and reports wrong answers.
@@ -89,6 +88,23 @@
 // With sql_safe_updates, takeovers and releases are written one by one. On MariaDB a sweep then also deletes rows one
 // by one, which takes about 20 times as long. Add sql_safe_updates=0 to the DSN to avoid both.
 //
+// # A vanished consumer
+//
+// If a consumer's machine is lost, its connections stay open on the server, and so would its transactions. Therefore a
+// handler's transaction sets the session's wait_timeout to the lease, rounded up to whole seconds. The Store's own
+// transactions and Migrate set it to ten seconds. The server then closes the connection and frees its locks.
+//
+// A live handler keeps its transaction for its whole max consume time: whenever the connection has been silent for a
+// third of the lease, the [Connector] sends DO 0. ROW_COUNT() and SHOW WARNINGS then refer to that statement. If the
+// handler has open Rows at that moment, the Connector first reads up to 16 MB more of them into memory.
+//
+// The connection gets its own wait_timeout back before any other use, or after it has been idle for a third of the
+// lease. That takes one round trip, which transactions in a row save.
+//
+// The wait_timeout does not run while a statement does. So if several handlers of the lost machine were waiting for
+// the same row, each gets it in turn and holds it for a lease, until innodb_lock_wait_timeout ends the other waits.
+// On MariaDB, idle_transaction_timeout takes the place of wait_timeout if it is set.
+//
 // # The binary log
 //
 // A single message adds 0.9 KB to the binary log of MySQL, and 1.6 KB to that of MariaDB, which also logs the text of
@@ -114,7 +130,8 @@
 // For ProxySQL, set transaction_persistent=1, and add a rule that sends ^SELECT.*FOR UPDATE to the primary. A proxy
 // must keep the error numbers 1062, 1205 and 1213; Check tests the first. If it shares server connections between
 // clients, it must track innodb_lock_wait_timeout and lock_wait_timeout for each client, which ProxySQL does from
-// version 2.4 on. These settings have not been tested through a real proxy.
+// version 2.4 on. ProxySQL ignores a client's wait_timeout, so limit the transactions of a vanished consumer with its
+// mysql-max_transaction_idle_time. These settings have not been tested through a real proxy.
 //
 // # Records
 //
@@ -140,10 +157,6 @@
 //
 // [Store.TransactStep], which runs dedup.StepTx, needs SAVEPOINT. It fails before it starts behind a proxy without
 // savepoints, and on MySQL with a driver wrapper that prepares every statement.
-//
-// Use a pool with a [Connector], and return the errors of your statements. Without a Connector, a deadlock that the
-// step ignores makes the message a dead letter, and an ignored lock wait timeout commits the step without that
-// statement.
 //
 // On MariaDB 11.6.2 or later, use READ COMMITTED or innodb_snapshot_isolation=0. Otherwise a step that has read a table
 // fails with error 1020 if the lease is renewed while it runs.

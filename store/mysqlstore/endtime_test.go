@@ -18,14 +18,14 @@ func TestTheEndOfATransactionIsWaitedForNoLongerThanItMayTake(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]store.State{"COMMIT": store.Done, "ROLLBACK": store.Claimed} {
 		t.Run(text, func(t *testing.T) {
-			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
+			onOneServer(t, func(t *testing.T, address string) {
 				proxy := testserver.NewProxy(t, address)
 				var armed atomic.Bool
-				b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), text, func() {
+				b := newShop(t, address, watched(t, proxy.Addr(), text, func() {
 					if armed.CompareAndSwap(true, false) {
 						proxy.SwallowReplies(1)
 					}
-				})))
+				}))
 				b.s.SetTimeouts(mysqlstore.EndTimeout, ample)
 				k := newKey()
 				r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
@@ -61,14 +61,14 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"COMMIT", "ROLLBACK"} {
 		t.Run(text, func(t *testing.T) {
-			onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
-				b := newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, address, ""),
+			onOneServer(t, func(t *testing.T, address string) {
+				b := newShop(t, address, hookedConnector{connectorTo(t, address, ""),
 					func(ctx context.Context, statement string) error {
 						if statement == text {
 							<-ctx.Done()
 						}
 						return nil
-					}}))
+					}})
 				b.through.SetMaxOpenConns(1)
 				b.s.SetTimeouts(mysqlstore.EndTimeout, ample)
 				k := newKey()

@@ -32,10 +32,9 @@ func ExampleNew() {
 	// <nil>
 }
 
-// With this pool, a transaction handler takes as few round trips as one that deduplicates by hand. The two lock
-// timeouts also apply to the handler: a statement that waits a second for a lock fails, and the message is retried.
+// Transaction handlers and dedup.StepTx need a pool like this one. Your other code can use it, too.
 func ExampleConnector() {
-	cfg, err := mysql.ParseDSN("billing:password@tcp(127.0.0.1:3306)/shop?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	cfg, err := mysql.ParseDSN("billing:password@tcp(127.0.0.1:3306)/shop")
 	if err != nil {
 		log.Fatal("the DSN is malformed") // err can contain the password
 	}

@@ -126,6 +126,9 @@ func ExecPrepared(ctx context.Context, stmt *sql.Stmt) (sql.Result, error) {
 	return sender{stmt: stmt}.exec(ctx)
 }
 
+// MaxIdle is how long the store keeps a connection for its next statement.
+const MaxIdle = maxIdle
+
 // EndTimeout is the usual limit for a commit or rollback.
 const EndTimeout = endTimeout
 
@@ -134,3 +137,6 @@ func (s *Store) SetTimeouts(end, readBack time.Duration) {
 	s.pool.endTimeout = end
 	s.pool.readBackTimeout = readBack
 }
+
+// SetIdleTimeout sets the wait_timeout of the store's own transactions.
+func (s *Store) SetIdleTimeout(d time.Duration) { s.pool.idleTimeout = int64(d.Seconds()) }

@@ -125,7 +125,7 @@ func newFailover(t *testing.T, server *testserver.SQLServer) *failover {
 }
 
 // pool has eight idle connections to the address first. Later connections go to the new primary.
-func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
+func (f *failover) pool(t *testing.T, user, first string) *sql.DB {
 	var primary atomic.Value
 	primary.Store(first)
 	c := mysql.NewConfig()
@@ -141,7 +141,7 @@ func (f *failover) pool(t *testing.T, user, first string, tell bool) *sql.DB {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db := poolOver(t, withConnector(tell, connector))
+	db := poolOver(t, mysqlstore.Connector(connector))
 	onEachConnection(t, db, "DO 0")
 	primary.Store(f.nextAddr)
 	return db
@@ -203,11 +203,11 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 	f := newFailover(t, server)
 	t.Run("read_only", func(t *testing.T) {
 		f.demote(t)
-		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, f.user, f.oldAddr, false) })
+		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, f.user, f.oldAddr) })
 	})
 	t.Run("read_only, and the user may write anyway", func(t *testing.T) {
 		f.demote(t)
-		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, "root", f.oldAddr, true) },
+		f.recovers(t, ample, func(t *testing.T) *sql.DB { return f.pool(t, "root", f.oldAddr) },
 			"heartbeat", "get", "scan", "check", "load steps")
 	})
 	t.Run("read_only, and there is no new primary", func(t *testing.T) {
@@ -223,7 +223,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 	for _, statement := range []string{"SET SESSION TRANSACTION READ ONLY", "USE information_schema"} {
 		t.Run(statement, func(t *testing.T) {
 			f.recovers(t, ample, func(t *testing.T) *sql.DB {
-				db := f.pool(t, f.user, f.nextAddr, true)
+				db := f.pool(t, f.user, f.nextAddr)
 				onEachConnection(t, db, statement)
 				return db
 			}, "claim", "transact", "heartbeat")
@@ -233,21 +233,17 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 		f.recovers(t, 100*time.Millisecond, func(t *testing.T) *sql.DB {
 			proxy := testserver.NewProxy(t, f.oldAddr)
 			defer proxy.BlackHole(true)
-			return f.pool(t, f.user, proxy.Addr(), false)
+			return f.pool(t, f.user, proxy.Addr())
 		}, "claim", "claim of a batch", "transact", "get", "heartbeat")
 	})
-	for _, tell := range []bool{false, true} {
-		for _, statement := range []string{"DELETE FROM " + f.table + " WHERE topic = 'none'", "DO 0"} {
-			t.Run(fmt.Sprintf("in a transaction before %.6s, Connector %v", statement, tell), func(t *testing.T) {
-				f.interrupts(t, tell, statement)
-			})
-		}
+	for _, statement := range []string{"DELETE FROM " + f.table + " WHERE topic = 'none'", "DO 0"} {
+		t.Run(fmt.Sprintf("in a transaction before %.6s", statement), func(t *testing.T) { f.interrupts(t, statement) })
 	}
 }
 
 // interrupts demotes the server during a callback, so that its statement or else the commit is refused.
-func (f *failover) interrupts(t *testing.T, tell bool, statement string) {
-	s := over(t, f.pool(t, f.user, f.oldAddr, tell), f.table)
+func (f *failover) interrupts(t *testing.T, statement string) {
+	s := over(t, f.pool(t, f.user, f.oldAddr), f.table)
 	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 	var own error
 	_, err := s.Transact(within(t, ample), r, func(ctx context.Context, tx *sql.Tx, _ int) error {

@@ -8,6 +8,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -73,7 +74,7 @@ func onFake(t *testing.T, name string, replies script, test func(*testing.T, *fa
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeServer{t: t}
-			f.db = poolOver(t, f)
+			f.db = poolOver(t, mysqlstore.Connector(f))
 			f.s = over(t, f.db, "records")
 			f.play(replies)
 			test(t, f)
@@ -87,6 +88,8 @@ func onFake(t *testing.T, name string, replies script, test func(*testing.T, *fa
 
 // play replaces the script, clears the log and fills the pool again.
 func (f *fakeServer) play(replies script) {
+	time.Sleep(mysqlstore.MaxIdle) // The store returns the connections that it has kept.
+	synctest.Wait()
 	for range 3 {
 		conn, err := f.db.Conn(f.t.Context())
 		if err != nil {
@@ -105,7 +108,14 @@ func (f *fakeServer) reply(query string) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if strings.HasPrefix(query, sqlTimeouts) && f.script[sqlTimeouts] == nil { // The pool has short lock timeouts.
-		return resultSet{{int64(1), int64(1)}}
+		timeouts := []driver.Value{int64(1), int64(1), int64(28800)}
+		if strings.Contains(query, "VERSION()") {
+			timeouts = append(timeouts, int64(1))
+		}
+		return resultSet{timeouts}
+	}
+	if setsTimeouts(query) && f.script[sqlTimeouts] == nil {
+		return 0
 	}
 	f.log = append(f.log, query)
 	for text, replies := range f.script {
@@ -118,6 +128,11 @@ func (f *fakeServer) reply(query string) any {
 		return resultSet{{false}}
 	}
 	return 1
+}
+
+// setsTimeouts reports whether a statement only changes the session's timeouts.
+func setsTimeouts(query string) bool {
+	return strings.HasPrefix(query, "SET innodb_lock_wait_timeout") || strings.HasPrefix(query, "SET wait_timeout")
 }
 
 func (f *fakeServer) execute(ctx context.Context, query string) (changed int, _ resultSet, _ error) {
@@ -142,6 +157,7 @@ func (f *fakeServer) execute(ctx context.Context, query string) (changed int, _ 
 // wantSent checks how many statements contained the text. "disconnect" counts the closed connections.
 func (f *fakeServer) wantSent(text string, want int) {
 	f.t.Helper()
+	time.Sleep(mysqlstore.MaxIdle)
 	synctest.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -175,7 +191,11 @@ type fakeConn struct {
 	server *fakeServer
 }
 
-func (c fakeConn) Rollback() error { return nil }
+func (fakeConn) Rollback() error                          { return nil }
+func (fakeConn) Ping(context.Context) error               { return nil }
+func (fakeConn) ResetSession(context.Context) error       { return nil }
+func (fakeConn) IsValid() bool                            { return true }
+func (fakeConn) CheckNamedValue(*driver.NamedValue) error { return driver.ErrSkip }
 
 func (c fakeConn) Close() error {
 	if delay, ok := c.server.reply("disconnect").(time.Duration); ok {
@@ -208,8 +228,9 @@ type fakeStmt struct {
 	query string
 }
 
-func (fakeStmt) Close() error  { return nil }
-func (fakeStmt) NumInput() int { return -1 }
+func (fakeStmt) Close() error                             { return nil }
+func (fakeStmt) NumInput() int                            { return -1 }
+func (fakeStmt) CheckNamedValue(*driver.NamedValue) error { return driver.ErrSkip }
 
 func (s fakeStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
 	return s.conn.ExecContext(ctx, s.query, args)
@@ -219,7 +240,13 @@ func (s fakeStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (d
 	return s.conn.QueryContext(ctx, s.query, args)
 }
 
-func (*resultSet) Close() error { return nil }
+func (*resultSet) Close() error                                      { return nil }
+func (*resultSet) HasNextResultSet() bool                            { return false }
+func (*resultSet) NextResultSet() error                              { return io.EOF }
+func (*resultSet) ColumnTypeDatabaseTypeName(int) string             { return "" }
+func (*resultSet) ColumnTypeScanType(int) reflect.Type               { return nil }
+func (*resultSet) ColumnTypeNullable(int) (_, _ bool)                { return false, false }
+func (*resultSet) ColumnTypePrecisionScale(int) (_, _ int64, _ bool) { return 0, 0, false }
 
 func (r *resultSet) Columns() []string {
 	if len(*r) == 0 {

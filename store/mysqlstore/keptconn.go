@@ -16,10 +16,10 @@ const (
 	maxKeep = time.Second
 )
 
-// shortenedConn is a connection whose lock timeouts must be restored before it returns to the pool.
+// shortenedConn is a connection whose timeouts must be restored before it returns to the pool.
 type shortenedConn struct {
 	conn  *sql.Conn
-	old   lockTimeouts
+	old   timeouts
 	taken time.Time
 	waits *lockWaits // differs from the pool's after its idle connections were closed
 }
@@ -39,13 +39,14 @@ func (p *pool) takeShortened(ctx context.Context, waits *lockWaits) (shortenedCo
 	if err != nil {
 		return shortenedConn{}, p.noConn(err)
 	}
-	old, err := readLockTimeouts(ctx, conn)
+	old, err := readTimeouts(ctx, conn)
 	if err != nil {
 		_ = conn.Close() // It fails only if the connection is closed already.
 		return shortenedConn{}, noConnection{err}
 	}
 	c := shortenedConn{conn: conn, old: old, taken: time.Now(), waits: waits}
-	if _, err := conn.ExecContext(ctx, shortenLockWaits); err != nil {
+	short := timeouts{row: 1, table: 1, idle: p.idleTimeout}
+	if _, err := conn.ExecContext(ctx, short.setStatement()); err != nil {
 		c.release(ctx)
 		return shortenedConn{}, noConnection{err}
 	}
@@ -78,13 +79,13 @@ func (p *pool) keep(c shortenedConn) {
 		if !p.kept.remove(&c) {
 			return
 		}
-		if c.waits != p.lockWaits.Load() {
-			discard(c.conn)
-			return
-		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		c.release(ctx)
+		restoreOrDiscard(ctx, c.conn, c.old)
+		if c.waits != p.lockWaits.Load() { // The idle connections were closed, perhaps during the restore.
+			discard(c.conn)
+		}
+		_ = c.conn.Close() // It fails only if the connection is closed already.
 	})
 }
 
@@ -93,8 +94,8 @@ func (c shortenedConn) release(ctx context.Context) {
 	_ = c.conn.Close() // It fails only if the connection is closed already.
 }
 
-// keptConns holds idle connections whose lock timeouts are still shortened to one second. The store keeps them out of
-// the application's pool for a few milliseconds, so that its next statement need not change the timeouts again.
+// keptConns holds idle connections whose timeouts are still shortened. The store keeps them out of the application's
+// pool for a few milliseconds, so that its next statement need not change the timeouts again.
 type keptConns struct {
 	mu    sync.Mutex // guards conns
 	conns []*shortenedConn

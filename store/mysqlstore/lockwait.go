@@ -9,30 +9,33 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
-// lockTimeouts are the seconds for which a session waits for a lock on a row and on a table.
+// timeouts are the seconds for which a session waits for a lock on a row, for a lock on a table, and for its client's
+// next statement. This file shortens them for the Store's own statements, on any pool. Package txwatch does that inside
+// the transactions of handlers.
 //
 // The server must end the lock waits of our statements. A deadline only closes the client's side of the connection:
-// the statement goes on waiting, while the pool opens another connection, until the server has too many. So if the
-// pool has long lock timeouts, we shorten them before our statements and restore them afterwards.
+// the statement goes on waiting, while the pool opens another connection, until the server has too many. The server
+// must also end a transaction of ours if our machine vanishes, because it would keep its locks for hours.
 //
 // We read the old values each time, because they can differ between connections. Saving them in user variables would
 // need one round trip less, but ProxySQL then refuses the service's own queries that it would send to a replica.
-type lockTimeouts struct{ row, table int64 }
+type timeouts struct{ row, table, idle int64 }
 
-var shortenLockWaits = lockTimeouts{row: 1, table: 1}.setStatement()
+// idleTimeout is the wait_timeout for the Store's own transactions, which send their statements without a pause.
+const idleTimeout = 10
 
-func (l lockTimeouts) setStatement() string {
-	return fmt.Sprintf("SET innodb_lock_wait_timeout = %d, lock_wait_timeout = %d", l.row, l.table)
+func (t timeouts) setStatement() string {
+	return fmt.Sprintf("SET innodb_lock_wait_timeout = %d, lock_wait_timeout = %d, wait_timeout = %d",
+		t.row, t.table, t.idle)
 }
 
-func readLockTimeouts(ctx context.Context, from sqlrows.Querier) (l lockTimeouts, err error) {
+func readTimeouts(ctx context.Context, from sqlrows.Querier) (t timeouts, err error) {
 	// FOR UPDATE makes proxies ask the primary.
-	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout FOR UPDATE"
-	err = from.QueryRowContext(ctx, query).Scan(&l.row, &l.table)
-	return l, err
+	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@wait_timeout FOR UPDATE"
+	err = from.QueryRowContext(ctx, query).Scan(&t.row, &t.table, &t.idle)
+	return t, err
 }
 
 // shortLockWaitsFor makes MariaDB shorten the lock timeouts for the statement that follows. It is a comment that only
@@ -54,11 +57,11 @@ func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
 	if known := p.lockWaits.Load(); known != nil {
 		return known, nil
 	}
-	timeouts, err := readLockTimeouts(ctx, p.db)
+	own, err := readTimeouts(ctx, p.db)
 	if err != nil {
 		return nil, p.noConn(err)
 	}
-	waits := &lockWaits{long: timeouts.row > 1 || timeouts.table > 1}
+	waits := &lockWaits{long: own.row > 1 || own.table > 1}
 	if waits.long {
 		const query = shortLockWaitsFor + "SELECT @@innodb_lock_wait_timeout = 1 AND @@lock_wait_timeout = 1" +
 			" AND @@binlog_format <> 'STATEMENT' FOR UPDATE"
@@ -72,15 +75,18 @@ func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
 }
 
 // withSender borrows a connection for one SQL statement, and passes both to the function use, which executes the
-// statement. The server lets that statement wait at most a second for each lock. If the pool's lock timeouts are
-// longer, they are shortened: by a prefix to the statement where MariaDB allows it, and otherwise on the connection.
+// statement outside a transaction. The server lets it wait at most a second for each lock. If the pool's lock timeouts
+// are longer, they are shortened: by a prefix to the statement where MariaDB allows it, and else on the connection.
 func (p *pool) withSender(ctx context.Context, text string, use func(sender) error) error {
 	waits, err := p.knownLockWaits(ctx)
 	if err != nil {
 		return err
 	}
 	with := p.withConn
-	if waits.perStatement && strings.Contains(text, "@@autocommit") {
+	switch {
+	case !waits.long:
+		with = p.withUnchangedConn
+	case waits.perStatement && strings.Contains(text, "@@autocommit"):
 		text = shortLockWaitsFor + text
 		with = p.withUnchangedConn
 	}
@@ -96,14 +102,11 @@ func (p *pool) withUnchangedConn(ctx context.Context, use func(*sql.Conn) error)
 	return use(conn)
 }
 
-// withConn calls use with a connection that waits at most a second for each lock.
+// withConn calls use with a connection that waits at most a second for each lock, and idleTimeout for its client.
 func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
 	waits, err := p.knownLockWaits(ctx)
 	if err != nil {
 		return err
-	}
-	if !waits.long {
-		return p.withUnchangedConn(ctx, use)
 	}
 	c, err := p.takeShortened(ctx, waits)
 	if err != nil {
@@ -122,8 +125,8 @@ func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
 	return err
 }
 
-// restoreOrDiscard restores the lock timeouts of a connection. If that fails, it closes the connection.
-func restoreOrDiscard(ctx context.Context, conn *sql.Conn, old lockTimeouts) {
+// restoreOrDiscard restores the timeouts of a connection. If that fails, it closes the connection.
+func restoreOrDiscard(ctx context.Context, conn *sql.Conn, old timeouts) {
 	if _, err := conn.ExecContext(ctx, old.setStatement()); err != nil {
 		discard(conn)
 	}
@@ -150,115 +153,4 @@ func (p *pool) checkTableLock(ctx context.Context, err error) error {
 		return noConnection{errProbe} // Neither statement has changed anything.
 	}
 	return err
-}
-
-// userTx is a transaction in which our statements have short lock timeouts, and the handler's have those of the pool.
-type userTx struct {
-	*txwatch.Tx
-
-	// These fields are used only if the pool has long lock timeouts.
-	waits   lockWaits
-	conn    *sql.Conn     // nil after it has been returned to the pool
-	cancel  func()        // makes database/sql roll the transaction back
-	restore *lockTimeouts // if it is not nil, conn needs these timeouts before it returns to the pool
-}
-
-// beginUserTx starts a transaction. If the pool has long lock timeouts, cancelling ctx rolls it back only during BEGIN
-// and runHandler. Otherwise database/sql could return the connection to the pool before its timeouts are restored.
-func (p *pool) beginUserTx(ctx context.Context) (userTx, error) {
-	waits, err := p.knownLockWaits(ctx)
-	if err != nil {
-		return userTx{}, err
-	}
-	if !waits.long {
-		tx, err := txwatch.Begin(ctx, p.db)
-		if err != nil {
-			return userTx{}, p.noConn(err)
-		}
-		return userTx{Tx: tx}, nil
-	}
-	conn, err := p.db.Conn(ctx)
-	if err != nil {
-		return userTx{}, p.noConn(err)
-	}
-	txCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, cancel)
-	tx, err := txwatch.Begin(txCtx, conn)
-	if !stop() {
-		go conn.Close() // Close may wait for the rollback by database/sql, which has no deadline.
-		return userTx{}, noConnection{ctx.Err()}
-	}
-	t := userTx{Tx: tx, waits: *waits, conn: conn, cancel: cancel}
-	if err != nil {
-		t.release(ctx)
-		return userTx{}, noConnection{err}
-	}
-	return t, nil
-}
-
-// withShortLockWaits calls execute, whose statements wait at most a second for each lock. After an error the caller
-// must roll back.
-func (t *userTx) withShortLockWaits(ctx context.Context, execute func() error) error {
-	if t.conn == nil {
-		return execute()
-	}
-	old, err := readLockTimeouts(ctx, t.SQL)
-	if err != nil {
-		return err
-	}
-	t.restore = &old
-	if _, err := t.SQL.ExecContext(ctx, shortenLockWaits); err != nil {
-		return err
-	}
-	if err := execute(); err != nil {
-		return err
-	}
-	if _, err := t.SQL.ExecContext(ctx, old.setStatement()); err != nil {
-		return err
-	}
-	t.restore = nil
-	return nil
-}
-
-// runHandler calls handler. If ctx ends meanwhile, the transaction is rolled back and its connection returns to the
-// pool, even if the handler never returns.
-func (t *userTx) runHandler(ctx context.Context, handler func() error) error {
-	conn := t.conn
-	if conn == nil {
-		return handler()
-	}
-	stop := context.AfterFunc(ctx, func() {
-		t.cancel()
-		_ = conn.Close() // It fails only if the connection is closed already.
-	})
-	defer func() {
-		if !stop() {
-			t.conn = nil
-		}
-	}()
-	return handler()
-}
-
-// Commit commits and returns the connection to the pool.
-func (t *userTx) Commit(ctx context.Context) error {
-	defer t.release(ctx)
-	return t.Tx.Commit(ctx)
-}
-
-// Rollback rolls back and returns the connection to the pool, unless the transaction has ended.
-func (t *userTx) Rollback(ctx context.Context) {
-	defer t.release(ctx)
-	t.Tx.Rollback(ctx)
-}
-
-func (t *userTx) release(ctx context.Context) {
-	if t.conn == nil {
-		return
-	}
-	t.cancel()
-	if t.restore != nil {
-		restoreOrDiscard(ctx, t.conn, *t.restore)
-	}
-	_ = t.conn.Close() // It fails only if the connection is closed already.
-	t.conn = nil
 }

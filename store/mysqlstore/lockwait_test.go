@@ -37,9 +37,10 @@ func wantTimeouts(t *testing.T, when string, on sqlrows.Querier) {
 }
 
 func TestTheStatementsOfTheServiceKeepTheirLockTimeouts(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, longWaits)))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, longWaits))
 		b.through.SetMaxOpenConns(1)
+		b.answersTx(newKey(), store.Claimed) // The Connector remembers the timeouts, and must notice their change.
 		executes(t, b.through, "SET innodb_lock_wait_timeout = 700, lock_wait_timeout = 800, @own = '700 800'")
 		answers(t, b.s, newKey(), store.Claimed)
 		if number(t, b.through, "SELECT @own IS NULL") == 1 {
@@ -112,7 +113,7 @@ func TestLockTimeoutsAreSetInAFormThatProxiesTrack(t *testing.T) {
 		return nil
 	}}
 	b := newShop(t, address, connectorTo(t, address, "")) // Migrate may use variables, because it closes its connection.
-	b.s = over(t, poolOver(t, connector), strings.Trim(b.s.Table(), "`"))
+	b.s = over(t, poolOver(t, mysqlstore.Connector(connector)), strings.Trim(b.s.Table(), "`"))
 	k := newKey()
 	answers(t, b.s, newKey(), store.Claimed)
 	if _, err := b.transact(k, b.sell(k)); err != nil {
@@ -127,12 +128,12 @@ func TestMariaDBNeedsNoExtraStatementsUnlessReplicasWouldGetTheLockTimeouts(t *t
 	for _, format := range []string{"ROW", "MIXED", "STATEMENT"} {
 		var sets atomic.Int64
 		connector := connectorTo(t, server.Addr(), longWaits+"&binlog_format="+format)
-		db := poolOver(t, hookedConnector{connector, func(_ context.Context, query string) error {
-			if strings.HasPrefix(query, "SET") {
+		db := poolOver(t, mysqlstore.Connector(hookedConnector{connector, func(_ context.Context, query string) error {
+			if strings.HasPrefix(query, "SET innodb_lock_wait_timeout = 1,") {
 				sets.Add(1)
 			}
 			return nil
-		}})
+		}}))
 		db.SetMaxOpenConns(1)
 		s := migrated(t, db, mysqlstore.Options{})
 		for name := range operations(t.Context(), s, store.Claim{}) {
@@ -142,7 +143,7 @@ func TestMariaDBNeedsNoExtraStatementsUnlessReplicasWouldGetTheLockTimeouts(t *t
 			if err := operations(within(t, ample), s, held)[name](); err != nil {
 				t.Errorf("%s with %s: %v", name, format, err)
 			}
-			frequent := slices.Contains([]string{"claim", "renew", "complete", "release", "look up", "transact"}, name)
+			frequent := slices.Contains([]string{"claim", "renew", "complete", "release", "transact"}, name)
 			if frequent && format != "STATEMENT" && sets.Load() > 0 {
 				t.Errorf("%s with %s: got %d SET statements, want none", name, format, sets.Load())
 			}
@@ -155,7 +156,7 @@ func TestMariaDBNeedsNoExtraStatementsUnlessReplicasWouldGetTheLockTimeouts(t *t
 
 func TestConsecutiveStatementsShareAConnectionWithShortenedTimeouts(t *testing.T) {
 	t.Parallel()
-	onMySQL := script{sqlTimeouts: {resultSet{{int64(50), int64(60)}}}, "SET STATEMENT": {resultSet{{false}}}}
+	onMySQL := script{sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "SET STATEMENT": {resultSet{{false}}}}
 	for name, c := range map[string]struct {
 		pause      time.Duration
 		pool, want int
@@ -222,9 +223,20 @@ func TestAKeptConnectionIsNotUsedAfterAFailure(t *testing.T) {
 			socket.Close()
 		}
 	})
+	slowRestore := script{
+		sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "@@binlog_format": {resultSet{{false}}},
+		"BEGIN": {errReadOnly}, "SET innodb_lock_wait_timeout = 50": {time.Second / 2},
+	}
+	onFake(t, "a failover comes during the restore", slowRestore, func(t *testing.T, f *fakeServer) {
+		getMetadata(t, f.s)
+		time.Sleep(2 * mysqlstore.MaxIdle)
+		wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx("")), notApplied(errReadOnly))
+		time.Sleep(time.Second)
+		f.wantSent("disconnect", 3)
+	})
 	for name, pause := range map[string]time.Duration{"a call follows a failover": 0, "none follows": time.Second} {
 		replies := script{
-			sqlTimeouts: {resultSet{{int64(50), int64(60)}}}, "@@binlog_format": {resultSet{{false}}},
+			sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "@@binlog_format": {resultSet{{false}}},
 			"BEGIN": {errReadOnly},
 		}
 		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
@@ -255,7 +267,7 @@ func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 }
 
 func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		type hookKey struct{}
 		connector := hookedConnector{connectorTo(t, address, longWaits), func(ctx context.Context, _ string) error {
 			if hook, ok := ctx.Value(hookKey{}).(func() error); ok {
@@ -263,7 +275,7 @@ func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
 			}
 			return nil
 		}}
-		b := newShop(t, address, withConnector(tell, connector))
+		b := newShop(t, address, connector)
 		b.through.SetMaxOpenConns(1)
 		for _, name := range []string{"renew", "sweep", "heartbeat", "transact", "transact a busy key", "transact step"} {
 			for _, failure := range []error{errTooLong, nil} { // With nil, the context ends.

@@ -24,7 +24,7 @@ const longWaits = "innodb_lock_wait_timeout=5000&lock_wait_timeout=6000"
 // pool connects to a server. params are of the driver's DSN.
 func pool(t testing.TB, address, params string) *sql.DB {
 	t.Helper()
-	return poolOver(t, connectorTo(t, address, params))
+	return poolOver(t, mysqlstore.Connector(connectorTo(t, address, params)))
 }
 
 func poolOver(t testing.TB, connector driver.Connector) *sql.DB {

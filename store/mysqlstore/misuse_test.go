@@ -21,9 +21,9 @@ func wantErrorText(t *testing.T, err error, what string) {
 }
 
 func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		var deadline lateDeadline
-		b := newShop(t, address, withConnector(tell, deadline.connector(t, address)))
+		b := newShop(t, address, deadline.connector(t, address))
 		k := newKey()
 		b.through.SetMaxOpenConns(4)
 		const brief = 200 * time.Millisecond

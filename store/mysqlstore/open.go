@@ -23,8 +23,8 @@ var errDSN = errors.New("mysqlstore: open: the DSN is malformed: " +
 // Open returns a Store with a pool of its own, and calls [Store.Migrate]. You can pass your service's DSN unchanged.
 // Call [Store.Close] when the listeners have stopped.
 //
-// The pool has up to 40 connections and uses [Connector]. Unless the DSN says otherwise, its statements wait one second
-// for a lock and ten seconds for an answer; this includes those of transaction handlers. For another pool, use [New].
+// The pool has up to 40 connections and uses [Connector]. The statements of transaction handlers have the timeouts of
+// the server and the DSN; Open limits only the time to connect. For another pool, use [New].
 func Open(ctx context.Context, dsn string, o Options) (*Store, error) {
 	db, err := openDB(dsn)
 	if err != nil {
@@ -61,8 +61,6 @@ func openDB(dsn string) (*sql.DB, error) {
 		return nil, errDSN
 	}
 	c.Timeout = cmp.Or(c.Timeout, settings.MySQLDialTimeout)
-	c.ReadTimeout = cmp.Or(c.ReadTimeout, settings.MySQLReadTimeout)
-	c.WriteTimeout = cmp.Or(c.WriteTimeout, settings.MySQLWriteTimeout)
 	c.Params = settings.MySQLSession(c.Params)
 	connector, err := mysql.NewConnector(c)
 	if err != nil {

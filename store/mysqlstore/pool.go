@@ -32,9 +32,10 @@ type pool struct {
 	kept           keptConns
 	shards         atomic.Int64 // how many shards use db; 0 if the Store is not a shard
 
-	// Only tests change these two timeouts.
+	// Only tests change these timeouts.
 	endTimeout      time.Duration // limits a commit or a rollback
 	readBackTimeout time.Duration // limits the reads that find out whether a commit has happened
+	idleTimeout     int64         // the wait_timeout of our own transactions, in seconds
 
 	background batcher.Tasks
 }

@@ -171,7 +171,7 @@ type failingConnector struct {
 
 func (c *failingConnector) fails(query string) bool {
 	cleansUp := strings.HasPrefix(query, "ROLLBACK") || strings.Contains(query, "RELEASE_LOCK")
-	return !cleansUp && c.countdown.Add(-1) == 0
+	return !cleansUp && !setsTimeouts(query) && !strings.HasPrefix(query, sqlTimeouts) && c.countdown.Add(-1) == 0
 }
 
 func (c *failingConnector) Connect(ctx context.Context) (driver.Conn, error) {
@@ -214,7 +214,7 @@ func TestACallReportsTheErrorOfAnyOfItsStatements(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		connector := &failingConnector{Connector: connectorTo(t, address, "")}
 		defer connector.countdown.Store(0)
-		s := migrated(t, poolOver(t, connector), mysqlstore.Options{})
+		s := migrated(t, poolOver(t, mysqlstore.Connector(connector)), mysqlstore.Options{})
 		for name := range operations(t.Context(), s, store.Claim{}) {
 			for n := range cmp.Or(lastTested[name], 100) {
 				connector.countdown.Store(0)

@@ -73,13 +73,21 @@ func (rr *rowReader) read(ctx context.Context, calls []*call) error {
 // readUnlocked fetches the row of each call from the primary, without waiting for locks. The suffix is appended
 // to the query's condition.
 func (rr *rowReader) readUnlocked(ctx context.Context, calls []*call, suffix string) error {
+	text := rr.readStatement(calls) + suffix
+	return rr.pool.withPrimary(ctx, func(conn *sql.Conn) error {
+		return rr.scanRows(ctx, sender{conn: conn, text: text}, calls)
+	})
+}
+
+// readIn fetches the row of each call in a transaction that has read nothing yet, and so sees the latest rows.
+func (rr *rowReader) readIn(ctx context.Context, tx *sql.Tx, calls []*call) error {
+	return rr.scanRows(ctx, sender{conn: tx, text: rr.readStatement(calls)}, calls)
+}
+
+func (rr *rowReader) readStatement(calls []*call) string {
 	q := newStatement(rr.table.statements.read[0])
 	rr.table.addKeys(q, calls)
-	text := q.String() + rr.table.statements.read[1] + suffix
-	err := rr.pool.withSender(ctx, text, func(on sender) error {
-		return onPrimary(ctx, on.conn, func() error { return rr.scanRows(ctx, on, calls) })
-	})
-	return rr.pool.checkTableLock(ctx, err)
+	return q.String() + rr.table.statements.read[1]
 }
 
 // lockedResult returns the result of a claim whose write has timed out waiting for a lock. If the key has no row, not

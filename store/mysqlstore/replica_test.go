@@ -149,7 +149,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 	// After this handler, the store's check of the record runs outside a transaction.
 	r := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 	_, err := s.Transact(within(t, ample), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
-		_, err := tx.ExecContext(ctx, "COMMIT")
+		_, err := tx.ExecContext(ctx, "/*! COMMIT */") // The Connector would refuse a plain COMMIT.
 		return err
 	})
 	if !errors.Is(err, txend.ErrCommitted) {

@@ -33,10 +33,11 @@ func user(t *testing.T, root *sql.DB, address, rights, on string) *sql.DB {
 
 func opened(t testing.TB, dsn string) *sql.DB {
 	t.Helper()
-	db, err := sql.Open("mysql", dsn)
+	connector, err := mysql.MySQLDriver{}.OpenConnector(dsn)
 	if err != nil {
 		t.Fatal(err)
 	}
+	db := sql.OpenDB(mysqlstore.Connector(connector))
 	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
 	return db
 }

@@ -56,19 +56,17 @@ var lastOnes = map[string]func(ctx context.Context, tx *sql.Tx, table string) er
 	},
 }
 
-// With a connector that tells of errors what a callback does after a deadlock is
-// refused; with another one it is executed, in no transaction.
 func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		for name, last := range lastOnes {
 			t.Run("with "+name, func(t *testing.T) {
 				t.Parallel()
-				b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+				b := newShop(t, address, connectorTo(t, address, ""))
 				k := newKey()
 				v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 					b.deadlock(ctx, tx, last)
-					if err := b.sell(k)(ctx, tx, attempt); (err != nil) != tell {
-						t.Errorf("a statement after the deadlock: got %v, want it refused: %t", err, tell)
+					if err := b.sell(k)(ctx, tx, attempt); err == nil {
+						t.Error("a statement after the deadlock is not refused")
 					}
 					return nil
 				})
@@ -76,9 +74,7 @@ func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 				if v.State == store.Done {
 					t.Errorf("got %+v", v)
 				}
-				if tell {
-					b.sold(k, 0)
-				}
+				b.sold(k, 0)
 				b.answersTx(k, store.Claimed) // nothing says done
 			})
 		}
@@ -86,15 +82,15 @@ func TestATransactionThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
 }
 
 func TestATransactionThatItsHandlerHasRolledBackIsNotCommitted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		for _, statement := range []string{"ROLLBACK", "/* undo */ rollback and chain"} {
 			k := newKey()
 			_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 				if err := b.sell(k)(ctx, tx, attempt); err != nil {
 					return err
 				}
-				_, _ = tx.ExecContext(ctx, statement) // A Connector may refuse it.
+				_, _ = tx.ExecContext(ctx, statement) // The Connector refuses it.
 				return nil
 			})
 			b.sold(k, 0)
@@ -106,8 +102,8 @@ func TestATransactionThatItsHandlerHasRolledBackIsNotCommitted(t *testing.T) {
 
 // There is a record from before, and the deadlock has brought that back.
 func TestATakeOverThatADeadlockHasRolledBackIsNotCommitted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
@@ -233,7 +229,7 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 func TestATransactionThatALockWaitTimeoutHasCutIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, withConnector(true, connectorTo(t, address, "")))
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)

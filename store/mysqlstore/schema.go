@@ -26,7 +26,11 @@ func (s *schema) migrate(ctx context.Context) error {
 	if err != nil {
 		return s.pool.noConn(err)
 	}
-	defer conn.Close()
+	defer discard(conn) // The changed session settings must not return to the pool.
+	// If this machine vanishes, the server ends the session, and so frees the lock for which other instances wait.
+	if _, err := conn.ExecContext(ctx, "SET wait_timeout = "+strconv.FormatInt(s.pool.idleTimeout, 10)); err != nil {
+		return err
+	}
 	release, err := s.lock(ctx, conn)
 	if err != nil {
 		return err
@@ -49,7 +53,6 @@ func (s *schema) migrate(ctx context.Context) error {
 		" SESSION innodb_lock_wait_timeout = 50, SESSION lock_wait_timeout = 50"); err != nil {
 		return err
 	}
-	defer discard(conn) // The changed session settings must not return to the pool.
 	for _, statement := range s.migrationStatements(info) {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
 			return s.rules.explain(statementError{err, statement}, s.table)
@@ -102,9 +105,7 @@ func (s *schema) lock(ctx context.Context, conn *sql.Conn) (release func(), err 
 	return func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 		defer cancel()
-		if _, err := conn.ExecContext(ctx, "DO RELEASE_LOCK("+name+")"); err != nil {
-			discard(conn) // Closing the connection releases the lock.
-		}
+		_, _ = conn.ExecContext(ctx, "DO RELEASE_LOCK("+name+")") // Closing the connection releases the lock, too.
 	}, nil
 }
 

@@ -233,7 +233,7 @@ func (s *Sharded) Transact(ctx context.Context, r store.TxRequest,
 func (s *Sharded) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	if len(requests) == 0 {
-		return nil, s.forEachShard(func(_ int, shard *Store) error { return shard.transactor.checkConnector(ctx) })
+		return nil, s.CheckTransactions(ctx)
 	}
 	var first int
 	var part []store.TxRequest

@@ -74,15 +74,9 @@ func (s *Sharded) Check(ctx context.Context) error {
 	return s.forEachShard(func(_ int, shard *Store) error { return shard.Check(ctx) })
 }
 
-// TransactionAdvice returns the [Store.TransactionAdvice] of the first shard that has some.
-func (s *Sharded) TransactionAdvice(ctx context.Context) *store.Problem {
-	for i, shard := range s.shards {
-		if advice := shard.TransactionAdvice(ctx); advice != nil {
-			advice.Field = fmt.Sprintf("shard %d: %s", i, advice.Field)
-			return advice
-		}
-	}
-	return nil
+// CheckTransactions does [Store.CheckTransactions] for all shards.
+func (s *Sharded) CheckTransactions(ctx context.Context) error {
+	return s.forEachShard(func(_ int, shard *Store) error { return shard.CheckTransactions(ctx) })
 }
 
 // Wait does [Store.Wait] for all shards.

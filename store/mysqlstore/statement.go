@@ -85,8 +85,13 @@ func (q *statement) String() string {
 type sender struct {
 	stmt *sql.Stmt
 	args []any
-	conn *sql.Conn
+	conn connOrTx
 	text string
+}
+
+type connOrTx interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
 func (r sender) exec(ctx context.Context) (sql.Result, error) {

@@ -50,16 +50,16 @@ func savesTx(steps store.Steps) func(context.Context, *sql.Tx) (store.Steps, err
 
 // Each case disturbs the first attempt of a StepTx. The handler then fails in any case, and the key is delivered again.
 func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		var beforeCommit atomic.Pointer[func()]
-		b := newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, proxy.Addr(), ""),
+		b := newShop(t, address, hookedConnector{connectorTo(t, proxy.Addr(), ""),
 			func(_ context.Context, statement string) error {
 				if statement == "COMMIT" && beforeCommit.Load() != nil {
 					(*beforeCommit.Swap(nil))()
 				}
 				return nil
-			}}))
+			}})
 		b.through.SetMaxOpenConns(1)
 		b.stock = b.newStock()
 		made := table(t, b.db)
@@ -68,14 +68,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 		const (
 			saved  = "saved"
 			undone = "undone"
-			lost   = "lost" // The step is not repeated, and has no result.
 		)
-		unlessTold := lost
-		soldUnlessTold := int64(1)
-		if tell {
-			unlessTold = undone
-			soldUnlessTold = 0
-		}
 		for _, c := range []struct {
 			name string
 			then func(ctx context.Context, tx *sql.Tx) error
@@ -108,20 +101,20 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 			{"a hidden deadlock", func(ctx context.Context, tx *sql.Tx) error {
 				b.deadlock(ctx, tx, lastOnes["a text"])
 				return nil
-			}, unlessTold, 0},
+			}, undone, 0},
 			{"a write after a hidden deadlock", func(ctx context.Context, tx *sql.Tx) error {
 				b.deadlock(ctx, tx, lastOnes["a text"])
-				_ = b.sell(k)(ctx, tx, 0)            // Only a Connector refuses it.
+				_ = b.sell(k)(ctx, tx, 0)            // The Connector refuses it.
 				_, _ = tx.ExecContext(ctx, "COMMIT") // MySQL 5.6 does not commit it on its own.
 				return nil
-			}, unlessTold, soldUnlessTold},
-			{"Commit", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return nil }, unlessTold, soldUnlessTold},
-			{"Rollback", func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() }, unlessTold, 0},
+			}, undone, 0},
+			{"Commit", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return nil }, undone, 0},
+			{"Rollback", func(_ context.Context, tx *sql.Tx) error { return tx.Rollback() }, undone, 0},
 			{"CREATE TABLE", func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, "CREATE TABLE "+made+" (id INT) ENGINE=InnoDB")
 				return err
-			}, unlessTold, soldUnlessTold},
-			{"Commit and an error", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return errHandler }, unlessTold, soldUnlessTold},
+			}, undone, 0},
+			{"Commit and an error", func(_ context.Context, tx *sql.Tx) error { _ = tx.Commit(); return errHandler }, undone, 0},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				b.t = t
@@ -142,12 +135,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 					t.Errorf("first attempt: got %v, want the step %s", first, c.want)
 				}
 				b.sold(k, c.sold)
-				err := b.deliver(k, b.sellStep(k, nil))
-				if c.want == lost && errors.Is(first, dedup.ErrStepResultLost) && errors.Is(err, dedup.ErrStepResultLost) {
-					b.sold(k, c.sold)
-					return
-				}
-				if err != nil || c.want == lost {
+				if err := b.deliver(k, b.sellStep(k, nil)); err != nil {
 					t.Errorf("got %v and then %v, want the step %s", first, err, c.want)
 				}
 				b.sold(k, 1)
@@ -159,7 +147,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, withConnector(true, connectorTo(t, address, "")))
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
@@ -228,11 +216,11 @@ func TestALoadWaitsForATransactionThatHasSavedSteps(t *testing.T) {
 
 // The record then no longer shows whether the commit happened.
 func TestAStepWhoseCommitReplyIsLostBeforeATakeoverMayBeApplied(t *testing.T) {
-	onConnectorsOfOneServer(t, func(t *testing.T, address string, tell bool) {
+	onOneServer(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		var b *shop
 		var committed bool
-		b = newShop(t, address, withConnector(tell, hookedConnector{connectorTo(t, proxy.Addr(), ""),
+		b = newShop(t, address, hookedConnector{connectorTo(t, proxy.Addr(), ""),
 			func(_ context.Context, statement string) error {
 				if statement == "COMMIT" {
 					committed = true
@@ -241,7 +229,7 @@ func TestAStepWhoseCommitReplyIsLostBeforeATakeoverMayBeApplied(t *testing.T) {
 					executes(t, b.db, "UPDATE %s SET owner = 'other'", b.s.Table())
 				}
 				return nil
-			}}))
+			}})
 		c := request(newKey(), store.NewOwner())
 		claims(t, b.s, c, 1)
 		fails(t, "step", b.s.TransactStep(within(t, ample), c.Key, c.Owner, savesTx(store.NewSteps(1, ""))), store.MaybeApplied)
@@ -342,7 +330,7 @@ func TestStepsTakeFewStatements(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	var writes atomic.Int32
-	b := newShop(t, address, mysqlstore.Connector(watched(t, address, "", func() { writes.Add(1) })))
+	b := newShop(t, address, watched(t, address, "", func() { writes.Add(1) }))
 	b.through.SetMaxOpenConns(1)
 	if err := claimAndComplete(b.s, newKey()); err != nil { // This prepares the statements.
 		t.Fatal(err)
@@ -350,7 +338,7 @@ func TestStepsTakeFewStatements(t *testing.T) {
 	for _, c := range []struct {
 		steps, txSteps int
 		want           int32
-	}{{0, 0, 2}, {3, 0, 5}, {0, 1, 8}} {
+	}{{0, 0, 2}, {3, 0, 5}, {0, 1, 11}} {
 		writes.Store(0)
 		err := b.deliver(newKey(), func(ctx context.Context) (err error) {
 			for i := range c.steps {

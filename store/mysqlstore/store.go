@@ -39,8 +39,8 @@ var (
 	_ store.Transactor = (*Store)(nil)
 )
 
-// New returns a Store that uses db. It can be your service's own pool, whose
-// statements keep their lock timeouts. You must close db yourself. New does no I/O and
+// New returns a Store that uses db. It can be your service's own pool, whose statements keep their
+// timeouts. For transactions it must use a [Connector]. You must close db yourself. New does no I/O and
 // reports all mistakes in o at once. Then call [Store.Migrate] to create the table,
 // and [Store.Check] to test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {
@@ -79,6 +79,7 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 		tableLockProbe:  "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE",
 		endTimeout:      endTimeout,
 		readBackTimeout: readBackTimeout,
+		idleTimeout:     idleTimeout,
 	}
 	p.observe = t.key.observe
 	reader := &rowReader{pool: p, table: t}
@@ -188,14 +189,12 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 // at the same time, and two more for other calls. With a smaller pool, transactions wait
 // for each other. Other claims of the key wait while do runs, and get Busy after a second.
 //
-// do must return the errors of its statements. If it hides a deadlock, after which the
-// server has undone the transaction, Transact still notices and commits nothing. For
-// this it sets a savepoint, and releases it before the commit. With a [Connector], most
-// transactions need neither statement.
+// The pool must use a [Connector]; otherwise the error wraps [store.ErrInvalid]. The statements of do have the pool's
+// lock timeouts, and do must return their errors. If it hides a deadlock, after which the server has undone the
+// transaction, Transact still notices and commits nothing.
 //
-// do must not end the transaction itself. A Connector refuses Commit and statements that
-// commit, such as CREATE TABLE. Without one, or in a stored procedure, a commit cannot be
-// prevented, and the error then says that the key is done.
+// do must not end the transaction itself. The Connector refuses Commit and statements that commit, such as CREATE
+// TABLE. A commit in a stored procedure cannot be prevented, and the error then says that the key is done.
 func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
 	if err := r.Validate(); err != nil {
@@ -207,9 +206,9 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 // TransactBatch runs do for up to 128 new keys in one transaction. One statement inserts their records, in the order of
 // the table's key. The call fails if another transaction holds one of the keys for more than a second.
 //
-// The notes at [Store.Transact] apply. The pool must use a [Connector], which refuses statements that could end the
-// transaction, such as TRUNCATE or CALL. The statements of do fail at a locked row: at once on MariaDB, and after a
-// second on MySQL. The session gets its own lock timeouts back afterwards.
+// The notes at [Store.Transact] apply. The [Connector] also refuses statements that could end the transaction, such as
+// CALL. The statements of do fail at a locked row: at once on MariaDB, and after a second on MySQL. The session gets
+// its own lock timeouts back afterwards.
 func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, indexes []int) error) ([]store.ClaimResult, error) {
 	for _, r := range requests {
@@ -224,7 +223,7 @@ func (s *Store) TransactBatch(ctx context.Context, requests []store.TxRequest,
 // hidden errors and [Connector] apply.
 //
 // The error wraps [store.ErrInvalid] if do returns nil although its data may have been committed without the steps, for
-// example by a stored procedure. Without a Connector, this is assumed whenever the transaction has ended inside do.
+// example by a stored procedure.
 func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
 	if err := k.ValidateOwned(t); err != nil {

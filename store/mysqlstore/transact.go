@@ -1,14 +1,17 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // transactor runs handlers and steps in transactions that also write their records.
@@ -52,12 +55,8 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		return v, nil
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	// If the server or a proxy refuses the savepoint, checkHandler looks for the record instead.
-	if err := x.tx.Guard(ctx, false); err != nil && !isUnsupported(err) {
-		x.rollback(ctx)
-		return store.ClaimResult{}, tr.pool.transactFailed(err, store.NotApplied)
-	}
-	err = x.tx.runHandler(ctx, func() error { return do(ctx, x.tx.SQL, v.Attempt) })
+	x.tx.Guard()
+	err = do(ctx, x.tx.SQL, v.Attempt)
 	if err := x.checkHandler(ctx, err); err != nil {
 		return v, err
 	}
@@ -77,9 +76,9 @@ func (tr *transactor) initTxCall(c *call, r store.TxRequest) {
 // beginWithRecord starts the transaction and writes the done record in it, if the result is Claimed. Otherwise it
 // leaves no transaction open.
 //
-// It first tries to insert the record, because most keys are new. If the key has a row, it reads the row outside the
-// transaction: the failed INSERT holds a shared lock, so two such transactions would deadlock, and reading a row that
-// was just deleted would lock its gap against new keys while the handler runs.
+// It first tries to insert the record, because most keys are new. If the key has a row, it reads the row and writes it
+// in a new transaction: the failed INSERT holds a shared lock, so two such transactions would deadlock, and reading a
+// row that was just deleted would lock its gap against new keys while the handler runs.
 func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (store.ClaimResult, error) {
 	if err := tr.table.allowClaims(ctx, tr.pool); err != nil {
 		return store.ClaimResult{}, err
@@ -112,8 +111,14 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 func (tr *transactor) writeOrRead(ctx context.Context, x *transaction, calls []*call, try int) (written bool, _ error) {
 	if try == 0 && tr.readsFirst.Load() > 0 {
 		tr.readsFirst.Add(-1)
-	} else if err := tr.beginAndWrite(ctx, x, calls); err != errContention && errorNumber(err) != erDuplicate {
-		return err == nil, err
+	} else {
+		err := tr.beginAndWrite(ctx, x, calls)
+		if err == errRowRead {
+			return false, nil
+		}
+		if err != errContention && errorNumber(err) != erDuplicate {
+			return err == nil, err
+		}
 	}
 	err := x.retry(ctx, func() error { return tr.reader.read(ctx, calls) })
 	if tr.table.key.secondary.Load() && slices.ContainsFunc(calls, func(c *call) bool { return c.row.exists() }) {
@@ -122,24 +127,29 @@ func (tr *transactor) writeOrRead(ctx context.Context, x *transaction, calls []*
 	return false, err
 }
 
+// errRowRead means that an INSERT has failed because its key has a row, and that the call has read this row.
+var errRowRead = errors.New("the key has a row")
+
 // beginAndWrite starts the transaction and writes its records. After an error it leaves no transaction open.
+//
+// It reads the row of a single duplicate before the rollback, where that needs no change of the session's timeouts. It
+// does not if the failed INSERT may block other keys; see readsAfterDuplicate.
 func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls []*call) error {
 	q := tr.table.writeStatement(calls)
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
-		if x.shared && x.tx.MaybeRolledBack() { // This early, it means that no Connector sees all statements.
-			return errNoConnector
+		err := x.writeRecords(ctx, q, stmt)
+		if errorNumber(err) == erDuplicate && len(calls) == 1 && !tr.table.key.secondary.Load() {
+			return cmp.Or(tr.reader.readIn(ctx, x.tx.SQL, calls), errRowRead)
 		}
-		if x.tx.waits.perStatement {
-			return x.write(ctx, newStatement(shortLockWaitsFor+q.String()), nil)
-		}
-		return x.tx.withShortLockWaits(ctx, func() error { return x.write(ctx, q, stmt) })
+		x.tx.SetLockWait(txwatch.OwnLockWait)
+		return err
 	})
 }
 
 // transactStep runs do, saves the steps that it returns and commits. The key and the owner must be valid.
 func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Owner,
-	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) (err error) {
+	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
 	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
 	if err != nil {
 		return tr.pool.transactFailed(err, store.NotApplied)
@@ -151,10 +161,8 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 		return tr.pool.transactFailed(err, store.NotApplied)
 	}
 	defer x.rollback(ctx) // This does nothing after the commit.
-	err = x.tx.runHandler(ctx, func() (err error) {
-		x.record.steps, err = do(ctx, x.tx.SQL)
-		return err
-	})
+	x.tx.Guard()
+	x.record.steps, err = do(ctx, x.tx.SQL)
 	if err := x.checkHandler(ctx, err); err != nil {
 		return err
 	}
@@ -178,13 +186,12 @@ func (tr *transactor) saveSteps(ctx context.Context, x *transaction) error {
 		return err
 	}
 	calls := []*call{&x.record}
-	return x.tx.withShortLockWaits(ctx, func() error {
-		if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
-			return err
-		}
-		if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
-			return err
-		}
-		return x.record.err
-	})
+	x.tx.SetLockWait(txwatch.ShortLockWait)
+	if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
+		return err
+	}
+	if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
+		return err
+	}
+	return x.record.err
 }

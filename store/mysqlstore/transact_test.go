@@ -31,7 +31,13 @@ type shop struct {
 	s       *mysqlstore.Store
 }
 
+// newShop returns a shop whose store uses a Connector around through.
 func newShop(t *testing.T, address string, through driver.Connector) *shop {
+	t.Helper()
+	return shopOver(t, address, mysqlstore.Connector(through))
+}
+
+func shopOver(t *testing.T, address string, through driver.Connector) *shop {
 	t.Helper()
 	db := pool(t, address, "")
 	b := &shop{t: t, db: db, sales: table(t, db), through: poolOver(t, through)}
@@ -43,39 +49,20 @@ func newShop(t *testing.T, address string, through driver.Connector) *shop {
 	return b
 }
 
-// onConnectors runs a test on every server, over connections that tell of errors
-// and over those that do not.
-func onConnectors(t *testing.T, test func(t *testing.T, address string, tell bool)) {
+// onSQL runs a parallel test on the SQL server.
+func onSQL(t *testing.T, test func(t *testing.T, address string)) {
 	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) { onConnectorsOf(t, address, test) })
+	testserver.OnSQL(t, test)
 }
 
-// onConnectorsOfOneServer is onConnectors for tests that wait for a timeout in the client, which is the
-// same for every server.
-func onConnectorsOfOneServer(t *testing.T, test func(t *testing.T, address string, tell bool)) {
+// onOneServer is onSQL for tests that wait for a timeout in the client, which is the same for every server.
+func onOneServer(t *testing.T, test func(t *testing.T, address string)) {
 	if tier.Current() == tier.Long {
-		onConnectors(t, test)
+		onSQL(t, test)
 		return
 	}
 	t.Parallel()
-	onConnectorsOf(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), test)
-}
-
-func onConnectorsOf(t *testing.T, address string, test func(t *testing.T, address string, tell bool)) {
-	for name, tell := range map[string]bool{"with Connector": true, "without Connector": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, address, tell)
-		})
-	}
-}
-
-// withConnector is c, with connections that tell of errors if they are to.
-func withConnector(tell bool, c driver.Connector) driver.Connector {
-	if tell {
-		return mysqlstore.Connector(c)
-	}
-	return c
+	test(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"))
 }
 
 // sell is a callback that sells k.
@@ -117,8 +104,8 @@ func (b *shop) answersTx(k store.Key, want store.State) store.ClaimResult {
 }
 
 func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		failure := errors.New("no stock")
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
@@ -141,8 +128,8 @@ func TestARecordAndTheBusinessAreCommittedTogetherOrNotAtAll(t *testing.T) {
 }
 
 func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		began := time.Now()
 		held := newKey()
 		lapsed := newKey()
@@ -174,9 +161,9 @@ func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 }
 
 func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		connector, timeouts := countingLockTimeouts(t, address)
-		b := newShop(t, address, withConnector(tell, connector))
+		b := newShop(t, address, connector)
 		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			b.answersTx(k, store.Busy)
@@ -194,14 +181,14 @@ func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
 }
 
 func TestACommitWhoseAnswerIsLostIsReadBack(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		var armed atomic.Bool
-		b := newShop(t, address, withConnector(tell, watched(t, proxy.Addr(), "COMMIT", func() {
+		b := newShop(t, address, watched(t, proxy.Addr(), "COMMIT", func() {
 			if armed.CompareAndSwap(true, false) {
 				proxy.CutReplies(1)
 			}
-		})))
+		}))
 		k := newKey()
 		armed.Store(true)
 		v, err := b.transact(k, b.sell(k))
@@ -256,9 +243,9 @@ func (c watchedConn) Write(b []byte) (int, error) {
 }
 
 func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
+	onSQL(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
-		b := newShop(t, address, withConnector(tell, connectorTo(t, proxy.Addr(), "")))
+		b := newShop(t, address, connectorTo(t, proxy.Addr(), ""))
 		k := newKey()
 		b.answersTx(newKey(), store.Claimed) // prepares
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
@@ -275,8 +262,8 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 }
 
 func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		func() {
 			defer func() {
@@ -307,8 +294,8 @@ func TestAPanicOrTheEndOfTheContextRollsATransactionBack(t *testing.T) {
 }
 
 func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		keys := newKeys(10)
 		done := make(chan error)
 		for i := range 8 * len(keys) {
@@ -337,9 +324,9 @@ func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 }
 
 func TestATransactionIsOneOfItsShard(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		a := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		a := newShop(t, address, connectorTo(t, address, ""))
+		b := newShop(t, address, connectorTo(t, address, ""))
 		s, err := mysqlstore.NewSharded(func(k store.Key) int { return len(k.Tag) }, a.s, b.s)
 		if err != nil {
 			t.Fatal(err)
@@ -366,8 +353,8 @@ func TestATransactionIsOneOfItsShard(t *testing.T) {
 }
 
 func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
-	onConnectors(t, func(t *testing.T, address string, tell bool) {
-		b := newShop(t, address, withConnector(tell, connectorTo(t, address, "")))
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
 		k := newKey()
 		b.through.SetMaxOpenConns(1)
 		token := store.NewOwner()

@@ -8,8 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
@@ -23,15 +22,10 @@ type transaction struct {
 	pool   *pool
 	table  *table
 	record call // the call that inserts the done record, or saves the steps
-	tx     userTx
 
-	shared bool // it belongs to a batchTransaction
+	tx    *txwatch.Tx
+	waits *lockWaits // those of the pool when the transaction began
 }
-
-// errRolledBack means that the server rolled back all or part of the transaction, but the handler returned
-// nil.
-var errRolledBack = errors.New("an error such as a deadlock or a lock wait timeout has ended the" +
-	" transaction, but the handler returned nil: return the errors of your statements")
 
 // checkHandler returns nil if the handler has succeeded, and its transaction can be committed. Otherwise it ends the
 // transaction and returns the handler's failure or its own error. If the handler has ended the transaction itself, it
@@ -42,54 +36,59 @@ func (x *transaction) checkHandler(ctx context.Context, failure error) error {
 		x.pool.closeIdleConns(failure)
 		return failure
 	}
-	ending, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
-	defer cancel()
-	blameless := failure != nil && x.serverRolledBack(ending, failure)
-	open, err := x.tx.Release(ending)
-	if ctx.Err() != nil && err != txwatch.ErrEnded {
-		err = neterr.NotSent(ctx.Err()) // NotSent keeps the pool's idle connections open.
-	}
-	if failure == nil && err == nil && !open {
-		err = x.checkOpen(ending)
+	err := x.release(ctx)
+	if failure == nil && err == nil && x.tx.MaybeRolledBack() { // A step never gets here, because it has a savepoint.
+		err = x.checkRecord(ctx)
 	}
 	if failure == nil && err == nil {
 		return nil
 	}
-	isStep := x.record.op == opSaveSteps
-	if failure == nil && !isStep && errorNumber(err) == erNoSavepoint && x.checkOpen(ending) == nil {
-		// The handler has committed the record, so a rollback would lose what it has written after a BEGIN of its own.
-		return txend.Join(x.tx.Commit(ending), txend.ErrCommitted)
+	if failure == nil && !x.isStep() && errorNumber(err) == erNoSavepoint && x.checkRecord(ctx) == nil {
+		// The savepoint is gone but the record is there, so a procedure has committed it. The key is done, and a rollback
+		// would lose what the handler has written since.
+		ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
+		defer cancel()
+		return txend.Join(x.tx.Commit(ctx), txend.ErrCommitted)
 	}
 	x.rollback(ctx)
-	var end error
-	if !open {
-		end = x.handlerEnd(ctx, err, blameless)
-	}
+	end := x.handlerEnd(ctx, err)
 	switch {
 	case failure != nil, end == txend.ErrCommitted:
 		return txend.Join(failure, end)
-	case isStep && end == txend.ErrUnknown:
+	case x.isStep() && end == txend.ErrUnknown:
 		return fmt.Errorf("mysqlstore: transact: %w: %w", store.ErrInvalid, end)
 	}
 	return x.pool.transactFailed(cmp.Or(end, err), store.NotApplied)
 }
 
-// serverRolledBack reports whether the handler has failed after an error such as a deadlock. The handler may have
-// replaced that error by its own, so without a Connector it asks the server for the error of the last statement.
-func (x *transaction) serverRolledBack(ctx context.Context, failure error) bool {
-	if errorNumber(failure) == 0 && !x.tx.Watched() {
-		var last mysql.MySQLError
-		err := x.tx.SQL.QueryRowContext(ctx, "SHOW ERRORS").Scan(new(string), &last.Number, new(string))
-		return err == nil && mayRollBack(&last)
+// release returns an error if ctx has ended, or if the transaction is known to have ended inside the handler.
+func (x *transaction) release(ctx context.Context) error {
+	ending, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
+	defer cancel()
+	err := x.tx.Release(ending)
+	if ctx.Err() != nil && err != txwatch.ErrEnded {
+		return neterr.NotSent(ctx.Err()) // NotSent keeps the pool's idle connections open.
 	}
-	return mayRollBack(failure)
+	return err
 }
 
-// handlerEnd returns an error of package txend if the handler has ended the transaction, and otherwise nil. cause is
-// the error of the check after the handler. If blameless is true, the server's rollback explains a missing savepoint.
-func (x *transaction) handlerEnd(ctx context.Context, cause error, blameless bool) error {
+// checkRecord returns an error if the done record is gone, because the server has rolled the transaction back. It uses
+// a locking read, so that proxies send it to the primary even if the transaction has ended.
+func (x *transaction) checkRecord(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
+	defer cancel()
+	found, err := x.hasWritten(ctx, x.tx.SQL, " FOR UPDATE")
+	if err == nil && !found {
+		return txwatch.ErrRolledBack
+	}
+	return err
+}
+
+// handlerEnd returns an error of package txend if the handler has ended the transaction, and otherwise nil. Call it
+// after the rollback. cause is the error of release or checkRecord.
+func (x *transaction) handlerEnd(ctx context.Context, cause error) error {
 	maybeCommitted := x.tx.MaybeCommitted()
-	if maybeCommitted && x.record.op != opSaveSteps { // A step's own commit would not show in the record.
+	if maybeCommitted && !x.isStep() { // A step's own commit would not show in the record.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
 		defer cancel()
 		mine, err := x.committed(ctx, "")
@@ -99,23 +98,32 @@ func (x *transaction) handlerEnd(ctx context.Context, cause error, blameless boo
 		}
 		maybeCommitted = err != nil
 	}
-	byCall := cause == txwatch.ErrEnded || errors.Is(cause, sql.ErrTxDone)
+	endedDirectly := cause == txwatch.ErrEnded || errors.Is(cause, sql.ErrTxDone)
 	switch {
-	case byCall && !maybeCommitted:
+	case endedDirectly && !maybeCommitted:
 		return txend.ErrRolledBack
-	case byCall, errorNumber(cause) == erNoSavepoint && !blameless:
+	case endedDirectly, errorNumber(cause) == erNoSavepoint:
 		return txend.ErrUnknown
 	}
 	return nil
 }
 
+func (x *transaction) isStep() bool { return x.record.op == opSaveSteps }
+
 // begin starts the transaction and calls setUp, which executes our own statements before the handler runs. If setUp
 // fails, begin rolls back. After a deadlock or an unsafe session setting it then tries again.
 func (x *transaction) begin(ctx context.Context, setUp func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
-		x.tx, err = x.pool.beginUserTx(ctx)
+		x.waits, err = x.pool.knownLockWaits(ctx)
 		if err != nil {
 			return err
+		}
+		x.tx, err = txwatch.Begin(ctx, x.pool.db, txcall.From(ctx).Lease)
+		if errors.Is(err, txwatch.ErrNoConnector) {
+			return err
+		}
+		if err != nil {
+			return x.pool.noConn(err)
 		}
 		err = setUp(ctx)
 		if err != nil {
@@ -140,6 +148,15 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 	}
 }
 
+// writeRecords is write for the done records, which wait at most a second for a lock.
+func (x *transaction) writeRecords(ctx context.Context, q *statement, stmt *sql.Stmt) error {
+	if x.waits.perStatement {
+		return x.write(ctx, newStatement(shortLockWaitsFor+q.String()), nil)
+	}
+	x.tx.SetLockWait(txwatch.ShortLockWait)
+	return x.write(ctx, q, stmt)
+}
+
 // write executes a statement in the transaction; stmt is its prepared form, or nil. It returns errContention
 // if the statement changes no row.
 func (x *transaction) write(ctx context.Context, q *statement, stmt *sql.Stmt) (err error) {
@@ -162,23 +179,7 @@ func (x *transaction) setSavepoint(ctx context.Context) error {
 	if _, err := x.tx.SQL.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
 		return err
 	}
-	return x.tx.Guard(ctx, true)
-}
-
-// checkOpen verifies that the server has not rolled back the transaction, and with it the done record. It uses a
-// locking read, so that proxies send it to the primary even if the transaction has ended.
-func (x *transaction) checkOpen(ctx context.Context) error {
-	if x.tx.Aborted() {
-		return errRolledBack
-	}
-	if !x.tx.MaybeRolledBack() {
-		return nil
-	}
-	found, err := x.hasWritten(ctx, x.tx.SQL, " FOR UPDATE")
-	if err == nil && !found {
-		return errRolledBack
-	}
-	return err
+	return x.tx.SetSavepoint(ctx)
 }
 
 // commit commits the transaction. If the reply to COMMIT is lost, it reads the record to learn whether the
@@ -194,7 +195,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	if isReadOnly(err) { // The server has refused the commit and rolled back.
 		return x.pool.transactFailed(err, store.NotApplied)
 	}
-	if x.record.op == opSaveSteps && x.record.steps == "" { // No record shows whether the commit happened.
+	if x.isStep() && x.record.steps == "" { // No record shows whether the commit happened.
 		return x.pool.transactFailed(err, store.MaybeApplied)
 	}
 	x.pool.closeIdleConns(err)
@@ -205,7 +206,7 @@ func (x *transaction) commit(ctx context.Context) error {
 		switch {
 		case errRead == nil && mine:
 			return nil
-		case errRead == nil && x.record.op == opSaveSteps: // Another owner may have taken over after the commit.
+		case errRead == nil && x.isStep(): // Another owner may have taken over after the commit.
 			return x.pool.transactFailed(err, store.MaybeApplied)
 		case errRead == nil:
 			return x.pool.transactFailed(err, store.NotApplied)
@@ -243,7 +244,7 @@ func (x *transaction) committed(ctx context.Context, lockingClause string) (bool
 func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lockingClause string) (bool, error) {
 	q := newStatement("SELECT 1 FROM " + x.table.quotedName() + " WHERE ")
 	x.table.addOwned(q, &x.record)
-	if x.record.op == opSaveSteps {
+	if x.isStep() {
 		q.add(" AND data = ?", []byte(x.record.steps))
 	} else {
 		q.add(" AND status = 'CONSUMED'")

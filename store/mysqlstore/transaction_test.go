@@ -3,6 +3,7 @@
 package mysqlstore_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -26,6 +28,9 @@ var (
 )
 
 func succeed(*sql.Tx) error { return nil }
+
+// call is a handler whose statement may commit, so that the store must check its savepoint and its record.
+func call(tx *sql.Tx) error { return errorOf(tx.Exec("CALL p()")) }
 
 func TestATransactionBeginsAgainOnlyAfterADeadlockOrAnUnsafeSetting(t *testing.T) {
 	t.Parallel()
@@ -92,7 +97,7 @@ func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
 		"after the commit":          {script{sqlWritten: {errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
 	} {
 		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
-			err := f.transact(t.Context(), func(*sql.Tx) error { return c.handler })
+			err := f.transact(t.Context(), func(tx *sql.Tx) error { return cmp.Or(call(tx), c.handler) })
 			if !errors.Is(err, c.want) || errors.Is(err, txend.ErrCommitted) {
 				t.Errorf("got %v, want only %v", err, c.want)
 			}
@@ -111,17 +116,19 @@ func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
 	onFake(t, "the context has ended", script{sqlWritten: {written}}, func(t *testing.T, f *fakeServer) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		err := f.transact(ctx, func(*sql.Tx) error {
-			cancel()
-			return errHandler
+		err := f.transact(ctx, func(tx *sql.Tx) error {
+			defer cancel()
+			return cmp.Or(call(tx), errHandler)
 		})
 		wantMentions(t, err, errHandler.Error(), "marked the key as done")
 	})
 	onFake(t, "the server is silent", nil, func(t *testing.T, f *fakeServer) {
-		began := time.Now()
-		err := f.transact(t.Context(), func(*sql.Tx) error {
-			f.play(script{"": {silence{}}})
-			return errHandler
+		var began time.Time
+		ctx := txcall.With(t.Context(), txcall.Info{Lease: time.Hour}) // Fake time stops while a keepalive waits for a mutex.
+		err := f.transact(ctx, func(tx *sql.Tx) error {
+			defer func() { began = time.Now() }()
+			defer f.play(script{"": {silence{}}})
+			return cmp.Or(call(tx), errHandler)
 		})
 		if took := time.Since(began); err != errHandler || took != 15*time.Second {
 			t.Errorf("got %v after %v, want %v after 5s each for the check, the rollback and the read", err, took, errHandler)
@@ -166,8 +173,10 @@ func TestAStepThatFailsOrMisbehavesIsNotCommitted(t *testing.T) {
 		steps   store.Steps
 		want    error
 	}{
-		"it fails":              {do: func(*sql.Tx) error { return errHandler }, want: errHandler},
-		"it rolls back":         {do: (*sql.Tx).Rollback, want: store.ErrInvalid},
+		"it fails": {do: func(*sql.Tx) error { return errHandler }, want: errHandler},
+		"it calls and rolls back": {
+			do: func(tx *sql.Tx) error { return errors.Join(call(tx), tx.Rollback()) }, want: store.ErrInvalid,
+		},
 		"its steps are invalid": {do: succeed, steps: "no version", want: store.ErrInvalid},
 		"its savepoint is gone": {
 			replies: script{"RELEASE SAVEPOINT": {&mysql.MySQLError{Number: 1305}}}, do: succeed, want: store.ErrInvalid,

@@ -9,19 +9,16 @@ import (
 
 // These are the defaults of a MySQL pool that the library opens itself.
 const (
-	MySQLMaxOpen      = 40 // enough for a transaction in each handler, with either broker
-	MySQLMaxLifetime  = 30 * time.Minute
-	MySQLDialTimeout  = 5 * time.Second
-	MySQLReadTimeout  = 10 * time.Second // the sweeper's timeout for one batch
-	MySQLWriteTimeout = 5 * time.Second
+	MySQLMaxOpen     = 40 // enough for a transaction in each handler, with either broker
+	MySQLMaxLifetime = 30 * time.Minute
+	MySQLDialTimeout = 5 * time.Second
 )
 
-// MySQLSession returns the session variables for a pool that the library opens: short lock timeouts, autocommit, and no
-// limit on the rows of a query. The variables of the DSN override them.
+// MySQLSession returns the session variables for a pool that the library opens: autocommit, and no limit on the rows of
+// a query. The variables of the DSN override them. It sets no timeout, because handlers use the pool, too.
 func MySQLSession(fromDSN map[string]string) map[string]string {
 	variables := map[string]string{
-		"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1", "autocommit": "1", "completion_type": "0",
-		"sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
+		"autocommit": "1", "completion_type": "0", "sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
 	}
 	for name, value := range fromDSN {
 		delete(variables, strings.ToLower(name))

@@ -89,7 +89,6 @@ func benchOrderDB(b *testing.B, w *wire) *orderDB {
 	config.Addr = testserver.Shared(b, "DEDUP_TEST_MARIADB")
 	config.DBName = "dedup"
 	config.InterpolateParams = true
-	config.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	config.DialFunc = w.dial
 	connector, err := mysql.NewConnector(config)
 	if err != nil {

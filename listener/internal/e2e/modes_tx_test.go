@@ -60,49 +60,22 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		t.Run("over a Connector", func(t *testing.T) {
-			m := openOrderDB(t, address, "")
-			m.meetLock(true, errBack)
-			m.wantBooked(1, 0)
-		})
-		t.Run("not without one", func(t *testing.T) {
-			m := newOrderDB(t, sql.OpenDB(connectorTo(t, address, orderDBParams)))
-			m.meetLock(true, nil)
-			booked := m.number("SELECT SUM(booked) FROM " + m.orders)
-			left := m.number("SELECT MIN(left_over) FROM " + m.stock)
-			if booked != 1 || left != stockEach {
-				t.Errorf("got %d orders and %d items left of each, want 1 and %d", booked, left, stockEach)
+		m := openOrderDB(t, address, "")
+		m.expect("a")
+		other := m.begun()
+		m.ok(m.take(t.Context(), other, "a"))
+		d := m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
+			if err := m.book(ctx, tx, no); !isNumber(err, lockTimeout) {
+				t.Errorf("got %v, want the server's error %d", err, lockTimeout)
 			}
-		})
-		t.Run("nor by returning it", func(t *testing.T) {
-			m := newOrderDB(t, sql.OpenDB(connectorTo(t, address, orderDBParams)))
-			m.meetLock(false, errBack)
-			m.wantBooked(1, 0)
-		})
-	})
-}
-
-// meetLock delivers an order whose item is locked to a handler that ignores that,
-// or does not, and wants this error.
-func (m *orderDB) meetLock(ignore bool, want error) {
-	m.t.Helper()
-	m.expect("a")
-	other := m.begun()
-	m.ok(m.take(m.t.Context(), other, "a"))
-	d := m.togetherWith(func(ctx context.Context, tx *sql.Tx, no string) error {
-		err := m.book(ctx, tx, no)
-		if !isNumber(err, lockTimeout) {
-			m.t.Errorf("got %v, want the server's error %d", err, lockTimeout)
-		}
-		if ignore {
 			return nil
+		})
+		if err := d(t.Context(), "a"); !errors.Is(err, errBack) {
+			t.Errorf("got %v, want %v", err, errBack)
 		}
-		return err
+		m.ok(other.Rollback())
+		m.wantBooked(1, 0)
 	})
-	if err := d(m.t.Context(), "a"); !errors.Is(err, want) {
-		m.t.Errorf("got %v, want %v", err, want)
-	}
-	m.ok(other.Rollback())
 }
 
 // Different orders are different keys: their common rows are locked by the

@@ -252,27 +252,35 @@ type idleConsumer struct{}
 
 func (idleConsumer) Shutdown() error { return nil }
 
-func TestMySQLLogsTheCostOfASlowPoolAtTheStart(t *testing.T) {
+func TestOnMySQLOnlyATransactionHandlerNeedsAConnectorToStart(t *testing.T) {
 	t.Parallel()
-	s, fast := openShop(t)
+	s, wrapped := openShop(t)
 	db := sql.OpenDB(connectorTo(t, testserver.Shared(t, "DEDUP_TEST_MARIADB"), ""))
 	defer db.Close()
-	slow, err := mysqlstore.New(db, mysqlstore.Options{Table: fast.Traits().Layout.Table})
+	plain, err := mysqlstore.New(db, mysqlstore.Options{Table: wrapped.Traits().Layout.Table})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for records, want := range map[*mysqlstore.Store]int{fast: 0, slow: 1} {
-		var log strings.Builder
-		l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{
-			Key: key.Keys(), Logger: slog.New(slog.NewTextHandler(&log, nil)),
-		})
+	for name, c := range map[string]struct {
+		records       *mysqlstore.Store
+		inTx, refused bool
+	}{
+		"a transaction with a Connector": {wrapped, true, false},
+		"a transaction without one":      {plain, true, true},
+		"no transaction":                 {plain, false, false},
+	} {
+		l, err := listener.NewDedupConcurrentListener("billing", c.records, listener.Options{Key: key.Keys()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.Tx(s.order)
+		if c.inTx {
+			l.Tx(s.order)
+		} else {
+			l.Each(func(context.Context, *primitive.MessageExt) error { return nil })
+		}
 		err = errors.Join(l.Attach(t.Context(), idleConsumer{}), l.Close())
-		if err != nil || strings.Count(log.String(), "3 extra round trips") != want {
-			t.Errorf("got %v and the log %q, want %d lines of advice", err, log.String(), want)
+		if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), "mysqlstore.Connector(c)")) {
+			t.Errorf("%s: got %v, want a refusal with the remedy: %t", name, err, c.refused)
 		}
 	}
 }

@@ -7,8 +7,7 @@
 //   - Write through the transaction and begin none of your own. Savepoints are allowed.
 //     Never call Commit or Rollback, and create no tables: MySQL commits before that.
 //   - Return every error. After a deadlock or a lock timeout nothing is committed, and the
-//     message is retried. Open the pool with mysqlstore.Connector, so that this holds even
-//     if a handler ignores an error.
+//     message is retried. On MySQL, the pool must use mysqlstore.Connector.
 //   - If a unique index of your table says that the work is done, return dedup.AlreadyDone.
 //     The message is then acknowledged.
 package orm

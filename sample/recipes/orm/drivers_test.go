@@ -34,7 +34,7 @@ type database struct {
 func onEveryDriver(t *testing.T, test func(*testing.T, *database)) {
 	t.Parallel()
 	for driver, open := range map[string]func(*database, *testing.T){
-		"mysql": (*database).openMySQL, "mysql-connector": (*database).openMySQL, "mysql-sharded": (*database).openMySQL,
+		"mysql": (*database).openMySQL, "mysql-sharded": (*database).openMySQL,
 		"pg-pq": (*database).openPostgres, "pg-pgx": (*database).openPostgres, "pg-pgxpool": (*database).openPostgres,
 		"sqlite": (*database).openSQLite,
 	} {
@@ -55,14 +55,7 @@ func onEveryDriver(t *testing.T, test func(*testing.T, *database)) {
 
 func (d *database) openMySQL(t *testing.T) {
 	dsn := "root@tcp(" + testserver.Shared(t, "DEDUP_TEST_MARIADB") + ")/dedup?multiStatements=true"
-	if d.driver == "mysql-sharded" { // With short lock timeouts, the store begins its transactions in another way.
-		dsn += "&innodb_lock_wait_timeout=1&lock_wait_timeout=1"
-	}
-	connector := must(mysql.NewConnector(must(mysql.ParseDSN(dsn))))
-	if d.driver == "mysql-connector" {
-		connector = mysqlstore.Connector(connector)
-	}
-	d.pool = sql.OpenDB(connector)
+	d.pool = sql.OpenDB(mysqlstore.Connector(must(mysql.NewConnector(must(mysql.ParseDSN(dsn))))))
 	d.openGORM(t, gormmysql.New(gormmysql.Config{Conn: d.pool}))
 	records := must(mysqlstore.New(d.pool, mysqlstore.Options{Table: d.orders + "_r"}))
 	d.records = must(records, records.Migrate(t.Context()))

@@ -32,7 +32,7 @@ const (
 	harmless                // the order is saved once, at the latest by a correct retry
 	refused                 // like harmless, but the first delivery saves nothing and logs an error
 	completes               // like ends, but the order is saved once
-	ends                    // refused on SQLite and with a Connector, and logged with other drivers
+	ends                    // refused on SQLite and MySQL, and logged on PostgreSQL
 	logged                  // an error is logged, and the order may be lost or saved twice
 )
 
@@ -77,17 +77,17 @@ var scripts = []struct {
 	{"SAVEPOINT a, CALL @(false), ROLLBACK TO a, insert", works, "mysql"},
 	{"CALL @(false), insert, fail", harmless, "mysql"},
 	{"insert, KILL CONNECTION_ID()", harmless, "mysql"},
-	{"CREATE TABLE IF NOT EXISTS @ (n INT), insert", ends, "mysql"},
-	{"CREATE TABLE IF NOT EXISTS @ (n INT) COMMENT 'a;b', fail", ends, "mysql"},
-	{"CREATE OR REPLACE TABLE @_copy (n INT), fail", refused, "mysql-connector"},
-	{"DROP TRIGGER IF EXISTS @, fail", ends, "mysql"},
-	{"ANALYZE LOCAL TABLE @, fail", ends, "mysql"},
-	{"CHECK TABLE @, fail", ends, "mysql"},
-	{"BEGIN; DO 1, fail", ends, "mysql"},
-	{"/* a comment */ truncate @, fail", ends, "mysql"},
-	{"BEGIN, insert", completes, "mysql"},
-	{"insert, START TRANSACTION, fail", ends, "mysql"},
-	{"LOCK TABLES @ WRITE, insert, UNLOCK TABLES", ends, "mysql"},
+	{"CREATE TABLE IF NOT EXISTS @ (n INT), insert", refused, "mysql"},
+	{"CREATE TABLE IF NOT EXISTS @ (n INT) COMMENT 'a;b', fail", refused, "mysql"},
+	{"CREATE OR REPLACE TABLE @_copy (n INT), fail", refused, "mysql"},
+	{"DROP TRIGGER IF EXISTS @, fail", refused, "mysql"},
+	{"ANALYZE LOCAL TABLE @, fail", refused, "mysql"},
+	{"CHECK TABLE @, fail", refused, "mysql"},
+	{"BEGIN; DO 1, fail", refused, "mysql"},
+	{"/* a comment */ truncate @, fail", refused, "mysql"},
+	{"BEGIN, insert", refused, "mysql"},
+	{"insert, START TRANSACTION, fail", refused, "mysql"},
+	{"LOCK TABLES @ WRITE, insert, UNLOCK TABLES", refused, "mysql"},
 	{"insert, CALL @(true)", logged, "mysql"},
 	{"insert, CALL @(true), fail", logged, "mysql"},
 	{"insert, CALL @(true), Commit()", logged, "mysql"},
@@ -120,14 +120,12 @@ func TestNoUseOfATransactionLosesOrRepeatsAnOrderInSilence(t *testing.T) {
 			if !strings.HasPrefix(d.driver, s.drivers) {
 				continue
 			}
-			if (s.want == ends || s.want == completes) && (d.driver == "sqlite" || d.driver == "mysql-connector") {
+			if (s.want == ends || s.want == completes) && !strings.HasPrefix(d.driver, "pg") {
 				s.want = refused
 			}
 			t.Run("handler/"+s.actions, func(t *testing.T) { newOrder(t, d).testHandler(s.actions, s.want) })
 			t.Run("step/"+s.actions, func(t *testing.T) { newOrder(t, d).testStep(s.actions, s.want) })
-			if d.driver != "mysql" && d.driver != "mysql-sharded" { // A batch needs a Connector.
-				t.Run("batch/"+s.actions, func(t *testing.T) { newOrder(t, d).testBatch(s.actions, s.want) })
-			}
+			t.Run("batch/"+s.actions, func(t *testing.T) { newOrder(t, d).testBatch(s.actions, s.want) })
 		}
 	})
 }

@@ -2,11 +2,14 @@
 package storeadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
@@ -51,8 +54,15 @@ func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() erro
 	return s, client.Close, nil
 }
 
+// mysqlTimeout ends the wait for a silent server, because most commands have no deadline. A consumer's pool has no such
+// limit, because its handlers would feel it.
+const mysqlTimeout = 10 * time.Second
+
 func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() error, error) {
-	db, s, err := connect.NewMySQL(c)
+	db, s, err := connect.NewMySQL(c, func(o *mysql.Config) {
+		o.ReadTimeout = cmp.Or(o.ReadTimeout, mysqlTimeout)
+		o.WriteTimeout = cmp.Or(o.WriteTimeout, mysqlTimeout)
+	})
 	if err != nil {
 		return nil, nil, err
 	}

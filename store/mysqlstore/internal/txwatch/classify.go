@@ -73,3 +73,37 @@ func isAny(word string, keywords ...string) bool {
 	}
 	return false
 }
+
+const spaces = " \t\r\n"
+
+// skipComments removes leading comments, spaces and parentheses. It keeps a comment that the server executes.
+func skipComments(query string) string {
+	for {
+		query = strings.TrimLeft(query, "("+spaces)
+		switch {
+		case strings.HasPrefix(query, "--"), strings.HasPrefix(query, "#"):
+			_, query, _ = strings.Cut(query, "\n")
+		case strings.HasPrefix(query, "/*") && !strings.HasPrefix(query, "/*!") && !strings.HasPrefix(query, "/*M!"):
+			_, query, _ = strings.Cut(query[2:], "*/")
+		default:
+			return query
+		}
+	}
+}
+
+// containsFold reports whether the query contains a lower-case word, ignoring case. It does not copy the
+// query, which may be large.
+func containsFold(query, word string) bool {
+	for i := 0; i+len(word) <= len(query); i++ {
+		if query[i]|0x20 == word[0] && strings.EqualFold(query[i:i+len(word)], word) {
+			return true
+		}
+	}
+	return false
+}
+
+// leavesTxOpen reports whether a statement is known to leave the transaction open.
+func leavesTxOpen(query string) bool {
+	e := effectOf(query)
+	return e == keepsOpen || e == usesSavepoint
+}

@@ -5,7 +5,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
-	"strings"
+	"sync"
+	"time"
 )
 
 // Connector wraps the connections of c so that they watch the transactions of [Begin]. mayRollBack reports whether a
@@ -23,7 +24,7 @@ type connector struct {
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if full, ok := conn.(fullConn); ok {
-		return &watchedConn{fullConn: full, mayRollBack: c.mayRollBack}, err
+		return &watchedConn{fullConn: full, mayRollBack: c.mayRollBack, session: session{conn: full}}, err
 	}
 	return conn, err
 }
@@ -49,58 +50,157 @@ type fullConn interface {
 	driver.NamedValueChecker
 }
 
-// watchedConn wraps a driver connection and records failed statements, so that a Tx notices a rollback even if
-// the handler ignores the error. It needs no lock, because database/sql serializes the calls.
+// watchedConn wraps a driver connection. It records failed statements, so that a Tx notices a rollback even if the
+// handler ignores the error, and it gives each statement the right timeouts.
 type watchedConn struct {
 	fullConn
-	mayRollBack      func(error) bool
-	state            *Tx  // the open transaction of Begin, or nil
-	txLeftOpen       bool // a transaction could not be ended or cleaned up, so the connection must not be reused
-	hasUnwatchedStmt bool // the connection has a prepared statement whose errors are not seen
+	mayRollBack func(error) bool
+
+	// mu guards the fields below and the driver's connection, which the timer of keepalive.go uses, too.
+	mu               sync.Mutex
+	session          session
+	state            *Tx          // the open transaction of Begin, or nil
+	rows             *watchedRows // the result in that transaction that is still being read, or nil
+	lastReply        time.Time    // when a statement last succeeded
+	timer            *time.Timer  // nil before the first transaction of Begin
+	broken           bool         // it is closed, or its transaction or timeouts are in an unknown state
+	hasUnwatchedStmt bool         // it has a prepared statement that bypasses this wrapper
 }
 
-// observe notes that a statement of the open transaction has failed, and returns err.
-func (c *watchedConn) observe(err error) error {
-	if err == nil || c.state == nil || errors.Is(err, driver.ErrSkip) || err == io.EOF {
-		return err
+// errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
+var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
+	" return the error of that statement")
+
+var errEndsTx = errors.New("mysqlstore: this statement would end the handler's transaction: remove BEGIN, COMMIT," +
+	" ROLLBACK and LOCK TABLES, and create, change or truncate tables outside the handler")
+
+var errMayEndTx = errors.New("mysqlstore: this statement could end the transaction that a batch shares:" +
+	" use single SELECT, INSERT, UPDATE and DELETE statements, or use Tx or SubscribeTx")
+
+// BeginTx begins a transaction, and watches it if it comes from Begin.
+func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, _ := ctx.Value(txKey{}).(*Tx)
+	switch {
+	case c.broken:
+		return nil, driver.ErrBadConn
+	case t == nil:
+		if err := c.setTimeouts(ctx); err != nil {
+			return nil, err
+		}
+		return c.fullConn.BeginTx(ctx, o)
+	case c.hasUnwatchedStmt:
+		return nil, ErrNoConnector
 	}
-	c.state.failed.Store(true)
-	if c.mayRollBack(err) {
-		c.state.aborted.Store(true)
+	if _, err := c.fullConn.BeginTx(ctx, o); err != nil { // watchedTx ends the transaction with statements of its own.
+		return nil, err
 	}
-	return err
+	t.watched.Store(true)
+	c.state = t
+	c.lastReply = time.Now()
+	c.startTimer(t.idleTimeout)
+	return watchedTx{c, t}, nil
 }
 
-// checkUsable returns an error if the connection must not execute another statement, because the server has rolled
-// its transaction back, or because a COMMIT or ROLLBACK did not go through.
-func (c *watchedConn) checkUsable() error {
-	if c.txLeftOpen { // An outer driver wrapper may hide IsValid from the pool.
+func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return send(ctx, c, query, func() (driver.Result, error) { return c.fullConn.ExecContext(ctx, query, args) })
+}
+
+func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return send(ctx, c, query, func() (driver.Rows, error) {
+		return c.watchRows(c.fullConn.QueryContext(ctx, query, args))
+	})
+}
+
+func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	return send(ctx, c, query, func() (driver.Stmt, error) {
+		stmt, err := c.fullConn.PrepareContext(ctx, query)
+		if err != nil {
+			return nil, err
+		}
+		return c.watchStmt(stmt, query)
+	})
+}
+
+// Begin is for outer wrappers that use the driver's older methods.
+func (c *watchedConn) Begin() (driver.Tx, error) {
+	return c.BeginTx(context.Background(), driver.TxOptions{})
+}
+
+// Prepare is for outer wrappers that use the driver's older methods.
+func (c *watchedConn) Prepare(query string) (driver.Stmt, error) {
+	return c.PrepareContext(context.Background(), query)
+}
+
+func (c *watchedConn) Ping(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.broken {
 		return driver.ErrBadConn
 	}
-	if c.state != nil && c.state.aborted.Load() {
-		return errTxAborted
-	}
-	return nil
+	return c.fullConn.Ping(ctx)
 }
 
-// checkStatement is checkUsable for a statement. It also applies the rule of [Tx.BeginSharedHandler].
-func (c *watchedConn) checkStatement(query string) error {
-	if err := c.checkUsable(); err != nil || c.state == nil {
-		return err
+func (c *watchedConn) ResetSession(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.broken {
+		return driver.ErrBadConn
 	}
-	if c.state.shared.Load() && !leavesTxOpen(query) {
-		c.state.failed.Store(true)
-		c.state.aborted.Store(true)
-		return errMayEndTx
-	}
-	return nil
+	return c.fullConn.ResetSession(ctx)
 }
 
-// beforeStatement returns an error if a statement must not be sent. It applies the rules of [Tx.Guard].
-func (c *watchedConn) beforeStatement(ctx context.Context, query string) error {
+func (c *watchedConn) IsValid() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.broken && c.fullConn.IsValid()
+}
+
+func (c *watchedConn) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.broken = true
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	return c.fullConn.Close()
+}
+
+// send calls execute, which passes a query to the driver, unless the query must be refused.
+func send[T any](ctx context.Context, c *watchedConn, query string, execute func() (T, error)) (result T, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.broken { // An outer driver wrapper may hide IsValid from the pool.
+		return result, driver.ErrBadConn
+	}
+	if err := c.guard(ctx, query); err != nil {
+		return result, err
+	}
+	if err := c.setTimeouts(ctx); err != nil {
+		return result, c.observe(err)
+	}
+	c.session.observe(query, c.state)
+	result, err = execute()
+	if err == nil && c.state != nil {
+		c.lastReply = time.Now()
+	}
+	return result, c.observe(err)
+}
+
+// guard returns an error if a statement must not be sent. It applies the rules of [Tx.Guard] and [Tx.GuardShared].
+func (c *watchedConn) guard(ctx context.Context, query string) error {
 	t := c.state
-	if err := c.checkStatement(query); err != nil || t == nil || !t.guarded.Load() {
-		return err
+	switch {
+	case t == nil:
+		return nil
+	case t.aborted.Load():
+		return errTxAborted
+	case t.shared.Load() && !leavesTxOpen(query):
+		t.aborted.Store(true)
+		return errMayEndTx
+	case !t.guarded.Load():
+		return nil
 	}
 	switch effectOf(query) {
 	case keepsOpen:
@@ -121,115 +221,76 @@ func (c *watchedConn) beforeStatement(ctx context.Context, query string) error {
 	return c.observe(err)
 }
 
-var errEndsTx = errors.New("mysqlstore: this statement would end the handler's transaction: remove BEGIN, COMMIT," +
-	" ROLLBACK and LOCK TABLES, and create, change or truncate tables outside the handler")
-
-// errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
-var errTxAborted = errors.New("mysqlstore: an earlier statement has ended this transaction, such as by a deadlock:" +
-	" return the error of that statement")
-
-// BeginTx begins a transaction, and watches it if it comes from Begin.
-func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	if err := c.checkUsable(); err != nil {
-		return nil, err
+// setTimeouts gives the session the timeouts of the open transaction of Begin, or else its own.
+func (c *watchedConn) setTimeouts(ctx context.Context) error {
+	if c.state == nil && !c.session.changed() {
+		return nil
 	}
-	tx, err := c.fullConn.BeginTx(ctx, o)
-	w, _ := ctx.Value(txKey{}).(*Tx)
-	if err != nil || w == nil {
-		return tx, err
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	w.watched.Store(true)
-	c.state = w
-	if c.hasUnwatchedStmt {
-		c.markUnwatched()
+	err := c.session.setFor(ctx, c.state)
+	if err == nil {
+		return nil
 	}
-	return watchedTx{tx, c, w}, nil
+	c.broken = true
+	if c.state == nil && ctx.Err() == nil {
+		return driver.ErrBadConn // The caller's statement was not sent, so the pool takes another connection.
+	}
+	return err
 }
 
-func (c *watchedConn) IsValid() bool { return !c.txLeftOpen && c.fullConn.IsValid() }
-
-func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if err := c.beforeStatement(ctx, query); err != nil {
-		return nil, err
+// observe notes that a statement of the open transaction has failed, and returns err.
+func (c *watchedConn) observe(err error) error {
+	if err == nil || c.state == nil || errors.Is(err, driver.ErrSkip) || err == io.EOF {
+		return err
 	}
-	result, err := c.fullConn.ExecContext(ctx, query, args)
-	return result, c.observe(err)
+	c.state.failed.Store(true)
+	if c.mayRollBack(err) {
+		c.state.aborted.Store(true)
+	}
+	return err
 }
 
-func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	if err := c.beforeStatement(ctx, query); err != nil {
-		return nil, err
-	}
-	rows, err := c.fullConn.QueryContext(ctx, query, args)
-	return c.watchRows(rows, err)
-}
-
-func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	if err := c.beforeStatement(ctx, query); err != nil {
-		return nil, err
-	}
-	stmt, err := c.fullConn.PrepareContext(ctx, query)
-	if err := c.observe(err); err != nil {
-		return nil, err
-	}
-	if full, ok := stmt.(fullStmt); ok {
-		return watchedStmt{full, c, query}, nil
-	}
-	c.hasUnwatchedStmt = true
-	c.markUnwatched()
-	return stmt, nil
-}
-
-// markUnwatched notes that a statement may roll back without this wrapper seeing an error. Tx.MaybeRolledBack then
-// returns true.
-func (c *watchedConn) markUnwatched() {
-	if c.state != nil {
-		c.state.failed.Store(true)
-		c.state.sentUnknown.Store(true)
-	}
-}
-
-// containsFold reports whether the query contains a lower-case word, ignoring case. It does not copy the
-// query, which may be large.
-func containsFold(query, word string) bool {
-	for i := 0; i+len(word) <= len(query); i++ {
-		if query[i]|0x20 == word[0] && strings.EqualFold(query[i:i+len(word)], word) {
-			return true
-		}
-	}
-	return false
-}
+// rollbackTimeout limits a rollback that does not come from [Tx.Rollback], such as that after a context has ended.
+const rollbackTimeout = 5 * time.Second
 
 // watchedTx is a driver transaction whose COMMIT and ROLLBACK can time out. It takes their context from the Tx,
 // because Commit and Rollback of database/sql accept none.
 type watchedTx struct {
-	driver.Tx
 	conn  *watchedConn
 	state *Tx
 }
 
-// Commit commits if Tx.Commit has asked for it. If the handler calls sql.Tx.Commit, it returns ErrEnded instead.
+// Commit commits if Tx.Commit has asked for it. If the handler calls sql.Tx.Commit, it rolls back and returns ErrEnded.
 func (t watchedTx) Commit() error {
-	return t.end("COMMIT", func() error {
-		t.conn.txLeftOpen = true
-		t.state.refused.Store(true)
-		return ErrEnded
-	})
+	if ctx := t.state.endCtx.Load(); ctx != nil {
+		return t.end(*ctx, "COMMIT")
+	}
+	t.state.refused.Store(true)
+	_ = t.Rollback() // After an error the connection is closed, which also rolls back.
+	return ErrEnded
 }
 
-func (t watchedTx) Rollback() error { return t.end("ROLLBACK", t.Tx.Rollback) }
-
-func (t watchedTx) end(statement string, otherwise func() error) error {
-	defer t.restoreSession()
-	t.conn.state = nil
-	t.state.done.Store(true)
-	ctx := t.state.endCtx.Load()
-	if ctx == nil {
-		return otherwise()
+func (t watchedTx) Rollback() error {
+	if ctx := t.state.endCtx.Load(); ctx != nil {
+		return t.end(*ctx, "ROLLBACK")
 	}
-	_, err := t.conn.fullConn.ExecContext(*ctx, statement, nil)
+	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	defer cancel()
+	return t.end(ctx, "ROLLBACK")
+}
+
+func (t watchedTx) end(ctx context.Context, statement string) error {
+	c := t.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.state = nil
+	t.state.done.Store(true)
+	_, err := c.fullConn.ExecContext(ctx, statement, nil)
+	c.lastReply = time.Now()
 	// After an error, such as an expired context, the transaction may still be open. The next transaction on
 	// this connection would commit it.
-	t.conn.txLeftOpen = err != nil
+	c.broken = c.broken || err != nil
 	return err
 }

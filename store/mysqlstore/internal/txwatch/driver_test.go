@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql/driver"
 	"io"
+	"strings"
 )
 
-// fakeConn is a connection, and its own connector, that logs its calls and fails the chosen ones.
+// fakeConn is a connection, and its own connector, that logs its calls and fails the chosen ones. The log leaves
+// out the statements for wait_timeout.
 type fakeConn struct {
 	fullConn
 	driver.Connector
@@ -19,6 +21,9 @@ type fakeConn struct {
 func (c *fakeConn) call(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if name == readTimeouts || strings.HasPrefix(name, "SET wait_timeout") {
+		return c.errs[name]
 	}
 	c.calls = append(c.calls, name)
 	return c.errs[name]
@@ -53,6 +58,9 @@ func (c *fakeConn) ExecContext(ctx context.Context, query string, _ []driver.Nam
 }
 
 func (c *fakeConn) QueryContext(ctx context.Context, query string, _ []driver.NamedValue) (driver.Rows, error) {
+	if query == readTimeouts {
+		return timeoutsRow{}, c.call(ctx, query)
+	}
 	var rows driver.Rows = fakeRows{conn: c}
 	if c.basicRows {
 		rows = struct{ driver.Rows }{rows}
@@ -101,4 +109,15 @@ func (r fakeRows) Next([]driver.Value) error {
 		return err
 	}
 	return io.EOF
+}
+
+// timeoutsRow is the result of readTimeouts, with the types that servers and proxies use.
+type timeoutsRow struct{}
+
+func (timeoutsRow) Columns() []string { return make([]string, 4) }
+func (timeoutsRow) Close() error      { return nil }
+
+func (timeoutsRow) Next(into []driver.Value) error {
+	copy(into, []driver.Value{uint64(50), []byte("60"), int64(28800), int64(0)})
+	return nil
 }

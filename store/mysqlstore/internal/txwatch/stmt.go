@@ -13,62 +13,57 @@ type fullStmt interface {
 	driver.NamedValueChecker
 }
 
-// watchedStmt wraps a prepared statement and records its errors, so that a Tx notices a rollback.
+// watchedStmt wraps a prepared statement, so that the connection treats it like any other statement.
 type watchedStmt struct {
 	fullStmt
 	conn  *watchedConn
 	query string
 }
 
-func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	if err := s.conn.beforeStatement(ctx, s.query); err != nil {
-		return nil, err
+// watchStmt wraps a statement. If another driver wrapper makes that impossible, the connection refuses the transactions
+// of Begin, because any of them could use the statement.
+func (c *watchedConn) watchStmt(stmt driver.Stmt, query string) (driver.Stmt, error) {
+	if full, ok := stmt.(fullStmt); ok {
+		return watchedStmt{full, c, query}, nil
 	}
-	result, err := s.fullStmt.ExecContext(ctx, args)
-	return result, s.conn.observe(err)
+	if c.state != nil {
+		_ = stmt.Close() // The refusal matters more.
+		return nil, ErrNoConnector
+	}
+	c.hasUnwatchedStmt = true
+	return stmt, nil
+}
+
+func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return send(ctx, s.conn, s.query, func() (driver.Result, error) { return s.fullStmt.ExecContext(ctx, args) })
 }
 
 func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	if err := s.conn.beforeStatement(ctx, s.query); err != nil {
-		return nil, err
+	return send(ctx, s.conn, s.query, func() (driver.Rows, error) {
+		return s.conn.watchRows(s.fullStmt.QueryContext(ctx, args))
+	})
+}
+
+// Exec is for outer wrappers that use the driver's older methods.
+func (s watchedStmt) Exec(args []driver.Value) (driver.Result, error) {
+	return s.ExecContext(context.Background(), numbered(args))
+}
+
+// Query is for outer wrappers that use the driver's older methods.
+func (s watchedStmt) Query(args []driver.Value) (driver.Rows, error) {
+	return s.QueryContext(context.Background(), numbered(args))
+}
+
+func (s watchedStmt) Close() error {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	return s.fullStmt.Close()
+}
+
+func numbered(args []driver.Value) []driver.NamedValue {
+	named := make([]driver.NamedValue, len(args))
+	for i, arg := range args {
+		named[i] = driver.NamedValue{Ordinal: i + 1, Value: arg}
 	}
-	rows, err := s.fullStmt.QueryContext(ctx, args)
-	return s.conn.watchRows(rows, err)
+	return named
 }
-
-// fullRows lists the interfaces that a result set of go-sql-driver/mysql implements.
-type fullRows interface {
-	driver.Rows
-	driver.RowsNextResultSet
-	driver.RowsColumnTypeDatabaseTypeName
-	driver.RowsColumnTypeNullable
-	driver.RowsColumnTypePrecisionScale
-	driver.RowsColumnTypeScanType
-}
-
-// watchedRows wraps a result set and records its errors, so that a Tx notices a rollback. A query that waits for
-// locks can fail at any row.
-type watchedRows struct {
-	fullRows
-	conn *watchedConn
-}
-
-// watchRows records the error of a query, so that a Tx notices a rollback. Inside a Tx it also wraps the
-// rows, to record errors that occur while they are read.
-func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error) {
-	if err != nil || c.state == nil {
-		return rows, c.observe(err)
-	}
-	if full, ok := rows.(fullRows); ok {
-		return &watchedRows{full, c}, nil
-	}
-	c.markUnwatched()
-	return rows, nil
-}
-
-func (r *watchedRows) Next(into []driver.Value) error { return r.conn.observe(r.fullRows.Next(into)) }
-
-func (r *watchedRows) NextResultSet() error { return r.conn.observe(r.fullRows.NextResultSet()) }
-
-// Close discards the remaining rows, which can also fail.
-func (r *watchedRows) Close() error { return r.conn.observe(r.fullRows.Close()) }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 )
 
 var (
@@ -22,7 +23,7 @@ func open(t *testing.T, c driver.Connector) *sql.DB {
 
 func begin(t *testing.T, db *sql.DB) *Tx {
 	t.Helper()
-	tx, err := Begin(t.Context(), db)
+	tx, err := Begin(t.Context(), db, time.Hour)
 	wantError(t, err, nil)
 	return tx
 }
@@ -45,7 +46,7 @@ type state struct{ maybeRolledBack, aborted bool }
 
 func wantState(t *testing.T, tx *Tx, want state) {
 	t.Helper()
-	if got := (state{tx.MaybeRolledBack(), tx.Aborted()}); got != want {
+	if got := (state{tx.MaybeRolledBack(), tx.aborted.Load()}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
@@ -152,35 +153,38 @@ func TestAGuardedTransactionRefusesOrChecksStatementsThatCouldEndIt(t *testing.T
 	} {
 		for _, query := range queries {
 			inEveryWay(t, query, func(t *testing.T, c *fakeConn, tx *Tx, send func() error) {
-				wantError(t, tx.Guard(t.Context(), false), nil)
+				tx.Guard()
 				wantError(t, send(), map[effect]error{ends: errEndsTx}[want])
-				checked, err := tx.Release(t.Context())
-				wantError(t, err, map[effect]error{ends: ErrEnded}[want])
-				if checked != (want == usesSavepoint || want == mayEnd) || tx.MaybeCommitted() != (want == mayEnd) {
-					t.Errorf("got the calls %q and MaybeCommitted %t", c.calls, tx.MaybeCommitted())
+				maybeCommitted := tx.MaybeCommitted()
+				wantError(t, tx.Release(t.Context()), map[effect]error{ends: ErrEnded}[want])
+				checked := slices.Contains(c.calls, releaseSavepoint)
+				if checked != (want == usesSavepoint || want == mayEnd) || maybeCommitted != (want == mayEnd) {
+					t.Errorf("got the calls %q and MaybeCommitted %t", c.calls, maybeCommitted)
 				}
 			})
 		}
 	}
 }
 
-func TestATransactionThatCannotBeWatchedMayHaveRolledBack(t *testing.T) {
+func TestATransactionThatCannotBeWatchedIsRefused(t *testing.T) {
 	t.Parallel()
 	t.Run("the connection is basic", func(t *testing.T) {
-		wantState(t, begin(t, open(t, &fakeConn{basicConn: true})), state{maybeRolledBack: true})
+		db := open(t, &fakeConn{basicConn: true})
+		wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), ErrNoConnector)
+		if n := db.Stats().InUse; n != 0 {
+			t.Errorf("got %d connections in use, want 0", n)
+		}
 	})
 	t.Run("the rows are basic", func(t *testing.T) {
-		tx := begin(t, open(t, &fakeConn{basicRows: true}))
-		wantError(t, drain(tx.SQL.Query("SELECT 1")), nil)
-		wantState(t, tx, state{maybeRolledBack: true})
+		wantError(t, drain(begin(t, open(t, &fakeConn{basicRows: true})).SQL.Query("SELECT 1")), ErrNoConnector)
 	})
-	t.Run("a statement is basic, and later transactions may use it", func(t *testing.T) {
+	t.Run("a statement is basic", func(t *testing.T) {
+		wantError(t, errorOf(begin(t, open(t, &fakeConn{basicStmt: true})).SQL.Prepare("DO 1")), ErrNoConnector)
+	})
+	t.Run("an earlier statement of the pool is basic", func(t *testing.T) {
 		db := open(t, &fakeConn{basicStmt: true})
-		tx := begin(t, db)
-		wantError(t, errorOf(tx.SQL.Prepare("DO 1")), nil)
-		wantState(t, tx, state{maybeRolledBack: true})
-		tx.Rollback(t.Context())
-		wantState(t, begin(t, db), state{maybeRolledBack: true})
+		wantError(t, errorOf(db.Prepare("DO 1")), nil)
+		wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), ErrNoConnector)
 	})
 }
 
@@ -194,9 +198,9 @@ func TestAConnectionIsReusedOnlyIfItsTransactionHasEnded(t *testing.T) {
 	ownCommit := func(tx *Tx, _ context.Context) error { return tx.SQL.Commit() }
 	ownRollback := func(tx *Tx, _ context.Context) error { return tx.SQL.Rollback() }
 	for name, c := range map[string]struct {
-		end         func(*Tx, context.Context) error
-		basic, late bool
-		failing     string
+		end     func(*Tx, context.Context) error
+		late    bool
+		failing string
 
 		err   error
 		calls []string
@@ -209,17 +213,11 @@ func TestAConnectionIsReusedOnlyIfItsTransactionHasEnded(t *testing.T) {
 		"a late commit":          {end: commit, late: true, err: context.Canceled},
 		"a late rollback":        {end: rollback, late: true},
 		"a broken connection":    {end: commit, failing: "validate", calls: []string{"COMMIT"}},
-		"the handler's commit":   {end: ownCommit, err: ErrEnded},
-		"the handler's rollback": {end: ownRollback, calls: []string{"driver rollback"}, idle: 1},
-		"an unwatched commit":    {end: commit, basic: true, calls: []string{"COMMIT", "driver rollback"}, idle: 1},
-		"an unwatched rollback":  {end: rollback, basic: true, calls: []string{"ROLLBACK", "driver rollback"}, idle: 1},
-		"a late unwatched commit": {
-			end: commit, basic: true, late: true, err: context.Canceled, calls: []string{"driver rollback"}, idle: 1,
-		},
-		"a late unwatched rollback": {end: rollback, basic: true, late: true, calls: []string{"driver rollback"}, idle: 1},
+		"the handler's commit":   {end: ownCommit, err: ErrEnded, calls: []string{"ROLLBACK"}, idle: 1},
+		"the handler's rollback": {end: ownRollback, calls: []string{"ROLLBACK"}, idle: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			conn := &fakeConn{basicConn: c.basic, errs: map[string]error{c.failing: errOther}}
+			conn := &fakeConn{errs: map[string]error{c.failing: errOther}}
 			db := open(t, conn)
 			tx := begin(t, db)
 			conn.calls = nil
@@ -240,8 +238,22 @@ func TestAConnectionIsReusedOnlyIfItsTransactionHasEnded(t *testing.T) {
 // An outer wrapper may hide IsValid, so that the pool keeps the connection.
 func TestAConnectionWithAnAbandonedTransactionBeginsNoOther(t *testing.T) {
 	t.Parallel()
-	c := &watchedConn{fullConn: new(fakeConn), txLeftOpen: true}
+	c := &watchedConn{fullConn: new(fakeConn), broken: true}
 	wantError(t, errorOf(c.BeginTx(t.Context(), driver.TxOptions{})), driver.ErrBadConn)
+}
+
+func TestAUsersStatementTakesAnotherConnectionIfTheTimeoutsCannotBeRestored(t *testing.T) {
+	t.Parallel()
+	c := &fakeConn{errs: map[string]error{"SET wait_timeout = 28800": errOther}}
+	db := open(t, c)
+	tx := begin(t, db)
+	wantError(t, errorOf(tx.SQL.Exec("DO 1")), nil)
+	wantError(t, tx.Commit(t.Context()), nil)
+	conn, err := db.Conn(t.Context())
+	wantError(t, err, nil)
+	wantError(t, errorOf(conn.ExecContext(t.Context(), "DO 2")), driver.ErrBadConn)
+	wantError(t, errorOf(db.Exec("DO 3")), nil)
+	wantCalls(t, c, "begin", "DO 1", "COMMIT", "DO 3")
 }
 
 func TestOtherTransactionsAreLeftToTheDriver(t *testing.T) {
@@ -260,7 +272,7 @@ func TestBeginReturnsTheDriversError(t *testing.T) {
 	for _, failing := range []string{"connect", "begin"} {
 		for _, basic := range []bool{false, true} {
 			db := open(t, &fakeConn{basicConn: basic, errs: map[string]error{failing: errOther}})
-			wantError(t, errorOf(Begin(t.Context(), db)), errOther)
+			wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), errOther)
 		}
 	}
 }
@@ -288,12 +300,12 @@ func TestASharedTransactionRefusesStatementsThatCouldEndIt(t *testing.T) {
 	} {
 		for _, query := range queries {
 			inEveryWay(t, query, func(t *testing.T, c *fakeConn, tx *Tx, send func() error) {
-				tx.BeginSharedHandler()
+				tx.GuardShared()
 				err := send()
 				if sent := slices.Contains(c.calls, query); !errors.Is(err, want) || sent != (want == nil) {
 					t.Errorf("%q: got %v and the calls %q, want %v", query, err, c.calls, want)
 				}
-				wantState(t, tx, state{want != nil, want != nil})
+				wantState(t, tx, state{aborted: want != nil})
 			})
 		}
 	}

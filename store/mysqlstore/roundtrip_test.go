@@ -1,0 +1,69 @@
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"math"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// By hand, a message takes four round trips: BEGIN, its record, its work and COMMIT.
+func TestTheRoundTripsOfATransaction(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		const short = "&innodb_lock_wait_timeout=1&lock_wait_timeout=1"
+		handler := func(b *shop) { b.answersTx(newKey(), store.Claimed) }
+		done := newKey()
+		duplicate := func(b *shop) {
+			if _, err := b.transact(done, b.sell(done)); err != nil {
+				t.Error(err)
+			}
+		}
+		batch := func(b *shop) {
+			k := newKey()
+			sell := func(ctx context.Context, tx *sql.Tx, _ []int) error { return b.sell(k)(ctx, tx, 1) }
+			if _, err := b.s.TransactBatch(within(t, ample), txRequests([]store.Key{k, newKey()}), sell); err != nil {
+				t.Error(err)
+			}
+		}
+		for name, c := range map[string]struct {
+			params           string
+			transact         func(*shop)
+			mariaDB, onMySQL int
+		}{
+			"a handler":                          {"", handler, 4, 6},
+			"a handler with short lock timeouts": {short, handler, 4, 4},
+			"a duplicate":                        {"", duplicate, 4, 4},
+			"a batch":                            {"", batch, 6, 4},
+		} {
+			if *withSurrogate && name == "a duplicate" { // Such a table's rows are read outside the transaction.
+				continue
+			}
+			proxy := testserver.NewProxy(t, address)
+			dsn := "root@tcp(" + proxy.Addr() + ")/dedup?interpolateParams=true" + c.params
+			connector, err := mysql.MySQLDriver{}.OpenConnector(dsn)
+			if err != nil {
+				t.Fatal(err)
+			}
+			b := newShop(t, address, connector)
+			b.through.SetMaxOpenConns(1)
+			got := math.MaxInt
+			for range 5 { // The first transactions also connect, set wait_timeout and save the topic's name.
+				before := proxy.RoundTrips()
+				c.transact(b)
+				got = min(got, proxy.RoundTrips()-before)
+			}
+			want := c.mariaDB
+			if testserver.IsMySQL() {
+				want = c.onMySQL
+			}
+			if got != want {
+				t.Errorf("%s: got %d round trips, want %d", name, got, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,310 @@
+//go:build go1.26
+
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+)
+
+// shortLease is the lease of the tests in this file. Its end is their subject, so they are not in the quick tier.
+const shortLease = 3 * time.Second
+
+type txHandler = func(context.Context, *sql.Tx) error
+
+// txKinds are the ways in which a user's function for a key runs in a transaction.
+var txKinds = map[string]func(context.Context, *dedup.Guard, store.Key, dedup.Policy, txHandler) error{
+	"a handler": func(ctx context.Context, g *dedup.Guard, k store.Key, p dedup.Policy, do txHandler) error {
+		return errorOf(g.DoTx(ctx, k, p, do))
+	},
+	"a batch": func(ctx context.Context, g *dedup.Guard, k store.Key, p dedup.Policy, do txHandler) error {
+		deliveries := []dedup.Delivery{{Key: k, Policy: p, Tx: do}, {Key: newKey(), Policy: p, Tx: do}}
+		o := dedup.BatchOptions{TxBatchHandler: func(ctx context.Context, tx *sql.Tx, _ []int) error { return do(ctx, tx) }}
+		return g.DeliverBatch(ctx, deliveries, o)[0].Err
+	},
+	"a step": func(ctx context.Context, g *dedup.Guard, k store.Key, p dedup.Policy, do txHandler) error {
+		return errorOf(g.Do(ctx, k, p, func(ctx context.Context) error {
+			step := func(ctx context.Context, tx *sql.Tx) (int, error) { return 0, do(ctx, tx) }
+			return errorOf(dedup.StepTx(ctx, "sell", step))
+		}))
+	},
+}
+
+// guardAt returns a guard whose store comes from Open, with the shop's table and a DSN without timeouts.
+func (b *shop) guardAt(address string) *dedup.Guard {
+	b.t.Helper()
+	o := mysqlstore.Options{Table: strings.Trim(b.s.Table(), "`")}
+	s, err := mysqlstore.Open(within(b.t, ample), "root@tcp("+address+")/dedup", o)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() { _ = s.Close() }) // Nothing is left to lose.
+	g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return g
+}
+
+// takeStock locks the popular row of the shop.
+func (b *shop) takeStock(ctx context.Context, tx *sql.Tx) error {
+	return lastOnes["a text"](ctx, tx, b.stock)
+}
+
+func (b *shop) wantTaken(want int64) {
+	b.t.Helper()
+	if got := number(b.t, b.db, "SELECT n FROM %s WHERE id = 2", b.stock); got != want {
+		b.t.Errorf("got %d items taken from the stock, want %d", got, want)
+	}
+}
+
+// The last of the 20 handlers waits for about two seconds.
+func TestHandlersQueueForAPopularRow(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		for _, kind := range []string{"a handler", "a step"} {
+			t.Run(kind, func(t *testing.T) {
+				t.Parallel()
+				b := newShop(t, address, connectorTo(t, address, ""))
+				b.stock = b.newStock()
+				g := b.guardAt(address)
+				orders := tier.Pick(20, 20, 60)
+				together(20, orders, func() {
+					err := txKinds[kind](t.Context(), g, newKey(), dedup.Policy{}, func(ctx context.Context, tx *sql.Tx) error {
+						defer time.Sleep(100 * time.Millisecond)
+						return b.takeStock(ctx, tx)
+					})
+					if err != nil {
+						t.Error(err)
+					}
+				})
+				b.wantTaken(int64(orders))
+			})
+		}
+	})
+}
+
+func TestTheTransactionOfAVanishedConsumerEndsAfterALease(t *testing.T) {
+	tier.Require(t, tier.Full)
+	onSQL(t, func(t *testing.T, address string) {
+		for kind, deliver := range txKinds {
+			t.Run(kind, func(t *testing.T) {
+				t.Parallel()
+				b := newShop(t, address, connectorTo(t, address, ""))
+				b.stock = b.newStock()
+				proxy := testserver.NewProxy(t, address)
+				lost := b.guardAt(proxy.Addr())
+				other := b.guardAt(address)
+				k := newKey()
+				p := dedup.Policy{Lease: shortLease}
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				vanished := make(chan error, 2)
+				go deliver(ctx, lost, k, p, func(ctx context.Context, tx *sql.Tx) error {
+					err := b.takeStock(ctx, tx)
+					proxy.Vanish()
+					vanished <- err
+					<-ctx.Done()
+					return ctx.Err()
+				})
+				if err := <-vanished; err != nil {
+					t.Fatal(err)
+				}
+				// A later order waits for the row, and does not fail. The default lease would outlast its context.
+				if _, err := other.DoTx(within(t, 25*time.Second), newKey(), p, b.takeStock); err != nil {
+					t.Fatalf("a later order: %v", err)
+				}
+				wait.Until(t, "the takeover", func() bool { return errorOf(other.DoTx(t.Context(), k, p, b.takeStock)) == nil })
+				b.wantTaken(2)
+			})
+		}
+	})
+}
+
+func TestALiveHandlerThatIsSilentForTwoLeasesCommits(t *testing.T) {
+	tier.Require(t, tier.Full)
+	const silence = 2*shortLease + time.Second
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
+		procedure := b.sales + "_p"
+		executes(t, b.db, "CREATE PROCEDURE %s() BEGIN SELECT 'a' AS x UNION SELECT 'b'; SELECT 'c' AS y, 1.5; END", procedure)
+		t.Cleanup(func() { drop(t, b.db, "PROCEDURE "+procedure) })
+		// read is silent between Next and Scan of the first row, and compares the first columns of all rows.
+		read := func(want, query string, args ...any) txHandler {
+			return func(ctx context.Context, tx *sql.Tx) error {
+				got, err := readSlowly(ctx, tx, silence, query, args...)
+				if err == nil && got != want {
+					err = fmt.Errorf("got the rows %q, want %q", got, want)
+				}
+				return err
+			}
+		}
+		sleep := func(context.Context, *sql.Tx) error {
+			time.Sleep(silence)
+			return nil
+		}
+		const eight = "(SELECT 1 UNION SELECT 2 UNION SELECT 3 UNION SELECT 4 UNION SELECT 5 UNION SELECT 6" +
+			" UNION SELECT 7 UNION SELECT 8)"
+		cases := map[string]struct {
+			kind string
+			wait txHandler
+		}{
+			"it sleeps":           {"a handler", sleep},
+			"it sleeps in a step": {"a step", sleep},
+			"its statement runs": {"a handler", func(ctx context.Context, tx *sql.Tx) error {
+				return errorOf(tx.ExecContext(ctx, "DO SLEEP(11)")) // This is also longer than a usual readTimeout.
+			}},
+			"its rows are open":          {"a handler", read("x=a x=b ", "SELECT 'a' AS x UNION SELECT 'b'")},
+			"its prepared rows are open": {"a step", read("x=a x=b ", "SELECT ? AS x UNION SELECT 'b'", "a")},
+			"two results are open":       {"a handler", read("x=a x=b y=c ", "CALL "+procedure+"()")},
+			"a result of 19 MB is open": {
+				"a handler", read(strings.Repeat("x=a ", 64), "SELECT 'a' AS x, REPEAT('b', 300000) FROM "+eight+" a, "+eight+" b"),
+			},
+		}
+		g := b.guardAt(address)
+		stalls := wait.WatchStalls(t.Context())
+		done := make(chan error)
+		for name, c := range cases {
+			go func() {
+				k := newKey()
+				err := txKinds[c.kind](t.Context(), g, k, dedup.Policy{Lease: shortLease}, func(ctx context.Context, tx *sql.Tx) error {
+					return errors.Join(b.sell(k)(ctx, tx, 1), c.wait(ctx, tx), b.sell(k)(ctx, tx, 1))
+				})
+				if err != nil {
+					done <- fmt.Errorf("%s: %w", name, err)
+					return
+				}
+				done <- nil
+			}()
+		}
+		var err error
+		for range cases {
+			err = errors.Join(err, <-done)
+		}
+		if err != nil && stalls.Total() > shortLease/2 {
+			t.Skipf("SKIPPED: this process was frozen for a part of its lease: %v", err)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := number(t, b.db, "SELECT COUNT(*) FROM %s", b.sales); got != int64(2*len(cases)) {
+			t.Errorf("got %d sales, want two for each of the %d handlers", got, len(cases))
+		}
+	})
+}
+
+// readSlowly returns the name and value of the first column of each row. It pauses before it scans the first row.
+func readSlowly(ctx context.Context, tx *sql.Tx, pause time.Duration, query string, args ...any) (all string, _ error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return "", err
+	}
+	defer rows.Close()
+	for more := true; more; more = rows.NextResultSet() {
+		for rows.Next() {
+			time.Sleep(pause)
+			pause = 0
+			names, _ := rows.Columns() // After an error, Scan fails, too.
+			var value string
+			if err := rows.Scan([]any{&value, new(any)}[:len(names)]...); err != nil {
+				return all, err
+			}
+			all += names[0] + "=" + value + " "
+		}
+	}
+	return all, rows.Err()
+}
+
+// The driver's check of an idle connection is off, so that a connection which the server has closed is an error.
+func TestOnlyOurTransactionsHaveAShortWaitTimeout(t *testing.T) {
+	tier.Require(t, tier.Full)
+	onSQL(t, func(t *testing.T, address string) {
+		const query = "SELECT CONCAT(@@wait_timeout, ' ', CONNECTION_ID())"
+		var got string
+		b := newShop(t, address, connectorTo(t, address, "wait_timeout=700&checkConnLiveness=false"))
+		b.through.SetMaxOpenConns(1)
+		g, err := dedup.New(b.s, dedup.Options{CallTimeout: ample})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var want string
+		if err := b.through.QueryRow(query).Scan(&want); err != nil {
+			t.Fatal(err)
+		}
+		for name, use := range map[string]func() error{
+			"a query": func() error { return b.through.QueryRow(query).Scan(&got) },
+			"a transaction": func() error {
+				tx, err := b.through.Begin()
+				if err != nil {
+					return err
+				}
+				return errors.Join(tx.QueryRow(query).Scan(&got), tx.Commit())
+			},
+			"a query after two leases": func() error {
+				time.Sleep(2 * shortLease)
+				return b.through.QueryRow(query).Scan(&got)
+			},
+		} {
+			_, err := g.DoTx(t.Context(), newKey(), dedup.Policy{Lease: shortLease}, func(ctx context.Context, tx *sql.Tx) error {
+				return tx.QueryRowContext(ctx, query).Scan(&got)
+			})
+			if err != nil || !strings.HasPrefix(got, "3 ") {
+				t.Errorf("in a handler: got %q, %v, want a wait_timeout of one lease", got, err)
+			}
+			if err := use(); err != nil || got != want {
+				t.Errorf("%s: got the wait_timeout and connection %q, %v, want %q", name, got, err, want)
+			}
+		}
+	})
+}
+
+// Each call vanishes just before the statement that would free its locks. The pool needs no Connector for this.
+func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
+	tier.Require(t, tier.Full)
+	onSQL(t, func(t *testing.T, address string) {
+		for name, last := range map[string]string{
+			"heartbeat": "COMMIT", "load steps": "ROLLBACK", "look up": "ROLLBACK", "sweep": "ROLLBACK", "migrate": "DO RELEASE_LOCK",
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				db := pool(t, address, longWaits)
+				other := migrated(t, db, mysqlstore.Options{})
+				held := request(newKey(), store.NewOwner())
+				claims(t, other, held, 1)
+				proxy := testserver.NewProxy(t, address)
+				ctx, vanished := context.WithCancel(t.Context())
+				defer vanished()
+				hook := func(_ context.Context, statement string) error {
+					if strings.HasPrefix(statement, last) {
+						proxy.Vanish()
+						vanished()
+					}
+					return nil
+				}
+				s := over(t, poolOver(t, hookedConnector{connectorTo(t, proxy.Addr(), ""), hook}), strings.Trim(other.Table(), "`"))
+				s.SetIdleTimeout(shortLease)
+				if err := operations(ctx, s, held)[name](); ctx.Err() == nil {
+					t.Fatalf("got %v, and no %s was sent", err, last)
+				}
+				if _, err := db.ExecContext(within(t, ample), "TRUNCATE "+other.Table()); err != nil {
+					t.Errorf("a statement that needs the whole table: %v", err)
+				}
+				if err := other.Migrate(within(t, ample)); err != nil {
+					t.Errorf("the start of another consumer: %v", err)
+				}
+			})
+		}
+	})
+}
