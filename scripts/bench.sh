@@ -121,7 +121,7 @@ part_far-postgres() {
 part_inbox-mysql() {
   shared
   DEDUP_SERVICES_ENTRY=mysql-8.4 start MySQL mysql
-  consume "$inbox -store mysql -mysql $address -contenders hand,ours,shared-pool,plain"
+  consume "$inbox -store mysql -mysql $address"
 }
 
 part_inbox-postgres() {

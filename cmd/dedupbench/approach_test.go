@@ -85,10 +85,9 @@ func connect(t *testing.T, s workload, lease time.Duration) *connection {
 	cfg, err := countedConfig(s, &c.trips)
 	must(t, err)
 	cfg.InterpolateParams = true
-	cfg.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	connector, err := mysql.NewConnector(cfg)
 	must(t, err)
-	db := sql.OpenDB(mysqlstore.Connector(connector)) // as docs/transactions.md recommends
+	db := sql.OpenDB(mysqlstore.Connector(connector))
 	t.Cleanup(func() { db.Close() })
 	c.db = db
 	c.rows = orders{table: s.ordersTable(), db: db}

@@ -40,7 +40,7 @@ const (
 	oursName        = "ours"
 	layeredName     = "layered"     // ours, with Redis in front of MySQL
 	compactName     = "compact"     // ours, with compact records in Redis
-	sharedPoolName  = "shared-pool" // ours, on a MySQL pool with an unchanged DSN
+	sharedPoolName  = "shared-pool" // ours, on the service's MySQL pool
 	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming early
 	batchTxName     = "batch-tx"    // ours, with one transaction for a batch
 	fullSuffix      = "-full"       // appended to one of these names: the same consumer on a prefilled store

@@ -115,7 +115,7 @@ func openMySQL(ctx context.Context, s workload, calls *roundTrips, size int) (*s
 		return nil, err
 	}
 	if s.Transact && s.usesLibrary() {
-		connector = mysqlstore.Connector(connector) // as docs/transactions.md recommends
+		connector = mysqlstore.Connector(connector) // Transactions need it.
 	}
 	return openPool(ctx, connector, size), nil
 }
@@ -147,11 +147,6 @@ func (s workload) mysqlConfig() (*mysql.Config, error) {
 
 // mysqlParameters returns the parameters that a consumer adds to the DSN.
 func (s workload) mysqlParameters() (all []string) {
-	if s.Transact && s.usesLibrary() && s.Candidate != sharedPoolName { // as in sample/mysqltx
-		all = []string{
-			"innodb_lock_wait_timeout=1", "lock_wait_timeout=1", "timeout=5s", "readTimeout=10s", "writeTimeout=5s",
-		}
-	}
 	if s.Transact || s.Candidate == handName { // Otherwise each statement with arguments takes two round trips.
 		all = append(all, "interpolateParams=true")
 	}

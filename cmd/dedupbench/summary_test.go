@@ -64,9 +64,8 @@ var (
 		{"kafka", "| 1 to 9ms", oursName, bilingual{"Kafka with Redis", "Kafka + Redis"}},
 	}
 	inboxLoads = []summaryRow{
-		{"inbox-mariadb", "", oursName, bilingual{"MariaDB, the sample's DSN", "MariaDB，示例的 DSN"}},
-		{"inbox-mysql", "", oursName, bilingual{"MySQL, the sample's DSN", "MySQL，示例的 DSN"}},
-		{"inbox-mysql", "", sharedPoolName, bilingual{"MySQL, an ordinary DSN", "MySQL，普通的 DSN"}},
+		{"inbox-mariadb", "", oursName, bilingual{"MariaDB", "MariaDB"}},
+		{"inbox-mysql", "", oursName, bilingual{"MySQL", "MySQL"}},
 		{"inbox-postgres", "| INSERT, pgxpool, store", oursName, bilingual{"PostgreSQL, pgxpool", "PostgreSQL，pgxpool"}},
 		{"inbox-postgres", "| INSERT, store", oursName, bilingual{"PostgreSQL, database/sql", "PostgreSQL，database/sql"}},
 	}
