@@ -56,10 +56,10 @@ type run struct {
 	isolated bool        // the run has waited for its turn to run apart from other crash suspects
 
 	// scheduler.mu guards the fields below.
+	orphaned  bool          // the run is counted in Stats.Orphaned
 	heapIndex int           // the position in the scheduler's heap; -1 after removal
 	wakeAt    time.Duration // when the scheduler must tick the state machine next
 	since     time.Duration // when the claim was granted
-	orphaned  bool          // the run is counted in Stats.Orphaned
 	renewal   *renewalCall  // the store call that is renewing this run's lease, or nil
 }
 
@@ -111,11 +111,16 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		a.machine.Result.RetryAfter = a.cappedDelay(d.Err)
 		return
 	}
-	a.owner = g.owners.next(a.message)
-	if config.InTx {
-		a.owner = a.owner.AsTx()
-	}
+	a.owner = g.nextOwner(a)
 	a.action = a.machine.Step(protocol.Input{Kind: protocol.Start, Now: g.now()})
+}
+
+// nextOwner returns a new owner ID for an attempt.
+func (g *Guard) nextOwner(a *attempt) store.Owner {
+	if a.machine.Config.InTx {
+		return g.owners.next(a.message).AsTx()
+	}
+	return g.owners.next(a.message)
 }
 
 // cappedDelay returns the delay that err asks for with [RetryAfter], up to the cap. A permanent error has none.

@@ -25,7 +25,8 @@ type BatchOptions struct {
 
 	// TxBatchHandler, if set, gets the new messages among the deliveries that have a Tx, in order and in one
 	// transaction. If it fails or takes longer than Policy.Lease, that transaction is rolled back and counts as no
-	// attempt. Each message then runs alone through its Tx, as Redelivered ones always do.
+	// attempt. Each message then runs alone through its Tx, as Redelivered ones always do. A batch that waits for a
+	// connection or for the store stays whole.
 	TxBatchHandler func(ctx context.Context, tx *sql.Tx, indices []int) error
 
 	// Parallel is how many calls for a single message, transactions included, run at once. 0 means 1.

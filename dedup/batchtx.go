@@ -6,83 +6,148 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 var errSlowBatch = errors.New("dedup: the transaction of a batch took longer than Policy.Lease")
 
+// batchClaimTries is how often the claims of a batch may fail although the store answers, before its messages run
+// alone. A store may fail all claims because one key is locked, and that key must not hold up the others for long.
+const batchClaimTries = 3
+
 // deliverTransactions delivers the messages that have a transaction handler. With a TxBatchHandler they first try to
-// share a transaction. A message that is neither committed nor found done there loses no attempt. It then gets its own
-// transaction, which handles failures, busy keys and outages.
+// share a transaction, and wait together for a connection or for the store. A message that is neither committed nor
+// found done there loses no attempt. It then gets its own transaction, which handles failures and busy keys.
 func (b *batch) deliverTransactions(ctx context.Context, indices []int) {
-	if b.TxBatchHandler == nil {
-		inParallel(indices, b.Parallel, func(i int) { b.deliverOne(ctx, i) })
-		return
+	if b.TxBatchHandler != nil {
+		indices = (&sharedTransactions{batch: b}).deliver(ctx, indices)
 	}
-	g := b.guard
-	var sharing, single []*run
+	inParallel(indices, b.Parallel, func(i int) { b.deliverOne(ctx, i) })
+}
+
+// sharedTransactions delivers the messages of a batch in as few transactions as the store allows.
+type sharedTransactions struct {
+	*batch
+	alone        []int // the messages that need a transaction of their own
+	failedClaims int   // how often the claims have failed although the store answered
+}
+
+// deliver returns the indices of the messages that it has not delivered.
+func (s *sharedTransactions) deliver(ctx context.Context, indices []int) (alone []int) {
+	g := s.guard
+	var runs []*run
 	for _, i := range indices {
-		d := &b.deliveries[i]
+		d := &s.deliveries[i]
 		r := &run{index: i}
-		if !d.Redelivered && !g.breaker.IsOpen() {
+		if !d.Redelivered {
 			r.tx = new(transaction)
 			g.prepare(ctx, enclosing(ctx), d, &r.attempt)
 		}
 		if r.action.Kind == protocol.Claim && !g.answerLocally(ctx, &r.attempt) {
-			sharing = append(sharing, r)
+			runs = append(runs, r)
 		} else {
-			single = append(single, r)
+			s.runAlone(r)
 		}
 	}
-	for len(sharing) > 1 {
-		leftOut, refused := b.shareTransaction(ctx, sharing)
-		single = append(single, refused...)
-		if len(leftOut) == len(sharing) {
-			break
-		}
-		sharing = leftOut
+	s.claim(ctx, runs)
+	if waiting := withAction(runs, protocol.WaitForStore); len(waiting) > 0 {
+		g.waitForStore(ctx, waiting, s.claim, func([]*run) {})
 	}
-	inParallel(append(sharing, single...), b.Parallel, func(r *run) { b.deliverOne(ctx, r.index) })
+	for _, r := range runs {
+		if r.action.Kind == protocol.End && s.results[r.index].Outcome == 0 {
+			s.endDeferred(ctx, r)
+		}
+	}
+	slices.Sort(s.alone)
+	return s.alone
 }
 
-// shareTransaction calls the handler in one transaction, and sets the results of the messages that are committed or
-// were done before. It returns the other runs: leftOut can share another transaction, and single need their own.
-func (b *batch) shareTransaction(ctx context.Context, runs []*run) (leftOut, single []*run) {
-	g := b.guard
-	txCtx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	x := &batchTx{guard: g, handler: b.TxBatchHandler, runs: runs, cancel: cancel, lease: store.MaxDuration}
-	for _, r := range runs {
-		x.lease = min(x.lease, b.deliveries[r.index].Policy.WithDefaults().Lease)
+// claim makes transactions until each run has ended, must run alone, or must wait for the store.
+func (s *sharedTransactions) claim(ctx context.Context, runs []*run) {
+	for len(runs) > 1 {
+		sleep.For(ctx, runs[0].action.After)
+		s.share(ctx, runs)
+		runs = withAction(runs, protocol.Claim)
 	}
-	results, err := x.transact(txCtx)
+	s.runAlone(runs...)
+}
+
+// share calls the handler in one transaction, and sets the results of the messages that are committed or were done
+// before. The runs that can share another transaction keep the action Claim.
+func (s *sharedTransactions) share(ctx context.Context, runs []*run) {
+	g := s.guard
+	x := &batchTx{guard: g, handler: s.TxBatchHandler, runs: runs, timer: g.timeClaim(ctx, &runs[0].attempt)}
+	defer x.timer.stop()
+	results, err := x.transact()
 	x.end(ctx, err)
-	if err != nil {
-		x.logFailure(ctx, errors.Join(context.Cause(txCtx), err))
-		return nil, runs
+	switch {
+	case err == nil && slices.ContainsFunc(results, func(v store.ClaimResult) bool { return v.State != 0 }):
+		s.setResults(ctx, x, results)
+	case err == nil, len(x.started) > 0, store.ErrorClassOf(err) == store.NotRetryable:
+		x.logFailure(ctx, errors.Join(context.Cause(x.timer.ctx), err))
+		s.runAlone(runs...)
+	case x.timer.drained() || !g.storeAnswers(ctx, runs[0].key):
+		g.txRefused(ctx, x.timer, store.ClaimResult{}, err, runs...)
+	default:
+		s.failedClaims++
+		if s.failedClaims >= batchClaimTries {
+			s.runAlone(runs...)
+		}
 	}
-	for n, r := range runs {
+}
+
+// setResults takes the store's answers after a commit.
+func (s *sharedTransactions) setResults(ctx context.Context, x *batchTx, results []store.ClaimResult) {
+	g := s.guard
+	for n, r := range x.runs {
 		switch {
 		case r.machine.Result.Attempt > 0: // The handler has run for it.
 			r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now()})
 		case results[n].State == store.Done:
 			r.action, _ = r.step(protocol.Input{Kind: protocol.Claimed, Now: g.now(), ClaimResult: results[n]})
-		case results[n].State == 0:
-			leftOut = append(leftOut, r)
+		case results[n].State == 0: // The store has left it out.
+			r.action.After = 0
 			continue
 		default:
-			single = append(single, r)
+			s.runAlone(r)
 			continue
 		}
 		r.claimTime = cmp.Or(x.claimed, g.now()) - r.machine.Began
-		b.setResult(r.index, g.reporter.report(ctx, &r.attempt, b.deliveries[r.index].Pending))
+		s.setResult(r.index, g.reporter.report(ctx, &r.attempt, s.deliveries[r.index].Pending))
 	}
-	return leftOut, single
+}
+
+// endDeferred ends a run that has given up waiting for the store, unless its message must wait longer.
+func (s *sharedTransactions) endDeferred(ctx context.Context, r *run) {
+	d := &s.deliveries[r.index]
+	if d.waitLimit(r.machine.Result.Err) > 0 {
+		s.runAlone(r)
+		return
+	}
+	s.setResult(r.index, s.guard.reporter.report(ctx, &r.attempt, d.Pending))
+}
+
+// runAlone drops the runs, and leaves their messages to transactions of their own.
+func (s *sharedTransactions) runAlone(runs ...*run) {
+	for _, r := range runs {
+		r.action = protocol.Action{}
+		s.alone = append(s.alone, r.index)
+	}
+}
+
+// storeAnswers reports whether the store answers a read, which waits for no lock.
+func (g *Guard) storeAnswers(ctx context.Context, k Key) bool {
+	call, done := g.deadlines.Limit(ctx)
+	defer done()
+	queries := []store.DoneQuery{{Key: k, Err: protocol.ErrNoResult}}
+	g.store.LookUp(call, queries)
+	return queries[0].Err == nil && ctx.Err() == nil
 }
 
 // batchTx is one transaction that several runs share.
@@ -90,30 +155,32 @@ type batchTx struct {
 	guard   *Guard
 	handler func(context.Context, *sql.Tx, []int) error
 	runs    []*run
-	lease   time.Duration           // the time limit for the handler and the commit
-	cancel  context.CancelCauseFunc // rolls the transaction back
+	timer   *txTimer
 
 	claimed time.Duration // when the store granted the claims
 	started []*run        // the runs whose keys are new; the first one keeps the functions passed to AfterTx
 	failure error         // the result of run
 }
 
-// transact calls the store. It limits the claims to claimTimeout, and the rest of the transaction to the lease.
-func (x *batchTx) transact(ctx context.Context) ([]store.ClaimResult, error) {
-	g := x.guard
+// transact calls the store. It limits the handler and the commit to the shortest lease.
+func (x *batchTx) transact() ([]store.ClaimResult, error) {
 	requests := make([]store.TxRequest, len(x.runs))
+	lease := store.MaxDuration
 	for n, r := range x.runs {
 		requests[n] = r.txRequest()
+		lease = min(lease, r.lease)
 	}
-	timer := time.AfterFunc(g.options.claimTimeout, func() { x.cancel(nil) })
-	defer func() { timer.Stop() }()
-	ctx = txcall.With(ctx, txcall.Info{Lease: x.lease})
-	results, err := g.transactor.TransactBatch(ctx, requests, func(ctx context.Context, tx *sql.Tx, granted []int) error {
-		timer.Stop()
-		timer = time.AfterFunc(x.lease, func() { x.cancel(errSlowBatch) })
+	stopLimit := func() bool { return false }
+	defer func() { stopLimit() }()
+	do := func(ctx context.Context, tx *sql.Tx, granted []int) error {
+		if !x.timer.startHandler() {
+			return context.DeadlineExceeded
+		}
+		stopLimit = time.AfterFunc(lease, func() { x.timer.cancel(errSlowBatch) }).Stop
 		x.failure = x.run(ctx, tx, granted)
 		return x.failure
-	})
+	}
+	results, err := x.guard.transactor.TransactBatch(x.timer.ctx, requests, do)
 	if err == nil && (x.failure != nil || len(results) != len(requests)) {
 		return nil, protocol.ErrNoResult
 	}
@@ -157,8 +224,7 @@ func (x *batchTx) end(ctx context.Context, err error) {
 	x.guard.scheduler.remove(x.started...)
 }
 
-// logFailure warns if the transaction has failed after the handler was called, or if the store refuses batches. The
-// messages' own transactions report outages and locked keys.
+// logFailure warns if the transaction has failed after the handler was called, or if the store refuses batches.
 func (x *batchTx) logFailure(ctx context.Context, err error) {
 	called := len(x.started) > 0 && x.failure != errRolledBack
 	refused := store.ErrorClassOf(err) == store.NotRetryable

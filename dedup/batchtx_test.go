@@ -22,10 +22,8 @@ import (
 // TransactBatch takes up to three requests, and leaves the others out.
 func (b *database) TransactBatch(ctx context.Context, requests []store.TxRequest,
 	do func(context.Context, *sql.Tx, []int) error) ([]store.ClaimResult, error) {
-	if b.begin != nil {
-		if err := b.begin(); err != nil {
-			return nil, err
-		}
+	if err := b.connect(ctx); err != nil {
+		return nil, err
 	}
 	results := make([]store.ClaimResult, len(requests))
 	var granted []int
@@ -63,11 +61,13 @@ func (*database) TransactStep(context.Context, store.Key, store.Owner, func(cont
 
 func TestABatchSharesOneTransaction(t *testing.T) {
 	t.Parallel()
-	failsOnce := func(class store.ErrorClass) func() error {
-		var err error = &store.Error{Class: class, Err: errBoom}
+	fails := func(times int, class store.ErrorClass) func() error {
 		return func() error {
-			defer func() { err = nil }()
-			return err
+			times--
+			if times < 0 {
+				return nil
+			}
+			return &store.Error{Class: class, Err: errBoom}
 		}
 	}
 	returns := func(err error) func(context.Context) error { return func(context.Context) error { return err } }
@@ -117,16 +117,43 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			setUp: func(_ *ledger, ds []dedup.Delivery) { ds[1].Policy.Mode = dedup.Shadow },
 		},
 		"the claim fails": {
+			keys: "ab", trace: "AB++", outcomes: "rr",
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.begin = fails(1, store.NotApplied) },
+		},
+		"the claim keeps failing although the store answers": {
 			keys: "ab", trace: "a+b+", outcomes: "rr",
-			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.begin = failsOnce(store.NotApplied) },
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.begin = fails(3, store.NotApplied) },
+		},
+		"the store refuses batches": {
+			keys: "ab", trace: "a+b+", outcomes: "rr",
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.begin = fails(1, store.NotRetryable) },
+		},
+		"it waits for a connection": {
+			keys: "ab", trace: "AB++", outcomes: "rr", takes: time.Hour,
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.queuedFor = time.Hour },
+		},
+		"the guard stops while it waits for a connection": {
+			keys: "ab", outcomes: "dd", takes: time.Minute,
+			setUp: func(l *ledger, _ []dedup.Delivery) {
+				l.db.queuedFor = time.Hour
+				time.AfterFunc(time.Minute, l.StopWaiting)
+			},
+		},
+		"it waits for the store": {
+			keys: "abcde", trace: "ABC+++DE++", outcomes: "rrrrr", takes: time.Minute,
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.downUntil = time.Now().Add(time.Minute) },
+		},
+		"the store stays down": {
+			keys: "ab", outcomes: "dd", takes: 100 * time.Second,
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.downUntil = time.Now().Add(time.Hour) },
 		},
 		"the commit is refused": {
 			keys: "ab", trace: "AB--a+b+", outcomes: "rr",
-			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.commit = failsOnce(store.NotApplied) },
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.commit = fails(1, store.NotApplied) },
 		},
 		"the reply to the commit is lost": {
 			keys: "ab", trace: "AB??", outcomes: "ss",
-			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.commit = failsOnce(store.MaybeApplied) },
+			setUp: func(l *ledger, _ []dedup.Delivery) { l.db.commit = fails(1, store.MaybeApplied) },
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -175,7 +202,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 					t.Errorf("%s: one delivery has used up two attempts", name)
 				}
 			}
-			if trace != c.trace || outcomes != c.outcomes || len(l.events) != len(ds) || time.Since(began) != c.takes {
+			if trace != c.trace || outcomes != c.outcomes || len(l.events) != len(ds) || time.Since(began).Truncate(time.Second) != c.takes {
 				t.Errorf("%s: got %s, outcomes %s and %d events in %v, want %s, %s and %d in %v",
 					name, trace, outcomes, len(l.events), time.Since(began), c.trace, c.outcomes, len(ds), c.takes)
 			}

@@ -45,9 +45,10 @@ type Guard struct {
 	limiter      *attemptLimiter
 	conflicts    *conflictChecker
 	earlyClaims  earlyClaims
+	lockedKey    lockedKey
 
-	stopWaiting func()          // closes draining; it may be called more than once
-	draining    <-chan struct{} // closed by StopWaiting
+	stopWaiting func()          // ends draining; it may be called more than once
+	draining    context.Context // ends when StopWaiting is called
 	quickBatch  atomic.Bool     // the handlers of the latest batch took less than quickBatchTime in total
 
 	claims      pool.Slices[store.Claim]
@@ -68,12 +69,13 @@ func New(s store.Store, o Options) (*Guard, error) {
 	if own, ok := store.As[store.Gauger](s); ok {
 		o.Gaugers = append(slices.Clip(o.Gaugers), own)
 	}
-	draining := make(chan struct{})
+	drainingCtx, stopWaiting := context.WithCancel(context.Background())
+	draining := drainingCtx.Done()
 	g := &Guard{
 		store: s, options: o, clock: clock{time.Now()}, owners: &ownerIDs{node: store.NewOwner()},
 		logger: newLogger(o.Logger), deadLetters: deadLetters{s},
 		deadlines: deadline.New(o.CallTimeout), breaker: breaker.New(draining), waiters: keywait.New(draining),
-		draining: draining, stopWaiting: sync.OnceFunc(func() { close(draining) }),
+		draining: drainingCtx, stopWaiting: stopWaiting,
 		earlyClaims: earlyClaims{draining: draining, byKey: map[store.Key]*earlyClaim{}},
 	}
 	// After an outage an owner needs the rest of a call that times out, a pause, and a second call. Two more
@@ -217,7 +219,7 @@ func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Contex
 	return &r.attempt
 }
 
-// StopWaiting ends all waiting for the store and for busy keys. Call it when your consumer begins to shut down.
+// StopWaiting ends all waiting for the store, connections and busy keys. Call it when your consumer begins to stop.
 // Messages that wait to run are deferred with [ErrDraining], now and later. So are successful messages that
 // wait for their record, which is still retried until [Guard.Flush] ends. Running handlers go on.
 func (g *Guard) StopWaiting() { g.stopWaiting() }

@@ -41,6 +41,9 @@ const (
 	watchProblem
 	shadowStep
 	batchTxFailed
+	txQueued
+	txSlow
+	txLocked
 )
 
 // recentLine says when a kind of log line was last written, and how many were suppressed since then.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -41,8 +40,7 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 	if !ok {
 		return nil, ErrTxUnsupported
 	}
-	ctx = txcall.With(ctx, txcall.Info{Lease: r.lease})
-	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+	err := r.transactStep(ctx, transactor, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
 		value, failure = c.fn(ctx, tx)
 		return "", failure
 	})

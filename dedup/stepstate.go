@@ -11,7 +11,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -185,8 +184,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		}
 	}()
 	r := s.run
-	ctx = txcall.With(ctx, txcall.Info{Lease: r.lease})
-	err := transactor.TransactStep(ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (_ store.Steps, err error) {
+	err := r.transactStep(ctx, transactor, func(ctx context.Context, tx *sql.Tx) (_ store.Steps, err error) {
 		defer func() {
 			if v := recover(); v != nil {
 				panicked = panicError(v)
@@ -225,6 +223,17 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		return "", s.fail(err)
 	}
 	return "", err
+}
+
+// transactStep calls the store for the transaction of a step.
+func (r *run) transactStep(ctx context.Context, s store.Transactor,
+	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	timer := r.guard.timeStep(ctx, &r.attempt)
+	defer timer.stop()
+	return s.TransactStep(timer.ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+		timer.startHandler()
+		return do(ctx, tx)
+	})
 }
 
 // opaque keeps only the text of an error, so that a mark such as [AlreadyDone] has no effect on the handler.

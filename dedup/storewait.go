@@ -26,7 +26,7 @@ func (g *Guard) waitForStore(
 		claiming := withAction(runs, protocol.Claim)
 		for _, r := range claiming {
 			if r.action.NewOwner {
-				r.owner = g.owners.next(r.message)
+				r.owner = g.nextOwner(&r.attempt)
 			}
 		}
 		claim(ctx, claiming)

@@ -8,12 +8,10 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -85,35 +83,35 @@ func (g *Guard) tryTx(ctx context.Context, a *attempt, handler func(context.Cont
 	return &r.attempt
 }
 
-// transact makes one transaction: it claims the key and, if the claim is granted, runs the handler and commits. The
-// claim may have to wait for a row lock, so the time until the handler starts is limited to claimTimeout.
+// transact makes one transaction: it claims the key and, if the claim is granted, runs the handler and commits.
 func (g *Guard) transact(ctx context.Context, r *run) {
 	if g.answerLocally(ctx, &r.attempt) {
 		return
 	}
-	txCtx, cancel := context.WithCancel(txcall.With(ctx, txcall.Info{Lease: r.lease}))
-	defer cancel()
-	claimTimer := time.AfterFunc(g.options.claimTimeout, cancel)
-	defer claimTimer.Stop()
+	timer := g.timeClaim(ctx, &r.attempt)
+	defer timer.stop()
 	granted := false
 	failure := error(nil)
-	result, err := g.transactor.Transact(txCtx, r.txRequest(), func(ctx context.Context, tx *sql.Tx, number int) error {
-		if !claimTimer.Stop() {
+	result, err := g.transactor.Transact(timer.ctx, r.txRequest(), func(ctx context.Context, tx *sql.Tx, n int) error {
+		if !timer.startHandler() {
 			return context.DeadlineExceeded
 		}
-		if r.ordered && number > 1 {
+		if r.ordered && n > 1 {
 			return errMayBeDead
 		}
 		granted = true
-		failure = g.runTx(ctx, r, tx, number)
+		failure = g.runTx(ctx, r, tx, n)
 		return failure
 	})
+	if err == nil || granted {
+		g.logIfLocked(ctx, &r.attempt, !granted && result.State == store.Busy)
+	}
 	if errors.Is(err, errMayBeDead) {
 		var dead bool
 		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
 		if !dead && err == nil {
 			r.ordered = false
-			r.owner = g.owners.next(r.message).AsTx()
+			r.owner = g.nextOwner(&r.attempt)
 			g.transact(ctx, r)
 			return
 		}
@@ -131,7 +129,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	switch {
 	case granted && failure != nil:
 		if r.action.Kind == protocol.Complete { // a done record with the old owner ID would suggest a commit
-			r.owner = g.owners.next(r.message).AsTx()
+			r.owner = g.nextOwner(&r.attempt)
 		}
 		return
 	case granted && r.action.Kind == protocol.Run && rolledBack && errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -145,12 +143,26 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	case err == nil && result.State == store.Claimed:
 		err = protocol.ErrNoResult // the store claims success without having called the handler
 	}
-	now := g.now()
-	r.claimTime = now - r.machine.Began
-	r.action = r.machine.Step(protocol.Input{
-		Kind: protocol.Claimed, Now: now, ClaimResult: result, Err: err, Jitter: rand.Float64(),
+	g.txRefused(ctx, timer, result, err, r)
+}
+
+// txRefused tells runs that their transaction has ended before the handler started.
+func (g *Guard) txRefused(ctx context.Context, timer *txTimer, result store.ClaimResult, err error, runs ...*run) {
+	in := protocol.Input{
+		Kind: protocol.Claimed, Now: g.now(), ClaimResult: result, Err: err, Jitter: rand.Float64(),
 		Aborted: ctx.Err(), StoreDown: err != nil && g.breaker.IsOpen(),
-	})
+	}
+	if err != nil && timer.drained() {
+		in.Err = ErrDraining
+		in.Aborted = ErrDraining
+	}
+	for _, r := range runs {
+		if config := &r.machine.Config; config.StoreWait > 0 { // The wait for a connection was no wait for the store.
+			config.StoreWait += timer.queued
+		}
+		r.claimTime = in.Now - r.machine.Began
+		r.action = r.machine.Step(in)
+	}
 }
 
 func (r *run) txRequest() store.TxRequest {

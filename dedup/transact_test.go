@@ -6,11 +6,15 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -23,14 +27,36 @@ type database struct {
 	*memstore.Store
 	begin  func() error // before the claim
 	commit func() error // instead of the commit
+
+	queuedFor time.Duration // how long each transaction waits for a connection
+	downUntil time.Time
+}
+
+func (b *database) connect(ctx context.Context) error {
+	if b.queuedFor > 0 {
+		resume := txcall.From(ctx).Queued("raise the size")
+		sleep.For(ctx, b.queuedFor)
+		resume()
+	}
+	switch {
+	case ctx.Err() != nil, time.Now().Before(b.downUntil):
+		return &store.Error{Class: store.NotApplied, Err: errBoom}
+	case b.begin != nil:
+		return b.begin()
+	}
+	return nil
+}
+
+func (b *database) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	if !time.Now().Before(b.downUntil) {
+		b.Store.LookUp(ctx, queries)
+	}
 }
 
 func (b *database) Transact(ctx context.Context, r store.TxRequest,
 	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
-	if b.begin != nil {
-		if err := b.begin(); err != nil {
-			return store.ClaimResult{}, err
-		}
+	if err := b.connect(ctx); err != nil {
+		return store.ClaimResult{}, err
 	}
 	one := single.Of(b)
 	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: time.Hour, AttemptRetention: time.Hour})
@@ -337,4 +363,64 @@ func TestOnlyItsOwnFailureUsesUpTheLastAttemptOfATransaction(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestALongWaitOfATransactionIsLogged(t *testing.T) {
+	t.Parallel()
+	takes := func(d time.Duration) func(context.Context, *sql.Tx) error {
+		return func(context.Context, *sql.Tx) error { time.Sleep(d); return nil }
+	}
+	policy := dedup.Policy{OnStoreDown: dedup.RetryLater}
+	busyFor := func(d time.Duration) func(*dedup.Guard, *database) {
+		return func(g *dedup.Guard, db *database) {
+			single.Of(db).Claim(context.Background(), store.Claim{Key: key("1"), Owner: store.NewOwner(), Lease: d, AttemptRetention: d})
+			for g.Deliver(context.Background(), dedup.Delivery{Key: key("1"), Tx: takes(0)}, nil).Outcome != dedup.Ran {
+				time.Sleep(time.Second)
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		setUp    func(*dedup.Guard, *database)
+		handler  time.Duration
+		warnings string
+	}{
+		"a handler that is a little slow": {handler: 9 * time.Second},
+		"a handler that waits for a lock": {handler: time.Minute, warnings: "is still open"},
+		"a key that is busy for a moment": {setUp: busyFor(9 * time.Second)},
+		"a key that stays busy":           {setUp: busyFor(15 * time.Second), warnings: "another consumer holds"},
+		"a short wait for a connection":   {setUp: func(_ *dedup.Guard, db *database) { db.queuedFor = 2 * time.Second }},
+		"a long wait for a connection": {
+			setUp: func(_ *dedup.Guard, db *database) { db.queuedFor = time.Hour }, warnings: "raise the size",
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			db := newLedger(t).db
+			g, err := dedup.New(db, dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.setUp != nil {
+				c.setUp(g, db)
+			}
+			want(t, g.Deliver(t.Context(), dedup.Delivery{Key: key("2"), Policy: policy, Tx: takes(c.handler)}, nil), dedup.Ran, nil)
+			if got := log.String(); !strings.Contains(got, c.warnings) || strings.Count(got, "\n") != min(len(c.warnings), 1) {
+				t.Errorf("%s: got the log %q, want one line with %q, or none if that is empty", name, got, c.warnings)
+			}
+		})
+	}
+}
+
+// The connection that it waits for may be that of the transaction around it.
+func TestANestedTransactionDoesNotWaitForAConnectionForever(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLedger(t)
+		l.deliver(t, dedup.Policy{}, func(ctx context.Context) error {
+			l.db.queuedFor = time.Minute
+			d := dedup.Delivery{Key: key("2"), Policy: dedup.Policy{OnStoreDown: dedup.RetryLater}, Tx: func(context.Context, *sql.Tx) error { return nil }}
+			want(t, l.Deliver(ctx, d, nil), dedup.Deferred, errBoom)
+			return nil
+		})
+	})
 }

@@ -30,7 +30,7 @@ func (g *Guard) Flush(ctx context.Context) error {
 
 func newWriteBack(g *Guard) *writeback.Queue {
 	return writeback.New(g.store, writeback.Options{
-		Limit: g.options.maxPendingWrites, CallTimeout: g.options.CallTimeout, Draining: g.draining,
+		Limit: g.options.maxPendingWrites, CallTimeout: g.options.CallTimeout, Draining: g.draining.Done(),
 		OnCall: func(err error) { g.reachability.Observe(g.now(), settings.Lease, err) },
 		OnIdle: func(recorded, left int) {
 			g.logger.log(context.Background(), slog.LevelWarn,

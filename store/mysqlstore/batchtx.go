@@ -22,7 +22,7 @@ func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequ
 	if len(requests) == 0 {
 		return nil, tr.pool.checkConnector(ctx)
 	}
-	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
+	release, err := tr.pool.limiter.Load().AcquireTx(ctx)
 	if err != nil {
 		return nil, tr.pool.transactFailed(err, store.NotApplied)
 	}

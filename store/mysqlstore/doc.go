@@ -14,6 +14,8 @@
 //
 // [Open] takes a DSN instead, opens a pool of its own and creates the table.
 //
+// From a pool without a limit, the store takes at most 32 connections for messages, 30 of them for transactions.
+//
 // Give your pool at least four connections. If handlers use it, too, it needs two more than they hold at once;
 // otherwise leases cannot be renewed. For transaction handlers and dedup.StepTx it must use a [Connector]. Parameters
 // of the DSN, such as character set and time zone, do not matter.

@@ -24,6 +24,12 @@ type executor struct {
 // execBatch tries once to execute the calls, grouped by operation. Claims go last, so that a claim is not refused a
 // key that another call of the same batch releases.
 func (e *executor) execBatch(ctx context.Context, calls []*call) {
+	release, err := e.pool.limiter.Load().AcquireConn(ctx)
+	if err != nil {
+		setErrors(calls, err)
+		return
+	}
+	defer release()
 	defer e.pool.repairConnections(ctx, calls)
 	calls = e.scopes.register(ctx, calls)
 	slices.SortStableFunc(calls, compareKeys)

@@ -38,6 +38,7 @@ type pool struct {
 	idleTimeout     int64         // the wait_timeout of our own transactions, in seconds
 
 	background batcher.Tasks
+	limiter    atomic.Pointer[batcher.ConnLimiter] // shards with the same db share it
 }
 
 // send calls use with a sender for the statement, and again after a deadlock.

@@ -37,8 +37,12 @@ func (rr *rowReader) lookUp(ctx context.Context, queries []store.DoneQuery) {
 		for n, i := range some {
 			asked[n] = &calls[i]
 		}
-		// A read-only server returns no rows, because the records may have been deleted since it was the primary.
-		err := rr.readUnlocked(ctx, asked, " AND NOT (@@read_only OR @@innodb_read_only)")
+		release, err := rr.pool.limiter.Load().AcquireConn(ctx)
+		if err == nil {
+			// A read-only server returns no rows, because the records may have been deleted since it was the primary.
+			err = rr.readUnlocked(ctx, asked, " AND NOT (@@read_only OR @@innodb_read_only)")
+			release()
+		}
 		if err != nil {
 			err = rr.pool.storeError("look up", err)
 		}

@@ -82,13 +82,13 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 		idleTimeout:     idleTimeout,
 	}
 	p.observe = t.key.observe
+	p.limiter.Store(&batcher.ConnLimiter{DB: db, Setting: poolSizeSetting})
 	reader := &rowReader{pool: p, table: t}
 	steps := &stepStore{pool: p, table: t}
 	metadata := &metadataStore{pool: p, table: t}
 	scopes := f.newScopes(metadata)
 	claims := &claimWriter{pool: p, table: t, reader: reader, writeSlots: make(semaphore, maxLargeWrites)}
 	transactor := &transactor{pool: p, table: t, reader: reader, steps: steps, scopes: scopes}
-	transactor.limiter.Store(new(batcher.TxLimiter))
 	return &Store{
 		pool:       p,
 		table:      t,
@@ -176,7 +176,12 @@ func (s *Store) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps
 func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (steps store.Steps, err error) {
 	c := new(call)
 	s.table.initValidCall(c, opLoadSteps, k, t, k.ValidateOwned(t))
+	var release func()
 	if c.err == nil {
+		release, c.err = s.pool.limiter.Load().AcquireConn(ctx)
+	}
+	if c.err == nil {
+		defer release()
 		read := func(conn *sql.Conn) (store.Steps, error) { return s.steps.read(ctx, conn, c) }
 		steps, c.err = readFromPrimary(ctx, s.pool, read)
 		s.pool.repairConnections(ctx, []*call{c})

@@ -10,18 +10,16 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
 // transactor runs handlers and steps in transactions that also write their records.
 type transactor struct {
-	pool    *pool
-	table   *table
-	reader  *rowReader
-	steps   *stepStore
-	scopes  scopeRegistry
-	limiter atomic.Pointer[batcher.TxLimiter] // shards with the same pool share it
+	pool   *pool
+	table  *table
+	reader *rowReader
+	steps  *stepStore
+	scopes scopeRegistry
 
 	readsFirst atomic.Int64 // how many more transactions read their row before they begin
 }
@@ -34,7 +32,7 @@ const readsAfterDuplicate = 1000
 // transact writes the done record, runs do and commits. The request must be valid.
 func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	do func(ctx context.Context, tx *sql.Tx, attempt int) error) (store.ClaimResult, error) {
-	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
+	release, err := tr.pool.limiter.Load().AcquireTx(ctx)
 	if err != nil {
 		return store.ClaimResult{}, tr.pool.transactFailed(err, store.NotApplied)
 	}
@@ -150,7 +148,7 @@ func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls [
 // transactStep runs do, saves the steps that it returns and commits. The key and the owner must be valid.
 func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Owner,
 	do func(ctx context.Context, tx *sql.Tx) (store.Steps, error)) error {
-	release, err := tr.limiter.Load().Acquire(ctx, tr.pool.db, poolSizeSetting)
+	release, err := tr.pool.limiter.Load().AcquireTx(ctx)
 	if err != nil {
 		return tr.pool.transactFailed(err, store.NotApplied)
 	}

@@ -31,12 +31,12 @@ type pool struct {
 	db         *sql.DB
 	resets     neterr.ResetLimiter
 	background batcher.Tasks
-	limiter    batcher.TxLimiter
+	limiter    batcher.ConnLimiter
 	closeIdle  func()
 }
 
 func newPool(db *sql.DB) *pool {
-	p := &pool{db: db}
+	p := &pool{db: db, limiter: batcher.ConnLimiter{DB: db, Setting: poolSizeSetting}}
 	p.closeIdle = p.closeIdleOfDB
 	found, _ := txconn.IdleClosers.Load(db)
 	if closeIdle, ok := found.(func()); ok {
@@ -47,7 +47,7 @@ func newPool(db *sql.DB) *pool {
 
 // admit waits until the pool has room for a handler's transaction. Call release when the transaction has ended.
 func (p *pool) admit(ctx context.Context) (release func(), err error) {
-	release, err = p.limiter.Acquire(ctx, p.db, poolSizeSetting)
+	release, err = p.limiter.AcquireTx(ctx)
 	return release, readError(opTransact, err)
 }
 
@@ -72,9 +72,13 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 	if err := ctx.Err(); err != nil {
 		return neterr.NotSent(err)
 	}
+	release, err := p.limiter.AcquireConn(ctx)
+	if err != nil {
+		return err
+	}
 	var connected atomic.Bool
-	var err error
 	ended := p.background.Await(ctx, func() {
+		defer release()
 		basepool.Stack()
 		var conn *sql.Conn
 		conn, _, err = p.connection(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
 )
 
@@ -105,6 +106,7 @@ func (s *Store) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.limiter = batcher.ConnLimiter{DB: s.db, OneWriter: true}
 	s.queue = newWriteQueue(w, s.options.busyTimeout)
 	s.records = sqlstore.Records{Driver: driverName, Read: s.read, Update: s.writeOne}
 	return nil

@@ -24,6 +24,8 @@ type writeQueue struct {
 	batcher     *batcher.Batcher[struct{}, *call]
 	background  batcher.Tasks
 
+	polling sync.Mutex // held while the queue waits for the database's write lock
+
 	mu     sync.Mutex // guards closed
 	closed bool
 }
@@ -109,6 +111,8 @@ func (q *writeQueue) transact(calls []*call) {
 // begin starts a write transaction and returns the calls that have not timed out waiting for it; none if it failed.
 // It polls for the write lock, because each call has its own timeout and SQLite's busy_timeout has only one.
 func (q *writeQueue) begin(calls []*call) []*call {
+	q.polling.Lock()
+	defer q.polling.Unlock()
 	for try := 0; ; try++ {
 		err := q.writer.begin()
 		if err == nil {
@@ -126,4 +130,11 @@ func (q *writeQueue) begin(calls []*call) []*call {
 		}
 		time.Sleep(retry.Backoff(try, time.Millisecond/4, 5*time.Millisecond))
 	}
+}
+
+// yield lets calls that wait for the write lock go first. Transactions that follow each other without a pause would
+// otherwise keep renewals and heartbeats out.
+func (q *writeQueue) yield() {
+	q.polling.Lock()
+	defer q.polling.Unlock()
 }

@@ -21,7 +21,7 @@ type Store struct {
 	owned   bool // Open has opened db, so Close must close it
 	queue   *writeQueue
 	records sqlstore.Records
-	limiter batcher.TxLimiter
+	limiter batcher.ConnLimiter
 }
 
 var (

@@ -8,13 +8,16 @@ import (
 	"database/sql/driver"
 	"errors"
 	"path/filepath"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pooltest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -270,5 +273,44 @@ func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 		if _, errGet := s.Get(t.Context(), k); !errors.Is(err, c.want) || !errors.Is(errGet, store.ErrNoRecord) {
 			t.Errorf("%s: got %v and then %v, want %v and no record", name, err, errGet, c.want)
 		}
+	}
+}
+
+func TestTheUsersPool(t *testing.T) {
+	t.Parallel()
+	pooltest.Run(t, func(t *testing.T, size int) pooltest.Database {
+		b := newShop(t)
+		b.db.SetMaxOpenConns(size)
+		if _, err := b.db.Exec(`CREATE TABLE stock AS SELECT 0 AS items`); err != nil {
+			t.Fatal(err)
+		}
+		return pooltest.Database{Store: b.s, DB: b.db, Stock: "stock"}
+	})
+}
+
+func TestAWaitingWriteGoesBeforeTheNextTransaction(t *testing.T) {
+	t.Parallel()
+	b := newShop(t)
+	stalls := wait.WatchStalls(t.Context())
+	var all sync.WaitGroup
+	key := func(id string) store.Key { return store.Key{Application: "shop", Topic: "orders", ID: id} }
+	var started, beforeClaim atomic.Int32
+	for i := range 20 {
+		all.Go(func() {
+			b.transact(key(strconv.Itoa(i)), func(context.Context, *sql.Tx, int) error {
+				if started.Add(1) == 1 {
+					all.Go(func() {
+						b.s.Claim(t.Context(), []store.Claim{{Key: key("claimed"), Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour}})
+						beforeClaim.Store(started.Load())
+					})
+				}
+				time.Sleep(100 * time.Millisecond)
+				return nil
+			})
+		})
+	}
+	all.Wait()
+	if got := beforeClaim.Load(); got > 12 && stalls.Count() == 0 {
+		t.Errorf("%d of 20 transactions went before the claim, want only the first", got)
 	}
 }

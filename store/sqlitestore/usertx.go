@@ -34,10 +34,11 @@ var errNoCommitHook = fmt.Errorf("%w: the driver of db cannot stop a handler's c
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
 // the lock, a transaction that first reads could not write after another connection's commit.
 func (s *Store) beginLocked(ctx context.Context) (*userTx, error) {
-	release, err := s.limiter.Acquire(ctx, s.db, "SetMaxOpenConns")
+	release, err := s.limiter.AcquireTx(ctx)
 	if err != nil {
 		return nil, err
 	}
+	s.queue.yield()
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
 		release()

@@ -66,6 +66,9 @@ const (
 // ReservedConns is how many connections of a pool transactions leave free, for renewals and other store calls.
 const ReservedConns = 2
 
+// MaxConns is how many connections a store takes from a pool that has no limit.
+const MaxConns = 32
+
 // Defaults and bounds of the sweeper.
 const (
 	SweepBatch    = 5000

@@ -1,0 +1,129 @@
+package dedup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+)
+
+// txTimer watches the time of one transaction. It limits the claim, and logs a transaction that waits for long.
+type txTimer struct {
+	guard   *Guard
+	attempt *attempt        // of a batch, the first one
+	ctx     context.Context // for the store
+
+	// These two are nil for a step, which has its claim already.
+	cancel context.CancelCauseFunc
+	claim  *time.Timer // cancels a claim that takes too long
+
+	slow   *time.Timer   // logs a handler that takes long; nil until it starts
+	queued time.Duration // how long the transaction has waited for a connection
+}
+
+// timeStep returns the timer for the transaction of a step. Call stop when the store has returned.
+func (g *Guard) timeStep(ctx context.Context, a *attempt) *txTimer {
+	t := &txTimer{guard: g, attempt: a}
+	t.ctx = txcall.With(ctx, txcall.Info{Lease: a.lease, MaxConsumeTime: a.machine.Config.MaxConsumeTime, Queued: t.queue})
+	return t
+}
+
+// timeClaim is like timeStep for a transaction that claims keys. A claim may have to wait for a row lock, so the time
+// until the handler starts is limited to claimTimeout.
+func (g *Guard) timeClaim(ctx context.Context, a *attempt) *txTimer {
+	t := g.timeStep(ctx, a)
+	t.ctx, t.cancel = context.WithCancelCause(t.ctx)
+	t.claim = time.AfterFunc(g.options.claimTimeout, func() { t.cancel(context.DeadlineExceeded) })
+	return t
+}
+
+// queue is called while other transactions hold all the connections that they may have. The store is not down then, so
+// the claim's time limit starts again after the wait. The wait ends early if the guard stops waiting. A nested
+// transaction keeps its limit, because it may be waiting for the transaction around it.
+func (t *txTimer) queue(remedy string) (resume func()) {
+	g := t.guard
+	began := g.now()
+	paused := t.claim != nil && !txcall.From(t.ctx).Nested && t.claim.Stop()
+	long := time.AfterFunc(g.options.claimTimeout, func() {
+		g.logger.logLimited(t.ctx, slog.LevelWarn, lineKind{subject: txQueued},
+			"dedup: transactions wait for a connection", slog.String("remedy", remedy))
+	})
+	if !paused {
+		return func() { long.Stop() }
+	}
+	stopWatching := context.AfterFunc(g.draining, func() { t.cancel(ErrDraining) })
+	return func() {
+		long.Stop()
+		stopWatching()
+		t.queued += g.now() - began
+		t.claim.Reset(g.options.claimTimeout)
+	}
+}
+
+// startHandler ends the time limit of the claim. It returns false if that time is over already.
+func (t *txTimer) startHandler() bool {
+	k := t.attempt.key
+	after := slowTxTime(t.attempt.lease)
+	t.slow = time.AfterFunc(after, func() {
+		t.guard.logger.logLimited(t.ctx, slog.LevelWarn, lineKind{subject: txSlow},
+			"dedup: a transaction is still open: its handler is slow, or waits for a lock or for the database",
+			slog.String("key", k.String()), slog.Duration("after", after))
+	})
+	return t.claim == nil || t.claim.Stop()
+}
+
+// drained reports whether StopWaiting has ended the wait for a connection.
+func (t *txTimer) drained() bool { return errors.Is(context.Cause(t.ctx), ErrDraining) }
+
+func (t *txTimer) stop() {
+	if t.slow != nil {
+		t.slow.Stop()
+	}
+	if t.claim != nil {
+		t.claim.Stop()
+		t.cancel(nil)
+	}
+}
+
+// slowTxTime returns after how long a wait for a transaction is logged. That is before the server ends the transaction
+// of a vanished consumer.
+func slowTxTime(lease time.Duration) time.Duration { return max(lease/3, time.Second) }
+
+// lockedKey notices that transactions find a key busy for long. Listeners deliver such a message again and again, and
+// no single delivery sees how long that has lasted. It follows one key at a time, which is enough for a log line.
+type lockedKey struct {
+	mu          sync.Mutex // guards the fields below
+	key         Key        // zero if none is followed
+	first, last time.Duration
+}
+
+// observe takes the answer to a claim, and returns for how long the key has been busy. It returns 0 for other keys than
+// the one that it follows.
+func (l *lockedKey) observe(a *attempt, busy bool, now time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case a.key == l.key && busy:
+		l.last = now
+		return now - l.first
+	case a.key == l.key:
+		l.key = Key{}
+	case busy && (l.key == Key{} || now-l.last > a.lease):
+		l.key = a.key
+		l.first = now
+		l.last = now
+	}
+	return 0
+}
+
+// logIfLocked takes the answer to a transaction's claim, and warns if its key has been busy for long.
+func (g *Guard) logIfLocked(ctx context.Context, a *attempt, busy bool) {
+	if since := g.lockedKey.observe(a, busy, g.now()); since >= slowTxTime(a.lease) {
+		g.logger.logLimited(ctx, slog.LevelWarn, lineKind{subject: txLocked},
+			"dedup: a message waits for a key that another consumer holds: if that consumer is gone, end its session "+
+				"in the database", slog.String("key", a.key.String()), slog.Duration("after", since))
+	}
+}
