@@ -87,8 +87,13 @@ func postgresDriver() (string, error) {
 
 // postgresDSN returns the connection string of a valid section. The result contains the password: never print it.
 func postgresDSN(c config.Postgres, driverName string) string {
-	params, _ := pgdsn.Parse(c.DSN.Reveal())                           // validation has parsed it
-	params["connect_timeout"] = cmp.Or(params["connect_timeout"], "5") // seconds; the drivers have no short limit
+	params, _ := pgdsn.Parse(c.DSN.Reveal()) // validation has parsed it
+	connectTimeout := "5"                    // seconds for each host; the drivers have no short limit
+	if len(pgdsn.SplitHosts(params)) > 1 {
+		connectTimeout = "2" // After a failover, each new connection may have to wait this long for the old primary.
+		params["target_session_attrs"] = cmp.Or(params["target_session_attrs"], "primary")
+	}
+	params["connect_timeout"] = cmp.Or(params["connect_timeout"], connectTimeout)
 	translatePgBouncerOption(params, driverName)
 	return pgdsn.Format(params)
 }

@@ -48,6 +48,8 @@ func TestEverySettingReachesThePostgresDriver(t *testing.T) {
 		{"pgx/v5", "postgres://u:p@[::1]:1/d", "connect_timeout=5 dbname=d host=::1 password=p port=1 user=u"},
 		{"pgx/v5", "postgres://h?sslmode=verify-full&sslrootcert=a&passfile=f&connect_timeout=9",
 			"connect_timeout=9 host=h passfile=f sslmode=verify-full sslrootcert=a"},
+		{"pgx/v5", "postgres://a,b", "connect_timeout=2 host=a,b target_session_attrs=primary"},
+		{"pgx/v5", "host=a,b connect_timeout=3 target_session_attrs=any", "connect_timeout=3 host=a,b target_session_attrs=any"},
 		{"pgx/v5", "binary_parameters=yes", "connect_timeout=5 default_query_exec_mode=cache_describe"},
 		{"pgx/v5", "default_query_exec_mode=exec", "connect_timeout=5 default_query_exec_mode=exec"},
 		{"postgres", "binary_parameters=yes", "binary_parameters=yes connect_timeout=5"},

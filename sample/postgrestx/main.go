@@ -20,7 +20,7 @@ import (
 )
 
 // A real program reads the DSN from its environment or a secret file, because the DSN contains the password.
-const dsn = "postgres://postgres@127.0.0.1:5432/shop?connect_timeout=5"
+const dsn = "postgres://postgres@127.0.0.1:5432/shop?connect_timeout=2"
 
 // saveOrder writes only through tx. Returning nil commits the order together with its record.
 func saveOrder(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {

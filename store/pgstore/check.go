@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
 )
 
 // oldestVersion is the oldest supported major version. Sweep selects rows by their address on disk, and older servers
@@ -38,9 +39,12 @@ func (s *Store) Check(ctx context.Context) error {
 	return s.checkTestRecord(ctx)
 }
 
-// checkConnection returns a problem if the server is too old or read-only, or if the driver is not set up for the
-// PgBouncer in front of it.
+// checkConnection returns a problem if the server is too old or read-only, or if the driver is not set up for a
+// failover or for the PgBouncer in front of the server.
 func (s *Store) checkConnection(ctx context.Context, conn *sql.Conn) error {
+	if err := conn.Raw(checkConnectTimeout); err != nil {
+		return err
+	}
 	if err := checkPgBouncer(ctx, s.pool.db, conn); err != nil {
 		return err
 	}
@@ -61,6 +65,15 @@ func (s *Store) checkConnection(ctx context.Context, conn *sql.Conn) error {
 	case readOnly:
 		return newProblem("default_transaction_read_only", "it is on, so no record can be written",
 			"turn it off in the DSN, or for this account or database")
+	}
+	return nil
+}
+
+// checkConnectTimeout returns a problem if the driver would never get past a silent host to the next one.
+func checkConnectTimeout(driverConn any) error {
+	if several, timeout := txconn.Hosts(driverConn); several && (timeout <= 0 || timeout > maxConnectTimeout) {
+		return newProblem("connect_timeout", fmt.Sprintf("it is missing or above %v, so a silent host would keep "+
+			"consumers from the other hosts of the DSN", maxConnectTimeout), "put connect_timeout=2 into the DSN")
 	}
 	return nil
 }

@@ -14,8 +14,10 @@
 //
 // The store changes no setting of a session, and works at every isolation level. Behind PgBouncer in transaction mode,
 // pgx needs default_query_exec_mode=cache_describe and lib/pq needs binary_parameters=yes. With lib/pq, that parameter
-// also saves one round trip for each statement, but your own statements must then pass jsonb as a string. Give lib/pq a
-// connect_timeout, too: otherwise a server that accepts a connection and never answers takes up a place in the pool.
+// also saves one round trip for each statement, but your own statements must then pass jsonb as a string. Give the DSN
+// a connect_timeout: otherwise a server that accepts a connection and never answers takes up a place in the pool.
+//
+// From a pool without SetMaxOpenConns, the store takes at most 32 connections, 30 of them for transactions.
 //
 // Check needs two free connections to notice PgBouncer. PgBouncer's statement mode is not supported. pgx's modes exec
 // and simple_protocol work for the store, but send each []byte of your own statements as bytea.
@@ -41,7 +43,20 @@
 // for a locked key gets the answer Busy, while the other keys of its batch proceed. If one of your own advisory locks
 // happens to have the same number, that message is delayed until you release the lock.
 //
+// # A vanished consumer
+//
+// A handler's transaction sets tcp_keepalives_idle, tcp_keepalives_interval, tcp_keepalives_count and tcp_user_timeout
+// for itself, so that the server ends it when the consumer's machine has been silent for half a lease, and at least
+// two seconds. On Linux, client_connection_check_interval extends that to a statement that is running. PgBouncer
+// answers keepalives itself, and needs the same settings for its clients. If idle_in_transaction_session_timeout is 0,
+// the transaction sets it a little above the max consume time. None of this costs a round trip.
+//
 // # Failover
+//
+// If the DSN lists several hosts, Check requires a connect_timeout of at most ten seconds. A call that times out while
+// it connects leaves a further attempt running for up to 30 seconds, so that a later call finds a connection. If a
+// handler's statement takes several seconds, the store asks the primary about it. It closes the handler's connection if
+// the primary lacks the transaction, or has been idle in it for a third of the lease, and at least ten seconds.
 //
 // When a connection breaks, stops answering or leads to a standby, the store closes the pool's idle connections, so
 // that new ones can reach the new primary. Only a synchronous standby is sure to have every record after a failover.

@@ -16,7 +16,7 @@ import (
 // here github.com/jackc/pgx/v5/stdlib.
 func Example() {
 	ctx := context.Background()
-	db, err := sql.Open("pgx", "postgres://localhost/shop")
+	db, err := sql.Open("pgx", "postgres://localhost/shop?connect_timeout=2")
 	if err != nil {
 		log.Fatal(err)
 	}

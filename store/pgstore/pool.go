@@ -24,6 +24,12 @@ const (
 	claimRetries    = 6  // before a claim of a locked key answers Busy; about 50 ms in total
 )
 
+// These constants limit connecting to a DSN with several hosts.
+const (
+	maxConnectTimeout = 10 * time.Second // for one host; Check refuses a longer one
+	maxConnectTime    = 30 * time.Second // for all hosts together
+)
+
 const poolSizeSetting = "SetMaxOpenConns, pool_max_conns or store.postgres.max_open"
 
 // pool runs statements on the user's connection pool, and closes the connections that a failure has made useless.
@@ -33,6 +39,9 @@ type pool struct {
 	background batcher.Tasks
 	limiter    batcher.ConnLimiter
 	closeIdle  func()
+
+	connecting atomic.Int64 // the calls of connectInBackground that are in progress
+	connects   atomic.Int64 // those that have succeeded
 }
 
 func newPool(db *sql.DB) *pool {
@@ -77,6 +86,7 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 		return err
 	}
 	var connected atomic.Bool
+	connects := p.connects.Load()
 	ended := p.background.Await(ctx, func() {
 		defer release()
 		basepool.Stack()
@@ -99,16 +109,54 @@ func (p *pool) once(ctx context.Context, use func(context.Context, *sql.Conn) er
 			p.failed(conn, err)
 		}
 	})
-	if p.isSilent(ended) {
-		p.background.Go(p.closeIdle)
-	}
-	switch {
-	case ended == nil:
+	if ended == nil {
 		return err
-	case !connected.Load():
+	}
+	p.closeIdleIfSilent(ctx, connects)
+	if !connected.Load() {
+		p.connectInBackground(ctx)
 		return p.noConnection(ended)
 	}
 	return ended
+}
+
+// closeIdleIfSilent is called when ctx has ended during a call. connects is the value of p.connects at the call's
+// start. If that has changed, the pool has a new connection that works.
+func (p *pool) closeIdleIfSilent(ctx context.Context, connects int64) {
+	if p.connects.Load() == connects && p.isSilent(context.Cause(ctx)) {
+		p.background.Go(p.closeIdle)
+	}
+}
+
+// connectInBackground adds a connection to the pool for a later call, if ctx has timed out. While the first host of the
+// DSN is silent, connecting takes longer than a call may, so no call would ever reach the second one.
+func (p *pool) connectInBackground(ctx context.Context) {
+	if !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+		return
+	}
+	// These connections may hang, so some places in the pool are left to the calls.
+	if most := max(batcher.PoolShare(p.db.Stats().MaxOpenConnections), 1); p.connecting.Add(1) > int64(most) {
+		p.connecting.Add(-1)
+		return
+	}
+	p.background.Go(func() {
+		defer p.connecting.Add(-1)
+		time.Sleep(closeIdleTime)
+		if p.db.Stats().Idle > 0 { // Either the next call can use it, or it leads to the silent host and would block.
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), maxConnectTime)
+		defer cancel()
+		release, err := p.limiter.AcquireConn(ctx)
+		if err != nil {
+			return
+		}
+		defer release()
+		if conn, err := p.db.Conn(ctx); err == nil {
+			p.connects.Add(1)
+			_ = conn.Close() // It fails only if the connection is closed already.
+		}
+	})
 }
 
 // connection takes a connection from the pool. It closes those on which other code has left a transaction open, as
@@ -159,9 +207,11 @@ func (p *pool) isSilent(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) && p.resets.Allow(false)
 }
 
+const closeIdleTime = 100 * time.Millisecond
+
 // closeIdleOfDB closes the idle connections. It takes them concurrently, because pgx pings each before it hands it out.
 func (p *pool) closeIdleOfDB() {
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), closeIdleTime)
 	defer cancel()
 	var closing batcher.Tasks
 	for range p.db.Stats().Idle {
@@ -187,6 +237,18 @@ func discard(conn *sql.Conn) {
 		}
 		return driver.ErrBadConn
 	})
+}
+
+// socketOf returns what closes a connection while a statement is running on it, or nil for an unknown driver.
+func socketOf(conn *sql.Conn) (socket io.Closer) {
+	_ = conn.Raw(func(c any) error { // Raw fails only if the connection is closed already.
+		socket = txconn.UnwrapPQ(c)
+		if pgConn := txconn.Unwrap(c).PgConn; pgConn != nil {
+			socket = pgConn.Conn()
+		}
+		return nil
+	})
+	return socket
 }
 
 // closeIfStuck closes a lib/pq connection one second after ctx has ended, unless stop is called first. It does nothing

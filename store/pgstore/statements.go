@@ -37,7 +37,7 @@ type statements struct {
 	update   statement // writes the rows whose version is unchanged
 	remove   statement // deletes the rows whose version is unchanged
 
-	insertDone statement // inserts the done records of first attempts, and evaluates markTransaction
+	insertDone statement // inserts the done records of first attempts; call marked to complete it
 
 	// These three change the owner's claim inside a step's transaction. They wait for the key's lock instead of
 	// skipping the key. They are upserts, because UPDATE with WHERE would make concurrent steps conflict under
@@ -99,7 +99,7 @@ func newStatements(records string) statements {
 		remove: newStatement(`DELETE FROM ` + records + ` r USING {input} WHERE ` + sameKey + ` AND ` +
 			unchanged(`UPDATE`) + returning),
 		insertDone: upsert(`'CONSUMED', i.owner, 1, 0, 0, 0, i.retention_ms, 0,
-			i.retention_ms + `+nowMillis+`, i.fingerprint, ''`, tryLock+` AND `+markTransaction, `NOTHING`),
+			i.retention_ms + `+nowMillis+`, i.fingerprint, ''`, tryLock+` AND {mark}`, `NOTHING`),
 		saveSteps: changeOwn(`steps = excluded.steps`, // The first eight bytes are the version.
 			` AND (r.steps < substr(excluded.steps, 1, 8) OR r.steps = excluded.steps)`),
 		renewOwn: changeOwn(`expire_time = excluded.expire_time + r.lease_ms + r.attempt_retention_ms`, ``),
@@ -120,6 +120,13 @@ func newStatement(text string) statement {
 		arguments: used,
 		searches:  strings.Contains(text, sameKey),
 	}
+}
+
+// marked returns a copy of the statement that evaluates a result of markTransaction in place of {mark}.
+func (s statement) marked(mark string) *statement {
+	s.one = strings.Replace(s.one, "{mark}", mark, 1)
+	s.many = strings.Replace(s.many, "{mark}", mark, 1)
+	return &s
 }
 
 // validClaim is true for a claim that sqlstore.Row would not call corrupt. Statements that write without reading first

@@ -5,7 +5,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strconv"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -22,8 +25,9 @@ type claimID struct {
 type stepTx struct {
 	claimID
 	store  *Store
-	locked bool // the transaction has locked the record from its start
-	renews bool // Renew was called while the record was locked, and the renewal is not committed yet
+	lock   advisoryLock // shows that the transaction is open; the lock of its key would block renewals
+	locked bool         // the transaction has locked the record from its start
+	renews bool         // Renew was called while the record was locked, and the renewal is not committed yet
 }
 
 // leaveRenewalToStep reports whether a running step has locked the claim's record. If so, it asks that step to renew
@@ -51,7 +55,7 @@ func (s *Store) TransactStep(ctx context.Context, k store.Key, t store.Owner,
 		return err
 	}
 	defer release()
-	step := &stepTx{claimID: claimID{k, t}, store: s}
+	step := &stepTx{claimID: claimID{k, t}, store: s, lock: advisoryLock{s.table.records, rand.Int64()}}
 	x, err := step.begin(ctx)
 	if err != nil {
 		return readError(opTransact, err)
@@ -71,7 +75,8 @@ func (s *stepTx) renewAfterRollback(ctx context.Context) {
 }
 
 func (s *stepTx) begin(ctx context.Context) (*transaction, error) {
-	const setUp = `SELECT current_setting('transaction_isolation') NOT LIKE 'read %', ` + markTransaction
+	setUp := `SELECT current_setting('transaction_isolation') NOT LIKE 'read %', ` + markTransaction(txcall.From(ctx))
+	takeLock := `SELECT pg_try_advisory_xact_lock(` + lockID(s.lock.records, strconv.FormatInt(s.lock.hash, 10)) + `); `
 	hasClaim := true
 	for try := 0; ; try++ {
 		x, err := s.store.pool.begin(ctx, func(tx *sql.Tx) error {
@@ -80,7 +85,7 @@ func (s *stepTx) begin(ctx context.Context) (*transaction, error) {
 				return err
 			}
 			s.locked = keepsSnapshot && hasClaim
-			if _, err := tx.ExecContext(ctx, forbidCommit); err != nil || !s.locked {
+			if _, err := tx.ExecContext(ctx, takeLock+forbidCommit); err != nil || !s.locked {
 				return err
 			}
 			return s.write(ctx, tx, &s.store.table.statements.lockOwn, "")
@@ -98,7 +103,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
 	defer x.close()
 	var steps store.Steps
-	err := x.run(ctx, func() (err error) {
+	err := x.run(ctx, s.lock, func() (err error) {
 		if s.locked {
 			s.store.lockedBySteps.Store(s.claimID, false)
 			defer func() {

@@ -85,6 +85,14 @@ func lockID(records, keyHash string) string {
 	return keyHash + ` # '` + records + `'::regclass::oid::bigint`
 }
 
+// advisoryLock is a lock of the table of the records.
+type advisoryLock struct {
+	records string
+	hash    int64
+}
+
+func (t *table) lockOf(k store.Key) advisoryLock { return advisoryLock{t.records, hash(k)} }
+
 func hash(k store.Key) int64 {
 	sum := rule.Hash(k)
 	return int64(binary.BigEndian.Uint64(sum[:]))

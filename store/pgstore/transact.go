@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -55,7 +56,7 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return result, readError(opTransact, err)
 	}
 	defer x.close()
-	failure := x.run(ctx, func() error { return do(ctx, x.tx, result.Attempt) })
+	failure := x.run(ctx, s.table.lockOf(r.Key.Bounded()), func() error { return do(ctx, x.tx, result.Attempt) })
 	if failure == nil {
 		err = x.commit(ctx, nil)
 	} else {
@@ -130,10 +131,11 @@ func claimAndComplete(record *row, r store.TxRequest) (store.ClaimResult, error)
 // writeDone writes done records and evaluates markTransaction. It takes either one existing row, or any number of new
 // rows. It returns errConflict if it has written none.
 func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
-	write := &s.table.statements.insertDone
+	mark := markTransaction(txcall.From(ctx))
+	write := s.table.statements.insertDone.marked(mark)
 	if rows[0].version != 0 {
 		write = &s.table.statements.update
-		if _, err := tx.ExecContext(ctx, `SELECT `+markTransaction); err != nil {
+		if _, err := tx.ExecContext(ctx, `SELECT `+mark); err != nil {
 			return err
 		}
 	}
@@ -274,7 +276,8 @@ func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx
 			b.results[i] = store.ClaimResult{State: store.Claimed, Attempt: 1}
 		}
 	}
-	failure := x.run(ctx, func() error { return do(ctx, x.tx, granted) })
+	lock := s.table.lockOf(b.requests[granted[0]].Key.Bounded())
+	failure := x.run(ctx, lock, func() error { return do(ctx, x.tx, granted) })
 	if failure != nil {
 		return txend.Join(failure, uncommittedEnd(x.finish(ctx, nil)))
 	}

@@ -6,10 +6,15 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -30,18 +35,39 @@ const (
 	// to the client, so pgx knows its value without a round trip.
 	marker = "default_transaction_read_only"
 
-	// markTransaction is an always-true SQL condition that turns the marker on. Unless the user has set a limit for
-	// idle transactions, it also sets one of ten minutes, so that a frozen process cannot keep its locks forever.
-	markTransaction = `set_config('` + marker + `', 'on', true) = 'on' AND
-		(current_setting('idle_in_transaction_session_timeout') <> '0' OR
-		set_config('idle_in_transaction_session_timeout', '10min', true) <> '')`
-
 	// After forbidCommit, the server answers a commit with an error and rolls back: a commit runs the query of an open
 	// cursor WITH HOLD, and this query fails.
 	forbidCommit = `DECLARE dedup_no_commit CURSOR WITH HOLD FOR SELECT current_setting('the handler must not commit')`
 	allowCommit  = `CLOSE dedup_no_commit`
 	isForbidden  = `SELECT EXISTS (SELECT FROM pg_cursors WHERE name = 'dedup_no_commit')`
 )
+
+// markTransaction returns an always-true SQL condition that turns the marker on, and makes the server end the
+// transaction if its consumer is gone. All its settings end with the transaction.
+//
+// The machine of a live consumer answers keepalives, however long its handler is silent. A frozen process and PgBouncer
+// answer them too, so an idle transaction also ends after the max consume time, unless the user has set that limit.
+func markTransaction(caller txcall.Info) string {
+	// The server's wait starts again when it sends the result of a statement that has waited for a lock. So it can take
+	// twice this time to end all transactions of a consumer.
+	silence := min(max(caller.Lease/2, 2*time.Second), time.Hour)
+	probe := max(silence/3, time.Second)
+	set := func(name string, d, unit time.Duration) string {
+		return `set_config('` + name + `', '` + strconv.FormatInt(min(int64(d/unit), math.MaxInt32), 10) + `', true) <> ''`
+	}
+	const idleTimeout = "idle_in_transaction_session_timeout"
+	return strings.Join([]string{
+		`set_config('` + marker + `', 'on', true) = 'on'`,
+		set("tcp_keepalives_idle", probe, time.Second),
+		set("tcp_keepalives_interval", probe, time.Second),
+		`set_config('tcp_keepalives_count', '2', true) <> ''`,
+		set("tcp_user_timeout", silence, time.Millisecond), // No keepalives are sent while data is unacknowledged.
+		// This makes a running statement notice the broken connection. Servers on other systems may refuse it.
+		`(version() NOT LIKE '%linux%' OR ` + set("client_connection_check_interval", time.Second, time.Millisecond) + `)`,
+		`(current_setting('` + idleTimeout + `') <> '0' OR ` +
+			set(idleTimeout, caller.MaxConsumeTime+commitTimeout, time.Millisecond) + `)`,
+	}, " AND ")
+}
 
 var (
 	errAborted = &stateError{"25P02", "a statement has failed, but the handler returned nil:" +
@@ -63,6 +89,7 @@ type transaction struct {
 	conn         *sql.Conn
 	tx           *sql.Tx
 	pgx          txconn.PGX
+	socket       io.Closer // interrupts a running statement; nil for an unknown driver
 	stopWatching func() bool
 	failure      error // why the transaction could not begin
 }
@@ -81,6 +108,7 @@ func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transacti
 			}
 			connected.Store(true)
 			defer func() { x.failure = err }()
+			x.socket = socketOf(x.conn)
 			x.stopWatching = closeIfStuck(x.life, x.conn)
 			x.tx, err = x.conn.BeginTx(x.life, nil)
 			if err != nil {
@@ -93,6 +121,7 @@ func (p *pool) begin(ctx context.Context, setUp func(*sql.Tx) error) (*transacti
 		}
 		x.close()
 		if !connected.Load() {
+			p.connectInBackground(ctx)
 			return nil, p.noConnection(err)
 		}
 		if !isStale(err) || try == staleRetries {
@@ -107,6 +136,7 @@ func (x *transaction) await(ctx context.Context, f func() error) error {
 		return neterr.NotSent(err)
 	}
 	var err error
+	connects := x.pool.connects.Load()
 	x.mu.Lock()
 	call := func() {
 		defer x.mu.Unlock()
@@ -125,16 +155,18 @@ func (x *transaction) await(ctx context.Context, f func() error) error {
 		return err
 	}
 	x.abandon()
-	if x.pool.isSilent(ended) {
-		x.pool.background.Go(x.pool.closeIdle)
-	}
+	x.pool.closeIdleIfSilent(ctx, connects)
 	return ended
 }
 
-// run calls a handler. If ctx ends, it rolls back without waiting for the handler to return.
-func (x *transaction) run(ctx context.Context, handler func() error) error {
-	revoke := sync.OnceFunc(txconn.Grant(x.tx, x.pgx).Revoke)
+// run calls a handler. If ctx ends, it rolls back without waiting for the handler to return. The transaction
+// must hold the lock.
+func (x *transaction) run(ctx context.Context, lock advisoryLock, handler func() error) error {
+	access := txconn.Grant(x.tx, x.pgx)
+	revoke := sync.OnceFunc(access.Revoke)
 	defer revoke()
+	detector := lossDetector{x: x, access: access, lock: lock, idleTime: max(txcall.From(ctx).Lease/3, minIdleTime)}
+	defer detector.start()()
 	stop := context.AfterFunc(ctx, func() {
 		revoke()
 		x.close()

@@ -62,6 +62,20 @@ func Format(params map[string]string) string {
 	return strings.Join(pairs, " ")
 }
 
+// SplitHosts returns a copy of the parameters for each host that they list, with only that host and its port.
+func SplitHosts(params map[string]string) (each []map[string]string) {
+	ports := strings.Split(params["port"], ",")
+	for i, host := range strings.Split(params["host"], ",") {
+		one := maps.Clone(params)
+		one["host"] = host
+		if len(ports) > 1 {
+			one["port"] = ports[min(i, len(ports)-1)]
+		}
+		each = append(each, one)
+	}
+	return each
+}
+
 func parsePairs(dsn string) (map[string]string, error) {
 	params := map[string]string{}
 	for dsn != "" {

@@ -204,6 +204,11 @@ var postgresData = sync.OnceValues(func() (fs.FS, error) {
 			return nil, fmt.Errorf("%s: %w: %s", cmd, err, out)
 		}
 	}
+	// The machines of a Network have other addresses than 127.0.0.1.
+	anyAddress := "host all all all trust\nhost replication all all trust\n"
+	if err := os.WriteFile(filepath.Join(dir, "pg_hba.conf"), []byte(anyAddress), 0o600); err != nil {
+		return nil, err
+	}
 	return inMemory(os.DirFS(dir))
 })
 

@@ -15,7 +15,7 @@ import (
 
 func Example() {
 	ctx := context.Background()
-	pool, err := pgxpool.New(ctx, "postgres://localhost/shop?pool_max_conns=32")
+	pool, err := pgxpool.New(ctx, "postgres://localhost/shop?pool_max_conns=32&connect_timeout=2")
 	check(err)
 	records, err := pgxstore.New(pool, pgstore.Options{})
 	check(err)

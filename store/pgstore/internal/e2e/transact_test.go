@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pooltest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -158,6 +160,26 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 	})
 }
 
+func TestTheUsersPool(t *testing.T) {
+	t.Parallel()
+	Each(t, []Route{PGX, PQ, {Driver: "pgxstore"}}, func(t *testing.T, r Route) {
+		pooltest.Run(t, func(t *testing.T, size int) pooltest.Database {
+			db := PGX.Open(t)
+			if r == PQ {
+				db = PQ.Open(t)
+			}
+			db.SetMaxOpenConns(size)
+			b := newInbox(t, db)
+			if r.Driver == "pgxstore" { // A pgxpool always has a limit.
+				dsn := PGX.DSN(PGX.Addr(t), fmt.Sprint("pool_max_conns=", cmp.Or(size, 22)))
+				b.Store = storeOnPool(t, openPGXPool(t, dsn, nil), b.schema+".record")
+			}
+			Exec(t, db, b.sql("CREATE TABLE @.stock AS SELECT 0 AS items"))
+			return pooltest.Database{Store: b.Store, DB: db, Stock: b.sql("@.stock")}
+		})
+	})
+}
+
 func TestABatchSavesNothingAfterARefusedCommit(t *testing.T) {
 	t.Parallel()
 	Each(t, Routes, func(t *testing.T, r Route) {
@@ -303,7 +325,7 @@ func TestAFrozenHandlerLosesItsKey(t *testing.T) {
 	t.Parallel()
 	Each(t, Direct, func(t *testing.T, r Route) {
 		const timeout = "idle_in_transaction_session_timeout"
-		for setting, want := range map[string]string{"0": "10min", "1h": "1h"} {
+		for setting, want := range map[string]string{"0": "610s", "1h": "1h"} {
 			b := newInbox(t, r.Open(t, timeout+"="+setting))
 			ctx, cancel := context.WithCancel(t.Context())
 			claims := newClaims(1)

@@ -90,6 +90,7 @@ type Access struct {
 	Tx *sql.Tx
 
 	inUse   sync.Mutex
+	calling sync.Mutex // held inside inUse; Wait takes it, because it must not make Use fail
 	revoked atomic.Bool
 }
 
@@ -124,7 +125,15 @@ func (a *Access) Use(ifEnded error, f func() error) error {
 	if a.revoked.Load() || a.PgConn.TxStatus() == 'I' {
 		return ifEnded
 	}
+	a.calling.Lock()
+	defer a.calling.Unlock()
 	return f()
+}
+
+// Wait returns when the function that Use is calling has returned, or at once if there is none.
+func (a *Access) Wait() {
+	a.calling.Lock()
+	defer a.calling.Unlock()
 }
 
 // Revoke ends the access. If a call is still running, the handler's work is incomplete. Revoke then closes the socket,
