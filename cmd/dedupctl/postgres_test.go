@@ -96,6 +96,14 @@ func TestAnErrorOfPostgresNamesTheSectionAndNoPassword(t *testing.T) {
 	}
 }
 
+func TestTheDoctorNamesWhatPgBouncerNeeds(t *testing.T) {
+	t.Parallel()
+	section, _ := inPostgres(t)
+	pooled := testserver.PostgresDSN(testserver.Shared(t, "DEDUP_TEST_PGBOUNCER"), "binary_parameters=yes")
+	section = strings.Replace(section, testserver.PostgresDSN(testserver.Shared(t, "DEDUP_TEST_POSTGRES")), pooled, 1)
+	fixture{file: file(t, "store: {type: postgres, "+section+"}")}.answers(t, "doctor", `warning +pooler`, "tcp_user_timeout")
+}
+
 func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 	t.Parallel()
 	at := func(address string) string {
@@ -107,6 +115,9 @@ func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 	standby := server.SynchronousStandby()
 	fixture{file: f}.answers(t, "doctor --verbose", `ok +postgres`, `ok +clock`, `ok +persistence`, `ok +replicas`, `ok +vacuum`)
 	fixture{file: file(t, "store: {"+at(standby.Addr())+"}")}.answers(t, "doctor", `problem +postgres: .*standby`)
+	fixture{file: file(t, "store: {"+at(standby.Addr()+","+server.Addr())+"}")}.answers(t, "doctor --verbose",
+		`ok +postgres`, `ok +hosts: host 1`, `ok +hosts: host 2`)
+	fixture{file: file(t, "store: {"+at("127.0.0.1:1,"+server.Addr())+"}")}.answers(t, "doctor", `problem +hosts: host 1`)
 
 	// A consumer locks a done record to wait for the standby. An account that may only read cannot do that.
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}

@@ -7,15 +7,54 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/stdlib"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
+	hosts := make(chan []diag.Finding, 1)
+	go func() { hosts <- checkHosts(ctx, c) }()
+	return append(examinePrimary(ctx, c), <-hosts...)
+}
+
+// checkHosts connects to each host of a DSN that lists several. The driver skips one that is down without a word.
+func checkHosts(ctx context.Context, c config.Postgres) []diag.Finding {
+	params, _ := pgdsn.Parse(c.DSN.Reveal()) // Validation has parsed it.
+	hosts := pgdsn.SplitHosts(params)
+	if len(hosts) < 2 {
+		return nil
+	}
+	all := make([]diag.Finding, len(hosts))
+	var checks sync.WaitGroup
+	for i, host := range hosts {
+		checks.Go(func() {
+			delete(host, "target_session_attrs")
+			one := c
+			one.DSN = config.Secret(pgdsn.Format(host))
+			db, _, err := connect.OpenPostgres(ctx, one)
+			if err != nil {
+				all[i] = diag.Found("hosts", "host %d of the DSN cannot be used: %v", i+1, err).If(true, diag.Problem,
+					"a failover to it would stop the consumers, and new connections may have to wait for it",
+					"repair that server, or take it out of the DSN")
+				return
+			}
+			defer db.Close()
+			all[i] = diag.Passed("hosts", "host %d of the DSN answers", i+1)
+		})
+	}
+	checks.Wait()
+	return all
+}
+
+func examinePrimary(ctx context.Context, c config.Postgres) []diag.Finding {
 	server := storeServer{"postgres", "PostgreSQL", storeUnusable}
 	db, s, err := connect.OpenPostgres(ctx, c)
 	if err != nil {
@@ -44,7 +83,33 @@ func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
 	}
 	all = append(all, clock)
 	all = append(all, commits...)
+	all = append(all, checkPooler(ctx, db)...)
 	return append(all, vacuum)
+}
+
+// checkPooler names the settings that a pooler needs, which only its administrator can read. A pooler gives each client
+// a process ID of its own invention.
+func checkPooler(ctx context.Context, db *sql.DB) []diag.Finding {
+	const check = "pooler"
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return []diag.Finding{diag.Unchecked(check, err)}
+	}
+	defer conn.Close()
+	var announced, actual uint32
+	_ = conn.Raw(func(c any) error { // If it fails, so does the query.
+		announced = c.(*stdlib.Conn).Conn().PgConn().PID()
+		return nil
+	})
+	if err := conn.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&actual); err != nil {
+		return []diag.Finding{diag.Unchecked(check, err)}
+	}
+	if announced == actual {
+		return nil
+	}
+	return []diag.Finding{diag.Found(check, "connections go through a pooler, such as PgBouncer").If(true, diag.Warning,
+		"with its default settings, the transaction of a lost machine keeps its locks for max_consume_time",
+		"make sure that pgbouncer.ini has tcp_keepidle = 5, tcp_keepintvl = 5, tcp_keepcnt = 2 and tcp_user_timeout = 15000")}
 }
 
 // countStandbys returns how many synchronous standbys are connected, and how many must confirm a commit. That is one,
