@@ -32,7 +32,7 @@ func storesOpenMySQL(ctx context.Context) {
 }
 
 func storesOpenPostgres(ctx context.Context) {
-	db, err := sql.Open("pgx", "postgres://dedup:password@127.0.0.1:5432/shop")
+	db, err := sql.Open("pgx", "postgres://dedup:password@127.0.0.1:5432/shop?connect_timeout=2")
 	check(err)
 	db.SetMaxOpenConns(16)
 	db.SetMaxIdleConns(16)
