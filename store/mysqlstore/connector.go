@@ -18,8 +18,8 @@ import (
 // stored procedure handles stay invisible. The wrapper also makes the server end the transaction after a lease if the
 // consumer's machine vanishes; see "A vanished consumer" in the package comment.
 //
-// Your other statements and transactions keep their settings. The connections behave as those of c, except in
-// [database/sql.Conn.Raw], whose function gets the wrapper.
+// Your other statements and transactions keep their settings. Connecting without a deadline takes at most 15 seconds.
+// The connections behave as those of c, except in [database/sql.Conn.Raw], whose function gets the wrapper.
 func Connector(c driver.Connector) driver.Connector { return txwatch.Connector(c, mayRollBack) }
 
 // CheckTransactions returns an error that wraps [store.ErrInvalid] unless the pool uses a [Connector]. A listener with

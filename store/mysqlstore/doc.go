@@ -107,6 +107,9 @@
 // the same row, each gets it in turn and holds it for a lease, until innodb_lock_wait_timeout ends the other waits.
 // On MariaDB, idle_transaction_timeout takes the place of wait_timeout if it is set.
 //
+// If the server goes silent instead, a listener's heartbeats time out. A handler's statement that is still unanswered
+// one lease after the last of these timeouts then fails, so that its worker can go on with the new primary.
+//
 // # The binary log
 //
 // A single message adds 0.9 KB to the binary log of MySQL, and 1.6 KB to that of MariaDB, which also logs the text of

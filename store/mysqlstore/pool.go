@@ -25,6 +25,7 @@ type pool struct {
 	db       *sql.DB
 	prepared preparedStatements
 	resets   neterr.ResetLimiter
+	silence  txwatch.Silence
 	observe  func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
 
 	tableLockProbe string                    // a statement that waits for locks on the whole table, but for no row

@@ -125,6 +125,7 @@ func (x *transaction) begin(ctx context.Context, setUp func(context.Context) err
 		if err != nil {
 			return x.pool.noConn(err)
 		}
+		x.tx.EndAfter(&x.pool.silence)
 		err = setUp(ctx)
 		if err != nil {
 			disableChainingIfNeeded(ctx, x.tx.SQL, err)

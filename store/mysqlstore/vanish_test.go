@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -303,6 +304,38 @@ func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
 				}
 				if err := other.Migrate(within(t, ample)); err != nil {
 					t.Errorf("the start of another consumer: %v", err)
+				}
+			})
+		}
+	})
+}
+
+// See https://github.com/go-sql-driver/mysql/issues/375.
+func TestAStatementThatASilentServerHasLostFailsAfterALease(t *testing.T) {
+	tier.Require(t, tier.Full)
+	onSQL(t, func(t *testing.T, address string) {
+		for _, silent := range []bool{true, false} {
+			t.Run(fmt.Sprint("silent is ", silent), func(t *testing.T) {
+				t.Parallel()
+				proxy := testserver.NewProxy(t, address)
+				s := migrated(t, poolOver(t, mysqlstore.Connector(connectorTo(t, proxy.Addr(), "readTimeout=0"))), mysqlstore.Options{})
+				ctx := txcall.With(within(t, wait.Limit), txcall.Info{Lease: shortLease})
+				request := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
+				_, err := s.Transact(ctx, request, func(ctx context.Context, tx *sql.Tx, _ int) error {
+					if !silent {
+						return errorOf(tx.ExecContext(ctx, "DO SLEEP(5)"))
+					}
+					// The proxy would pass on that the server closes the connection.
+					if _, err := tx.ExecContext(ctx, "SET wait_timeout = 3600"); err != nil {
+						t.Error(err)
+					}
+					proxy.BlackHole(true)
+					defer proxy.Heal()
+					go s.Heartbeat(within(t, time.Second), store.Heartbeat{Application: "shop", Node: store.NewOwner(), Number: 1})
+					return errorOf(tx.ExecContext(ctx, "DO 0"))
+				})
+				if (err != nil) != silent || ctx.Err() != nil {
+					t.Errorf("got %v and %v, want only the lost statement to fail", err, ctx.Err())
 				}
 			})
 		}

@@ -20,8 +20,17 @@ type connector struct {
 	mayRollBack func(error) bool
 }
 
+// connectTimeout limits the handshake, which the driver's timeout does not. database/sql replaces broken connections
+// one after the other and without a deadline, so a silent handshake would block the pool for good.
+const connectTimeout = 15 * time.Second
+
 // Connect opens a connection and wraps it if it supports all the needed driver interfaces.
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
+	if _, limited := ctx.Deadline(); !limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+	}
 	conn, err := c.Connector.Connect(ctx)
 	if full, ok := conn.(fullConn); ok {
 		return &watchedConn{fullConn: full, mayRollBack: c.mayRollBack, session: session{conn: full}}, err
@@ -104,17 +113,19 @@ func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.T
 }
 
 func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return send(ctx, c, query, func() (driver.Result, error) { return c.fullConn.ExecContext(ctx, query, args) })
+	return send(ctx, c, query, func(ctx context.Context) (driver.Result, error) {
+		return c.fullConn.ExecContext(ctx, query, args)
+	})
 }
 
 func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return send(ctx, c, query, func() (driver.Rows, error) {
+	return send(ctx, c, query, func(ctx context.Context) (driver.Rows, error) {
 		return c.watchRows(c.fullConn.QueryContext(ctx, query, args))
 	})
 }
 
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	return send(ctx, c, query, func() (driver.Stmt, error) {
+	return send(ctx, c, query, func(ctx context.Context) (driver.Stmt, error) {
 		stmt, err := c.fullConn.PrepareContext(ctx, query)
 		if err != nil {
 			return nil, err
@@ -168,12 +179,15 @@ func (c *watchedConn) Close() error {
 }
 
 // send calls execute, which passes a query to the driver, unless the query must be refused.
-func send[T any](ctx context.Context, c *watchedConn, query string, execute func() (T, error)) (result T, err error) {
+func send[T any](ctx context.Context, c *watchedConn, query string,
+	execute func(context.Context) (T, error)) (result T, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.broken { // An outer driver wrapper may hide IsValid from the pool.
 		return result, driver.ErrBadConn
 	}
+	ctx, returned := c.limit(ctx)
+	defer returned()
 	if err := c.guard(ctx, query); err != nil {
 		return result, err
 	}
@@ -181,7 +195,7 @@ func send[T any](ctx context.Context, c *watchedConn, query string, execute func
 		return result, c.observe(err)
 	}
 	c.session.observe(query, c.state)
-	result, err = execute()
+	result, err = execute(ctx)
 	if err == nil && c.state != nil {
 		c.lastReply = time.Now()
 	}
@@ -287,6 +301,9 @@ func (t watchedTx) end(ctx context.Context, statement string) error {
 	defer c.mu.Unlock()
 	c.state = nil
 	t.state.done.Store(true)
+	for _, cancel := range t.state.cancels {
+		cancel()
+	}
 	_, err := c.fullConn.ExecContext(ctx, statement, nil)
 	c.lastReply = time.Now()
 	// After an error, such as an expired context, the transaction may still be open. The next transaction on

@@ -64,5 +64,8 @@ func (c *watchedConn) keepAlive() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(c.state.idleTimeout)*time.Second)
 	defer cancel()
 	_, err := c.fullConn.ExecContext(ctx, keepAliveStatement, nil)
+	if err == nil {
+		c.lastReply = time.Now()
+	}
 	_ = c.observe(err) // If the connection is lost, the handler's next statement fails.
 }

@@ -49,6 +49,9 @@ type Tx struct {
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
 
+	silence atomic.Pointer[Silence] // see EndAfter
+	cancels []context.CancelFunc    // free the contexts of queries at the end; guarded by the connection's mutex
+
 	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
 }
 
