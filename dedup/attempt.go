@@ -193,9 +193,9 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	}
 }
 
-// interruption returns an error if the end of the caller's context excuses the failure of a handler. A cancellation
-// does, because it means a shutdown. A deadline does only if the message has waited for longer than its handler had
-// time. Otherwise a message that always reaches the deadline would be retried for ever.
+// interruption returns an error if a handler's failure must not count as an attempt. That is the case if the caller's
+// context was cancelled, as in a shutdown, or if it timed out and more than half of its time was spent waiting. Other
+// timeouts count, or a handler that is always too slow would be retried for ever.
 func (r *run) interruption(now time.Duration) error {
 	if err := r.ctx.parent.Err(); !errors.Is(err, context.DeadlineExceeded) {
 		return err

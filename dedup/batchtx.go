@@ -123,7 +123,8 @@ func (s *sharedTransactions) setResults(ctx context.Context, x *batchTx, results
 	}
 }
 
-// endDeferred ends a run that has given up waiting for the store, unless its message must wait longer.
+// endDeferred reports a run that has stopped waiting for the store. If its delivery allows a longer wait, the message
+// gets its own transaction instead.
 func (s *sharedTransactions) endDeferred(ctx context.Context, r *run) {
 	d := &s.deliveries[r.index]
 	if d.waitLimit(r.machine.Result.Err) > 0 {

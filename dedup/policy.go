@@ -96,8 +96,8 @@ type Policy struct {
 	// Retention is how long a done key is remembered. The default is 24 hours.
 	Retention time.Duration
 	// AttemptRetention is how long the attempts and saved steps of a key that is not done are remembered. Listeners
-	// want at least their longest retry delay plus Lease. The default is Retention or 3 hours, whichever is longer. A dead
-	// letter then keeps its steps for as long as dedupctl lists it.
+	// require at least two minutes, and at least their longest retry delay plus Lease. The default is Retention or
+	// 3 hours, whichever is longer. A dead letter then keeps its steps for as long as dedupctl lists it.
 	AttemptRetention time.Duration
 
 	// MaxAttempts is how often a message may run before it becomes a dead letter; 0 means no limit. Unlike the

@@ -40,9 +40,9 @@ func (g *Guard) timeClaim(ctx context.Context, a *attempt) *txTimer {
 	return t
 }
 
-// queue is called while other transactions hold all the connections that they may have. The store is not down then, so
-// the claim's time limit starts again after the wait. The wait ends early if the guard stops waiting. A nested
-// transaction keeps its limit, because it may be waiting for the transaction around it.
+// queue stops the claim's timer while the transaction waits for a connection, because that wait is not an outage.
+// resume restarts the timer, and StopWaiting ends the wait early. The timer of a nested transaction keeps running,
+// because the outer transaction may hold the connection that it waits for.
 func (t *txTimer) queue(remedy string) (resume func()) {
 	g := t.guard
 	began := g.now()

@@ -17,9 +17,10 @@ import (
 // The framework may add options of its own, but must not set the name servers after these. If an option is refused,
 // Attach returns the error and the consumer gets no messages. Subscribe once to each topic, and do not unsubscribe.
 //
-// The framework's middleware may surround the listener's callback. It gets copies of the messages. A message whose
-// handler has not succeeded comes again whatever the middleware answers, and so does one on which it panics. A message
-// whose handler has succeeded is done, even if the middleware fails afterwards; see docs/rocketmq.md#interceptors.
+// The framework's middleware may surround the listener's callback. It gets copies of the messages. A message is retried
+// if its handler fails, whatever the middleware answers, or if the middleware panics. If the middleware answers success
+// without passing a message on, the message is acknowledged without a run. A message whose handler has succeeded is
+// done, even if the middleware fails afterwards; see docs/rocketmq.md#interceptors.
 func (l *base) ConsumerOptions(o ...consumer.Option) []consumer.Option {
 	l.gaveOptions.Store(true)
 	return l.consumers.FrameworkOptions(o)

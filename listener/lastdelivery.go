@@ -46,8 +46,8 @@ func (l *DedupConcurrentListener) rescueLastDeliveries(ctx context.Context, r ro
 	}
 }
 
-// mayMove reports whether the listener may publish a message elsewhere and answer success. Without the client's
-// context, the caller can be a handler of the same message, and that answer would record its key as done.
+// mayMove reports whether the listener may republish a message and answer success. It may only if ctx comes from the
+// client. Otherwise the caller may be an outer handler, which would take that success as its own and record the key.
 func mayMove(ctx context.Context) bool {
 	_, fromClient := primitive.GetConcurrentlyCtx(ctx)
 	return fromClient

@@ -214,7 +214,8 @@ func (l *DedupOrderlyListener) beginHead(ctx context.Context, r route, q *ordere
 func (l *DedupOrderlyListener) advance(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, h *head, m *primitive.MessageExt,
 ) bool {
-	// The batch is kept, so that every attempt has the same key. Another body can be another part of the message.
+	// Reuse the batch, so that every attempt has the same key. Build a new one if the body differs, because middleware
+	// may split a message and pass each part on separately.
 	body := l.copies.AfterInterceptors(m).Body
 	isStale := h.batch.Items[0].Delivery.Err != nil || !bytes.Equal(body, h.body)
 	if h.action != 0 && h.action != core.DeadLetter && isStale {

@@ -21,8 +21,8 @@ type orderedQueue struct {
 	inUse     bool
 	temporary bool // the state is dropped when its callback ends
 
-	// failing is the latest message that had to be repeated. It outlasts the head, because middleware may pass on other
-	// parts or copies of a message before the one that fails.
+	// failing counts the failures of the latest message that was retried. The count is kept outside head, because
+	// middleware may split a message, and a part that succeeds would reset it.
 	failing struct {
 		offsetID string
 		failures int

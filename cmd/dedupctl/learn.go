@@ -307,7 +307,7 @@ func (op *operator) learnGroup(ctx context.Context, g status.Group) (err error) 
 	return err
 }
 
-// checkNamed returns an error if the operator has named a group neither as such nor as the application.
+// checkNamed returns an error unless the operator has given the group, or an application with the group's name.
 func (op *operator) checkNamed(g status.Group, application string) error {
 	if op.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
 		return nil

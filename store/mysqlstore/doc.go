@@ -17,8 +17,8 @@
 // From a pool without a limit, the store takes at most 32 connections for messages, 30 of them for transactions.
 //
 // Give your pool at least four connections. If handlers use it, too, it needs two more than they hold at once;
-// otherwise leases cannot be renewed. For transaction handlers and dedup.StepTx it must use a [Connector]. Parameters
-// of the DSN, such as character set and time zone, do not matter.
+// otherwise leases cannot be renewed. For transaction handlers and dedup.StepTx it must use a [Connector]. The DSN may
+// set any character set and time zone.
 //
 // The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MySQL, shortening and
 // restoring the timeouts takes two round trips for each transaction, and three for each series of other statements. If
@@ -101,14 +101,14 @@
 // handler has open Rows at that moment, the Connector first reads up to 16 MB more of them into memory.
 //
 // The connection gets its own wait_timeout back before any other use, or after it has been idle for a third of the
-// lease. That takes one round trip, which transactions in a row save.
+// lease. That takes one round trip, which is skipped between consecutive transactions of handlers.
 //
 // The wait_timeout does not run while a statement does. So if several handlers of the lost machine were waiting for
 // the same row, each gets it in turn and holds it for a lease, until innodb_lock_wait_timeout ends the other waits.
 // On MariaDB, idle_transaction_timeout takes the place of wait_timeout if it is set.
 //
-// If the server goes silent instead, a listener's heartbeats time out. A handler's statement that is still unanswered
-// one lease after the last of these timeouts then fails, so that its worker can go on with the new primary.
+// If the server stops answering instead, a listener's heartbeats time out. Once none has timed out for a lease, a
+// handler's statement that is still unanswered fails, so that its worker can go on with the new primary.
 //
 // # The binary log
 //

@@ -130,8 +130,8 @@ var errRowRead = errors.New("the key has a row")
 
 // beginAndWrite starts the transaction and writes its records. After an error it leaves no transaction open.
 //
-// It reads the row of a single duplicate before the rollback, where that needs no change of the session's timeouts. It
-// does not if the failed INSERT may block other keys; see readsAfterDuplicate.
+// If a single key is a duplicate, it reads the row before the rollback, while the lock timeouts are still short. It
+// skips this read if the failed INSERT may block other keys; see readsAfterDuplicate.
 func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls []*call) error {
 	q := tr.table.writeStatement(calls)
 	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.

@@ -83,8 +83,9 @@ func (i *interceptor) answer(
 	return consumer.ConsumeSuccess
 }
 
-// sendRestBack publishes a retry for each message that the listener has neither finished nor moved, and reports whether
-// the batch may then be acknowledged. The client could only retry the whole batch, and would double the moved messages.
+// sendRestBack publishes a retry for each unfinished message that is not yet in the retry topic or the dead-letter
+// queue, and reports whether the batch may then be acknowledged. The client can only retry the whole batch, which would
+// duplicate the messages that are already there.
 func (i *interceptor) sendRestBack(ctx context.Context, msgs []*primitive.MessageExt, end interceptionEnd) bool {
 	for n, m := range msgs {
 		state := end.messages[n]

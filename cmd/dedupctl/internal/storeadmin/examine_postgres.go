@@ -25,7 +25,7 @@ func examinePostgres(ctx context.Context, c config.Postgres) []diag.Finding {
 	return append(examinePrimary(ctx, c), <-hosts...)
 }
 
-// checkHosts connects to each host of a DSN that lists several. The driver skips one that is down without a word.
+// checkHosts connects to each host of a DSN that lists several. The driver silently skips one that is down.
 func checkHosts(ctx context.Context, c config.Postgres) []diag.Finding {
 	params, _ := pgdsn.Parse(c.DSN.Reveal()) // Validation has parsed it.
 	hosts := pgdsn.SplitHosts(params)
@@ -87,8 +87,8 @@ func examinePrimary(ctx context.Context, c config.Postgres) []diag.Finding {
 	return append(all, vacuum)
 }
 
-// checkPooler names the settings that a pooler needs, which only its administrator can read. A pooler gives each client
-// a process ID of its own invention.
+// checkPooler names the settings that a pooler needs, which only its administrator can read. It detects a pooler by
+// the process ID: the one announced at login differs from pg_backend_pid().
 func checkPooler(ctx context.Context, db *sql.DB) []diag.Finding {
 	const check = "pooler"
 	conn, err := db.Conn(ctx)

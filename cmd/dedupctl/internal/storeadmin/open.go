@@ -55,7 +55,7 @@ func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() erro
 }
 
 // mysqlTimeout ends the wait for a silent server, because most commands have no deadline. A consumer's pool has no such
-// limit, because its handlers would feel it.
+// limit, because it would also end its handlers' statements.
 const mysqlTimeout = 10 * time.Second
 
 func mysqlRecords(ctx context.Context, c config.MySQL) (store.Store, func() error, error) {

@@ -10,7 +10,7 @@ import (
 // the timeout, the timer sends a statement: in the transaction an empty one, and afterwards one that restores the
 // session's own timeouts.
 
-// keepAliveStatement is no ping, because a proxy may answer a ping itself.
+// keepAliveStatement is used instead of a ping, because a proxy may answer a ping itself.
 const keepAliveStatement = "DO 0"
 
 // restoreTimeout is short, because a user of the pool may be waiting for the connection.

@@ -51,8 +51,8 @@ type session struct {
 // changed reports whether the session has other timeouts than its own.
 func (s *session) changed() bool { return s.current != s.own }
 
-// observe notes a statement that sets one of the timeouts, whose names all end in wait_timeout. If it is the handler of
-// t that sets a lock timeout, its value applies from then on.
+// observe notes a statement that sets one of the timeouts, whose names all end in wait_timeout. If a handler sets a
+// lock timeout, t keeps that value for its remaining statements.
 func (s *session) observe(query string, t *Tx) {
 	if verb, _ := cutWord(query); !isAny(verb, "SET") || !containsFold(query, "wait_timeout") {
 		return

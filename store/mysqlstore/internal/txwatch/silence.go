@@ -17,9 +17,9 @@ func (s *Silence) Note() {
 	s.last.Store(&now)
 }
 
-// EndAfter makes a statement fail if the server has gone silent since the transaction's last reply, and the statement
-// is still unanswered one idle timeout after the last sign of that. After a failover it would wait forever. A plain
-// timeout would also end statements that are only slow, or wait for a lock.
+// EndAfter cancels statements that would wait forever after a failover. A statement is cancelled if s has recorded a
+// timeout since the transaction's last reply, and the latest such timeout is at least idleTimeout old. A plain timeout
+// would also cancel statements that are only slow, or wait for a lock.
 func (t *Tx) EndAfter(s *Silence) { t.silence.Store(s) }
 
 // limit returns the context for a statement, which applies [Tx.EndAfter]. Call returned when the driver has returned.
