@@ -135,7 +135,7 @@ func TestAConnectionWhoseCommitWasNotSentIsNotReused(t *testing.T) {
 		b := newShop(t, address, connectorTo(t, address, ""))
 		b.through.SetMaxOpenConns(1)
 		ctx := within(t, ample)
-		tx, err := txwatch.Begin(ctx, b.through, ample)
+		tx, err := txwatch.Begin(ctx, b.through, ample, ample)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,7 @@ func (s *Store) CheckTransactions(ctx context.Context) error { return s.pool.che
 
 // checkConnector returns an error unless a Connector sees all statements, including prepared ones, and their results.
 func (p *pool) checkConnector(ctx context.Context) error {
-	tx, err := txwatch.Begin(ctx, p.db, settings.Lease)
+	tx, err := txwatch.Begin(ctx, p.db, settings.Lease, settings.MaxConsumeTime)
 	if err != nil {
 		return p.transactFailed(err, store.NotApplied)
 	}

@@ -97,8 +97,9 @@
 // transactions and Migrate set it to ten seconds. The server then closes the connection and frees its locks.
 //
 // A live handler keeps its transaction for its whole max consume time: whenever the connection has been silent for a
-// third of the lease, the [Connector] sends DO 0. ROW_COUNT() and SHOW WARNINGS then refer to that statement. If the
-// handler has open Rows at that moment, the Connector first reads up to 16 MB more of them into memory.
+// third of the lease, the [Connector] sends DO 0. ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS then refer to that
+// statement. If the handler has open Rows at that moment, the Connector first reads about 16 MB more of them into
+// memory. After the max consume time it sends nothing more, so a handler that hangs frees its locks a lease later.
 //
 // The connection gets its own wait_timeout back before any other use, or after it has been idle for a third of the
 // lease. That takes one round trip, which is skipped between consecutive transactions of handlers.
@@ -107,8 +108,8 @@
 // the same row, each gets it in turn and holds it for a lease, until innodb_lock_wait_timeout ends the other waits.
 // On MariaDB, idle_transaction_timeout takes the place of wait_timeout if it is set.
 //
-// If the server stops answering instead, a listener's heartbeats time out. Once none has timed out for a lease, a
-// handler's statement that is still unanswered fails, so that its worker can go on with the new primary.
+// If the server vanishes instead, a listener's heartbeats notice that another one has taken its place. A handler's
+// statement that is still unanswered one lease later fails, so that its worker can go on with the new primary.
 //
 // # The binary log
 //

@@ -22,11 +22,11 @@ import (
 // pool sends statements through the user's connection pool, and repairs or closes connections after errors. The methods
 // that keep reads on the primary are in primary.go, and those that limit lock waits are in lockwait.go.
 type pool struct {
-	db       *sql.DB
-	prepared preparedStatements
-	resets   neterr.ResetLimiter
-	silence  txwatch.Silence
-	observe  func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
+	db        *sql.DB
+	prepared  preparedStatements
+	resets    neterr.ResetLimiter
+	failovers txwatch.Failovers
+	observe   func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
 
 	tableLockProbe string                    // a statement that waits for locks on the whole table, but for no row
 	lockWaits      atomic.Pointer[lockWaits] // nil if they are not known

@@ -108,11 +108,9 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 		if isBadSession(err) {
 			s.pool.resetSessions(ctx)
 		}
-		if errors.Is(err, context.DeadlineExceeded) { // Unlike other calls, a heartbeat waits for no handler's locks.
-			s.pool.silence.Note()
-		}
 		return nil, s.pool.storeError("heartbeat", err)
 	}
+	s.pool.failovers.Observe(b.Run)
 	return []store.HeartbeatReply{b}, nil
 }
 

@@ -118,14 +118,15 @@ func (x *transaction) begin(ctx context.Context, setUp func(context.Context) err
 		if err != nil {
 			return err
 		}
-		x.tx, err = txwatch.Begin(ctx, x.pool.db, txcall.From(ctx).Lease)
+		caller := txcall.From(ctx)
+		x.tx, err = txwatch.Begin(ctx, x.pool.db, caller.Lease, caller.MaxConsumeTime)
 		if errors.Is(err, txwatch.ErrNoConnector) {
 			return err
 		}
 		if err != nil {
 			return x.pool.noConn(err)
 		}
-		x.tx.EndAfter(&x.pool.silence)
+		x.tx.EndAfter(&x.pool.failovers)
 		err = setUp(ctx)
 		if err != nil {
 			disableChainingIfNeeded(ctx, x.tx.SQL, err)

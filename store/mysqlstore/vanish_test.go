@@ -5,10 +5,12 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -310,34 +312,113 @@ func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
 	})
 }
 
+// switchable connects to another server once next is set.
+type switchable struct {
+	driver.Connector
+	next atomic.Pointer[driver.Connector]
+}
+
+func (c *switchable) Connect(ctx context.Context) (driver.Conn, error) {
+	if next := c.next.Load(); next != nil {
+		return (*next).Connect(ctx)
+	}
+	return c.Connector.Connect(ctx)
+}
+
 // See https://github.com/go-sql-driver/mysql/issues/375.
-func TestAStatementThatASilentServerHasLostFailsAfterALease(t *testing.T) {
+func TestOnlyAFailoverEndsTheWaitForAStatement(t *testing.T) {
 	tier.Require(t, tier.Full)
 	onSQL(t, func(t *testing.T, address string) {
-		for _, silent := range []bool{true, false} {
-			t.Run(fmt.Sprint("silent is ", silent), func(t *testing.T) {
+		for _, failover := range []bool{true, false} {
+			t.Run(fmt.Sprint("failover is ", failover), func(t *testing.T) {
 				t.Parallel()
 				proxy := testserver.NewProxy(t, address)
-				s := migrated(t, poolOver(t, mysqlstore.Connector(connectorTo(t, proxy.Addr(), "readTimeout=0"))), mysqlstore.Options{})
-				ctx := txcall.With(within(t, wait.Limit), txcall.Info{Lease: shortLease})
-				request := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
-				_, err := s.Transact(ctx, request, func(ctx context.Context, tx *sql.Tx, _ int) error {
-					if !silent {
-						return errorOf(tx.ExecContext(ctx, "DO SLEEP(5)"))
+				connector := &switchable{Connector: connectorTo(t, proxy.Addr(), "readTimeout=0")}
+				db := poolOver(t, mysqlstore.Connector(connector))
+				db.SetMaxIdleConns(0)
+				s := migrated(t, db, mysqlstore.Options{})
+				heartbeat := func(limit time.Duration) error {
+					return errorOf(s.Heartbeat(within(t, limit), store.Heartbeat{Application: "shop", Node: store.NewOwner(), Number: 1}))
+				}
+				if err := heartbeat(ample); err != nil {
+					t.Fatal(err)
+				}
+				handler := func(ctx context.Context, tx *sql.Tx, _ int) error {
+					if heartbeat(0) == nil {
+						t.Error("a heartbeat without any time has not timed out")
 					}
-					// The proxy would pass on that the server closes the connection.
-					if _, err := tx.ExecContext(ctx, "SET wait_timeout = 3600"); err != nil {
-						t.Error(err)
+					return errorOf(tx.ExecContext(ctx, "DO SLEEP(5)"))
+				}
+				if failover {
+					standby := connectorTo(t, testserver.SQL(t).Addr(), "")
+					migrated(t, poolOver(t, standby), mysqlstore.Options{Table: strings.Trim(s.Table(), "`")})
+					handler = func(ctx context.Context, tx *sql.Tx, _ int) error {
+						// The proxy would pass on that the server closes the connection.
+						if _, err := tx.ExecContext(ctx, "SET wait_timeout = 3600"); err != nil {
+							t.Error(err)
+						}
+						proxy.BlackHole(true)
+						defer proxy.Heal()
+						connector.next.Store(&standby)
+						defer connector.next.Store(nil)
+						return errors.Join(heartbeat(ample), errorOf(tx.ExecContext(ctx, "DO 0")))
 					}
-					proxy.BlackHole(true)
-					defer proxy.Heal()
-					go s.Heartbeat(within(t, time.Second), store.Heartbeat{Application: "shop", Node: store.NewOwner(), Number: 1})
-					return errorOf(tx.ExecContext(ctx, "DO 0"))
-				})
-				if (err != nil) != silent || ctx.Err() != nil {
-					t.Errorf("got %v and %v, want only the lost statement to fail", err, ctx.Err())
+				}
+				ctx := txcall.With(within(t, wait.Limit), txcall.Info{Lease: shortLease, MaxConsumeTime: wait.Limit})
+				_, err := s.Transact(ctx, store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}, handler)
+				if failover != (err != nil) || (failover && !strings.Contains(err.Error(), "another server has taken over")) {
+					t.Errorf("got %v, want only the statement of the old server to fail", err)
 				}
 			})
+		}
+	})
+}
+
+func TestAHandlerThatHangsFreesItsLocksAfterItsMaxConsumeTime(t *testing.T) {
+	tier.Require(t, tier.Full)
+	onSQL(t, func(t *testing.T, address string) {
+		b := newShop(t, address, connectorTo(t, address, ""))
+		b.stock = b.newStock()
+		g := b.guardAt(address)
+		p := dedup.Policy{Lease: shortLease, MaxConsumeTime: shortLease}
+		_, err := g.DoTx(t.Context(), newKey(), p, func(_ context.Context, tx *sql.Tx) error {
+			if err := b.takeStock(t.Context(), tx); err != nil {
+				return err
+			}
+			// The handler hangs in another order, which needs the same row.
+			if _, err := g.DoTx(t.Context(), newKey(), dedup.Policy{}, b.takeStock); err != nil {
+				t.Errorf("a later order: %v", err)
+			}
+			return nil
+		})
+		if err == nil {
+			t.Error("the handler has committed after its locks were freed")
+		}
+		b.wantTaken(1)
+	})
+}
+
+func TestTimeoutsThatAHandlerSavesAndRestoresDoNotReachThePool(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		db := poolOver(t, mysqlstore.Connector(connectorTo(t, address, "")))
+		g, err := dedup.New(migrated(t, db, mysqlstore.Options{}), dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: ample})
+		if err != nil {
+			t.Fatal(err)
+		}
+		db.SetMaxOpenConns(1)
+		for _, name := range []string{"innodb_lock_wait_timeout", "wait_timeout"} {
+			before := number(t, db, "SELECT @@%s", name)
+			err := txKinds["a batch"](t.Context(), g, newKey(), dedup.Policy{}, func(ctx context.Context, tx *sql.Tx) error {
+				var saved int
+				err := tx.QueryRowContext(ctx, "SELECT @@"+name).Scan(&saved)
+				for _, seconds := range []int{120, saved} {
+					err = errors.Join(err, errorOf(tx.ExecContext(ctx, fmt.Sprintf("SET %s = %d", name, seconds))))
+				}
+				return err
+			})
+			if after := number(t, db, "SELECT @@%s", name); after != before || err != nil {
+				t.Errorf("%s: got %d and %v after the handler, want %d", name, after, err, before)
+			}
 		}
 	})
 }

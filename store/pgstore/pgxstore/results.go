@@ -89,7 +89,13 @@ type batchResults struct {
 // Tx returns nil. It overrides a method that later versions of pgx have, through which a handler could commit.
 func (b *batchResults) Tx() pgx.Tx { return nil }
 
-func (b *batchResults) Close() error { return b.try(func() error { return b.BatchResults.Close() }) }
+// Close calls the callbacks of the queued queries.
+func (b *batchResults) Close() error {
+	if b.err != nil {
+		return b.err
+	}
+	return b.tx.access.UseWithCallbacks(pgx.ErrTxClosed, b.BatchResults.Close)
+}
 
 func (b *batchResults) Exec() (tag pgconn.CommandTag, err error) {
 	err = b.try(func() error {

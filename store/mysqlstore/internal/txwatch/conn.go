@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -187,7 +188,12 @@ func send[T any](ctx context.Context, c *watchedConn, query string,
 		return result, driver.ErrBadConn
 	}
 	ctx, returned := c.limit(ctx)
-	defer returned()
+	defer func() {
+		returned()
+		if err != nil && context.Cause(ctx) == errFailover {
+			err = fmt.Errorf("%w: %w", errFailover, err)
+		}
+	}()
 	if err := c.guard(ctx, query); err != nil {
 		return result, err
 	}
@@ -302,7 +308,7 @@ func (t watchedTx) end(ctx context.Context, statement string) error {
 	c.state = nil
 	t.state.done.Store(true)
 	for _, cancel := range t.state.cancels {
-		cancel()
+		cancel(nil)
 	}
 	_, err := c.fullConn.ExecContext(ctx, statement, nil)
 	c.lastReply = time.Now()

@@ -48,7 +48,9 @@ func (c *watchedConn) onTimer() {
 		_ = c.setTimeouts(ctx) // After an error, the pool replaces the connection.
 		return
 	}
-	c.keepAlive()
+	if time.Now().Before(c.state.aliveUntil) {
+		c.keepAlive()
+	}
 	c.startTimer(idleTimeout)
 }
 

@@ -46,10 +46,14 @@ type session struct {
 	own           timeouts // what the server, the DSN or the user has set
 	current       timeouts
 	lowestRowLock int64
+
+	// A handler may save a timeout that we have set, and restore it later. So its changes end with its transaction.
+	setIn     *Tx // the transaction whose handler has set a timeout, or nil
+	ownBefore timeouts
 }
 
 // changed reports whether the session has other timeouts than its own.
-func (s *session) changed() bool { return s.current != s.own }
+func (s *session) changed() bool { return s.current != s.own || s.setIn != nil }
 
 // observe notes a statement that sets one of the timeouts, whose names all end in wait_timeout. If a handler sets a
 // lock timeout, t keeps that value for its remaining statements.
@@ -58,6 +62,10 @@ func (s *session) observe(query string, t *Tx) {
 		return
 	}
 	s.known = false
+	if t != nil && s.setIn == nil {
+		s.setIn = t
+		s.ownBefore = s.own
+	}
 	if t != nil && containsFold(query, "lock_wait_timeout") {
 		t.SetLockWait(OwnLockWait)
 	}
@@ -69,6 +77,10 @@ func (s *session) setFor(ctx context.Context, t *Tx) error {
 		if err := s.read(ctx); err != nil {
 			return err
 		}
+	}
+	if s.setIn != nil && s.setIn != t {
+		s.own = s.ownBefore
+		s.setIn = nil
 	}
 	wanted := s.timeoutsFor(t)
 	if wanted == s.current {

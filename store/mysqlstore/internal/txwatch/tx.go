@@ -36,6 +36,7 @@ type Tx struct {
 	SQL *sql.Tx
 
 	idleTimeout int64        // the session's wait_timeout during the transaction, in seconds
+	aliveUntil  time.Time    // when the keep-alive statements end
 	lockWait    atomic.Int32 // a LockWait
 
 	watched atomic.Bool // the connection comes from Connector and reports errors here
@@ -49,8 +50,8 @@ type Tx struct {
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
 
-	silence atomic.Pointer[Silence] // see EndAfter
-	cancels []context.CancelFunc    // free the contexts of queries at the end; guarded by the connection's mutex
+	failovers atomic.Pointer[Failovers] // see EndAfter
+	cancels   []context.CancelCauseFunc // free the contexts of queries at the end; guarded by the connection's mutex
 
 	endCtx atomic.Pointer[context.Context] // the context for COMMIT or ROLLBACK; nil before Tx.Commit or Tx.Rollback
 }
@@ -59,10 +60,10 @@ type Tx struct {
 type txKey struct{}
 
 // Begin starts a transaction. As with [sql.DB.BeginTx], the end of ctx rolls it back. The server also rolls it back if
-// it hears nothing from this process for idleTimeout, which is rounded up to whole seconds. Begin returns
-// [ErrNoConnector] if db does not use [Connector].
-func Begin(ctx context.Context, db *sql.DB, idleTimeout time.Duration) (_ *Tx, err error) {
-	t := &Tx{idleTimeout: wholeSeconds(idleTimeout)}
+// it hears nothing from this process for idleTimeout, which is rounded up to whole seconds. The connection is kept
+// alive for maxTime. Begin returns [ErrNoConnector] if db does not use [Connector].
+func Begin(ctx context.Context, db *sql.DB, idleTimeout, maxTime time.Duration) (_ *Tx, err error) {
+	t := &Tx{idleTimeout: wholeSeconds(idleTimeout), aliveUntil: time.Now().Add(maxTime)}
 	t.SQL, err = db.BeginTx(context.WithValue(ctx, txKey{}, t), nil)
 	if err != nil {
 		return nil, err

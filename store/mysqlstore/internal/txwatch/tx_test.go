@@ -23,7 +23,7 @@ func open(t *testing.T, c driver.Connector) *sql.DB {
 
 func begin(t *testing.T, db *sql.DB) *Tx {
 	t.Helper()
-	tx, err := Begin(t.Context(), db, time.Hour)
+	tx, err := Begin(t.Context(), db, time.Hour, time.Hour)
 	wantError(t, err, nil)
 	return tx
 }
@@ -170,7 +170,7 @@ func TestATransactionThatCannotBeWatchedIsRefused(t *testing.T) {
 	t.Parallel()
 	t.Run("the connection is basic", func(t *testing.T) {
 		db := open(t, &fakeConn{basicConn: true})
-		wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), ErrNoConnector)
+		wantError(t, errorOf(Begin(t.Context(), db, time.Hour, time.Hour)), ErrNoConnector)
 		if n := db.Stats().InUse; n != 0 {
 			t.Errorf("got %d connections in use, want 0", n)
 		}
@@ -184,7 +184,7 @@ func TestATransactionThatCannotBeWatchedIsRefused(t *testing.T) {
 	t.Run("an earlier statement of the pool is basic", func(t *testing.T) {
 		db := open(t, &fakeConn{basicStmt: true})
 		wantError(t, errorOf(db.Prepare("DO 1")), nil)
-		wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), ErrNoConnector)
+		wantError(t, errorOf(Begin(t.Context(), db, time.Hour, time.Hour)), ErrNoConnector)
 	})
 }
 
@@ -272,7 +272,7 @@ func TestBeginReturnsTheDriversError(t *testing.T) {
 	for _, failing := range []string{"connect", "begin"} {
 		for _, basic := range []bool{false, true} {
 			db := open(t, &fakeConn{basicConn: basic, errs: map[string]error{failing: errOther}})
-			wantError(t, errorOf(Begin(t.Context(), db, time.Hour)), errOther)
+			wantError(t, errorOf(Begin(t.Context(), db, time.Hour, time.Hour)), errOther)
 		}
 	}
 }

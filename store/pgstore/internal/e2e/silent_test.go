@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/lib/pq"
@@ -271,6 +272,14 @@ func TestOnlyALostStatementIsInterrupted(t *testing.T) {
 				all.Go(func() {
 					ctx := endsAfter(t, wait.Limit)
 					err := b.run(ctx, kind, newClaims(1)[0], func(ctx context.Context, tx *sql.Tx) error {
+						if !lost && pool == "pgxstore" { // The server is idle while the callback of a batch works.
+							var batch pgx.Batch
+							batch.Queue("SELECT 1").Query(func(pgx.Rows) error {
+								time.Sleep(14 * time.Second)
+								return nil
+							})
+							return pgxstore.Tx(tx).SendBatch(ctx, &batch).Close()
+						}
 						if !lost {
 							return exec(ctx, tx, "SELECT pg_sleep(14)")
 						}

@@ -115,6 +115,16 @@ var errBusy = errors.New("pgxstore: another call is using the transaction")
 // Use calls f, which may use the connection. It returns ifEnded if the handler has returned, or if the transaction has
 // ended, because a statement would then be committed on its own.
 func (a *Access) Use(ifEnded error, f func() error) error {
+	return a.UseWithCallbacks(ifEnded, func() error {
+		a.calling.Lock()
+		defer a.calling.Unlock()
+		return f()
+	})
+}
+
+// UseWithCallbacks is like Use for a function that also runs the user's code. Wait does not wait for it, because a slow
+// callback would look like a statement that the server has lost.
+func (a *Access) UseWithCallbacks(ifEnded error, f func() error) error {
 	if a.revoked.Load() {
 		return ifEnded
 	}
@@ -125,8 +135,6 @@ func (a *Access) Use(ifEnded error, f func() error) error {
 	if a.revoked.Load() || a.PgConn.TxStatus() == 'I' {
 		return ifEnded
 	}
-	a.calling.Lock()
-	defer a.calling.Unlock()
 	return f()
 }
 
