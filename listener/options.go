@@ -164,6 +164,7 @@ func (o Options) validate(group string) error {
 			refuse(c.FieldError)
 		}
 	})
+	errs = append(errs, o.shared(group).ValidateTakeOver("listener"))
 	return errors.Join(errs...)
 }
 

@@ -65,9 +65,6 @@ func (o Options) Validate(listener string, s store.Store) error {
 		refuse(err != nil, "%w", settings.Invalid(where+"Fingerprint", nil, "%v", err))
 		err = t.Policy.Validate()
 		refuse(err != nil, "%sPolicy: %w", where, err)
-		for _, short := range checkTakeOver(t.Policy.WithDefaults()) {
-			refuse(err == nil, "%w", short.In(where+"Policy."))
-		}
 	}
 	validateTopic("Options.", o.inherit(key.Topic{}))
 	if o.Policy.Validate() != nil {

@@ -98,8 +98,8 @@ func (o Options) MaxPause(pauses []time.Duration) time.Duration {
 	})
 }
 
-// ValidateRetries reports negative pauses, and retention times that are too short for the pauses. Each error begins
-// with the name of the listener's package.
+// ValidateRetries reports negative pauses, and retention times that are too short for the pauses or for a takeover.
+// Each error begins with the name of the listener's package.
 func (o Options) ValidateRetries(listener string, pauses []time.Duration) error {
 	var errs []error
 	for i, d := range pauses {
@@ -113,7 +113,7 @@ func (o Options) ValidateRetries(listener string, pauses []time.Duration) error 
 			errs = append(errs, fmt.Errorf("%s: %w", listener, err.In(where+".")))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, o.ValidateTakeOver(listener))...)
 }
 
 // checkRetentions returns an error for each retention of a policy that would end while messages are
@@ -137,7 +137,7 @@ func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.
 // retry. That is refused even without MaxAttempts and a Verifier, because any handler may use steps.
 func CheckAttemptRetention(p dedup.Policy, longestPause time.Duration) []*settings.FieldError {
 	least := longestPause + p.Lease
-	if p.AttemptRetention >= least {
+	if p.AttemptRetention >= least || least <= takeOverTime { // ValidateTakeOver has the higher minimum then.
 		return nil
 	}
 	return []*settings.FieldError{settings.Invalid("AttemptRetention", p.AttemptRetention, "want %v or more: a retry can "+
@@ -148,16 +148,23 @@ func CheckAttemptRetention(p dedup.Policy, longestPause time.Duration) []*settin
 // up to 80 seconds for an ordered queue and two minutes for a silent consumer, and Kafka by default 45 seconds.
 const takeOverTime = 2 * time.Minute
 
-// checkTakeOver returns an error for each retention that can end before a crashed consumer's messages come again.
-func checkTakeOver(p dedup.Policy) (errs []*settings.FieldError) {
-	const reason = "want %v or more: after a crash, messages can come again that much later, and %s would run again"
-	if p.Retention < takeOverTime {
-		errs = append(errs, settings.Invalid("Retention", p.Retention, reason, takeOverTime, "finished ones"))
+// ValidateTakeOver reports each retention that can end before a crashed consumer's messages come again. Each error
+// begins with the name of the listener's package. Put the result last, because the retries usually need more time.
+func (o Options) ValidateTakeOver(listener string) error {
+	var errs []error
+	for where, p := range o.Policies {
+		check := func(field string, retention time.Duration, repeated string) {
+			if retention < takeOverTime {
+				err := settings.Invalid(field, retention, "want %v or more: after a crash, messages can come again that "+
+					"much later, and %s would run again", takeOverTime, repeated)
+				errs = append(errs, fmt.Errorf("%s: %w", listener, err.In(where+".")))
+			}
+		}
+		p = p.WithDefaults()
+		check("Retention", p.Retention, "finished ones")
+		check("AttemptRetention", p.AttemptRetention, "their steps")
 	}
-	if p.AttemptRetention < takeOverTime {
-		errs = append(errs, settings.Invalid("AttemptRetention", p.AttemptRetention, reason, takeOverTime, "their steps"))
-	}
-	return errs
+	return errors.Join(errs...)
 }
 
 // ValidateOrder reports the policies with which a listener cannot keep order. Each error begins with the name of the
