@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver "pgx"
 	"github.com/redis/go-redis/v9"
 
@@ -120,7 +121,10 @@ type sqlServer struct {
 func newMySQL(t *testing.T) server {
 	dsn := "root@tcp(" + testserver.SharedSQL(t) + ")/"
 	name := createForTest(t, openDB(t, "mysql", dsn), "DATABASE", "")
-	db := openDB(t, "mysql", dsn+name)
+	connector, err := mysql.MySQLDriver{}.OpenConnector(dsn + name)
+	must(t, err)
+	db := sql.OpenDB(mysqlstore.Connector(connector))
+	t.Cleanup(func() { db.Close() })
 	s, err := mysqlstore.New(db, mysqlstore.Options{})
 	must(t, err)
 	plan, err := s.Plan(t.Context())

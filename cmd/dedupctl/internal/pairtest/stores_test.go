@@ -48,7 +48,7 @@ func openStores(t *testing.T) map[string]backend {
 	t.Cleanup(func() { must(t, client.Close()) })
 
 	server := testserver.MariaDB(t, "--innodb-flush-log-at-trx-commit=0")
-	connector, err := mysql.MySQLDriver{}.OpenConnector(server.DSN("dedup", "innodb_lock_wait_timeout=1"))
+	connector, err := mysql.MySQLDriver{}.OpenConnector(server.DSN("dedup"))
 	must(t, err)
 	db := sql.OpenDB(mysqlstore.Connector(connector))
 	db.SetMaxOpenConns(64)
