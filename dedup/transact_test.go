@@ -394,7 +394,7 @@ func TestALongWaitOfATransactionIsLogged(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var log strings.Builder
+			var log lines
 			db := newLedger(t).db
 			g, err := dedup.New(db, dedup.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			if err != nil {

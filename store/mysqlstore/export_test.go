@@ -140,3 +140,6 @@ func (s *Store) SetTimeouts(end, readBack time.Duration) {
 
 // SetIdleTimeout sets the wait_timeout of the store's own transactions.
 func (s *Store) SetIdleTimeout(d time.Duration) { s.pool.idleTimeout = int64(d.Seconds()) }
+
+// AwaitBackground waits until the store has restored the timeouts of its idle connections.
+func (s *Store) AwaitBackground(ctx context.Context) error { return s.pool.background.Wait(ctx) }

@@ -28,6 +28,7 @@ func knows(t *testing.T, s *mysqlstore.Store) {
 			t.Fatal(err)
 		}
 	}
+	awaitBackground(t, s)
 }
 
 func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {

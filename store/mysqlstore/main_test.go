@@ -107,7 +107,16 @@ func migrated(t testing.TB, db *sql.DB, o mysqlstore.Options) *mysqlstore.Store 
 	if err := s.Migrate(within(t, ample)); err != nil {
 		t.Fatal(err)
 	}
+	awaitBackground(t, s)
 	return s
+}
+
+// awaitBackground keeps a statement that the store sends by itself from getting a fault that a test means for a call.
+func awaitBackground(t testing.TB, s *mysqlstore.Store) {
+	t.Helper()
+	if err := s.AwaitBackground(within(t, ample)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // within is a context for one call.
