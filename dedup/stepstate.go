@@ -225,7 +225,7 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	return "", err
 }
 
-// transactStep calls the store for the transaction of a step.
+// transactStep runs do in the transaction of a step, and tells the timer of the step when do begins.
 func (r *run) transactStep(ctx context.Context, s store.Transactor,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
 	timer := r.guard.timeStep(ctx, &r.attempt)

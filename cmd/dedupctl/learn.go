@@ -307,7 +307,8 @@ func (op *operator) learnGroup(ctx context.Context, g status.Group) (err error) 
 	return err
 }
 
-// checkNamed returns an error unless the operator has given the group, or an application with the group's name.
+// checkNamed returns an error if only the store says which group gets a replay. The operator must name the group, or
+// an application that has the same name as the group.
 func (op *operator) checkNamed(g status.Group, application string) error {
 	if op.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
 		return nil

@@ -29,7 +29,8 @@ type lossDetector struct {
 	idleTime time.Duration
 }
 
-// start watches the handler until stop is called. Afterwards the connection is no longer touched.
+// start begins to check in the background whether a statement of the handler is lost. Once stop has returned, the
+// detector no longer uses the connection.
 func (d lossDetector) start() (stop func()) {
 	if d.x.socket == nil {
 		return func() {}
