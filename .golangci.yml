@@ -60,7 +60,7 @@ linters:
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{connect,testkit/delayproxy,testkit/pushwrap,testkit/testserver}/**"
+            - "!${config-path}/internal/{connect,testkit/delayproxy,testkit/pushtest,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 

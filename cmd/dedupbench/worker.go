@@ -16,7 +16,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
@@ -82,7 +82,7 @@ func consume(ctx context.Context, s workload, l listener.Listener, cb listener.C
 	if err != nil {
 		return err
 	}
-	if err := pushwrap.Subscribe(c, s.Topic, cb, t.wrap); err != nil {
+	if err := pushtest.SubscribeWrapped(c, s.Topic, cb, t.wrap); err != nil {
 		return err
 	}
 	if l != nil {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/javatest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 // anyID is an id of the broker or a client. Where a host has an IPv6 address, those
@@ -29,7 +29,7 @@ func playJavaClient(s *contractEnv) {
 	send(s.t, p, batch...)
 
 	// 4 of Go and 7 of Java; two fail once.
-	output, err := javatest.Command(s.t, s.nameServer, s.topic, s.group, "13").Output()
+	output, err := testserver.JavaClient(s.t, s.nameServer, s.topic, s.group, "13").Output()
 	for line := range strings.Lines(string(output)) {
 		s.say("Java %s", anyID.ReplaceAllStringFunc(strings.TrimSpace(line), s.id))
 	}

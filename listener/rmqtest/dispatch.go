@@ -3,7 +3,7 @@ package rmqtest
 import (
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // Request is the code of a request in the remoting protocol. Pass it to methods such as [Broker.DropReplies]. A

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // onUnregister removes a client from its groups. Only the Java client sends this request; the Go client just

@@ -3,7 +3,7 @@ package rmqtest
 import (
 	"maps"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // offsets holds the committed offset of each group in each queue: the offset of the next message to consume.

@@ -3,7 +3,7 @@ package rmqtest
 import (
 	"cmp"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // onSendBack handles a message that a consumer has failed to process. A copy goes to the group's retry topic after a

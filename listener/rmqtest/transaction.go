@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // half is a transactional message that is neither committed nor rolled back yet.

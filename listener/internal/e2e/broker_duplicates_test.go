@@ -11,10 +11,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/javatest"
 )
 
 // ids are n names with the same beginning.
@@ -167,7 +167,7 @@ func TestBrokerEqualMessagesOfAJavaBatchAllRun(t *testing.T) {
 	tier.Require(t, tier.Full)
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
-		if output, err := javatest.Command(t, s.NameServer, s.Topic, s.Group, "5", "tick").Output(); err != nil {
+		if output, err := testserver.JavaClient(t, s.NameServer, s.Topic, s.Group, "5", "tick").Output(); err != nil {
 			t.Fatalf("%v\n%s", err, output)
 		}
 		s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(3))

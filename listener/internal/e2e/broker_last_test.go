@@ -11,11 +11,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,7 +85,7 @@ func TestBrokerABusyDuplicateOnItsLastDeliveriesIsNotDeadLettered(t *testing.T) 
 							once.Do(func() { taken <- s.occupy(failed[0].Key) })
 						}
 					}
-					return pushwrap.Subscribe(m.client, s.Topic, m.Each(s.counted(m.name, failingFirst(c.failures))),
+					return pushtest.SubscribeWrapped(m.client, s.Topic, m.Each(s.counted(m.name, failingFirst(c.failures))),
 						func(cb listener.Callback) listener.Callback { return afterCallback(s.watching(m.name, cb), occupy) })
 				})
 				s.send("order")

@@ -15,10 +15,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -130,7 +129,7 @@ func (s *testEnv) joinWith(o listener.Options, subscribe func(*member) error, mo
 
 // subscribe has m run h for the messages of topic and the recorder see them.
 func (s *testEnv) subscribe(m *member, topic string, h listener.Handler) error {
-	return pushwrap.Subscribe(m.client, topic, m.Each(s.counted(m.name, h)), func(cb listener.Callback) listener.Callback {
+	return pushtest.SubscribeWrapped(m.client, topic, m.Each(s.counted(m.name, h)), func(cb listener.Callback) listener.Callback {
 		return s.watching(m.name, cb)
 	})
 }
@@ -150,7 +149,7 @@ func (s *testEnv) leave(m *member) {
 func (m *member) drain() error {
 	m.left = true
 	pushtest.DisableRacyShutdown(m.client)
-	return pushtest.Drain(m, m.client)
+	return drainAndStop(m, m.client)
 }
 
 // failingFirst fails the first runs of every message.

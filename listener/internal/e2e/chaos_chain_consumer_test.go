@@ -13,7 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -82,7 +82,7 @@ func (s *chaosWorker) joinShipping(records store.Store) (leave func() error, err
 	p.Group += "-next"
 	return s.register(p, records, nil, func(m *member) error {
 		note := func(m *primitive.MessageExt) { s.note(arrived, 0, string(m.Body)) }
-		return pushwrap.Subscribe(m.client, s.Place.Next, m.Tx(s.ship), noting(note))
+		return pushtest.SubscribeWrapped(m.client, s.Place.Next, m.Tx(s.ship), noting(note))
 	})
 }
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"log/slog"
 	"testing"
 
@@ -8,9 +9,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -53,4 +54,12 @@ func newFixture(t *testing.T, s store.Store, o listener.Options) *fixture {
 // longTimeouts returns the options of a guard without a log, whose store calls outlast the stalls of a slow machine.
 func longTimeouts() dedup.Options {
 	return dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit}
+}
+
+// drainAndStop drains a listener and stops its consumer c, also if the listener was never started. It needs no store.
+func drainAndStop(l listener.Listener, c listener.Stopper) error {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = l.Attach(ended, c) // Close stops c although this call fails.
+	return l.Close()
 }

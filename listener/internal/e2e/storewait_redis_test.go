@@ -16,11 +16,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
@@ -95,7 +95,7 @@ func TestRedisADrainDuringAnOutageEndsInTime(t *testing.T) {
 	answered.Go(func() { consume(t, cb, orders("held")...) })
 	wait.Until(t, "one is held", func() bool { return r.Stats().WaitingForStore == 1 })
 	began := time.Now()
-	err := pushtest.Drain(r, pushtest.StopFunc(func() { close(finish) }))
+	err := drainAndStop(r, pushtest.StopFunc(func() { close(finish) }))
 	if took := time.Since(began); took > 10*limit || !errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("took %v, %v; want the limit, because one callback would not stop", took, err)
 	}
@@ -120,7 +120,7 @@ func TestRedisASuccessIsRecordedWhenTheServerIsBack(t *testing.T) {
 	}
 	server.Restart()
 	wait.Until(t, "both are recorded", func() bool { return r.Stats().PendingWrites == 0 })
-	if err := pushtest.Drain(r, pushtest.StopFunc(func() {})); err != nil {
+	if err := drainAndStop(r, pushtest.StopFunc(func() {})); err != nil {
 		t.Errorf("shutdown: got %v, want nothing left", err)
 	}
 	r.wantRuns(t, 1, "body of 1", "body of 2")

@@ -16,10 +16,9 @@ import (
 	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushwrap"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -194,7 +193,7 @@ func (c *chain) ships() {
 	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return pushwrap.Subscribe(m.client, c.next,
+		return pushtest.SubscribeWrapped(m.client, c.next,
 			m.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
 			}), noting(c.note))

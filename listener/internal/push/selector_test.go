@@ -5,8 +5,8 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/pushtest"
 )
 
 func TestSelectorsMeanToTheBrokerWhatTheySay(t *testing.T) {

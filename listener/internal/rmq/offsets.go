@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
 )
 
 // markerQueue is the ID of a queue that does not exist. The group's offset in it serves as a flag on each broker,

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // Problem is a reason why a consumer cannot get messages. The same text is the error of Start, a line in the

@@ -14,7 +14,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // CopyTo returns a copy of m for a retry topic or a dead-letter queue, as the broker would make it. The copy keeps

@@ -8,7 +8,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // Caching returns a copy of g that prepares or checks many topics. It keeps its connections, and caches the routes of

@@ -1,6 +1,4 @@
-// Package pushwrap lets tests and benchmarks observe the calls that a RocketMQ client makes of a listener. A listener's
-// own consumer accepts no function around its callback, and an interceptor would turn early claims off.
-package pushwrap
+package pushtest
 
 import (
 	"context"
@@ -13,9 +11,10 @@ import (
 
 type callback = func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)
 
-// Subscribe subscribes to all tags of a topic with cb, and puts wrap directly below the client. c is a plain consumer
-// or that of a listener, and must not have started.
-func Subscribe(c rocketmq.PushConsumer, topic string, cb callback, wrap func(callback) callback) error {
+// SubscribeWrapped subscribes to all tags of a topic with cb, and puts wrap directly below the client, where it sees
+// every call. c is a plain consumer or that of a listener, and must not have started. A listener's own consumer accepts
+// no function around its callback, and an interceptor would turn early claims off.
+func SubscribeWrapped(c rocketmq.PushConsumer, topic string, cb callback, wrap func(callback) callback) error {
 	field := reflect.ValueOf(c).Elem().FieldByName("PushConsumer")
 	if !field.IsValid() {
 		return c.Subscribe(topic, consumer.MessageSelector{}, wrap(cb))

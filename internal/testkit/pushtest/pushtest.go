@@ -1,5 +1,5 @@
-// Package pushtest has the helpers that the tests of the packages listener, push and e2e share. Most of them play the
-// part of the push consumer. It must import no database driver, or that driver would get into the go.sum of users.
+// Package pushtest has the helpers that the tests of the RocketMQ listener share. Most of them play the part of the
+// push consumer. It must import no database driver, or that driver would get into the go.sum of users.
 package pushtest
 
 import (
@@ -18,7 +18,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // ErrBoom is the error of a handler that fails on purpose.
@@ -43,7 +42,7 @@ func Orders(ids ...string) (msgs []*primitive.MessageExt) {
 }
 
 // Consume calls cb as the client does and returns its answer and delay level.
-func Consume(t *testing.T, cb listener.Callback, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, int) {
+func Consume(t *testing.T, cb callback, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, int) {
 	t.Helper()
 	cctx := primitive.NewConsumeConcurrentlyContext()
 	result, err := cb(primitive.WithConcurrentlyCtx(context.Background(), cctx), msgs...)
@@ -54,7 +53,7 @@ func Consume(t *testing.T, cb listener.Callback, msgs ...*primitive.MessageExt) 
 }
 
 // Want calls cb as the client does, and checks its answer and delay level.
-func Want(t *testing.T, cb listener.Callback, result consumer.ConsumeResult, level int, msgs ...*primitive.MessageExt) {
+func Want(t *testing.T, cb callback, result consumer.ConsumeResult, level int, msgs ...*primitive.MessageExt) {
 	t.Helper()
 	if got, gotLevel := Consume(t, cb, msgs...); got != result || gotLevel != level {
 		t.Errorf("got result %v, level %d; want %v, %d", got, gotLevel, result, level)
@@ -90,14 +89,6 @@ func (f StopFunc) Shutdown() error {
 	return nil
 }
 
-// Drain drains a listener and stops its consumer c, also if the listener was never started. It needs no store.
-func Drain(l listener.Listener, c listener.Stopper) error {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	_ = l.Attach(ended, c) // Close stops c although this call fails.
-	return l.Close()
-}
-
 // ClientOf returns the client's own consumer inside one that a listener has made. It returns any other unchanged.
 func ClientOf(c rocketmq.PushConsumer) rocketmq.PushConsumer {
 	if inner := reflect.ValueOf(c).Elem().FieldByName("PushConsumer"); inner.IsValid() {
@@ -125,7 +116,7 @@ func DisableRacyShutdown(c rocketmq.PushConsumer) {
 // Shutdown shuts a producer or a plain consumer down, except under the race detector. The client's Shutdown races with
 // all its own background requests: heartbeats, rebalances, and the answers to a broker's transaction checks. The
 // goroutines that remain only fail to connect.
-func Shutdown(c listener.Stopper) {
+func Shutdown(c interface{ Shutdown() error }) {
 	if !tier.Race {
 		_ = c.Shutdown() // It always returns nil.
 	}

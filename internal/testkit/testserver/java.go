@@ -1,5 +1,4 @@
-// Package javatest runs the Java client in scripts/javaclient, for tests that need a producer or consumer in Java.
-package javatest
+package testserver
 
 import (
 	"os"
@@ -9,9 +8,9 @@ import (
 	"testing"
 )
 
-// Command returns a command that runs the Java client; Client.java explains the arguments. If Java is not
+// JavaClient returns a command that runs scripts/javaclient/Client.java, which explains the arguments. If Java is not
 // configured, the test is skipped, or fails with DEDUP_TEST_STRICT=1.
-func Command(t testing.TB, arguments ...string) *exec.Cmd {
+func JavaClient(t testing.TB, arguments ...string) *exec.Cmd {
 	t.Helper()
 	java := os.Getenv("DEDUP_TEST_JAVA")
 	jars := os.Getenv("DEDUP_TEST_JAVA_JARS")
