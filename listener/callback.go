@@ -119,7 +119,7 @@ func (l *base) refuse(h *handler, mistake string) Callback {
 
 // register notes a handler for the checks at start, and returns consume as a Callback that callbackOf recognises.
 func (l *base) register(h *handler, consume Callback) Callback {
-	l.core.AddHandler(h)
+	l.core.Handlers.Add(h)
 	c := &callback{listener: l, handler: h, consume: consume}
 	return c.call
 }
@@ -196,7 +196,7 @@ func (l *base) routeOf(ctx context.Context, msgs []*primitive.MessageExt, h *han
 		}
 	}
 	if r.err == nil {
-		l.core.SetHandler(r.Topic, h)
+		l.core.Handlers.Set(r.Topic, h)
 	}
 	return r
 }

@@ -23,7 +23,7 @@ func (o Options) Warnings() []string { return texts(o.warnings(true)) }
 
 // Drain shuts down a listener that was never started, with limit as its DrainTimeout.
 func (l *base) Drain(limit time.Duration, c Stopper) error {
-	l.core.Options.DrainTimeout = limit
+	l.core.Rules.Options.DrainTimeout = limit
 	return l.shutdown(c)
 }
 

@@ -87,7 +87,7 @@ func (l *base) checkAttached(c Stopper) error {
 
 // warnOfPlainCallbacks logs a warning if a topic of a framework's consumer seems to have no callback of the listener.
 func (l *base) warnOfPlainCallbacks(c Stopper) {
-	if len(l.subscribedTopics(c)) > len(l.core.Topics())+len(l.core.UnroutedHandlers()) {
+	if len(l.subscribedTopics(c)) > len(l.core.Handlers.Topics())+len(l.core.Handlers.Unrouted()) {
 		l.core.Log.Warn("dedup: the consumer has more topics than the listener has callbacks: call Each, Wrap or Tx for "+
 			"each topic; any other callback runs duplicates",
 			"consumerGroup", l.group)

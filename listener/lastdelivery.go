@@ -83,7 +83,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, dead []*item) {
 	defer marking.Wait()
 	for _, it := range dead {
 		it.Report(true)
-		d := l.core.DeadDelivery(it)
+		d := l.core.Rules.DeadDelivery(it)
 		d.Message = storedNumber(it.Source)
 		marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
 	}

@@ -213,7 +213,7 @@ func (l *base) broker() core.Broker[*primitive.MessageExt] {
 // sharedSettings returns the settings that the packages txmsg and rmqadmin need.
 func (l *base) sharedSettings() rmq.Settings {
 	s := rmq.Settings{
-		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Options.Application,
+		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Rules.Options.Application,
 		Orderly: l.options.orderly, Store: l.store, Log: l.core.Log, Health: l.core.Health, Keys: l.core.Keys,
 	}
 	for _, t := range l.options.Topics {
@@ -233,9 +233,9 @@ func (l *base) initPush() {
 		Adopt:         l.adopt,
 		Sender:        l.sender,
 		Copies:        &l.copies,
-		HandledTopics: l.core.Topics,
+		HandledTopics: l.core.Handlers.Topics,
 		Decompress:    l.decoder().restore,
-		OnAttach:      l.core.DisableFallback,
+		OnAttach:      l.core.Handlers.DisableFallback,
 		Stopped:       l.gate.stopped,
 	}
 }

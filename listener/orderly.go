@@ -308,10 +308,10 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
 	}
 	h.deadEvent.Report(true)
 	if !it.Delivery.Ordered { // In shadow mode, a store outage must not block the queue.
-		l.core.Guard.MarkDead(ctx, l.core.DeadDelivery(it), it.Result)
+		l.core.Guard.MarkDead(ctx, l.core.Rules.DeadDelivery(it), it.Result)
 		return nil
 	}
-	return l.core.Guard.RecordDead(ctx, l.core.DeadDelivery(it), it.Result)
+	return l.core.Guard.RecordDead(ctx, l.core.Rules.DeadDelivery(it), it.Result)
 }
 
 // waitAfter reports whether err is nil. Otherwise it pauses the queue, and logs the first such error of a message.

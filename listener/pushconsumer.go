@@ -94,10 +94,10 @@ func (c *pushConsumer) Subscribe(topic string, selector consumer.MessageSelector
 		return fmt.Errorf("listener: subscribe to %s: %w", topic, errForeignCallback)
 	}
 	if err := c.subscribe(topic, selector, known); err != nil {
-		known.listener.core.RemoveHandler(known.handler)
+		known.listener.core.Handlers.Remove(known.handler)
 		return fmt.Errorf("listener: subscribe to %s: %w", topic, err)
 	}
-	c.listener.core.SetHandler(topic, known.handler)
+	c.listener.core.Handlers.Set(topic, known.handler)
 	return nil
 }
 

@@ -37,7 +37,7 @@ func (l *base) Run(ctx context.Context) error {
 			"instead if a framework makes and starts it")
 	}
 	topics := l.subscribedTopics(c.PushConsumer)
-	for _, topic := range l.core.Topics() {
+	for _, topic := range l.core.Handlers.Topics() {
 		if _, subscribed := topics[topic]; !subscribed && c.replaces {
 			return fmt.Errorf("listener: run: the consumer of topic %s: %w", topic, push.ErrSecondConsumer)
 		}
@@ -101,7 +101,7 @@ func (l *base) subscribedTopics(c Stopper) map[string]consumer.MessageSelector {
 	topics := map[string]consumer.MessageSelector{}
 	all := push.Subscriptions(c)
 	if all == nil { // A framework hides its consumer, so only the topics of messages that have arrived are known.
-		for _, topic := range l.core.Topics() {
+		for _, topic := range l.core.Handlers.Topics() {
 			topics[topic] = Tags()
 		}
 	}
@@ -140,7 +140,7 @@ func (l *base) shutdown(c Stopper) error {
 		return nil
 	}
 	defer close(l.done)
-	ctx, cancel := context.WithTimeout(context.Background(), l.core.Options.DrainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), l.core.Rules.Options.DrainTimeout)
 	defer cancel()
 	push.StopPulling(c)
 	errDrain := l.core.Lifecycle.Drain(ctx, l.gate.runningCount, l.gate.idle)

@@ -17,8 +17,8 @@ import (
 //   - With RunUnprotected, a run that has a claim waits for its record. If all runs had one when an outage begins, no
 //     goroutine would be left to run messages without the store.
 func (c *Consumer[M]) MayClaimEarly(topic string) bool {
-	h := c.handlers.find(topic, Route[M]{})
-	p := &c.ruleOf(topic).Policy
+	h := c.Handlers.find(topic, Route[M]{})
+	p := &c.Rules.of(topic).Policy
 	return h != nil && h.Tx == nil && p.Mode != dedup.Shadow && p.Verifier == nil && p.OnStoreDown != dedup.RunUnprotected
 }
 

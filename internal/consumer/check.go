@@ -2,31 +2,79 @@ package consumer
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// storeTimeout returns the time limit for a series of store calls, such as the check when a consumer starts. It is 10
-// seconds, unless the user allows a slow store more than that for one claim.
-func (c *Consumer[M]) storeTimeout() time.Duration {
-	return max(10*time.Second, settings.ClaimTimeoutFor(c.Options.Guard.CallTimeout))
+// CheckHandler returns an error if the handler is nil, or does not suit the store or the topic's settings.
+func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
+	switch {
+	case h.TxBatch != nil && c.Rules.broker.NoBatches != "":
+		return errors.New("a transaction handler for a slice needs batches: use one for a single message, " +
+			c.Rules.broker.NoBatches)
+	case h.Tx != nil:
+		return c.CheckTx(topic)
+	case h.One == nil:
+		return errors.New("the handler is nil")
+	}
+	return nil
 }
 
-// check returns an error if the consumer must not start with these topics.
-func (c *Consumer[M]) check(ctx context.Context, topics []string) error {
-	if err := c.checkHandlers(topics); err != nil {
+// CheckTx returns an error if the store or the topic's policy cannot give transactions.
+func (c *Consumer[M]) CheckTx(topic string) error {
+	switch {
+	case !c.Guard.Transacts():
+		return dedup.ErrTxUnsupported
+	case c.Rules.of(topic).Policy.Mode == dedup.Shadow:
+		return errors.New("shadow mode has no transactions: use a handler without one, or dedup.Enforce")
+	case c.Rules.of(topic).Policy.OnStoreDown == dedup.RunUnprotected:
+		return errors.New("a transaction cannot run while the store is down: set the topic's Policy.OnStoreDown " +
+			"(on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)")
+	}
+	return nil
+}
+
+// checkStart returns an error if the consumer must not start with these topics.
+func checkStart[M any](ctx context.Context, c *Consumer[M], topics []string) error {
+	if err := checkHandlers(c, topics); err != nil {
 		return err
 	}
-	if err := c.checkStore(ctx); err != nil {
+	if err := checkStore(ctx, c.store, &c.Handlers, storeTimeout(c.Rules.Options)); err != nil {
 		return fmt.Errorf("check the store: %w", err)
 	}
 	if err := c.Keys.Check(ctx, topics...); err != nil {
 		return err
 	}
-	c.warnOfUnusedFilter(topics)
+	warnOfUnusedFilter(c, topics)
+	return nil
+}
+
+// checkHandlers returns an error if a handler does not suit its topic. If that is not known yet, the handler must suit
+// one of the topics that have none.
+func checkHandlers[M any](c *Consumer[M], topics []string) error {
+	routed := c.Handlers.Topics()
+	for _, topic := range routed {
+		if err := c.CheckHandler(topic, c.Handlers.find(topic, Route[M]{})); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return slices.Contains(routed, topic) })
+	if len(topics) == 0 { // The empty name stands for all topics that the options do not list.
+		topics = slices.AppendSeq([]string{""}, maps.Keys(c.Rules.byTopic))
+	}
+	for _, h := range c.Handlers.Unrouted() {
+		suits := func(topic string) bool { return c.CheckHandler(topic, h) == nil }
+		if !slices.ContainsFunc(topics, suits) {
+			return c.CheckHandler(topics[0], h)
+		}
+	}
 	return nil
 }
 
@@ -36,20 +84,20 @@ type transactionChecker interface {
 }
 
 // checkStore tests the server, and whether the store can make the transactions that the handlers need.
-func (c *Consumer[M]) checkStore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.storeTimeout())
+func checkStore[M any](ctx context.Context, s store.Store, handlers *Handlers[M], timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := c.store.Check(ctx); err != nil {
+	if err := s.Check(ctx); err != nil {
 		return err
 	}
-	if s, ok := store.As[transactionChecker](c.store); ok && c.hasTxHandler() {
-		if err := s.CheckTransactions(ctx); err != nil {
+	if checker, ok := store.As[transactionChecker](s); ok && handlers.hasTx() {
+		if err := checker.CheckTransactions(ctx); err != nil {
 			return err
 		}
 	}
 	sharesTx := func(h *Handler[M]) bool { return h.TxBatch != nil }
-	if s, ok := c.store.(store.Transactor); ok && c.hasHandler(sharesTx) {
-		_, err := s.TransactBatch(ctx, nil, nil)
+	if transactor, ok := s.(store.Transactor); ok && handlers.has(sharesTx) {
+		_, err := transactor.TransactBatch(ctx, nil, nil)
 		return err
 	}
 	return nil
@@ -57,13 +105,15 @@ func (c *Consumer[M]) checkStore(ctx context.Context) error {
 
 // warnOfUnusedFilter logs a warning if the store has a filter and no topic has a transaction handler. That is no error,
 // because another listener on the same store, or a topic that is added later, may use the filter.
-func (c *Consumer[M]) warnOfUnusedFilter(topics []string) {
-	if c.store.Traits().HasFilter && len(topics) > 0 && !c.hasTxHandler() {
+func warnOfUnusedFilter[M any](c *Consumer[M], topics []string) {
+	if c.store.Traits().HasFilter && len(topics) > 0 && !c.Handlers.hasTx() {
 		c.Log.Warn("dedup: this listener has no transaction handler, so it does not use the store's filter: "+
-			"use one, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Options.Group)
+			"use one, or leave out Options.Filter (store.layered.filter)", "consumerGroup", c.Rules.Options.Group)
 	}
 }
 
-func (c *Consumer[M]) hasTxHandler() bool {
-	return c.hasHandler(func(h *Handler[M]) bool { return h.Tx != nil })
+// storeTimeout returns the time limit for a series of store calls, such as the check when a consumer starts. It is 10
+// seconds, unless the user allows a slow store more than that for one claim.
+func storeTimeout(o Options) time.Duration {
+	return max(10*time.Second, settings.ClaimTimeoutFor(o.Guard.CallTimeout))
 }

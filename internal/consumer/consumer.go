@@ -2,7 +2,8 @@
 // policy and the handler of each topic, gives every message its business key, passes messages to the engine, and
 // runs the background tasks. A listener only decodes messages, acknowledges them and schedules their retries.
 //
-// Start with [New]. [Consumer.Process] handles messages, and [Lifecycle] runs and stops the consumer.
+// Start with [New]. [Rules] and [Handlers] know the topics, [Consumer.Process] handles messages, and [Lifecycle] runs
+// and stops the consumer.
 package consumer
 
 import (
@@ -65,30 +66,25 @@ type Broker[M any] struct {
 	KeyAlias func(name string) string
 }
 
-// Consumer runs the handlers of one consumer group once per business key. It is safe for concurrent use.
+// Consumer runs the handlers of one consumer group once per business key. Except for Reconfigure, it is safe for
+// concurrent use.
 type Consumer[M any] struct {
-	Options   Options // with the defaults filled in
+	Rules     *Rules[M] // Reconfigure replaces them, so do not keep the pointer.
+	Handlers  Handlers[M]
 	Guard     *dedup.Guard
 	Lifecycle *Lifecycle
 	Keys      *keycheck.Checker
 	Health    *health.Reporter
 	Log       *slog.Logger
 
-	broker     Broker[M]
 	store      store.Store
 	tracker    *tracker.Tracker
 	sweeper    *sweep.Loop // nil if the store needs none or NoSweep is set
 	heads      *heads      // nil if the consumer keeps no order
-	rules      map[string]*key.Topic
-	fallback   *key.Topic // for topics that are not in rules
-	handlers   handlers[M]
-	batches    sync.Pool // of *Batch[M]
-	deadEvents sync.Map  // see DeadEvent.waiting
+	batches    sync.Pool   // of *Batch[M]
+	deadEvents sync.Map    // see DeadEvent.waiting
 	deliveries pool.Slices[dedup.Delivery]
 	selectors  atomic.Pointer[func() map[string]status.Selector]
-
-	logged      sync.Map // the pairs of text and topic that were logged
-	loggedCount atomic.Int64
 }
 
 // New returns a consumer, and logs settings that are probably mistakes. The options must have passed
@@ -97,8 +93,8 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	o.Guard.Logger = cmp.Or(o.Logger, o.Guard.Logger, slog.Default())
 	c := &Consumer[M]{Log: o.Guard.Logger, store: s}
 	LogWarnings(c.Log, o.Group, o.warnings(s))
-	c.configure(b, o)
-	o = c.Options
+	c.Rules = newRules(b, o.withDefaults(s, b.DefaultKey), &onceLog{log: c.Log})
+	o = c.Rules.Options
 	if _, ok := store.As[store.Sweeper](s); ok && !o.NoSweep {
 		o.Sweep.Logger = cmp.Or(o.Sweep.Logger, c.Log)
 		var err error
@@ -106,7 +102,8 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 			return nil, err
 		}
 	}
-	c.Keys = keycheck.New(s, o.Application, c.keySetting, c.Log.With("consumerGroup", o.Group))
+	keySetting := func(topic string) keycheck.Setting { return c.Rules.keySetting(topic) }
+	c.Keys = keycheck.New(s, o.Application, keySetting, c.Log.With("consumerGroup", o.Group))
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), gaugerFunc(c.gauges))
 	var err error
 	if c.Guard, err = dedup.New(c.Keys.Store(), o.Guard); err != nil {
@@ -145,43 +142,9 @@ func (c *Consumer[M]) gauges() []store.Gauge {
 // Reconfigure replaces the broker's limits and the namespace; all else must be as in the call of New. Call it only
 // before Run and before the first message.
 func (c *Consumer[M]) Reconfigure(b Broker[M], o Options) {
-	c.configure(b, o)
-	c.Keys.SetApplication(c.Options.Application)
-	c.tracker.Writer.SetApplication(c.Options.Application)
+	c.Rules = newRules(b, o.withDefaults(c.store, b.DefaultKey), c.Rules.once)
+	c.Keys.SetApplication(c.Rules.Options.Application)
+	c.tracker.Writer.SetApplication(c.Rules.Options.Application)
 }
 
-func (c *Consumer[M]) configure(b Broker[M], o Options) {
-	o = o.withDefaults(c.store, b.DefaultKey)
-	c.broker = b
-	c.Options = o
-	c.fallback = c.newRule(o, key.Topic{})
-	c.rules = map[string]*key.Topic{}
-	for _, t := range o.Topics {
-		c.rules[t.Name] = c.newRule(o, t)
-	}
-}
-
-func (c *Consumer[M]) newRule(o Options, t key.Topic) *key.Topic {
-	t = o.inherit(t)
-	t.Key = c.broker.onCopy(t.Key)
-	t.Fingerprint = c.broker.onCopy(t.Fingerprint)
-	t.Policy = c.broker.FitPolicy(t.Policy)
-	return &t
-}
-
-func (c *Consumer[M]) ruleOf(topic string) *key.Topic {
-	if r := c.rules[topic]; r != nil {
-		return r
-	}
-	return c.fallback
-}
-
-// keySetting describes how a topic's business keys are made, so that a changed setting can be noticed.
-func (c *Consumer[M]) keySetting(topic string) keycheck.Setting {
-	r := c.ruleOf(topic)
-	name := keycheck.Name(r.Key, c.broker.DefaultKey, r.KeyWithoutTag)
-	if c.broker.KeyAlias != nil {
-		name = c.broker.KeyAlias(name)
-	}
-	return keycheck.Setting{Name: name, SameAs: r.SameKeyAs, Policy: r.Policy}
-}
+func (c *Consumer[M]) currentRules() *Rules[M] { return c.Rules }

@@ -99,7 +99,7 @@ func newFixture(t *testing.T, o consumer.Options) *fixture {
 	if f.Consumer, err = consumer.New(broker, remote{f.db}, o); err != nil {
 		t.Fatal(err)
 	}
-	f.SetHandler("orders", &consumer.Handler[message]{One: func(context.Context, message) error {
+	f.Handlers.Set("orders", &consumer.Handler[message]{One: func(context.Context, message) error {
 		f.runs.Add(1)
 		return nil
 	}})
@@ -258,7 +258,7 @@ func TestRunAlwaysWatchesAndSweepsUnlessTurnedOff(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t, o)
 			ctx, cancel := context.WithCancel(t.Context())
-			err := f.Lifecycle.Run(ctx, f.Topics(), func() error {
+			err := f.Lifecycle.Run(ctx, f.Handlers.Topics(), func() error {
 				synctest.Wait()
 				cancel() // Messages that finish during the drain are counted, too.
 				f.process(message{id: "m1", topic: "orders", keys: "A1"})
@@ -419,9 +419,9 @@ func TestATransactionHandlerRefusesAPolicyThatItCannotKeep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.AddHandler(&consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }})
+		c.Handlers.Add(&consumer.Handler[message]{Tx: func(context.Context, *sql.Tx, message) error { return nil }})
 		run := func(topics ...string) error { return c.Lifecycle.Run(t.Context(), topics, func() error { return nil }) }
-		c.SetHandler("mails", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
+		c.Handlers.Set("mails", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
 		for _, err := range []error{c.CheckTx("orders"), run("orders"), run("orders", "mails")} {
 			if err == nil || !strings.Contains(err.Error(), words) {
 				t.Errorf("got %v, want an error with %q", err, words)
@@ -459,9 +459,9 @@ func TestAFilterWithoutATransactionHandlerIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.SetHandler("orders", plain)
-		c.SetHandler("refunds", row.refunds)
-		err = c.Lifecycle.Run(t.Context(), c.Topics(), func() error { return nil })
+		c.Handlers.Set("orders", plain)
+		c.Handlers.Set("refunds", row.refunds)
+		err = c.Lifecycle.Run(t.Context(), c.Handlers.Topics(), func() error { return nil })
 		if err != nil || strings.Contains(log.String(), "store.layered.filter") != row.warns {
 			t.Errorf("%s: got %v and the log %q, want a warning: %v", name, err, log.String(), row.warns)
 		}
@@ -484,13 +484,13 @@ func TestRunFailsIfTheStoreRefusesTheBatchesOfAHandler(t *testing.T) {
 	}
 	h := consumer.NewTxBatchHandler(func(context.Context, *sql.Tx, []message) error { return nil }, func(m message) message { return m })
 	run := func() error { return c.Lifecycle.Run(t.Context(), []string{"orders"}, func() error { return nil }) }
-	c.SetHandler("orders", &consumer.Handler[message]{Tx: h.Tx})
+	c.Handlers.Set("orders", &consumer.Handler[message]{Tx: h.Tx})
 	if err := run(); err != nil {
 		t.Errorf("without a handler for batches: got %v", err)
 	}
-	c.AddHandler(h)
+	c.Handlers.Add(h)
 	withoutTopic := run()
-	c.SetHandler("orders", h)
+	c.Handlers.Set("orders", h)
 	for _, err := range []error{withoutTopic, run()} {
 		if !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("got %v, want the store's refusal", err)

@@ -3,13 +3,9 @@ package consumer
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
 // Handler is the user's function for a topic. Set One or Tx. Batch also needs One, and TxBatch needs Tx.
@@ -47,83 +43,18 @@ type Route[M any] struct {
 	Preview bool // the messages are decoded again at their turn, so they cause no warning
 }
 
-// handlers maps topics to their handlers.
-type handlers[M any] struct {
+// Handlers maps topics to their handlers. The zero value is ready, and it is safe for concurrent use.
+type Handlers[M any] struct {
 	mu       sync.RWMutex // guards the fields below
 	byTopic  map[string]*Handler[M]
-	unrouted map[*Handler[M]]bool // the handlers from AddHandler whose topics are not known yet
-	fallback *Handler[M]          // the handler from AddHandler, as long as there is only one
+	unrouted map[*Handler[M]]bool // the handlers from Add whose topics are not known yet
+	fallback *Handler[M]          // the handler from Add, as long as there is only one
 	added    int
 	exact    bool // DisableFallback was called
 }
 
-// CheckHandler returns an error if the handler is nil, or does not suit the store or the topic's settings.
-func (c *Consumer[M]) CheckHandler(topic string, h *Handler[M]) error {
-	switch {
-	case h.TxBatch != nil && c.broker.NoBatches != "":
-		return errors.New("a transaction handler for a slice needs batches: use one for a single message, " +
-			c.broker.NoBatches)
-	case h.Tx != nil:
-		return c.CheckTx(topic)
-	case h.One == nil:
-		return errors.New("the handler is nil")
-	}
-	return nil
-}
-
-// CheckTx returns an error if the store or the topic's policy cannot give transactions.
-func (c *Consumer[M]) CheckTx(topic string) error {
-	switch {
-	case !c.Guard.Transacts():
-		return dedup.ErrTxUnsupported
-	case c.ruleOf(topic).Policy.Mode == dedup.Shadow:
-		return errors.New("shadow mode has no transactions: use a handler without one, or dedup.Enforce")
-	case c.ruleOf(topic).Policy.OnStoreDown == dedup.RunUnprotected:
-		return errors.New("a transaction cannot run while the store is down: set the topic's Policy.OnStoreDown " +
-			"(on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)")
-	}
-	return nil
-}
-
-// checkHandlers returns an error if a handler does not suit its topic. If that is not known yet, the handler must suit
-// one of the topics that have none.
-func (c *Consumer[M]) checkHandlers(topics []string) error {
-	routed := c.Topics()
-	for _, topic := range routed {
-		if err := c.CheckHandler(topic, c.handlers.find(topic, Route[M]{})); err != nil {
-			return fmt.Errorf("topic %s: %w", topic, err)
-		}
-	}
-	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return slices.Contains(routed, topic) })
-	if len(topics) == 0 { // The empty name stands for all topics that the options do not list.
-		topics = slices.AppendSeq([]string{""}, maps.Keys(c.rules))
-	}
-	for _, h := range c.UnroutedHandlers() {
-		suits := func(topic string) bool { return c.CheckHandler(topic, h) == nil }
-		if !slices.ContainsFunc(topics, suits) {
-			return c.CheckHandler(topics[0], h)
-		}
-	}
-	return nil
-}
-
-// SharesTx reports whether the handler of a topic takes several messages in one transaction.
-func (c *Consumer[M]) SharesTx(topic string) bool {
-	h := c.handlers.find(topic, Route[M]{})
-	return h != nil && h.TxBatch != nil
-}
-
-// hasHandler reports whether any handler matches, whether its topic is known or not.
-func (c *Consumer[M]) hasHandler(matches func(*Handler[M]) bool) bool {
-	all := c.UnroutedHandlers()
-	c.handlers.mu.RLock()
-	defer c.handlers.mu.RUnlock()
-	return slices.ContainsFunc(slices.AppendSeq(all, maps.Values(c.handlers.byTopic)), matches)
-}
-
-// SetHandler makes h the handler of a topic. It is cheap enough to be called for every message.
-func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {
-	s := &c.handlers
+// Set makes h the handler of a topic. It is cheap enough to be called for every message.
+func (s *Handlers[M]) Set(topic string, h *Handler[M]) {
 	s.mu.RLock()
 	current := s.byTopic[topic]
 	s.mu.RUnlock()
@@ -139,10 +70,9 @@ func (c *Consumer[M]) SetHandler(topic string, h *Handler[M]) {
 	delete(s.unrouted, h)
 }
 
-// AddHandler registers a handler whose topics may not be known yet. As long as it is the only one, it gets the
+// Add registers a handler whose topics may not be known yet. As long as it is the only one, it gets the
 // messages of all topics, unless DisableFallback is called.
-func (c *Consumer[M]) AddHandler(h *Handler[M]) {
-	s := &c.handlers
+func (s *Handlers[M]) Add(h *Handler[M]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unrouted == nil {
@@ -156,36 +86,55 @@ func (c *Consumer[M]) AddHandler(h *Handler[M]) {
 	}
 }
 
-// RemoveHandler forgets a handler from AddHandler whose subscription was refused.
-func (c *Consumer[M]) RemoveHandler(h *Handler[M]) {
-	c.handlers.mu.Lock()
-	defer c.handlers.mu.Unlock()
-	delete(c.handlers.unrouted, h)
+// Remove forgets a handler from Add whose subscription was refused.
+func (s *Handlers[M]) Remove(h *Handler[M]) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.unrouted, h)
 }
 
-// UnroutedHandlers returns the handlers from AddHandler that have not been passed to SetHandler.
-func (c *Consumer[M]) UnroutedHandlers() []*Handler[M] {
-	c.handlers.mu.RLock()
-	defer c.handlers.mu.RUnlock()
-	return slices.Collect(maps.Keys(c.handlers.unrouted))
+// Unrouted returns the handlers from Add that have not been passed to Set.
+func (s *Handlers[M]) Unrouted() []*Handler[M] {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Keys(s.unrouted))
 }
 
-// DisableFallback limits every handler to the topics that were passed to SetHandler with it.
-func (c *Consumer[M]) DisableFallback() {
-	c.handlers.mu.Lock()
-	defer c.handlers.mu.Unlock()
-	c.handlers.exact = true
+// DisableFallback limits every handler to the topics that were passed to Set with it.
+func (s *Handlers[M]) DisableFallback() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.exact = true
 }
 
-// Topics returns the sorted names of the topics that were passed to SetHandler.
-func (c *Consumer[M]) Topics() []string {
-	c.handlers.mu.RLock()
-	defer c.handlers.mu.RUnlock()
-	return slices.Sorted(maps.Keys(c.handlers.byTopic))
+// Topics returns the sorted names of the topics that were passed to Set.
+func (s *Handlers[M]) Topics() []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Sorted(maps.Keys(s.byTopic))
+}
+
+// SharesTx reports whether the handler of a topic takes several messages in one transaction.
+func (s *Handlers[M]) SharesTx(topic string) bool {
+	h := s.find(topic, Route[M]{})
+	return h != nil && h.TxBatch != nil
+}
+
+// has reports whether any handler matches, whether its topic is known or not.
+func (s *Handlers[M]) has(matches func(*Handler[M]) bool) bool {
+	all := s.Unrouted()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.ContainsFunc(slices.AppendSeq(all, maps.Values(s.byTopic)), matches)
+}
+
+// hasTx reports whether any handler is a transaction handler.
+func (s *Handlers[M]) hasTx() bool {
+	return s.has(func(h *Handler[M]) bool { return h.Tx != nil })
 }
 
 // find returns the handler of a topic, or nil if none is known.
-func (s *handlers[M]) find(topic string, route Route[M]) *Handler[M] {
+func (s *Handlers[M]) find(topic string, route Route[M]) *Handler[M] {
 	if route.Handler != nil && route.Topic == topic {
 		return route.Handler
 	}

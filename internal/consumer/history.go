@@ -28,26 +28,13 @@ func (c *Consumer[M]) auditSettings() map[string]status.AuditSettings {
 	}
 	byTopic := map[string]status.AuditSettings{}
 	for topic, selector := range (*current)() {
-		p := c.ruleOf(topic).Policy.WithDefaults()
+		p := c.Rules.of(topic).Policy.WithDefaults()
 		byTopic[topic] = status.AuditSettings{
-			Selector: selector, Key: c.keyName(topic), Retention: min(p.Retention, p.AttemptRetention),
-			BrokerDelay:   c.broker.LongestDelay,
+			Selector: selector, Key: c.Rules.keyName(topic), Retention: min(p.Retention, p.AttemptRetention),
+			BrokerDelay:   c.Rules.broker.LongestDelay,
 			Unprotected:   p.Mode == dedup.Shadow || p.OnStoreDown == dedup.RunUnprotected,
 			SkipConflicts: p.Mode == dedup.Shadow || p.OnConflict == dedup.SkipConflict,
 		}
 	}
 	return byTopic
-}
-
-// KeyNameOf returns the name under which the history of a topic knows its key setting.
-func KeyNameOf[M any](k Keyed[M], topic string) string { return k.keyName(topic) }
-
-func (c *Consumer[M]) keyName(topic string) string {
-	switch name := c.keySetting(topic).Name; {
-	case name != "":
-		return name
-	case c.ruleOf(topic).KeyWithoutTag:
-		return "default without tag"
-	}
-	return "default"
 }

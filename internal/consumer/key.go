@@ -43,51 +43,33 @@ type Message struct {
 	preview bool // see Route.Preview
 }
 
-// Keyed is a [Consumer], or a listener that embeds one as this interface. Its methods are unexported, so they do not
-// become a part of the listener's API.
-type Keyed[M any] interface {
-	delivery(source M) (dedup.Delivery, error)
-	keyName(topic string) string
-}
-
-// DeliveryOf returns the key and the policy that a message gets. The error says why it would not run.
-func DeliveryOf[M any](k Keyed[M], source M) (dedup.Delivery, error) { return k.delivery(source) }
-
-func (c *Consumer[M]) delivery(source M) (dedup.Delivery, error) {
-	var m Message
-	var d dedup.Delivery
-	c.broker.Decode(source, &m)
-	err := c.fillDelivery(&d, &m, c.ruleOf(m.Topic))
-	return d, err
-}
-
 // fillDelivery computes the key of a message, and returns an error if the message must not run.
-func (c *Consumer[M]) fillDelivery(d *dedup.Delivery, m *Message, r *key.Topic) error {
-	d.Key = store.Key{Application: c.Options.Application, Topic: m.Topic}
-	if !r.KeyWithoutTag {
+func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) error {
+	d.Key = store.Key{Application: r.Options.Application, Topic: m.Topic}
+	if !t.KeyWithoutTag {
 		d.Key.Tag = m.Fields.Tag
 	}
 	if m.Origin != "" {
 		d.Key.Tag = strings.TrimSuffix(m.Origin+"/"+d.Key.Tag, "/")
 	}
-	d.Policy = r.Policy
+	d.Policy = t.Policy
 	d.Redelivered = m.Redelivered
 	d.Message = m.Number
 	d.Properties = m.Properties
-	d.MaxRetryAfter = c.broker.MaxRetryAfter
-	d.Ordered = (c.broker.Ordered || c.broker.OneTry) && r.Policy.Mode != dedup.Shadow
+	d.MaxRetryAfter = r.broker.MaxRetryAfter
+	d.Ordered = (r.broker.Ordered || r.broker.OneTry) && t.Policy.Mode != dedup.Shadow
 	if m.Err != nil && m.Last {
 		return dedup.Permanent(dedup.WithClass(undecodable, m.Err))
 	}
 	if m.Err != nil {
 		return dedup.WithClass(undecodable, m.Err)
 	}
-	id, err := callKey(r.Key, &m.Fields)
+	id, err := callKey(t.Key, &m.Fields)
 	if err != nil || id == "" {
-		return c.missingKey(d, m, r, err)
+		return r.missingKey(d, m, t, err)
 	}
 	d.Key.ID = id
-	return c.fillFingerprint(d, m, r)
+	return r.fillFingerprint(d, m, t)
 }
 
 // FingerprintValue returns the value that a fingerprint function finds in a message, and whether a field is missing.
@@ -104,59 +86,59 @@ func FingerprintValue(f key.Func, m *key.Message) (value string, missing bool, e
 
 // fillFingerprint computes the fingerprint of a message if its topic has one. A failure is treated like that of a key
 // function: the message does not run, except in shadow mode.
-func (c *Consumer[M]) fillFingerprint(d *dedup.Delivery, m *Message, r *key.Topic) error {
-	if r.Fingerprint == nil {
+func (r *Rules[M]) fillFingerprint(d *dedup.Delivery, m *Message, t *key.Topic) error {
+	if t.Fingerprint == nil {
 		return nil
 	}
-	value, missing, err := FingerprintValue(r.Fingerprint, &m.Fields)
+	value, missing, err := FingerprintValue(t.Fingerprint, &m.Fields)
 	if missing {
-		c.warnOnce(m, "a field of the topic's fingerprint is missing in a message, and counts as empty: "+
+		r.warnOnce(m, "a field of the topic's fingerprint is missing in a message, and counts as empty: "+
 			"correct the fingerprint unless the field is optional")
 	}
 	switch {
 	case err == nil:
 		d.Fingerprint = dedup.FingerprintOf(value)
 		return nil
-	case r.Policy.Mode == dedup.Shadow:
-		c.warnOnce(m, "the fingerprint of a message cannot be computed: outside shadow mode it would not run")
+	case t.Policy.Mode == dedup.Shadow:
+		r.warnOnce(m, "the fingerprint of a message cannot be computed: outside shadow mode it would not run")
 		return nil
 	}
-	dead := m.Last || isFinal(d, r, r.Fingerprint, err)
-	err = fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, c.messageID(m), err)
+	dead := m.Last || isFinal(d, t, t.Fingerprint, err)
+	err = fmt.Errorf("%w: topic %s: message %s: %w", errFingerprint, m.Topic, r.messageID(m), err)
 	return refusal(dead, dedup.WithClass("no fingerprint", err))
 }
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID.
-func (c *Consumer[M]) missingKey(d *dedup.Delivery, m *Message, r *key.Topic, err error) error {
-	dead := m.Last || isFinal(d, r, r.Key, err)
-	if (err == nil && r.MissingKey == key.MissingDefault) || r.Policy.Mode == dedup.Shadow {
+func (r *Rules[M]) missingKey(d *dedup.Delivery, m *Message, t *key.Topic, err error) error {
+	dead := m.Last || isFinal(d, t, t.Key, err)
+	if (err == nil && t.MissingKey == key.MissingDefault) || t.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
-		if d.Key.ID, err = c.broker.DefaultKey(&m.Fields); err == nil {
+		if d.Key.ID, err = r.broker.DefaultKey(&m.Fields); err == nil {
 			return nil
 		}
 	}
 	if err == nil {
 		err = errors.New("it finds nothing")
 	}
-	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, c.messageID(m), keyExpression(r), err)
+	err = fmt.Errorf("%w: topic %s: message %s: %s: %w", ErrKey, m.Topic, r.messageID(m), keyExpression(t), err)
 	return refusal(dead, dedup.WithClass("no key", err))
 }
 
 // isFinal reports whether a message becomes a dead letter at once after its key or fingerprint function f has failed. A
 // nil err means that f has found nothing.
-func isFinal(d *dedup.Delivery, r *key.Topic, f key.Func, err error) bool {
+func isFinal(d *dedup.Delivery, t *key.Topic, f key.Func, err error) bool {
 	switch {
 	case dedup.IsPermanent(err):
 		return true
 	case dedup.IsNotStarted(err), retry.RequestedDelay(err) > 0:
 		return false
-	case err != nil && d.Ordered && r.MissingKey == key.MissingDefault:
+	case err != nil && d.Ordered && t.MissingKey == key.MissingDefault:
 		// A built-in function fails in the same way each time, so retries would only block the queue.
 		expression, _ := f.Expression() // Validate has checked it.
 		return expression != ""
 	}
-	return r.MissingKey == key.MissingDeadLetter
+	return t.MissingKey == key.MissingDeadLetter
 }
 
 // refusal returns the error for a message that cannot run. If dead is set, the error makes it a dead letter.
@@ -169,23 +151,23 @@ func refusal(dead bool, err error) error {
 
 // DeadDelivery returns the delivery to pass to [dedup.Guard.MarkDead]. Only this one has the message's ID, because
 // making an ID may allocate.
-func (c *Consumer[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
+func (r *Rules[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
 	d := it.Delivery
-	d.MessageID = c.messageID(&it.message)
+	d.MessageID = r.messageID(&it.message)
 	return d
 }
 
 // messageID names a message in errors and logs: by its ID or, as in Kafka, by its partition and offset.
-func (c *Consumer[M]) messageID(m *Message) string {
+func (r *Rules[M]) messageID(m *Message) string {
 	if m.Fields.ID != "" {
 		return m.Fields.ID
 	}
-	place, _ := c.broker.DefaultKey(&m.Fields) // A message without a place stays unnamed.
+	place, _ := r.broker.DefaultKey(&m.Fields) // A message without a place stays unnamed.
 	return place
 }
 
-func keyExpression(r *key.Topic) string {
-	expression, _ := r.Key.Expression() // Validate has checked it.
+func keyExpression(t *key.Topic) string {
+	expression, _ := t.Key.Expression() // Validate has checked it.
 	return cmp.Or(expression, "its key function")
 }
 

@@ -83,7 +83,7 @@ func processUnreadable(t *testing.T, b consumer.Broker[message], topic key.Topic
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.SetHandler("orders", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
+	c.Handlers.Set("orders", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
 	m := message{id: "1", topic: "orders", keys: "A1 A2", body: "<order>"}
 	items := c.NewBatch([]message{m, m, m}).Items
 	c.Process(t.Context(), items[:1], 1)

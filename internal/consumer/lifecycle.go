@@ -40,8 +40,9 @@ type Lifecycle struct {
 
 func (c *Consumer[M]) newLifecycle() *Lifecycle {
 	l := &Lifecycle{
-		name: c.broker.Name, log: c.Log.With("consumerGroup", c.Options.Group),
-		guard: c.Guard, tracker: c.tracker, sweeper: c.sweeper, check: c.check, drained: c.reportUnstored,
+		name: c.Rules.broker.Name, log: c.Log.With("consumerGroup", c.Rules.Options.Group),
+		guard: c.Guard, tracker: c.tracker, sweeper: c.sweeper, drained: c.reportUnstored,
+		check: func(ctx context.Context, topics []string) error { return checkStart(ctx, c, topics) },
 	}
 	l.handlerContext, l.cancelHandlers = context.WithCancelCause(context.Background())
 	return l

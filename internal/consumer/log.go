@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
@@ -25,11 +26,11 @@ func LogRunning(log *slog.Logger, group string, topics []string, more ...any) {
 func (c *Consumer[M]) LogStart(topics []string) {
 	c.tracker.Started()
 	storeName := cmp.Or(c.store.Traits().Name, fmt.Sprintf("%T", c.store))
-	attributes := []any{"key", c.describeKeys(topics), "store", storeName}
+	attributes := []any{"key", c.Rules.describeKeys(topics), "store", storeName}
 	if doctor := c.command("doctor"); doctor != "" {
 		attributes = append(attributes, "check", doctor)
 	}
-	LogRunning(c.Log, c.Options.Group, topics, attributes...)
+	LogRunning(c.Log, c.Rules.Options.Group, topics, attributes...)
 }
 
 // command returns a command line of dedupctl that lacks only the addresses of the store and the broker. It returns ""
@@ -40,13 +41,13 @@ func (c *Consumer[M]) command(verb string, arguments ...string) string {
 	if l.Database == "" || l.Database == "memory" || l.Shards > 0 {
 		return ""
 	}
-	words := []string{"dedupctl", verb, "--group", c.Options.Group}
+	words := []string{"dedupctl", verb, "--group", c.Rules.Options.Group}
 	addFlag := func(name, value, standard string) {
 		if value != "" && value != standard {
 			words = append(words, name, value)
 		}
 	}
-	addFlag("--namespace", c.Options.Namespace, "")
+	addFlag("--namespace", c.Rules.Options.Namespace, "")
 	switch {
 	case l.Database == "redis":
 		addFlag("--prefix", l.Prefix, settings.RedisPrefix)
@@ -58,47 +59,32 @@ func (c *Consumer[M]) command(verb string, arguments ...string) string {
 	return shell.Join(append(words, arguments...)...)
 }
 
-// describeKeys returns the key setting that the topics share, such as "json:order.no", or else that of each topic.
-func (c *Consumer[M]) describeKeys(topics []string) string {
-	if len(topics) == 0 {
-		return c.keyName("")
-	}
-	first := c.keyName(topics[0])
-	if !slices.ContainsFunc(topics, func(topic string) bool { return c.keyName(topic) != first }) {
-		return first
-	}
-	var each []string
-	for _, topic := range topics {
-		each = append(each, topic+": "+c.keyName(topic))
-	}
-	return strings.Join(each, ", ")
-}
-
-// firstTime reports whether a text has not been logged for this topic yet, so that it is not repeated for every
-// message. After maxLogged texts it always returns false.
-func (c *Consumer[M]) firstTime(text, topic string) bool {
-	entry := [2]string{text, topic}
-	if _, known := c.logged.Load(entry); known || c.loggedCount.Load() >= maxLogged {
-		return false
-	}
-	_, known := c.logged.LoadOrStore(entry, true)
-	return !known && c.loggedCount.Add(1) <= maxLogged
-}
-
-func (c *Consumer[M]) warnOnce(m *Message, text string) {
-	if !m.preview && c.firstTime(text, m.Topic) {
-		c.Log.Warn("dedup: "+text, "consumerGroup", c.Options.Group, "topic", m.Topic, "msgId", c.messageID(m))
-	}
-}
-
 // Refuse makes Process defer all items with err, and logs that once for each topic. Use it for a mistake in the
 // consumer's set-up.
 func (c *Consumer[M]) Refuse(items []*Item[M], err error) {
 	for _, it := range items {
 		it.Delivery.Err = err
-		if topic := it.message.Topic; c.firstTime(err.Error(), topic) {
+		if topic := it.message.Topic; c.Rules.once.firstTime(err.Error(), topic) {
 			c.Log.Error("dedup: every message will be sent back",
-				"consumerGroup", c.Options.Group, "topic", topic, "error", err)
+				"consumerGroup", c.Rules.Options.Group, "topic", topic, "error", err)
 		}
 	}
+}
+
+// onceLog is a logger together with the texts that it must not log again. It is safe for concurrent use.
+type onceLog struct {
+	log    *slog.Logger
+	logged sync.Map // the pairs of text and topic that were logged
+	count  atomic.Int64
+}
+
+// firstTime reports whether a text has not been logged for this topic yet, so that it is not repeated for every
+// message. After maxLogged texts it always returns false.
+func (o *onceLog) firstTime(text, topic string) bool {
+	entry := [2]string{text, topic}
+	if _, known := o.logged.Load(entry); known || o.count.Load() >= maxLogged {
+		return false
+	}
+	_, known := o.logged.LoadOrStore(entry, true)
+	return !known && o.count.Add(1) <= maxLogged
 }

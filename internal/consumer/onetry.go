@@ -38,7 +38,7 @@ func (t *OneTry[M]) Try(ctx context.Context, it *Item[M]) (Action, time.Duration
 	t.consumer.Process(ctx, []*Item[M]{it}, 1)
 	action, pause, err := t.concludeTry(ctx, it)
 	if err != nil {
-		err = fmt.Errorf("%s: update the attempts: %w", t.consumer.broker.Name, err)
+		err = fmt.Errorf("%s: update the attempts: %w", t.consumer.Rules.broker.Name, err)
 		it.Result.Err = errors.Join(it.Result.Err, err)
 		return Wait, max(RedeliveryPause, RequestedDelay(&it.Result))
 	}
@@ -72,7 +72,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	case action != DeadLetter:
 		return Wait, max(RedeliveryPause, pause), nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.consumer.storeTimeout())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))
 	defer cancel()
 	if r.Outcome != dedup.Dead {
 		used, err := t.usedAttempts(ctx, it)
@@ -98,7 +98,7 @@ func (t *OneTry[M]) usedAttempts(ctx context.Context, it *Item[M]) (int, error) 
 // recordDead reports a dead letter. If the guard has not counted its attempts, it gets no dead-letter record, and its
 // attempt counter is deleted so that it can run after it is moved back.
 func (t *OneTry[M]) recordDead(ctx context.Context, it *Item[M]) error {
-	d := t.consumer.DeadDelivery(it)
+	d := t.consumer.Rules.DeadDelivery(it)
 	if it.countedByGuard() {
 		return t.consumer.Guard.RecordDead(ctx, d, it.Result)
 	}
@@ -111,7 +111,7 @@ func (t *OneTry[M]) recordDead(ctx context.Context, it *Item[M]) error {
 // reopen lets a dead letter run again, with all its attempts and its saved steps. The dead-letter record is deleted
 // last, so that the next delivery can finish the work after an error.
 func (t *OneTry[M]) reopen(ctx context.Context, it *Item[M]) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.consumer.storeTimeout())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))
 	defer cancel()
 	d := &it.Delivery
 	if err := t.forget(ctx, it.counterKey()); err != nil {

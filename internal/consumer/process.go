@@ -47,33 +47,34 @@ func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 	}
 	b.storage = slices.Grow(b.storage[:0], len(messages))[:len(messages)]
 	b.Items = b.Items[:0]
+	rules := c.Rules
 	for i, source := range messages {
 		it := &b.storage[i]
 		it.Source = source
 		b.Items = append(b.Items, it)
 		m := &it.message
 		d := &it.Delivery
-		c.broker.Decode(source, m)
+		rules.broker.Decode(source, m)
 		m.preview = route.Preview
-		r := c.ruleOf(m.Topic)
-		d.Err = c.fillDelivery(d, m, r)
-		it.handler = c.handlers.find(m.Topic, route)
+		t := rules.of(m.Topic)
+		d.Err = rules.fillDelivery(d, m, t)
+		it.handler = c.Handlers.find(m.Topic, route)
 		if it.handler == nil {
 			if m.Err == nil {
 				d.Err = fmt.Errorf("%w: %s", ErrNoHandler, m.Topic)
 			}
-			c.warnOnce(m, "no handler is known for the topic of a message, so it does not run here: subscribe all "+
+			rules.warnOnce(m, "no handler is known for the topic of a message, so it does not run here: subscribe all "+
 				"processes of the group to the same topics")
 			continue
 		}
 		if it.handler.Tx != nil {
 			d.Tx = func(ctx context.Context, tx *sql.Tx) error { return it.handler.Tx(ctx, tx, it.Source) }
 		}
-		if r == c.fallback && len(c.rules) > 0 {
-			c.warnOnce(m, "Options.Topics does not name this topic: it takes Options.Key and Options.Policy")
+		if t == rules.fallback && len(rules.byTopic) > 0 {
+			rules.warnOnce(m, "Options.Topics does not name this topic: it takes Options.Key and Options.Policy")
 		}
 		if d.Fallback {
-			c.warnOnce(m, "a message has no business key ("+keyExpression(r)+"): it runs, and runs again if the producer "+
+			rules.warnOnce(m, "a message has no business key ("+keyExpression(t)+"): it runs, and runs again if the producer "+
 				"sends it again: correct the key, or set key.MissingDeadLetter")
 		}
 	}

@@ -14,17 +14,17 @@ import (
 
 // settingsForTools returns the settings that dedupctl and the web page read, and the longest retention of the topics.
 func (c *Consumer[M]) settingsForTools() (_ status.Settings, retention time.Duration) {
-	o := c.Options
+	o := c.Rules.Options
 	traits := c.store.Traits()
 	application := o.Application
 	if o.Namespace != "" && !traits.SharesWithJava {
 		application = strings.TrimPrefix(application, o.Namespace+"%")
 	}
 	s := status.Settings{
-		Group: o.Group, Namespace: o.Namespace, Application: o.Application, Broker: c.broker.Kind,
+		Group: o.Group, Namespace: o.Namespace, Application: o.Application, Broker: c.Rules.broker.Kind,
 		Values: storeValues(traits), Topics: map[string]status.Values{},
 	}
-	maps.Copy(s.Values, formatted(c.broker.Settings))
+	maps.Copy(s.Values, formatted(c.Rules.broker.Settings))
 	maps.Copy(s.Values, formatted(map[string]any{
 		"application": application, "store.save_error_text": o.Guard.SaveErrorText,
 	}))
@@ -33,8 +33,8 @@ func (c *Consumer[M]) settingsForTools() (_ status.Settings, retention time.Dura
 		if i := slices.IndexFunc(o.Topics, func(t key.Topic) bool { return t.Name == name }); i >= 0 {
 			t = o.Topics[i]
 		}
-		s.Topics[name] = topicValues(o.inherit(t), selector, c.broker.DefaultKey)
-		retention = max(retention, c.ruleOf(name).Policy.Retention)
+		s.Topics[name] = topicValues(o.inherit(t), selector, c.Rules.broker.DefaultKey)
+		retention = max(retention, c.Rules.of(name).Policy.Retention)
 	}
 	return s, retention
 }
@@ -51,7 +51,7 @@ func (c *Consumer[M]) knownTopics() map[string]status.Selector {
 		return topics
 	}
 	topics[status.AnyTopic] = status.Selector{}
-	for name := range c.rules {
+	for name := range c.Rules.byTopic {
 		if _, subscribed := topics[name]; !subscribed {
 			topics[name] = status.Selector{}
 		}

@@ -205,14 +205,14 @@ func TestLoggedCommandsNameAllThatTheToolNeeds(t *testing.T) {
 		s := layeredWithTraits{withTraits{must(memstore.New(memstore.Options{})), c.traits}}
 		o := consumer.Options{Group: "the shop", Namespace: c.namespace, Key: key.Keys(), Logger: slog.New(slog.NewTextHandler(&log, nil))}
 		f := &fixture{Consumer: must(consumer.New(broker, s, o))}
-		f.SetHandler("orders", &consumer.Handler[message]{One: func(context.Context, message) error {
+		f.Handlers.Set("orders", &consumer.Handler[message]{One: func(context.Context, message) error {
 			return dedup.Permanent(errors.New("boom"))
 		}})
 		f.LogStart(nil)
 		batch := f.NewBatch([]message{{id: "m1", topic: "orders", keys: "A1"}})
 		it := batch.Items[0]
 		f.Process(t.Context(), batch.Items, 1)
-		f.Guard.MarkDead(t.Context(), f.DeadDelivery(it), it.Result)
+		f.Guard.MarkDead(t.Context(), f.Rules.DeadDelivery(it), it.Result)
 		it.Report(true)
 		if c.flags == "" {
 			if strings.Contains(log.String(), "dedupctl") {

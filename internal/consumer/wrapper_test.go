@@ -58,7 +58,7 @@ func TestAWrapperWithoutUnwrapKeepsAllProtection(t *testing.T) {
 		memory, _ := memstore.New(memstore.Options{})
 		s := opaque{withTraits{memory, store.Traits{LockTimeout: time.Minute, SharesWithJava: true}}}
 		c := consumerOn(t, s, key.Keys())
-		if o := c.Options; o.Guard.CallTimeout <= time.Minute || o.Application != "billing" {
+		if o := c.Rules.Options; o.Guard.CallTimeout <= time.Minute || o.Application != "billing" {
 			t.Errorf("got %v and %q, want more than the lock timeout, and Java's application", o.Guard.CallTimeout, o.Application)
 		}
 		c.process(message{id: "m1", topic: "orders", keys: "A1"})
@@ -102,6 +102,6 @@ func consumerOn(t *testing.T, s store.Store, k key.Func) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.SetHandler("orders", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
+	c.Handlers.Set("orders", &consumer.Handler[message]{One: func(context.Context, message) error { return nil }})
 	return &fixture{Consumer: c}
 }

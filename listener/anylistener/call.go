@@ -103,7 +103,7 @@ func (l *base) awaitRun(ctx context.Context) {
 		warning := time.AfterFunc(runWarningDelay, func() {
 			if !l.started.Load() {
 				l.consumer.Log.Error("dedup: no message runs until you call Run of the listener",
-					"consumerGroup", l.consumer.Options.Group)
+					"consumerGroup", l.consumer.Rules.Options.Group)
 			}
 		})
 		defer warning.Stop()

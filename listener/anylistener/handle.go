@@ -90,7 +90,7 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 		c.message.restore(&original)
 		if action == consumer.DeadLetter {
 			c.head.Publishing()
-			c.message.group = l.consumer.Options.Group
+			c.message.group = l.consumer.Rules.Options.Group
 			c.message.retries = c.retries
 			err := l.deadLetter(ctx, c.message, cause)
 			c.deadEvent.Report(err == nil)
@@ -111,7 +111,7 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
 	if action == consumer.DeadLetter {
 		c.deadEvent = l.consumer.TakeDeadEvent(it)
-		l.consumer.Guard.MarkDead(ctx, l.consumer.DeadDelivery(it), it.Result)
+		l.consumer.Guard.MarkDead(ctx, l.consumer.Rules.DeadDelivery(it), it.Result)
 	}
 	return action, pause
 }
@@ -133,7 +133,7 @@ func (l *Listener) deadLetter(ctx context.Context, m Message, cause error) error
 	if err != nil && ctx.Err() == nil {
 		defer l.consumer.Health.Block(m.Topic)()
 		l.consumer.Log.Error("dedup: the DeadLetterFunc has failed, so the messages behind this one wait; trying again",
-			"consumerGroup", l.consumer.Options.Group, "topic", m.Topic, "msgId", m.ID, "error", err)
+			"consumerGroup", l.consumer.Rules.Options.Group, "topic", m.Topic, "msgId", m.ID, "error", err)
 	}
 	for err != nil {
 		if !sleep.For(ctx, deadLetterPause) {

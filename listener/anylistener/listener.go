@@ -59,7 +59,7 @@ func (l *base) init(group string, s store.Store, o Options) error {
 		return err
 	}
 	run := func(ctx context.Context, c *call) error { return c.run(ctx, nil) }
-	l.consumer.AddHandler(&consumer.Handler[*call]{One: run})
+	l.consumer.Handlers.Add(&consumer.Handler[*call]{One: run})
 	l.stopping, l.stop = context.WithCancelCause(context.Background())
 	return nil
 }
@@ -125,7 +125,7 @@ func (l *base) consume(ctx context.Context, loop func(context.Context) error) er
 
 // drain waits for the running handlers and the user's loop, and then for the store to record the successes.
 func (l *base) drain(loopEnded <-chan struct{}) error {
-	ctx, cancel := context.WithTimeout(context.Background(), l.consumer.Options.DrainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), l.consumer.Rules.Options.DrainTimeout)
 	defer cancel()
 	err := l.consumer.Lifecycle.Drain(ctx, func() int { return l.Stats().Running }, l.idle, loopEnded)
 	ctx, cancel = context.WithTimeout(context.Background(), flushTimeout)

@@ -164,7 +164,7 @@ func (l *TryListener) keepAlive(c *call, limit time.Duration) (stop func()) {
 			if err != nil && !logged {
 				logged = true
 				l.consumer.Log.Warn("dedup: Delivery.KeepAlive has failed, so the broker may deliver the message again",
-					"consumerGroup", l.consumer.Options.Group, "topic", c.message.Topic, "msgId", c.message.ID, "error", err)
+					"consumerGroup", l.consumer.Rules.Options.Group, "topic", c.message.Topic, "msgId", c.message.ID, "error", err)
 			}
 			sleep.For(ctx, interval)
 		}

@@ -8,7 +8,7 @@ import (
 
 // mayShareTx reports whether a record may run in one transaction with others. A retry always has its own.
 func (r *run) mayShareTx(it *item) bool {
-	return it.retries == 0 && r.consumer.SharesTx(it.record.Topic)
+	return it.retries == 0 && r.consumer.Handlers.SharesTx(it.record.Topic)
 }
 
 // deliverTxBatch delivers records that share one transaction. After a rollback they run one at a time, because they

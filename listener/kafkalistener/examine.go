@@ -31,7 +31,7 @@ const (
 // rights, the members of the group and its offsets. It changes nothing.
 func (b *groupBroker) Examine(ctx context.Context) []diag.Finding {
 	l := b.listener
-	sources := l.consumer.Topics()
+	sources := l.consumer.Handlers.Topics()
 	for _, t := range l.options.Topics {
 		sources = append(sources, t.Name)
 	}

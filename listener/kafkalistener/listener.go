@@ -82,7 +82,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.readiness = newReadiness(l.consumer.Health, func() { l.consumer.LogStart(l.consumer.Topics()) })
+	l.readiness = newReadiness(l.consumer.Health, func() { l.consumer.LogStart(l.consumer.Handlers.Topics()) })
 	return l, nil
 }
 
@@ -123,10 +123,10 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 	switch {
 	case l.started.Load():
 		return fmt.Errorf("kafkalistener: subscribe to %s: Run was called before", topic)
-	case slices.Contains(l.consumer.Topics(), topic):
+	case slices.Contains(l.consumer.Handlers.Topics(), topic):
 		return fmt.Errorf("kafkalistener: subscribe to %s: it has a handler already", topic)
 	}
-	l.consumer.SetHandler(topic, h)
+	l.consumer.Handlers.Set(topic, h)
 	l.usesTx = l.usesTx || h.Tx != nil
 	return nil
 }

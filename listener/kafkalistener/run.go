@@ -45,7 +45,7 @@ type run struct {
 func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	ctx, finished := l.consumer.Lifecycle.UntilClosed(ctx)
 	defer finished()
-	topics := l.consumer.Topics()
+	topics := l.consumer.Handlers.Topics()
 	if len(topics) == 0 {
 		return errors.New("kafkalistener: run: call Subscribe first")
 	}
@@ -173,7 +173,7 @@ func (r *run) dispatch(ctx context.Context) {
 		limit = 1
 	}
 	// A single worker takes the records in the order of their offsets, which claiming ahead would not keep.
-	if !r.usesTx && r.options.Parallel > 1 && slices.ContainsFunc(r.consumer.Topics(), r.consumer.MayClaimEarly) {
+	if !r.usesTx && r.options.Parallel > 1 && slices.ContainsFunc(r.consumer.Handlers.Topics(), r.consumer.MayClaimEarly) {
 		go r.claimAhead(ctx)
 	}
 	settle := func(it *consumer.Item[*item]) { r.settle(ctx, it) }
@@ -292,7 +292,7 @@ func (r *run) commit(client *kgo.Client) {
 
 // drain waits for the running handlers, and then for the store to record their successes.
 func (r *run) drain() error {
-	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.Options.DrainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.Rules.Options.DrainTimeout)
 	defer cancel()
 	err := r.consumer.Lifecycle.Drain(ctx, r.scheduler.runningCount, r.scheduler.close()...)
 	ctx, cancel = context.WithTimeout(context.Background(), commitTime)
