@@ -60,7 +60,7 @@ linters:
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/anylistener/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{connect,testkit/delayproxy,testkit/pushtest,testkit/testserver}/**"
+            - "!${config-path}/internal/{connect,testkit/pushtest,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 
@@ -115,7 +115,7 @@ linters:
           list-mode: lax
           files:
             - $all
-            - "!${config-path}/{cmd,config/open,config/openkafka,internal/connect,sample,store/pgstore}/**"
+            - "!${config-path}/{cmd,config/open,config/openkafka,internal/connect,sample,store/pgstore,test}/**"
             - "!**test/*.go"
             - "!$test"
           deny:
@@ -130,7 +130,7 @@ linters:
           files:
             - $all
             - "!**test/*.go"
-            - "!**/e2e/*.go"
+            - "!${config-path}/test/**"
             - "!${config-path}/internal/testkit/{testserver,tier,wait}/**"
             - "!$test"
           deny:

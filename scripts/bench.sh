@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures and prints the tables of cmd/dedupbench/RESULTS.md, which docs/benchmarks.md summarizes.
+# Measures and prints the tables of test/dedupbench/RESULTS.md, which docs/benchmarks.md summarizes.
 #
 #   scripts/bench.sh [PART...]          print them
 #   scripts/bench.sh -write [PART...]   and put them into the pages
@@ -47,7 +47,7 @@ write=''
 
 mysql='mysql-9.6' # an entry of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-2} percent=${DEDUP_BENCH_PERCENT:-100}
-tables=cmd/dedupbench/RESULTS.md
+tables=test/dedupbench/RESULTS.md
 
 cpu=$(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)
 machine="$(date -u +%F), $cpu, $(nproc) cores, $(go env GOVERSION)"
@@ -144,7 +144,7 @@ part_peak-redis() {
 
 part_comparison() {
   shared
-  go test -count=1 -run '^TestComparison' ./cmd/dedupbench ${write:+-update}
+  go test -count=1 -run '^TestComparison' ./test/dedupbench ${write:+-update}
 }
 
 part_layers() {
@@ -162,7 +162,7 @@ part_kafka() {
 
 part_filters() {
   shared # The benchmark starts servers of its own, from the same programs.
-  go test -run '^$' -bench '^BenchmarkFilters$' -benchtime 1x ./store/layeredstore/internal/e2e \
+  go test -run '^$' -bench '^BenchmarkFilters$' -benchtime 1x ./test/layered \
     -rounds "$runs" -time "${seconds}s" -records $((5000 * percent)) | tee "$work/filters" >&2
   sed -n '/^|/,/^Median/p' "$work/filters" | publish filters
 }
@@ -170,7 +170,7 @@ part_filters() {
 part_transactions() {
   shared
   # Each row of this benchmark is a median already. It has ns/op, trips, tx/s and x-plain.
-  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${seconds}s" ./listener/internal/e2e >"$work/modes"
+  go test -run '^$' -bench '^BenchmarkMode$' -benchtime "${seconds}s" ./test/listener >"$work/modes"
   awk 'BEGIN { print "| | trips | tx/s | x-plain |\n|---|--:|--:|--:|" }
     /^BenchmarkMode/ {
       gsub(/^[^\/]*\/|-[0-9]+$/, "", $1); gsub(/_/, " ", $1)
@@ -316,7 +316,7 @@ done
 
 work=$(mktemp -d)
 trap 'clean_up; rm -rf "$work"' EXIT
-go build -o "$work/dedupbench" ./cmd/dedupbench
+go build -o "$work/dedupbench" ./test/dedupbench
 for part in "$@"; do
   clean_up
   began=$SECONDS
@@ -325,4 +325,4 @@ for part in "$@"; do
 done
 
 # The chart and the summaries, in docs/benchmarks.md and RESULTS.md, are computed from the tables.
-[ -z "$write" ] || go test -count=1 -run '^TestSummary' ./cmd/dedupbench -update
+[ -z "$write" ] || go test -count=1 -run '^TestSummary' ./test/dedupbench -update

@@ -12,7 +12,7 @@
 # To pass your own flags to "go test", run it yourself:
 #   export DEDUP_SERVICES_ENTRY=rocketmq-4.9.5
 #   scripts/services.sh up && eval "$(scripts/services.sh env strict)"
-#   go test ./listener/internal/rocketmqtest -v
+#   go test ./test/rocketmq -v
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -58,17 +58,17 @@ runs_everything_on_mysql() { [ "$entry" = $main_mysql ] && [ "${DEDUP_TEST_LONG:
 test_lowest_pgx() (
   export GOWORK=$PWD/$results/go.work
   sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
-  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./store/pgstore/internal/e2e
+  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./test/postgres
 )
 
-# With GOWORK=off the root module has the versions of its own go.mod. The tests in scripts/install use them, too.
+# With GOWORK=off the root module has the versions of its own go.mod. The tests in test/install use them, too.
 test_lowest_drivers() {
   local code=0
   GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' ./store/{redis,mysql,sqlite}store ||
     code=1
   GOWORK=off go_test ./config ./dedup/key ./store/filter/redisfilter || code=1
   test_lowest_pgx || code=1
-  go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./scripts/install || code=1
+  go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./test/install || code=1
   return $code
 }
 
@@ -82,14 +82,14 @@ test_mysql() {
   mapfile -t folders < <(dirname "${files[@]}" | sort -u)
   names=$(grep -hoP '^func \KTest\w+' "${files[@]}" | paste -s -d '|')
   go_test -parallel 4 -run "^($names|TestMySQL.*)\$" "${folders[@]}" || code=1
-  go_test -run 'ChaosOverMySQL|UnderChaos|LongOutage/MySQL' ./listener/internal/e2e || code=1
+  go_test -run 'ChaosOverMySQL|UnderChaos|LongOutage/MySQL' ./test/listener || code=1
   return $code
 }
 
 # test_rocketmq runs the listener's scenarios, and then the tests of dedupctl that call onEveryBroker.
 test_rocketmq() {
   local names code=0
-  go_test ./listener/internal/rocketmqtest || code=1
+  go_test ./test/rocketmq || code=1
   names=$(awk -F '[ (]' '/^func /{name=$2} /\tonEveryBroker\(/{print name}' cmd/dedupctl/*_test.go | paste -s -d '|')
   go_test -run "^($names)\$" ./cmd/dedupctl || code=1
   return $code
@@ -114,11 +114,11 @@ test_entry() (
   case $entry in
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
-    postgres-*) run_tests TestContract go_test -parallel 4 ./store/pgstore/internal/e2e ;;
+    postgres-*) run_tests TestContract go_test -parallel 4 ./test/postgres ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
-    rocketmq-*) run_tests TestScenarios/5 go_test ./listener/internal/rocketmqtest ;;
+    rocketmq-*) run_tests TestScenarios/5 go_test ./test/rocketmq ;;
   esac
 )
 

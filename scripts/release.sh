@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Releases all modules of go.work with one version, except internal ones. CONTRIBUTING.md has the steps.
+# Releases all modules of go.work with one version, except the module test. CONTRIBUTING.md has the steps.
 #
 #   scripts/release.sh prepare VERSION   writes the version into go.work and wherever a go.mod requires our modules
 #   scripts/release.sh tag VERSION       checks the commit, and pushes the tags of all modules to origin: all or none
@@ -59,7 +59,7 @@ modules=$(GOWORK=$PWD/go.work go list -m)
 prefixes=() files=(go.work sample/recipes/go.mod)
 for module in $modules; do
   prefix=$module/
-  [[ $module == */internal/* ]] || prefixes+=("${prefix#"$root/"}")
+  [ "$module" = "$root/test" ] || prefixes+=("${prefix#"$root/"}")
   files+=("${prefix#"$root/"}go.mod")
 done
 

@@ -23,14 +23,14 @@ const portablePrograms = "bash cat cut dirname grep id ln mkdir mktemp paste ps 
 
 // fakeGo passes a store's contract if it can connect to the store's server. Before that, it runs $DURING_TESTS.
 const fakeGo = `
-pass() { echo '{"Action":"pass","Package":"m/store/'$1'","Test":"TestContract/contract/case"}'; }
+pass() { echo '{"Action":"pass","Package":"m/'$1'","Test":"TestContract/contract/case"}'; }
 connects() { (exec 3<>"/dev/tcp/127.0.0.1/${1#*:}") 2>/dev/null; }
 case $1 in
   list) echo m/store/redisstore ;;
   test)
     eval "$DURING_TESTS"
-    ! connects "$DEDUP_TEST_REDIS" || pass redisstore
-    ! connects "$DEDUP_TEST_POSTGRES" || pass pgstore/internal/e2e
+    ! connects "$DEDUP_TEST_REDIS" || pass store/redisstore
+    ! connects "$DEDUP_TEST_POSTGRES" || pass test/postgres
 esac`
 
 // fakeGotestsum only writes the file that --jsonfile names.

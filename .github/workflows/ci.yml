@@ -48,7 +48,7 @@ jobs:
           scripts/services.sh up rocketmq redis
           servers=$(scripts/services.sh env strict)
           eval "$servers"
-          go test -v -run TestAnOldService ./scripts/install -oldclient
+          go test -v -run TestAnOldService ./test/install -oldclient
   portable:
     strategy:
       fail-fast: false

@@ -62,6 +62,7 @@ require (
 	github.com/pkg/errors v0.8.1 // indirect
 	github.com/rcrowley/go-metrics v0.0.0-20250401214520-65e299d6c5c9 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
+	github.com/rocketmq-dedup/rocketmq-dedup-go/test v0.1.0
 	github.com/sirupsen/logrus v1.10.2 // indirect
 	github.com/tidwall/gjson v1.20.3 // indirect
 	github.com/tidwall/match v1.1.1 // indirect
@@ -88,3 +89,5 @@ replace github.com/rocketmq-dedup/rocketmq-dedup-go => ../..
 replace github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener => ../../listener/kafkalistener
 
 replace github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore => ../../store/pgstore/pgxstore
+
+replace github.com/rocketmq-dedup/rocketmq-dedup-go/test => ../../test

@@ -56,7 +56,7 @@ func exportedNames(dir string) (names, error) {
 		if strings.HasSuffix(file, "_test.go") || strings.Contains("/"+file, "/internal/") {
 			continue
 		}
-		if strings.HasPrefix(file, "sample/recipes/") { // Users copy these files; their module is never released.
+		if strings.HasPrefix(file, "sample/recipes/") || strings.HasPrefix(file, "test/") { // They are never released.
 			continue
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, 0)

@@ -42,6 +42,7 @@ func TestTheListOfExportedNamesIsThatOfTheCode(t *testing.T) {
 		"a/b/b_other.go":  "package b\n\nfunc F() {}\n",
 		"a/b/b_test.go":   "package b\n\nvar InTest int\n",
 		"internal/i/i.go": "package i\n\nvar Internal int\n",
+		"test/kit/kit.go": "package kit\n\nvar NeverReleased int\n",
 		"cmd/main.go":     "package main\n\nvar InMain int\n",
 		"admin/admin.go":  "package admin\n\ntype Admin struct{}\n",
 		apiFile:           "",

@@ -62,7 +62,7 @@ func formatOptions(sections map[string][]string) string {
 }
 
 // outsideProduct matches the files of the samples, the scripts and the benchmark, whose flags users do not rely on.
-var outsideProduct = regexp.MustCompile(`^(sample|scripts|cmd/dedupbench)/`)
+var outsideProduct = regexp.MustCompile(`^(sample|scripts|test)/`)
 
 // findEntries returns the sorted entries of each section. It reads the source, so that nothing has to be compiled.
 func findEntries(code map[string]string) (map[string][]string, error) {

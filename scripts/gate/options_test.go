@@ -37,8 +37,8 @@ func optionsTree(t *testing.T, changed map[string]string) string {
 		settingsFile:      "//\tkey  default  meaning\n//\tstore.db  0  number\npackage config",
 		"cmd/c/main.go": `package main; func main() {
 			f.BoolVarP(&b, "dry-run", "n", false, ""); f.String("store", "memory", ""); slog.String("key", "value") }`,
-		"cmd/dedupbench/main.go": `package main; var _ = f.Int("keys", 0, "")`,
-		optionsFile:              listedOptions,
+		"test/dedupbench/main.go": `package main; var _ = f.Int("keys", 0, "")`,
+		optionsFile:               listedOptions,
 	}
 	maps.Copy(files, changed)
 	return tree(t, files)

@@ -5,15 +5,16 @@
 #
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
 # its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
-uses_brokers='/(listener|cmd|config/open(kafka)?|docs|sample|e2e/broker|internal/testkit/testserver)(/|$)'
+uses_brokers='/(listener|remoting|cmd|config/open(kafka)?|docs|sample|testserver)(/|$)'
+uses_brokers+='|/test/(config|dedupbench|dedupctl|formats|kafka|pairs|postgres/broker|rocketmq)$'
 # Among them, these packages have their brokers to themselves, or only start and stop consumers on the shared ones.
-own_brokers='/(rocketmqtest|kafkalistener|config/open|quickstart|testserver)(/|$)'
+own_brokers='/(test/(config|kafka|rocketmq)|kafkalistener|config/open|quickstart|testserver)(/|$)'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
-cpu_bound='/(dedup/internal/protocol|scripts)(/|$)'
+cpu_bound='/(dedup/internal/protocol|scripts|test/install)(/|$)'
 # Compiling the many dependencies of the samples for the race detector would take minutes.
 samples='/sample(/|$)'
 # Under the race detector, these stores run the contract suite in only one of their configurations.
-has_contracts='/(redisstore|mysqlstore|pgstore/internal/e2e)$'
+has_contracts='/(redisstore|mysqlstore|test/postgres)$'
 # These packages count allocations, or have smaller sizes under the race detector.
 also_without_race='/(dedup|store/sweep)$'
 # This package allocates nothing only if the compiler inlines.

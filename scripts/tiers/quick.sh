@@ -2,7 +2,7 @@
 # The quick tier of test.sh, which reads this file. It must work with the bash 3.2 and the tools of macOS.
 
 # Only these packages get servers. Their tests decide with package tier what runs on them.
-uses_quick_servers='/(redisstore|redisfilter|mysqlstore|(pgstore|listener)/internal/e2e)$'
+uses_quick_servers='/(redisstore|redisfilter|mysqlstore|test/(postgres|listener))$'
 
 server_verdicts=$results/servers # They are kept apart at first, so that they come last.
 available=''                     # the servers that the tests will use
@@ -22,11 +22,11 @@ describe() {
       ;;
     postgres)
       product=PostgreSQL variable=DEDUP_TEST_POSTGRES own='a server with a database dedup and no password for postgres'
-      package=store/pgstore/internal/e2e proof='TestContract/.*/'
+      package=test/postgres proof='TestContract/.*/'
       ;;
     rocketmq)
       product=RocketMQ variable=DEDUP_TEST_NAMESRV own='a name server whose broker has scripts/services/broker.conf'
-      package=listener/internal/e2e proof=TestBrokerAKeySentAgainRunsOnce/real
+      package=test/listener proof=TestBrokerAKeySentAgainRunsOnce/real
       ;;
   esac
 }

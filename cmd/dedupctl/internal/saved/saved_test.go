@@ -2,6 +2,8 @@ package saved_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"reflect"
 	"strings"
@@ -214,5 +216,27 @@ func TestWhatNoExpressionCanSayIsAFunction(t *testing.T) {
 		if _, functions := learn(t, startAny, c.options); functions["orders"] != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, functions["orders"], c.want)
 		}
+	}
+}
+
+// These are the settings in test/formats/testdata/v0.1.0, whose names and values every later version must understand.
+func TestSettingsOfTheFirstVersionAreApplied(t *testing.T) {
+	var s status.Settings
+	check(t, json.Unmarshal([]byte(`{"group":"billing","application":"billing","broker":"rocketmq",
+		"values":{"application":"billing","rocketmq.batch_parallel":"16","rocketmq.consume_message_batch_max_size":"1",
+			"rocketmq.consume_timeout":"15m0s","rocketmq.delay_levels":"1s 5s 10s 30s 1m0s 2m0s 3m0s 4m0s 5m0s 6m0s 7m0s 8m0s 9m0s 10m0s 20m0s 30m0s 1h0m0s 2h0m0s",
+			"rocketmq.max_reconsume_times":"16","rocketmq.orderly":"false","store.save_error_text":"true","store.type":"memory"},
+		"topics":{"orders":{"attempt_retention":"24h0m0s","busy_wait":"0s","fingerprint":"json:amount","key":"json:no",
+			"key_without_tag":"false","lease":"30s","max_attempts":"3","max_consume_time":"10m0s","missing_key":"default",
+			"mode":"enforce","on_conflict":"dead_letter","on_store_down":"wait","retention":"24h0m0s","store_wait":"1m40s",
+			"tags":""}}}`), &s))
+	c, _, err := saved.Apply(config.Config{}, s, nil)
+	if len(c.Topics) != 1 || err != nil {
+		t.Fatalf("got %+v and %v, want one topic", c.Topics, err)
+	}
+	topic := c.Topics[0]
+	got := fmt.Sprint([]any{topic.Name, topic.Key, topic.Fingerprint, topic.MaxAttempts, topic.Retention})
+	if want := "[orders json:no json:amount 3 24h0m0s]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -1,0 +1,64 @@
+package formats
+
+import (
+	"context"
+	"testing"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
+)
+
+// A retry can wait on the broker during an upgrade. The packages kafkalistener and txmsg test their own messages.
+func TestARetryOnRocketMQIsReadInEveryVersion(t *testing.T) {
+	t.Parallel()
+	var event dedup.Event
+	l, err := listener.NewDedupConcurrentListener(group, newMemory(t), listener.Options{
+		Logger: quiet,
+		Guard:  dedup.Options{Observer: dedup.ObserverFunc(func(_ context.Context, e dedup.Event) { event = e })},
+		Decompress: func(codec string, body []byte) ([]byte, error) {
+			return []byte(codec + " of " + string(body)), nil
+		},
+	})
+	must(t, err)
+	m := message("%DLQ%shipping", "A1", 10, 1)
+	m.Queue.Topic = "%RETRY%" + group
+	m.Body = []byte("large\x01value\x02the body")
+	m.WithProperty(primitive.PropertyRetryTopic, m.Topic)
+	m.WithProperty("DEDUP_ORIGIN", "offset:unique:born")
+	m.WithProperty("DEDUP_SOURCE_TOPIC", "orders")
+	m.WithProperty("DEDUP_OVERFLOW", "12")
+	m.WithProperty("DEDUP_CODEC", "zstd")
+	var got []string
+	ctx := primitive.WithConcurrentlyCtx(t.Context(), primitive.NewConsumeConcurrentlyContext())
+	_, err = l.Each(func(_ context.Context, m *primitive.MessageExt) error {
+		got = []string{m.GetProperty("large"), string(m.Body)}
+		return nil
+	})(ctx, m)
+	must(t, err)
+	expect(t, "property and body", got, "[value zstd of the body]")
+	expect(t, "key", []string{event.Key.Topic, event.Key.Tag, event.Key.ID}, "[%DLQ%shipping orders/paid offset:unique:born]")
+}
+
+// Records name a message by its number, to count its attempts and to recognize its dead letter.
+func TestAMessageOfAnyClientHasTheSameNumberInEveryVersion(t *testing.T) {
+	t.Parallel()
+	s := newMemory(t)
+	l, err := anylistener.NewTryListener(group, s, anylistener.Options{Key: key.Keys(), Logger: quiet})
+	must(t, err)
+	must(t, l.Start(t.Context(), func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	}))
+	defer l.Close()
+	for want, m := range map[string]anylistener.Message{
+		"8602510855423189853":  {Topic: "orders", Tag: "paid", Key: "A1", ID: "1@3@loyw3v28"},
+		"15498356359343166154": {Topic: "orders", Tag: "paid", Key: "A2", Body: []byte("no ID")},
+	} {
+		l.Try(t.Context(), anylistener.Delivery{Message: m}, succeed)
+		expect(t, m.Key, get(t, s, m.Key).Owner.Message(), want)
+	}
+}

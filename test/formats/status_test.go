@@ -1,0 +1,203 @@
+package formats
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Status entries have dates in their names and texts, and tools read only those of the last days. So this test uses a
+// store in memory and the clock of synctest, which always begins at the same date. The entries are the same for every
+// store, and TestRecordsOfEveryVersionAreRead shows that the real servers find old entries.
+func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
+	t.Parallel()
+	inEveryVersion(t, "status.txt", func(t *testing.T) (dump string) {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecorder(newMemory(t))
+			writeStatus(t, r)
+			dump = strings.Join(slices.Sorted(maps.Values(r.lines)), "")
+		})
+		return dump
+	}, func(t *testing.T, dump string) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newMemory(t)
+			for line := range strings.Lines(dump) {
+				var e store.Metadata
+				_, err := fmt.Sscanf(line, "%q %s %d %q", &e.Group, &e.Name, &e.Retention, &e.Text)
+				must(t, err)
+				must(t, s.PutMetadata(t.Context(), []store.Metadata{e}))
+			}
+			readConsumers(t, s)
+			readFailures(t, s)
+			readQueues(t, s)
+		})
+	})
+}
+
+// recorder keeps the latest version of each entry, as a line with its group, name, retention and text. It
+// replaces the name of this machine and process with "host:1".
+type recorder struct {
+	store.Store
+	mu    sync.Mutex // guards lines
+	lines map[[2]string]string
+}
+
+func newRecorder(s store.Store) *recorder { return &recorder{Store: s, lines: map[[2]string]string{}} }
+
+func (r *recorder) Unwrap() store.Store { return r.Store }
+
+func (r *recorder) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	process := status.NewWriter(r.Store, group, owner).Process()
+	entries = slices.Clone(entries)
+	for i := range entries {
+		e := &entries[i]
+		e.Text = strings.ReplaceAll(e.Text, process, "host:1")
+		r.lines[[2]string{e.Group, e.Name}] = fmt.Sprintf("%#q %s %d %#q\n", e.Group, e.Name, e.Retention, e.Text)
+	}
+	return r.Store.PutMetadata(ctx, entries)
+}
+
+type noClient struct{}
+
+func (noClient) Shutdown() error { return nil }
+
+func writeStatus(t *testing.T, s store.Store) {
+	ctx := t.Context()
+	c := newConsumer(t, s, topics[0])
+	must(t, c.Attach(ctx, noClient{}))
+	c.deliver(order("done"), succeed)
+	c.deliver(order("done"), succeed)
+	for i, number := range []string{"dead", "dismissed", "replayed"} {
+		c.deliver(message("orders", number, 10, 10+i), reject)
+	}
+	c.deliver(message("orders", "retrying", 10, 2), fail)
+	time.Sleep(10 * time.Second) // The consumer saves its entries.
+	must(t, c.Close())
+
+	list, err := status.ReadInventory(ctx, s, group)
+	must(t, err)
+	for _, e := range list.Entries {
+		switch e.Key.ID {
+		case "dismissed":
+			must(t, status.SetState(ctx, s, status.Dismissed, "a test order", e.ID()))
+		case "replayed":
+			must(t, status.SetReplayed(ctx, s, e.ID()))
+		}
+	}
+	a := newAdmin(t, s)
+	absent, err := a.Get(ctx, orderKey("by hand"))
+	must(t, err)
+	change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "paid in cash", Force: true}
+	must(t, a.Apply(ctx, change, []admin.Entry{absent}, func(admin.Result) {}))
+
+	// A consumer saves the following entries only if it has a broker, so the test writes them directly.
+	w := status.NewWriter(s, group, owner)
+	w.SetBlocked([]status.BlockedMessage{{
+		Name: "m1", Number: 42, Topic: "orders", Queue: "broker-a/3", MessageID: "C0A8", Key: "A1",
+		Why: status.WhyFails, Error: "bank", Age: time.Minute, Pause: time.Second,
+	}}, 2, []status.Request{{Name: "m0", Number: 41, Nonce: "n", DeadLetter: true, Outcome: status.OutcomeDead}})
+	must(t, w.Send(ctx))
+	must(t, w.SaveCoverage(ctx, time.Now(), nil))
+	must(t, w.SaveTopicEntries(ctx, status.FirstStart(group, "orders", map[string]int64{"broker-a/3": 5}), status.Reset{
+		Application: group, Group: group, Topic: "orders", Queue: "broker-a/3", From: 5, To: 9, Cause: status.Trimmed,
+	}.Metadata()))
+}
+
+func readConsumers(t *testing.T, s store.Store) {
+	ctx := t.Context()
+	groups, err := status.ReadGroups(ctx, s)
+	if len(groups) != 1 || len(groups[0].Versions) != 1 {
+		t.Fatalf("got %+v and %v, want one group with one version of its settings", groups, err)
+	}
+	// TestSettingsOfTheFirstVersionAreApplied in dedupctl checks what the tool makes of these values.
+	topic := groups[0].Versions[0].Settings.Topic("orders")
+	expect(t, "settings", []any{groups[0].Name, topic["key"], topic["fingerprint"], topic["max_attempts"], topic["retention"], err},
+		"[billing json:no json:amount 3 24h0m0s <nil>]")
+
+	reports, err := status.ReadReports(ctx, s)
+	if len(reports) != 1 {
+		t.Fatalf("got %+v and %v, want one report", reports, err)
+	}
+	r := reports[0]
+	n := r.Topics["orders"]
+	expect(t, "report", []any{r.Application, r.Process, r.Ended, r.Minutes[0]}, "[billing host:1 true [1 1 0 1 3]]")
+	expect(t, "counts", []any{n.Ran, n.Skipped, n.Prevented, n.Failed, n.Dead}, "[1 1 1 1 3]")
+
+	scopes, err := status.ReadScopes(ctx, s, group)
+	if len(scopes) != 1 || scopes[0].Key("A1") != orderKey("A1") {
+		t.Errorf("got the scopes %v and %v, want that of the orders", scopes, err)
+	}
+	coverage, err := status.ReadCoverage(ctx, s, group)
+	expect(t, "coverage", []any{coverage.Since.UTC().Year(), coverage.Loss.UTC().Year(), err}, "[2000 2000 <nil>]")
+}
+
+func readFailures(t *testing.T, s store.Store) {
+	ctx := t.Context()
+	list, err := status.ReadInventory(ctx, s, group)
+	must(t, err)
+	byOrder := map[string]string{}
+	for _, e := range list.Entries {
+		byOrder[e.Key.ID] = fmt.Sprintf("dead %v, %s %q, replayed %v", e.Dead(), e.State, e.Reason, !e.Replayed.IsZero())
+		if e.Key.ID == "dead" {
+			expect(t, "dead letter", []any{e.Key == orderKey("dead"), e.MessageID, e.Groups, e.Error, e.Process},
+				"[true C0A8000000000000000000000000000A [billing] bank host:1]")
+			expect(t, "its hashes", []uint64{e.Number, uint64(e.Fingerprint)}, "[16657837892387571299 7666001715213215323]")
+		}
+	}
+	expect(t, "dead", byOrder["dead"], `dead true, open "", replayed false`)
+	expect(t, "dismissed", byOrder["dismissed"], `dead true, dismissed "a test order", replayed false`)
+	expect(t, "replayed", byOrder["replayed"], `dead true, open "", replayed true`)
+	expect(t, "retrying", byOrder["retrying"], `dead false, open "", replayed false`)
+
+	a := newAdmin(t, s)
+	letters, err := a.DeadLetters(ctx, admin.Selection{})
+	expect(t, "open dead letters", []any{len(letters.Open), err}, "[2 <nil>]")
+
+	// The tool shows the entries about a key together with the key's record, so the test must first create that record.
+	claim(t, s, "dead", time.Hour)
+	must(t, single.Of(s).DeadLetter(ctx, orderKey("dead"), owner, time.Hour))
+	e, err := a.Get(ctx, orderKey("dead"))
+	expect(t, "last error", []any{e.Error, e.ErrorText, err}, "[bank the bank is down <nil>]")
+	e, err = a.Get(ctx, orderKey("by hand"))
+	expect(t, "operator", []any{e.Operator, err}, "[mark-done by ann: paid in cash <nil>]")
+}
+
+func readQueues(t *testing.T, s store.Store) {
+	ctx := t.Context()
+	blocked, errBlocked := status.ReadBlocked(ctx, s)
+	requests, errRequests := status.ReadRequests(ctx, s, group)
+	resets, errResets := status.ReadResets(ctx, s)
+	history, errHistory := status.ReadHistory(ctx, s, group, "orders")
+	if len(blocked) != 1 || len(blocked[0].Messages) != 1 || len(requests) != 1 || len(resets) != 1 || len(history.Periods) != 1 {
+		t.Fatalf("got %v, want one of each", []any{blocked, errBlocked, requests, errRequests, resets, errResets, history, errHistory})
+	}
+	m := blocked[0].Messages[0]
+	expect(t, "blocked message", []any{m.Name, m.Number, m.Topic, m.Queue, m.MessageID, m.Key, m.Why, m.Error, m.Age, m.Pause},
+		"[m1 42 orders broker-a/3 C0A8 A1 its handler fails bank 1m0s 1s]")
+	q := requests[0]
+	expect(t, "request", []any{q.Name, q.Number, q.Nonce, q.DeadLetter, q.Outcome == status.OutcomeDead}, "[m0 41 n true true]")
+	r := resets[0]
+	expect(t, "reset", []any{r.Application, r.Group, r.Topic, r.Queue, r.From, r.To, r.Cause == status.Trimmed},
+		"[billing billing orders broker-a/3 5 9 true]")
+	p := history.Periods[0]
+	expect(t, "history", []any{p.Key, p.Retention, p.From.UTC().Year(), history.FirstOffsets}, "[json:no 24h0m0s 2000 map[broker-a/3:5]]")
+}
+
+func newAdmin(t *testing.T, s store.Store) *admin.Admin {
+	a, err := admin.New(s, admin.Options{Application: group, ChangeLog: quiet})
+	must(t, err)
+	return a
+}

@@ -1,0 +1,70 @@
+package install_test
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// "go mod tidy" writes to go.sum what the imported packages need, and also what their tests need. A test that needs
+// a SQL driver therefore belongs in the module test, which nobody imports.
+func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
+	t.Parallel()
+	// Package config/open chooses the store at run time, and openkafka is used together with it.
+	allowed := map[string][]string{
+		"github.com/RoaringBitmap/roaring/v2": {"store/filter/bitmapfilter", "config/open", "config/openkafka"},
+		"modernc.org/sqlite":                  {"store/sqlitestore", "config/open", "config/openkafka"},
+		"github.com/go-sql-driver/mysql":      {"store/mysqlstore", "config/open", "config/openkafka"},
+		"github.com/jackc/pgx/v5":             {"store/pgstore/pgxstore"},
+		"github.com/lib/pq":                   nil,
+	}
+	deps := listPackages(t, `{{join .Deps " "}}`)
+	testImports := listPackages(t, `{{join .TestImports " "}} {{join .XTestImports " "}}`)
+	for line := range strings.Lines(string(readFile(t, "../../scripts/gate/api.txt"))) {
+		folder, isPackage := strings.CutPrefix(strings.TrimSpace(line), "package ")
+		if !isPackage {
+			continue
+		}
+		neededBy := map[string]string{}
+		for _, linked := range append(deps[root+"/"+folder], root+"/"+folder) {
+			for _, imported := range append(testImports[linked], linked) {
+				for _, needed := range append(deps[imported], imported) {
+					neededBy[needed] = linked
+				}
+			}
+		}
+		for _, driver := range slices.Sorted(maps.Keys(allowed)) {
+			cause, got := neededBy[driver]
+			if want := slices.Contains(allowed[driver], folder); got != want {
+				t.Errorf("users of %s get %s: got %v (through %q or its tests), want %v", folder, driver, got, cause, want)
+			}
+		}
+	}
+}
+
+// A line in the go.mod of a library raises its users' versions, even if only a test needs it.
+func TestNoLibraryButPgxstoreRequiresADriverForPostgreSQL(t *testing.T) {
+	t.Parallel()
+	allowed := []string{"/store/pgstore/pgxstore", "/test", "/cmd/dedupctl", "/sample"}
+	driver := regexp.MustCompile(`github\.com/(jackc/|lib/pq)`)
+	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
+		folder := strings.TrimPrefix(module, root)
+		got := driver.Match(readFile(t, "../.."+folder+"/go.mod"))
+		if want := slices.Contains(allowed, folder); got != want {
+			t.Errorf("%s requires a driver: got %v, want %v", module, got, want)
+		}
+	}
+}
+
+// listPackages returns, for each of our packages, the words that a template of "go list" prints.
+func listPackages(t *testing.T, template string) map[string][]string {
+	t.Helper()
+	packages := map[string][]string{}
+	for line := range strings.Lines(goCommand(t, ".", nil, "list", "-f", "{{.ImportPath}} "+template, "work")) {
+		words := strings.Fields(line)
+		packages[words[0]] = words[1:]
+	}
+	return packages
+}

@@ -1,0 +1,72 @@
+//go:build unix
+
+package install_test
+
+import (
+	"os"
+	"os/exec"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+)
+
+// TestReleaseTagsAllModulesOrNone runs scripts/release.sh on a copy of our go.mod files, with a bare repository as
+// its origin. Each step begins where the one before has ended.
+func TestReleaseTagsAllModulesOrNone(t *testing.T) {
+	tier.Require(t, tier.Full) // It needs git.
+	t.Parallel()
+	dir := t.TempDir()
+	files := []string{"go.work", "sample/recipes/go.mod", "scripts/release.sh"}
+	want := []string{}
+	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
+		folder := "." + strings.TrimPrefix(module, root)
+		files = append(files, path.Join(folder, "go.mod"))
+		if folder != "./test" {
+			want = append(want, path.Join(folder, "v1.20.0"))
+		}
+	}
+	slices.Sort(want)
+	shell := func(line string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "bash", "-ec", line)
+		cmd.Dir = "../.."
+		// A Git hook that runs the tests sets variables such as GIT_DIR, which point at the real repository.
+		cmd.Env = slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, "GIT_") })
+		cmd.Env = append(cmd.Env, "DIR="+dir, "GIT_CONFIG_GLOBAL="+os.DevNull)
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	if out, err := shell(`git init -q --bare "$DIR/origin"; git init -q -b main "$DIR/clone"
+		tar cf - ` + strings.Join(files, " ") + ` | tar xf - -C "$DIR/clone"; cd "$DIR/clone"
+		git config user.name test; git config user.email test@example.com; git remote add origin ../origin
+		echo '## 1.20.0 (unreleased)' >CHANGELOG.md; git add .; git commit -qm first; git push -q origin main`); err != nil {
+		t.Fatal(err, out)
+	}
+	const tag = "; scripts/release.sh tag v1.20.0"
+	for _, step := range []struct {
+		line, refusal string
+		tags          []string
+	}{
+		{"scripts/release.sh tag 1.20.0", "is no version", nil},
+		{"scripts/release.sh tag v2.0.0", "is no version", nil},
+		{"true" + tag, "go.work names another version", nil},
+		{"scripts/release.sh prepare v1.20.0" + tag, "commit them first", nil},
+		{"git commit -qm some go.work; git checkout -q ." + tag, "go.mod names another version", nil},
+		{"scripts/release.sh prepare v1.20.0; git commit -qam all" + tag, "CHANGELOG.md lacks", nil},
+		{"echo '## 1.20.0 (2030-01-31)' >CHANGELOG.md; git commit -qam date" + tag, "not on main", nil},
+		{"git push -q origin main HEAD~:refs/tags/sample/v1.20.0" + tag, "no tag was pushed", []string{"sample/v1.20.0"}},
+		{"git push -q origin :refs/tags/sample/v1.20.0" + tag, "", want},
+		{"true" + tag, "", want},
+		{"git commit -qm later --allow-empty; git push -q origin main" + tag, "no tag was pushed", want},
+	} {
+		out, err := shell(`cd "$DIR/clone"; ` + step.line)
+		if (err != nil) != (step.refusal != "") || !strings.Contains(out, step.refusal) {
+			t.Fatalf("%s: got %v and %q, want the refusal %q", step.line, err, out, step.refusal)
+		}
+		if got, err := shell(`git -C "$DIR/origin" tag`); !slices.Equal(strings.Fields(got), step.tags) {
+			t.Fatalf("%s: got the tags %q, %v; want %q", step.line, got, err, step.tags)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package listener
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// shortSendTimeout is the time after which the producers of these tests send again.
+const shortSendTimeout = 2 * time.Second
+
+// brokerFaults are what strikes an environment while messages flow, each with what it
+// leaves behind.
+var brokerFaults = []struct {
+	name   string
+	strike func(s *testEnv, cut string)
+	trace  func(*testEnv) int // more than 0 in the end
+}{
+	{"replies to sends are lost", func(s *testEnv, _ string) {
+		s.rmq.DropReplies(rmqtest.SendMessage, 2) // the producer tries three times
+	}, (*testEnv).copies},
+	{"replies to sends are late", func(s *testEnv, _ string) {
+		s.rmq.DelayReplies(rmqtest.SendMessage, 2, 2*shortSendTimeout)
+	}, (*testEnv).copies},
+	{"send-backs are refused", func(s *testEnv, _ string) { s.rmq.RefuseSendBack(-1) }, (*testEnv).returnedByTheClient},
+	{"replies to send-backs are lost", func(s *testEnv, _ string) {
+		s.rmq.DropReplies(rmqtest.SendBack, 4)
+	}, (*testEnv).returnedByTheClient},
+	{"messages are stored twice", func(s *testEnv, _ string) { s.rmq.DuplicateDeliveries(30, 1) }, (*testEnv).copies},
+	{"a consumer is cut off", (*testEnv).cutOff, (*testEnv).takenOver},
+	{"a consumer is cut off, offsets are forgotten", func(s *testEnv, cut string) {
+		s.cutOff(cut)
+		s.rmq.ForgetOffsets(s.Group)
+	}, (*testEnv).copies},
+	{"all at once", func(s *testEnv, cut string) {
+		s.rmq.DuplicateDeliveries(30, 2)
+		s.rmq.DropReplies(rmqtest.SendMessage, 1)
+		s.rmq.DelayReplies(rmqtest.PullMessage, 20, 50*time.Millisecond)
+		s.rmq.RefuseSendBack(4)
+		s.rmq.DropReplies(rmqtest.SendBack, 4)
+		s.cutOff(cut)
+		s.rmq.ForgetOffsets(s.Group)
+	}, (*testEnv).copies},
+}
+
+func TestBrokerFaultsUnderLoadLoseNothingAndRunNothingTwice(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	for _, fault := range brokerFaults {
+		t.Run(fault.name, func(t *testing.T) {
+			t.Parallel()
+			s := newEnv(t, inProcess, 4)
+			s.startProducer(shortSendTimeout)
+			a := s.join(listener.Options{}, s.failsEveryTenthOnce)
+			b := s.join(listener.Options{}, s.failsEveryTenthOnce)
+			f := s.startFlow("order", 4*time.Millisecond)
+			s.work(a, b)
+			fault.strike(s, s.instance(a.name))
+			f.more(200)
+			wait.Until(t, "the fault has left a trace", func() bool { return fault.trace(s) > 0 })
+			keys := f.stop()
+			s.catchUp(keys, 4)
+			s.wantRuns(t, 1, slices.DeleteFunc(slices.Clone(keys), tenth)...)
+			s.wantRuns(t, 2, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !tenth(key) })...)
+			if n := s.dead(); n > 0 {
+				t.Errorf("%d messages are in the dead-letter queue, want none", n)
+			}
+		})
+	}
+}
+
+// cutOff keeps the member out of its group, too: it would be given its queues
+// back, and its client would not take from them for the rest of its long polls.
+func (s *testEnv) cutOff(instance string) {
+	s.rmq.RefuseReplies(rmqtest.Heartbeat, -1, 1)
+	s.rmq.CutConnections(instance)
+}
+
+func tenth(key string) bool { return strings.HasSuffix(key, "0") }
+
+// failsEveryTenthOnce keeps some send-backs coming.
+func (s *testEnv) failsEveryTenthOnce(ctx context.Context, m *primitive.MessageExt) error {
+	if body := string(m.Body); tenth(body) && s.runs(body) == 1 {
+		return errBoom
+	}
+	return taking(10*time.Millisecond)(ctx, m)
+}
+
+// copies are the deliveries that met a claim or a record of their key.
+func (s *testEnv) copies() int {
+	return s.count(outcome(dedup.Skipped)) + s.count(because(dedup.ErrBusy))
+}
+
+// returnedByTheClient are the messages in the retry topic that consumers have
+// sent there themselves: their origin is a UNIQ_KEY and not the id of a place.
+func (s *testEnv) returnedByTheClient() (n int) {
+	for _, m := range s.rmq.Messages("%RETRY%" + s.Group) {
+		if m.GetProperty(primitive.PropertyOriginMessageId) == m.MsgId {
+			n++
+		}
+	}
+	return n
+}
+
+// takenOver are the queues of the topic from which more than one member took.
+func (s *testEnv) takenOver() (n int) {
+	owners := map[int]string{}
+	for _, d := range s.rmq.DeliveriesTo(s.Group) {
+		if before, seen := owners[d.Queue]; d.Topic == s.Topic && seen && before != d.Client {
+			n++
+		}
+		if d.Topic == s.Topic {
+			owners[d.Queue] = d.Client
+		}
+	}
+	return n
+}
+
+func TestBrokerARefusedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		failure error
+		runs    int64
+	}{"retry": {errBoom, 3}, "dead letter": {dedup.Permanent(errBoom), 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newEnv(t, inProcess, 1)
+			s.send("order")
+			s.rmq.RefuseSendBack(1000)
+			s.rmq.RefuseReplies(rmqtest.SendMessage, 1000, 16)
+			var runs atomic.Int64
+			m := s.join(listener.Options{MaxReconsumeTimes: 2}, func(context.Context, *primitive.MessageExt) error {
+				runs.Add(1)
+				return c.failure
+			})
+			wait.Until(t, "the queue is blocked", func() bool {
+				return slices.ContainsFunc(m.Gauges(), func(g store.Gauge) bool { return g.Name == "send_refused_queues" && g.Value == 1 })
+			})
+			if got := runs.Load(); got != 1 {
+				t.Errorf("got %d runs while the broker refused, want 1", got)
+			}
+			if got := s.count(outcome(dedup.Failed)) + s.count(outcome(dedup.Dead)); got != 1 {
+				t.Errorf("got %d counted deliveries while the broker refused, want 1", got)
+			}
+			s.rmq.ClearFaults()
+			wait.Until(t, "it is a dead letter", func() bool { return s.dead() == 1 })
+			if got := runs.Load(); got != c.runs {
+				t.Errorf("got %d runs, want %d", got, c.runs)
+			}
+		})
+	}
+}

@@ -1,0 +1,549 @@
+package listener
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+type (
+	message       = *primitive.MessageExt
+	consumeResult = consumer.ConsumeResult
+
+	// middleware is code between the client and the listener's callback, which it gets as next.
+	middleware func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error)
+)
+
+// These are the places where middleware can stand.
+const (
+	inInterceptor    = "interceptor"
+	inFramework      = "framework"
+	inPlainFramework = "framework without ConsumerOptions"
+)
+
+// badOrder is the only order whose handler may fail. Others come before and after it, in its batch and in its queue.
+const badOrder = "queue0-2"
+
+// middlewareCase is what happens to badOrder with one middleware. All other orders must succeed once.
+type middlewareCase struct {
+	middleware  middleware
+	handle      func(ctx context.Context, run int) error // the handler of badOrder; nil succeeds
+	maxAttempts int
+	runs, dead  int  // how often badOrder runs, and how many dead letters there are
+	plainToo    bool // the listener copes with this middleware even without ConsumerOptions
+	unordered   bool // the middleware does not keep order, with any consumer
+	single      bool // the middleware would fail a whole batch with any consumer, so the test uses none
+}
+
+func failsOnce(_ context.Context, run int) error {
+	if run == 1 {
+		return errBoom
+	}
+	return nil
+}
+
+func failsAlways(context.Context, int) error { return errBoom }
+
+func failsPermanently(context.Context, int) error { return dedup.Permanent(errBoom) }
+
+func waitsForTheContext(ctx context.Context, _ int) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func hasBadOrder(msgs []message) bool {
+	return slices.ContainsFunc(msgs, func(m message) bool { return m.GetKeys() == badOrder })
+}
+
+// onlyForBadOrder applies a middleware only to the batches that have badOrder. So no other order can meet its timeout.
+func onlyForBadOrder(m middleware) middleware {
+	return func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		if hasBadOrder(msgs) {
+			return m(ctx, msgs, next)
+		}
+		return next(ctx, msgs...)
+	}
+}
+
+// answering returns a middleware that replaces each answer other than success.
+func answering(answer consumeResult) middleware {
+	return func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		if result, err := next(ctx, msgs...); result != success || err != nil {
+			return answer, nil
+		}
+		return success, nil
+	}
+}
+
+// failureOf returns the answer with which a plain callback asks for a retry.
+func failureOf(ctx context.Context) consumeResult {
+	if _, orderly := primitive.GetOrderlyCtx(ctx); orderly {
+		return consumer.SuspendCurrentQueueAMoment
+	}
+	return retry
+}
+
+func oneByOne(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+	for _, m := range msgs {
+		if result, err := next(ctx, m); result != success || err != nil {
+			return result, err
+		}
+	}
+	return success, nil
+}
+
+// abandoning returns a middleware that answers with a failure after a timeout, and leaves the callback running.
+func abandoning(timeout time.Duration) middleware {
+	return func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		answer := make(chan consumeResult, 1)
+		go func() {
+			result, _ := next(ctx, msgs...)
+			answer <- result
+		}()
+		select {
+		case result := <-answer:
+			return result, nil
+		case <-ctx.Done():
+			return failureOf(ctx), nil
+		}
+	}
+}
+
+// middlewareCases returns new cases, because some of them keep state.
+func middlewareCases(t *testing.T) map[string]middlewareCase {
+	const timeout = 300 * time.Millisecond
+	newContext := func(_ context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		return next(context.Background(), msgs...)
+	}
+	deadline := onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return next(ctx, msgs...)
+	})
+	var panicked atomic.Bool
+	return map[string]middlewareCase{
+		"passes on a new context": {middleware: newContext, runs: 1, plainToo: true},
+		"passes on a new context, and an order fails once": {
+			middleware: newContext, handle: failsOnce, runs: 2, plainToo: true,
+		},
+		"passes on a new context and copies, and an error is permanent": {
+			middleware: func(_ context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				return next(context.Background(), cloneAll(msgs)...)
+			},
+			handle: failsPermanently, runs: 1, dead: 1,
+		},
+		"changes the messages": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				result, err := next(ctx, msgs...)
+				for _, m := range msgs {
+					m.Topic = "other"
+					m.QueueOffset += 1000
+					m.CommitLogOffset = 0
+				}
+				return result, err
+			},
+			handle: failsOnce, runs: 2,
+		},
+		"answers ConsumeRetryLater":          {middleware: answering(retry), handle: failsOnce, runs: 2},
+		"answers SuspendCurrentQueueAMoment": {middleware: answering(consumer.SuspendCurrentQueueAMoment), handle: failsOnce, runs: 2, plainToo: true},
+		"answers Rollback":                   {middleware: answering(consumer.Rollback), handle: failsOnce, runs: 2},
+		"hides a failure":                    {middleware: answering(success), handle: failsOnce, runs: 2},
+		"answers Commit for a success": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				result, err := next(ctx, msgs...)
+				if result == success && failureOf(ctx) != retry {
+					return consumer.Commit, err
+				}
+				return result, err
+			},
+			runs: 1, plainToo: true,
+		},
+		"panics once": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				if hasBadOrder(msgs) && !panicked.Swap(true) {
+					panic("broken")
+				}
+				return next(ctx, msgs...)
+			},
+			runs: 1,
+		},
+		"always rejects one order": {
+			middleware: onlyForBadOrder(func(ctx context.Context, _ []message, _ listener.Callback) (consumeResult, error) {
+				return failureOf(ctx), nil
+			}),
+			dead: 1, single: true, plainToo: true,
+		},
+		"has a timeout that one order always reaches": {
+			middleware: deadline, handle: waitsForTheContext, maxAttempts: 2, runs: 2, dead: 1, single: true,
+		},
+		"has such a timeout, and only the client's limit is set": {
+			middleware: deadline, handle: waitsForTheContext, runs: 1 + middlewareRetries, dead: 1, single: true,
+		},
+		"cancels the context after a timeout": {
+			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				ctx, cancel := context.WithCancel(ctx)
+				defer time.AfterFunc(timeout, cancel).Stop()
+				return next(ctx, msgs...)
+			}),
+			handle: waitsForTheContext, runs: 1 + middlewareRetries, dead: 1, single: true,
+		},
+		"does not wait for the callback after a timeout": {
+			middleware: onlyForBadOrder(abandoning(timeout)), handle: waitsForTheContext, maxAttempts: 2, runs: 2, dead: 1,
+			single: true,
+		},
+		"answers at once, and calls the listener later": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				time.AfterFunc(10*time.Millisecond, func() { _, _ = next(ctx, msgs...) })
+				return success, nil
+			},
+			runs: 1, plainToo: true, unordered: true,
+		},
+		"calls the listener for each message, and an error is permanent": {
+			middleware: oneByOne, handle: failsPermanently, runs: 1, dead: 1,
+		},
+		"calls the listener for each message, and one always fails": {
+			middleware: oneByOne, handle: failsAlways, runs: 1 + middlewareRetries, dead: 1,
+		},
+		"calls the listener for each message in parallel": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				answers := make(chan consumeResult)
+				for _, m := range msgs {
+					go func() {
+						result, _ := next(ctx, m)
+						answers <- result
+					}()
+				}
+				answer := success
+				for range msgs {
+					answer = cmp.Or(answer, <-answers)
+				}
+				return answer, nil
+			},
+			handle: failsOnce, runs: 2, plainToo: true, unordered: true,
+		},
+		"commits its own work after a success, and an error is permanent": {
+			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				result, err := next(ctx, msgs...)
+				if result == success {
+					t.Error("the middleware is told of a success, although the handler has failed")
+				}
+				return result, err
+			}),
+			handle: failsPermanently, runs: 1, dead: 1,
+		},
+		"builds new messages and always answers success": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				for _, m := range msgs {
+					rebuilt := &primitive.MessageExt{QueueOffset: m.QueueOffset}
+					rebuilt.Topic = m.Topic
+					rebuilt.Queue = m.Queue
+					rebuilt.Body = m.Body
+					rebuilt.WithKeys([]string{m.GetKeys()})
+					_, _ = next(ctx, rebuilt)
+				}
+				return success, nil
+			},
+			handle: failsOnce, runs: 2,
+		},
+		"passes on two parts of a message, and one always fails": {
+			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				part := cloneAll(msgs)[0]
+				part.Body = []byte("part")
+				part.WithKeys([]string{"part"})
+				return oneByOne(ctx, []message{part, msgs[0]}, next)
+			}),
+			handle: failsAlways, runs: 1 + middlewareRetries, dead: 1, single: true,
+		},
+		"gives up by ReconsumeTimes": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				if msgs[0].ReconsumeTimes == 2 {
+					msgs[0].WithKeys([]string{"given-up"}) // The handler then succeeds.
+				}
+				return next(ctx, msgs...)
+			},
+			handle: failsAlways, runs: 3, single: true,
+		},
+		"has a deadline that is over already": {
+			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				ctx, cancel := context.WithTimeout(ctx, 0)
+				defer cancel()
+				return next(ctx, msgs...)
+			}),
+			dead: 1, single: true,
+		},
+		"calls the listener again after a failure": {
+			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				if result, err := next(ctx, msgs...); result == success {
+					return result, err
+				}
+				return next(ctx, msgs...)
+			},
+			handle: failsOnce, runs: 2, plainToo: true,
+		},
+	}
+}
+
+// middlewareRetries is the client's limit on retries in the tests of middleware.
+const middlewareRetries = 3
+
+func TestBrokerMiddlewareCostsNoOrder(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "its orderly loop")
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		for name, c := range middlewareCases(t) {
+			for _, place := range []string{inInterceptor, inFramework, inPlainFramework} {
+				for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
+					if place == inPlainFramework && !c.plainToo {
+						continue
+					}
+					t.Run(name+"/"+place+"/"+kind, func(t *testing.T) {
+						t.Parallel()
+						middlewareCases(t)[name].run(newEnv(t, on, 4), place, orderly)
+					})
+				}
+			}
+		}
+	})
+}
+
+func (c middlewareCase) run(s *testEnv, place string, orderly bool) {
+	var others []string
+	for queue := range 4 {
+		batch := ids(fmt.Sprint("queue", queue), 10)
+		s.sendTogether(batch...)
+		others = append(others, slices.DeleteFunc(batch, func(id string) bool { return id == badOrder })...)
+	}
+	var latest sync.Map // from a queue to the offset of its latest run
+	handler := func(ctx context.Context, m message) error {
+		before, found := latest.Swap(m.Queue.QueueId, m.QueueOffset)
+		if orderly && !c.unordered && found && before.(int64) > m.QueueOffset {
+			s.t.Errorf("%s runs after the offset %d of its queue", m.GetKeys(), before)
+		}
+		if m.GetKeys() == badOrder && c.handle != nil {
+			return c.handle(ctx, s.runs(badOrder))
+		}
+		time.Sleep(time.Millisecond) // The queues then overlap.
+		return nil
+	}
+	o := listener.Options{BatchSize: 8, Policy: dedup.Policy{MaxAttempts: c.maxAttempts}}
+	if c.single {
+		o.BatchSize = 1
+	}
+	stalls := wait.WatchStalls(s.t.Context())
+	s.consumeThrough(c.middleware, place, orderly, o, handler, s.Topic)
+
+	succeeding := others
+	if c.dead == 0 {
+		succeeding = append(slices.Clone(others), badOrder)
+	}
+	wait.Until(s.t, "every order has succeeded or is a dead letter", func() bool {
+		lost, _ := s.tally(succeeding)
+		return lost == 0 && s.dead() >= c.dead
+	})
+	s.wantRuns(s.t, 1, others...)
+	// After a stall, a timeout can expire before the handler starts.
+	if got := s.runs(badOrder); got != c.runs && stalls.Count() == 0 {
+		s.t.Errorf("%s: got %d runs, want %d", badOrder, got, c.runs)
+	}
+	if got := s.dead(); got != c.dead {
+		s.t.Errorf("got %d dead letters, want %d", got, c.dead)
+	}
+}
+
+func TestBrokerADeadlineOfMiddlewareUsesNoRetryInAnOutage(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "its orderly loop")
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		for _, place := range []string{inInterceptor, inFramework} {
+			for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
+				t.Run(place+"/"+kind, func(t *testing.T) {
+					t.Parallel()
+					s := newEnv(t, on, 1)
+					records := &downStore{Store: s.records}
+					s.records = records
+					var calls atomic.Int64
+					deadline := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+						const deliveries = 4 * (1 + middlewareRetries) // more than a message gets, even if it is republished
+						records.down.Store(calls.Add(1) <= deliveries)
+						if records.down.Load() {
+							var cancel context.CancelFunc
+							ctx, cancel = context.WithTimeout(ctx, 50*time.Millisecond)
+							defer cancel()
+						}
+						return next(ctx, msgs...)
+					}
+					s.send("order")
+					s.consumeThrough(deadline, place, orderly, listener.Options{BatchSize: 1}, succeed, s.Topic)
+					wait.Until(t, "the order has run or is a dead letter", func() bool {
+						return s.count(outcome(dedup.Ran))+s.dead() > 0
+					})
+					s.wantRuns(t, 1, "order")
+				})
+			}
+		}
+	})
+}
+
+// downStore is a store that refuses claims while it is down.
+type downStore struct {
+	store.Store
+	down atomic.Bool
+}
+
+func (s *downStore) Unwrap() store.Store { return s.Store }
+
+func (s *downStore) Claim(ctx context.Context, claims []store.Claim) {
+	if !s.down.Load() {
+		s.Store.Claim(ctx, claims)
+		return
+	}
+	for i := range claims {
+		claims[i].Err = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errBoom}
+	}
+}
+
+// The client mixes the retries of all topics in one batch, and gives it to the callback of the first.
+func TestBrokerRetriesPassTheMiddlewareOfTheirOwnTopic(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "Shutdown")
+	type tenantKey struct{}
+	setTenant := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+		return next(context.WithValue(ctx, tenantKey{}, msgs[0].Topic), msgs...)
+	}
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		for _, place := range []string{inInterceptor, inFramework} {
+			t.Run(place, func(t *testing.T) {
+				t.Parallel()
+				s := newEnv(t, on, 1)
+				topics := []string{s.Topic, s.Topic + "-refunds"}
+				s.createTopic(topics[1], 1)
+				all := ids("order", 64)
+				for i, id := range all {
+					m := order("%RETRY%"+s.Group, id)
+					m.WithProperty(primitive.PropertyRetryTopic, topics[i%2])
+					m.WithProperty(primitive.PropertyMaxReconsumeTimes, "16")
+					s.deliver(m)
+				}
+				s.consumeThrough(setTenant, place, false, listener.Options{BatchSize: 32},
+					func(ctx context.Context, m message) error {
+						if tenant := ctx.Value(tenantKey{}); tenant != m.Topic || m.ReconsumeTimes > 0 {
+							t.Errorf("%s of %s runs for %v after %d retries, want its own topic and none",
+								m.GetKeys(), m.Topic, tenant, m.ReconsumeTimes)
+						}
+						return nil
+					}, topics...)
+				wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) >= len(all) })
+				s.wantRuns(t, 1, all...)
+			})
+		}
+	})
+}
+
+// consumeThrough runs a consumer with a middleware at the given place until the test ends.
+func (s *testEnv) consumeThrough(
+	m middleware, place string, orderly bool, o listener.Options, h listener.Handler, topics ...string,
+) {
+	s.t.Helper()
+	must := func(err error) {
+		s.t.Helper()
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	o.Key = key.Keys()
+	o.MaxReconsumeTimes = middlewareRetries
+	o.DelayLevels = s.Levels
+	o.Logger = slog.New(slog.DiscardHandler)
+	o.Guard.Observer = &s.recorder
+	o = withLongTimeouts(o)
+	var l listener.Listener
+	var err error
+	if orderly {
+		l, err = listener.NewDedupOrderlyListener(s.Group, s.records, o)
+	} else {
+		l, err = listener.NewDedupConcurrentListener(s.Group, s.records, o)
+	}
+	must(err)
+
+	options := []consumer.Option{
+		consumer.WithNameServer([]string{s.NameServer}), consumer.WithGroupName(s.Group),
+		consumer.WithInstance(s.instance(strings.ReplaceAll(place, " ", "-"))), consumer.WithConsumerOrder(orderly),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithMaxReconsumeTimes(middlewareRetries),
+		consumer.WithConsumeMessageBatchMaxSize(o.BatchSize), consumer.WithSuspendCurrentQueueTimeMillis(10 * time.Millisecond),
+	}
+	var c rocketmq.PushConsumer
+	switch place {
+	case inInterceptor:
+		c, err = l.NewPushConsumer(append(options, consumer.WithInterceptor(m.intercept))...)
+	case inFramework:
+		c, err = rocketmq.NewPushConsumer(l.ConsumerOptions(options...)...)
+	default:
+		c, err = rocketmq.NewPushConsumer(options...)
+	}
+	must(err)
+	for _, topic := range topics {
+		cb := l.Each(s.counted(place, h))
+		if place != inInterceptor {
+			cb = m.around(cb)
+		}
+		must(c.Subscribe(topic, listener.Tags(), cb))
+	}
+	s.t.Cleanup(func() { must(l.Close()) })
+	if place != inInterceptor {
+		must(l.Attach(s.t.Context(), c))
+	}
+	must(c.Start())
+}
+
+// around puts the middleware around a callback, as a framework does.
+func (m middleware) around(next listener.Callback) listener.Callback {
+	return func(ctx context.Context, msgs ...message) (consumeResult, error) { return m(ctx, msgs, next) }
+}
+
+// intercept runs the middleware as an interceptor of the client.
+func (m middleware) intercept(ctx context.Context, request, reply any, next primitive.Invoker) error {
+	result, err := m(ctx, request.([]message), func(ctx context.Context, msgs ...message) (consumeResult, error) {
+		var answer consumer.ConsumeResultHolder
+		err := next(ctx, msgs, &answer)
+		return answer.ConsumeResult, err
+	})
+	reply.(*consumer.ConsumeResultHolder).ConsumeResult = result
+	return err
+}
+
+// cloneAll returns copies of the messages that share no memory with them.
+func cloneAll(msgs []message) (copies []message) {
+	for _, m := range msgs {
+		queue := *m.Queue
+		c := &primitive.MessageExt{
+			Message: primitive.Message{Topic: m.Topic, Body: bytes.Clone(m.Body), Flag: m.Flag, Queue: &queue},
+			MsgId:   m.MsgId, OffsetMsgId: m.OffsetMsgId, StoreSize: m.StoreSize, QueueOffset: m.QueueOffset,
+			SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, StoreTimestamp: m.StoreTimestamp,
+			StoreHost: m.StoreHost, CommitLogOffset: m.CommitLogOffset, BodyCRC: m.BodyCRC, ReconsumeTimes: m.ReconsumeTimes,
+		}
+		c.WithProperties(m.GetProperties())
+		copies = append(copies, c)
+	}
+	return copies
+}

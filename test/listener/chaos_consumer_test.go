@@ -1,0 +1,186 @@
+package listener
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// chaosWorkerEnv is the environment variable that makes the test binary a consumer of
+// a fleet: its chaosWorkerTask as JSON.
+const chaosWorkerEnv = "LISTENER_TEST_CHAOS_WORKER"
+
+// readyDescriptor is the file descriptor that the consumer closes when it has started.
+const readyDescriptor = 3
+
+type chaosWorkerTask struct {
+	Place  deployment
+	Diary  string // path
+	Number int
+}
+
+// chaosWorker is that consumer.
+type chaosWorker struct {
+	chaosWorkerTask
+	diary    eventLog
+	runs     atomic.Int64
+	bookings atomic.Int64
+}
+
+// runChaosWorker consumes until its standard input ends, and then drains and leaves.
+func runChaosWorker(task string) {
+	s := &chaosWorker{}
+	err := json.Unmarshal([]byte(task), &s.chaosWorkerTask)
+	if err == nil {
+		err = s.serve()
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "process %d: %v\n", s.Number, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+func (s *chaosWorker) serve() (err error) {
+	if s.diary, err = openEventLog(s.Diary); err != nil {
+		return err
+	}
+	join := s.join
+	if s.Place.Next != "" {
+		join = s.joinChain
+	}
+	leave, err := join()
+	if err != nil {
+		return err
+	}
+	if err := os.NewFile(readyDescriptor, "ready").Close(); err != nil {
+		return err
+	}
+	_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
+	return leave()
+}
+
+// join joins the group and returns how to leave it.
+func (s *chaosWorker) join() (leave func() error, err error) {
+	records, err := s.Place.openRecords()
+	if err != nil {
+		return nil, err
+	}
+	everything := consumer.MessageSelector{}
+	if s.Place.Transact { // a claim is no more than a part of the transaction
+		return s.register(s.Place, records, s, func(m *member) error {
+			return m.client.Subscribe(s.Place.Topic, everything, m.Tx(s.book))
+		})
+	}
+	return s.register(s.Place, loggingStore{records, s}, s, func(m *member) error {
+		return m.client.Subscribe(s.Place.Topic, everything, m.Each(s.handle))
+	})
+}
+
+// register adds the process to the group at p.
+func (s *chaosWorker) register(
+	p deployment, records store.Store, o dedup.Observer, subscribe func(*member) error,
+) (leave func() error, err error) {
+	p.OwnStart = true // The store may be down.
+	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
+		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, subscribe,
+		consumer.WithConsumeGoroutineNums(8))
+	if err != nil {
+		return nil, err
+	}
+	return m.drain, nil
+}
+
+func (s *chaosWorker) note(kind byte, run int, key string) {
+	s.diary.write(logEntry{kind: kind, process: s.Number, run: run, key: key})
+}
+
+// handle does as told by chance, and heeds its context.
+func (s *chaosWorker) handle(ctx context.Context, m *primitive.MessageExt) error {
+	return s.run(m, func() error { return taking(usual())(ctx, m) })
+}
+
+// run notes a run, and fails some of them at their end.
+func (s *chaosWorker) run(m *primitive.MessageExt, work func() error) error {
+	run := int(s.runs.Add(1))
+	key := string(m.Body)
+	s.note(runBegan, run, key)
+	err := work()
+	if err == nil && rand.IntN(500) == 0 {
+		err = errBoom
+	}
+	if err != nil {
+		s.note(runFailed, run, key)
+		return err
+	}
+	s.note(runEnded, run, key)
+	return nil
+}
+
+// usual is how long a callback takes. Few need many renewals of their lease.
+func usual() time.Duration {
+	switch n := rand.IntN(1000); {
+	case n < 3:
+		return lease + rand.N(lease)
+	case n < 30:
+		return 20*time.Millisecond + rand.N(200*time.Millisecond)
+	}
+	return rand.N(2 * time.Millisecond)
+}
+
+// Observe notes what became of a delivery.
+func (s *chaosWorker) Observe(_ context.Context, e dedup.Event) {
+	kind := byte(deferred)
+	switch {
+	case e.Outcome == dedup.Ran && e.Unrecorded:
+		kind = unrecorded
+	case e.Outcome == dedup.Ran && s.Place.Transact:
+		kind = recorded
+	case e.Outcome == dedup.Ran:
+		return // the witness tells when it is recorded
+	case e.Outcome == dedup.Skipped:
+		kind = skipped
+	case e.HandlerFailed:
+		return // its run has told
+	}
+	s.note(kind, 0, e.Key.ID)
+}
+
+// loggingStore is a store that notes the claims it grants, and which keys it has recorded as done.
+type loggingStore struct {
+	store.Store
+	worker *chaosWorker
+}
+
+func (w loggingStore) Unwrap() store.Store { return w.Store }
+
+func (w loggingStore) Claim(ctx context.Context, claims []store.Claim) {
+	at := time.Now()
+	w.Store.Claim(ctx, claims)
+	for _, c := range claims {
+		if c.Err == nil && c.Result.State == store.Claimed {
+			w.worker.diary.write(logEntry{kind: granted, process: w.worker.Number, key: c.Key.ID, at: at})
+		}
+	}
+}
+
+func (w loggingStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	w.Store.Settle(ctx, settlements)
+	for _, s := range settlements {
+		if s.End == store.Complete && s.Err == nil {
+			w.worker.note(recorded, 0, s.Key.ID)
+		}
+	}
+}

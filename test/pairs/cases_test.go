@@ -1,0 +1,201 @@
+// Package pairs tests the listeners with combinations of settings, messages and handlers. Every pair of values
+// occurs in at least one case. The brokers run in the process, and the stores are real. The package is in this module
+// because no other one depends on every client and driver.
+//
+// To test a new option or listener, add its values to dimensions, and its effect to rules_test.go.
+package pairs
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+)
+
+// concurrency is how many cases run at once. They mostly wait.
+const concurrency = 32
+
+// dimensions lists what a case can vary. A value that a listener does not have, such as a batch handler on Kafka, acts
+// like the first value of its dimension.
+var dimensions = map[string][]string{
+	"listener": {
+		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
+		"any client", "one try",
+	},
+	"subject":       {"first in its queue", "claimed early"},
+	"push consumer": {"limits in Options", "limits in the client's options", "framework"},
+	"client hook":   {"none", "passes", "fails once", "replaces the context", "passes one by one"},
+	"BatchSize":     {"1", "8"},
+	"topics":        {"one", "two", "one is added", "one is dropped"},
+	"handler":       {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
+	"Mode":          {"enforce", "shadow"},
+	"OnStoreDown":   {"wait", "retry", "run"},
+	"BufferMB":      {"default", "1"},
+	"outage":        {"no", "yes"},
+	"Key":           {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
+	"MissingKey":    {"default", "retry", "dead_letter"},
+	"Fingerprint":   {"none", "dead_letter", "skip", "the body, for all topics"},
+	"KeyWithoutTag": {"no", "for all topics"},
+	"error text":    {"not saved", "saved"},
+	"MaxAttempts":   {"0", "2"},
+	"Verifier":      {"none", "not happened", "happened", "fails once"},
+	"store": {
+		"memory", "Redis", "compact Redis", "Redis with Java", "MySQL", "PostgreSQL", "SQLite",
+		"layered", "layered, Bloom filter", "layered, bitmap", "layered, filter in Redis",
+	},
+	"message": {"new", "duplicate", "conflicting", "without key", "not JSON"},
+	"code": {
+		"succeeds", "fails once", "RetryAfter once", "NotStarted once", "Permanent",
+		"fails", "panics", "changes the message", "NotStarted joined",
+	},
+}
+
+var dimensionNames = slices.Sorted(maps.Keys(dimensions))
+
+func TestEveryPairWorksOrIsRefused(t *testing.T) {
+	stores := openStores(t)
+	listener.LogTo(slog.New(slog.DiscardHandler))
+	var running sync.WaitGroup
+	defer running.Wait()
+	semaphore := make(chan struct{}, concurrency)
+	start := func(name string, c testCase) {
+		semaphore <- struct{}{}
+		running.Go(func() {
+			defer func() { <-semaphore }()
+			t.Run(name, func(t *testing.T) { newScenario(t, c, stores[c["store"]]).run() })
+		})
+	}
+	startRandom := func(seed uint64) { start(fmt.Sprint("seed ", seed), randomCase(rand.New(rand.NewPCG(seed, 0)))) }
+	if seed, ok := tier.Seed(t); ok {
+		startRandom(seed)
+		return
+	}
+	for name, b := range stores {
+		t.Run("moved back on "+name, func(t *testing.T) { testMovedBack(t, b, false) })
+		if b.db != nil {
+			t.Run("moved back in a transaction on "+name, func(t *testing.T) { testMovedBack(t, b, true) })
+			t.Run("a deadline in a transaction on "+name, func(t *testing.T) { testDeadlineInTx(t, b) })
+		}
+	}
+	for i, c := range pairwiseCases() {
+		start(fmt.Sprint("pairs ", i), c)
+	}
+	for i := range tier.Pick[uint64](100, 100, 10_000) {
+		startRandom(i + 1)
+	}
+}
+
+// testCase has one value for each dimension.
+type testCase map[string]string
+
+// is reports whether a dimension has one of the values. It panics if a value is misspelt.
+func (c testCase) is(dimension string, values ...string) bool {
+	for _, v := range values {
+		if !slices.Contains(dimensions[dimension], v) {
+			panic(dimension + " has no value " + v)
+		}
+	}
+	return slices.Contains(values, c[dimension])
+}
+
+func (c testCase) orderly() bool  { return c.is("listener", "orderly", "orderly with defaults") }
+func (c testCase) rocketMQ() bool { return c.orderly() || c.is("listener", "concurrent") }
+func (c testCase) inTx() bool     { return c.is("handler", "transaction", "batch transaction") }
+func (c testCase) shadow() bool   { return c.is("Mode", "shadow") }
+func (c testCase) sql() bool      { return c.is("store", "MySQL", "PostgreSQL", "SQLite") || c.layered() }
+func (c testCase) layered() bool  { return strings.HasPrefix(c["store"], "layered") }
+
+// withoutTag reports whether the listener's KeyWithoutTag is set. Kafka has no such option.
+func (c testCase) withoutTag() bool {
+	return c.is("KeyWithoutTag", "for all topics") && !strings.HasPrefix(c["listener"], "Kafka")
+}
+
+// hasPrevious reports whether the subject follows another message in an ordered queue.
+func (c testCase) hasPrevious() bool {
+	return c.is("subject", "claimed early") && (c.orderly() || c.is("listener", "Kafka by partition"))
+}
+
+func (c testCase) String() string {
+	var parts []string
+	for _, name := range dimensionNames {
+		parts = append(parts, name+"="+c[name])
+	}
+	return strings.Join(parts, "; ")
+}
+
+func randomCase(random *rand.Rand) testCase {
+	c := testCase{}
+	for _, name := range dimensionNames {
+		c[name] = dimensions[name][random.IntN(len(dimensions[name]))]
+	}
+	return c
+}
+
+type choice struct{ dimension, value string }
+
+type pair [2]choice
+
+func (p pair) in(c testCase) bool {
+	return c[p[0].dimension] == p[0].value && c[p[1].dimension] == p[1].value
+}
+
+func allPairs() (pairs []pair) {
+	var choices []choice
+	for _, name := range dimensionNames {
+		for _, value := range dimensions[name] {
+			choices = append(choices, choice{name, value})
+		}
+	}
+	for _, a := range choices {
+		for _, b := range choices {
+			if a.dimension < b.dimension {
+				pairs = append(pairs, pair{a, b})
+			}
+		}
+	}
+	return pairs
+}
+
+// pairwiseCases returns cases in which every pair occurs. It is greedy, like AETG (Cohen et al., 1997): it makes 50
+// random cases that contain the first missing pair, and keeps the one that covers the most missing pairs. If the
+// handler never runs in a case, the case covers only that first pair, because its other values cannot show an effect.
+func pairwiseCases() (cases []testCase) {
+	const candidates = 50
+	random := rand.New(rand.NewPCG(0, 0))
+	for missing := allPairs(); len(missing) > 0; {
+		var best testCase
+		var fewest []pair
+		for range candidates {
+			c := randomCase(random)
+			for _, fixed := range missing[0] {
+				c[fixed.dimension] = fixed.value
+			}
+			left := slices.DeleteFunc(slices.Clone(missing[1:]), c.covers())
+			if best == nil || len(left) < len(fewest) || len(best.remedies()) > 0 {
+				best = c
+				fewest = left
+			}
+		}
+		cases = append(cases, best)
+		missing = fewest
+	}
+	return cases
+}
+
+// covers returns a function that reports whether a pair can show its effect in this case.
+func (c testCase) covers() func(pair) bool {
+	runs := len(c.remedies()) == 0 && c.expect().runs > 0
+	inEffect := maps.Clone(c)
+	intercepted := !c.is("client hook", "none") || c.is("push consumer", "framework")
+	if !c.hasPrevious() || c.inTx() || c.shadow() || (c.orderly() && intercepted) {
+		inEffect["subject"] = "first in its queue"
+	}
+	return func(p pair) bool { return runs && p.in(inEffect) }
+}

@@ -1,0 +1,92 @@
+package pairs
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+)
+
+var write = flag.Bool("write", false, "rewrite the table of refusals in docs/guarantees.md and its translation")
+
+// refusals lists the combinations with which a consumer must not start. All others must start.
+var refusals = []struct {
+	english, chinese string
+	remedy           string // a part of the error
+	applies          func(testCase) bool
+}{
+	{
+		"a transaction handler, and a store on Redis or in memory", "事务处理函数，搭配 Redis 或内存存储",
+		"use mysqlstore, pgstore or sqlitestore",
+		func(c testCase) bool { return c.inTx() && !c.sql() },
+	},
+	{
+		"a transaction handler, and shadow mode", "事务处理函数，搭配影子模式",
+		"use a handler without one, or dedup.Enforce",
+		func(c testCase) bool { return c.inTx() && c.shadow() },
+	},
+	{
+		"a transaction handler, and `on_store_down: run`", "事务处理函数，搭配 `on_store_down: run`",
+		"set the topic's Policy.OnStoreDown (on_store_down) to dedup.WaitForStore (wait) or dedup.RetryLater (retry)",
+		func(c testCase) bool { return c.inTx() && c.is("OnStoreDown", "run") },
+	},
+	{
+		"`TxBatch` / `SubscribeTxBatch`, and a batch size of 1, the orderly listener or Kafka's order by partition",
+		"`TxBatch` / `SubscribeTxBatch`，搭配批大小 1、顺序监听器或 Kafka 的分区顺序",
+		"a transaction handler for a slice needs batches",
+		func(c testCase) bool {
+			return c.is("handler", "batch transaction") && !c.batches() && (c.rocketMQ() || c.is("listener", "Kafka by partition"))
+		},
+	},
+	{
+		"the orderly listener or Kafka's order by key or partition, and `on_store_down: run`",
+		"顺序监听器，或 Kafka 按 key、按分区保序，搭配 `on_store_down: run`",
+		"leave it out, or consume without order",
+		func(c testCase) bool {
+			return (c.orderly() || c.is("listener", "Kafka by key", "Kafka by partition")) && c.is("OnStoreDown", "run")
+		},
+	},
+	{
+		"`KeyWithoutTag`, and records that are shared with Java", "`KeyWithoutTag`，搭配与 Java 共用的记录",
+		"KeyWithoutTag: leave it out",
+		func(c testCase) bool { return c.withoutTag() && c.is("store", "Redis with Java") },
+	},
+	{
+		"a fingerprint, and records that are shared with Java", "指纹，搭配与 Java 共用的记录",
+		"Fingerprint: leave it out",
+		func(c testCase) bool { return !c.is("Fingerprint", "none") && c.is("store", "Redis with Java") },
+	},
+}
+
+// remedies returns the remedy of each refusal that applies to the case.
+func (c testCase) remedies() (remedies []string) {
+	for _, r := range refusals {
+		if r.applies(c) {
+			remedies = append(remedies, r.remedy)
+		}
+	}
+	return remedies
+}
+
+func TestThePagesListTheRefusals(t *testing.T) {
+	english := "| refused at start | the error says |\n|---|---|\n"
+	chinese := "| 启动时拒绝的组合 | 错误信息中的提示 |\n|---|---|\n"
+	for _, r := range refusals {
+		english += fmt.Sprintf("| %s | `%s` |\n", r.english, r.remedy)
+		chinese += fmt.Sprintf("| %s | `%s` |\n", r.chinese, r.remedy)
+	}
+	section := regexp.MustCompile(`(?s)(<!-- refusals:begin -->\n)(.*)(<!-- refusals:end -->)`)
+	for name, table := range map[string]string{"guarantees.md": english, "zh/guarantees.md": chinese} {
+		path := "../../docs/" + name
+		page, err := os.ReadFile(path)
+		must(t, err)
+		if *write {
+			page = section.ReplaceAll(page, []byte("${1}"+table+"${3}"))
+			must(t, os.WriteFile(path, page, 0o644))
+		}
+		if found := section.FindSubmatch(page); found == nil || string(found[2]) != table {
+			t.Errorf("docs/%s is not up to date: run make generate", name)
+		}
+	}
+}

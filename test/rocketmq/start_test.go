@@ -1,0 +1,65 @@
+package rocketmq
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+)
+
+func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
+	t.Parallel()
+	for _, orderly := range []bool{false, true} {
+		t.Run(fmt.Sprint("orderly=", orderly), func(t *testing.T) {
+			t.Parallel()
+			d := newDriver(t, underTest(), false)
+			d.orderly = orderly
+			d.Create(brokertest.Orders, 1)
+			records, err := memstore.New(memstore.Options{})
+			d.must(err)
+			l, err := d.listener(records, brokertest.Options{Key: key.JSON("no"), Retries: 3})
+			d.must(err)
+			c, err := l.NewPushConsumer(consumer.WithNameServer([]string{d.endpoint}), consumer.WithCredentials(d.credentials))
+			d.must(err)
+			t.Cleanup(func() { d.must(l.Close()) })
+			pushtest.WantError(t, c.Start(), "subscribe to a topic first")
+
+			var begun, finished atomic.Bool
+			release, finish := context.WithCancel(t.Context())
+			defer finish()
+			handle := func(ctx context.Context, _ *primitive.MessageExt) error {
+				begun.Store(true)
+				<-release.Done()
+				finished.Store(ctx.Err() == nil)
+				return nil
+			}
+			d.must(c.Subscribe(d.name, d.selector, l.Each(handle)))
+			pushtest.WantError(t, c.Subscribe(d.name, d.selector, l.Each(handle)), "subscribe once")
+			d.must(c.Start())
+			d.Send(brokertest.Orders, brokertest.Message{Body: []byte(`{"no":1}`)})
+			d.await("the handler", begun.Load)
+
+			drained := make(chan bool, 1)
+			go func() { drained <- c.Shutdown() == nil && finished.Load() }()
+			d.await("the drain", func() bool {
+				probe := httptest.NewRecorder()
+				l.Probes().ServeHTTP(probe, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/readyz", nil))
+				return probe.Code != http.StatusOK
+			})
+			finish()
+			if !<-drained {
+				t.Error("Shutdown failed, or did not let the handler finish")
+			}
+		})
+	}
+}
