@@ -29,7 +29,7 @@
 //
 //	listener                    RocketMQ with rocketmq-client-go/v2, also for an existing consumer
 //	listener/kafkalistener *    Kafka with franz-go
-//	listener/anylistener        any other client, such as Sarama, kafka-go, RabbitMQ or JetStream
+//	listener/anylistener        Kafka with any other client, such as Sarama or kafka-go
 //
 // Package dedup/key finds the business key of a message. Then choose a store:
 //

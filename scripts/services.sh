@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The real servers behind the integration tests: RocketMQ in two clusters; Redis as a single server, as a cluster of
 # three masters, and as a master with a replica under three sentinels; MariaDB and PostgreSQL with a database "dedup";
-# PgBouncer; Kafka; RabbitMQ. Prometheus and Chromium are only installed: tests start their own. All come from the
+# PgBouncer; Kafka. Prometheus and Chromium are only installed: tests start their own. All come from the
 # distribution's packages or from their makers' Maven artifacts.
 #
 # Each RocketMQ cluster has its own name server. The open cluster is one broker without access control. Cluster 5
@@ -22,7 +22,7 @@
 #                              options, and print its address and version; without SERVER, stop and delete them
 #
 # Without names, a command applies to all of these: redis, redis-cluster, redis-sentinel, rocketmq (the open cluster),
-# rocketmq-acl (cluster 5), kafka, rabbitmq, mariadb, postgres, pgbouncer, prometheus and chromium. On systems other
+# rocketmq-acl (cluster 5), kafka, mariadb, postgres, pgbouncer, prometheus and chromium. On systems other
 # than Debian and Ubuntu, redis, mariadb and postgres work if they are installed, and on Linux also rocketmq.
 #
 # Set DEDUP_SERVICES_ENTRY to an entry of scripts/matrix.sh, such as mysql-8.4, to apply a command to the servers of
@@ -31,7 +31,7 @@
 # The servers write only to .services/ in this tree, and listen on loopback. Their ports begin at
 # DEDUP_SERVICES_PORT (name server +0, broker +9 +11 +12, Redis +20, cluster +30 to +35, master and
 # replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, PostgreSQL +55, PgBouncer +56, Kafka +60 +61,
-# RabbitMQ +65 to +67, RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block
+# RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block
 # from 21000 if that is not set. Servers that are already there are never touched.
 set -euo pipefail
 if [ "$(uname)" = Linux ]; then export LC_ALL=C.UTF-8; else export LC_ALL=C; fi
@@ -44,11 +44,11 @@ server_options=() # more options for the server that "alone" starts
 prometheus=$downloads/prometheus
 start_timeout=${DEDUP_SERVICES_START_TIMEOUT:-180} # seconds that a server may take to start
 
-servers=(redis redis-cluster redis-sentinel rocketmq rocketmq-acl kafka rabbitmq mariadb postgres pgbouncer
+servers=(redis redis-cluster redis-sentinel rocketmq rocketmq-acl kafka mariadb postgres pgbouncer
   prometheus chromium)
 
 # A server consists of services. They start in this order, and concurrently unless "prerequisite" says otherwise.
-services=(redis cluster sentinel epmd namesrv namesrv5 broker5 broker kafka rabbitmq postgres mariadb pgbouncer)
+services=(redis cluster sentinel namesrv namesrv5 broker5 broker kafka postgres mariadb pgbouncer)
 
 say() { printf 'services: %s\n' "$*" >&2; }
 die() { say "$@"; exit 1; }
@@ -62,8 +62,6 @@ unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 . "$conf/rocketmq.sh"
 # shellcheck source=scripts/services/kafka.sh
 . "$conf/kafka.sh"
-# shellcheck source=scripts/services/rabbitmq.sh
-. "$conf/rabbitmq.sh"
 # shellcheck source=scripts/services/mysql.sh
 . "$conf/mysql.sh"
 # shellcheck source=scripts/services/postgres.sh
@@ -80,7 +78,6 @@ server_of() {
     cluster | sentinel) echo "redis-$1" ;;
     namesrv | broker) echo rocketmq ;;
     namesrv? | broker? | proxy?) echo rocketmq-acl ;;
-    epmd) echo rabbitmq ;;
     *) echo "$1" ;;
   esac
 }
@@ -109,7 +106,7 @@ selected() {
 
 use_base() {
   base=$1 namesrv_port=$1 broker_port=$(($1 + 11)) redis_port=$(($1 + 20))
-  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51)) rabbitmq_port=$(($1 + 65)) epmd_port=$(($1 + 67))
+  mariadb_port=$(($1 + 50)) mysql_port=$(($1 + 51))
   kafka_port=$(($1 + 60)) namesrv4_port=$(($1 + 70)) namesrv5_port=$(($1 + 80)) proxy5_port=$(($1 + 90))
   postgres_port=$(($1 + 55)) pgbouncer_port=$(($1 + 56))
 }
@@ -144,7 +141,6 @@ prerequisite() {
   case $1 in
     broker*) echo "namesrv$(cluster_of "$1")" ;;
     proxy5) echo broker5 ;;
-    rabbitmq) echo epmd ;;
     pgbouncer) echo postgres ;;
   esac
 }
@@ -180,7 +176,7 @@ within() {
 
 block_is_free() {
   local offset
-  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 55 56 60 61 {65..67} {70..78} {80..88} 90 91; do
+  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 55 56 60 61 {70..78} {80..88} 90 91; do
     ! listening $(($1 + offset)) || return 1
   done
 }
@@ -379,8 +375,8 @@ down() {
   lock
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
   ! is_selected redis-sentinel || stop sentinel-{1,2,3}
-  stop_selected kafka rabbitmq proxy5 broker broker{4,5} mariadb mysql pgbouncer
-  stop_selected epmd namesrv namesrv{4,5} sentinel cluster redis postgres
+  stop_selected kafka proxy5 broker broker{4,5} mariadb mysql pgbouncer
+  stop_selected namesrv namesrv{4,5} sentinel cluster redis postgres
 }
 
 stopped() {
@@ -430,7 +426,7 @@ pids() {
 # variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
 variables_of() {
   case $1 in
-    redis | namesrv | kafka | rabbitmq | mariadb | pgbouncer)
+    redis | namesrv | kafka | mariadb | pgbouncer)
       echo "$1=$(addresses "$1")" | tr '[:lower:]' '[:upper:]' ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
@@ -471,7 +467,6 @@ version_of() {
     redis) redis-server --version | sed -E 's/ server v=([0-9.]+).*/ \1/' ;;
     broker*) lib_of "$1" | sed 's/.*-/RocketMQ /' ;;
     kafka) echo "Kafka ${kafka_lib##*-}" ;;
-    rabbitmq) rabbitmq_home | sed 's/.*-/RabbitMQ /' ;;
     mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
     postgres) echo "PostgreSQL $(postgres_version "$postgres_port")" ;;
     pgbouncer) [ -n "$entry" ] || "$pgbouncer" --version | sed -n 1p ;;

@@ -16,19 +16,12 @@ import (
 // runWarningDelay is how long a message waits for Run to be called before the listener logs that it is waiting.
 const runWarningDelay = 5 * time.Second
 
-// call is the state of one call of Handle, HandleTx, Try or TryTx.
+// call is the state of one call of Handle or HandleTx.
 type call struct {
-	message Message
-
-	// Only Handle uses these fields.
+	message   Message
 	retries   int
 	head      *consumer.Head
 	deadEvent *consumer.DeadEvent
-
-	// Only Try uses these fields; see Delivery.
-	redelivered       bool
-	keepAlive         func() error
-	keepAliveInterval time.Duration
 
 	handler   func(context.Context) error
 	txHandler func(context.Context, *sql.Tx) error
@@ -38,7 +31,7 @@ type call struct {
 	detach func() bool
 }
 
-// run calls the user's handler. tx is nil outside HandleTx and TryTx.
+// run calls the user's handler. tx is nil outside HandleTx.
 func (c *call) run(ctx context.Context, tx *sql.Tx) error {
 	if !c.detach() {
 		return dedup.NotStarted(context.Canceled)
@@ -49,27 +42,25 @@ func (c *call) run(ctx context.Context, tx *sql.Tx) error {
 	return c.handler(ctx)
 }
 
-// handle checks the arguments of a call and passes it to work. A wrong argument stops the listener.
-func (l *base) handle(ctx context.Context, c *call, work func(context.Context, *call) error) error {
+// handle checks the arguments of a call and handles its message. A wrong argument stops the listener.
+func (l *Listener) handle(ctx context.Context, c *call) error {
 	if err := l.check(c); err != nil {
 		err = fmt.Errorf("%s: handle: %w", name, err)
 		l.stopCalls(err) // Some clients discard the error, so Run reports it, too.
 		return err
 	}
-	if err := l.whileRunning(ctx, c, work); err != nil {
+	if err := l.whileRunning(ctx, c); err != nil {
 		return fmt.Errorf("%s: handle: %w", name, err)
 	}
 	return nil
 }
 
 // check returns an error if the arguments of a call are wrong.
-func (l *base) check(c *call) error {
+func (l *Listener) check(c *call) error {
 	switch {
-	case c.keepAliveInterval < 0, c.keepAliveInterval > 0 && c.keepAlive == nil:
-		return errors.New("Delivery.KeepAliveInterval: want 0, or a positive duration and Delivery.KeepAlive")
 	case c.message.Topic == "":
 		return errors.New("Message.Topic is empty: set it to the topic of the message")
-	case !l.oneTry && c.message.mayBeMarker():
+	case c.message.mayBeMarker():
 		return c.message.markerError()
 	case c.handler == nil && c.txHandler == nil:
 		return errors.New("the handler is nil")
@@ -79,9 +70,9 @@ func (l *base) check(c *call) error {
 	return nil
 }
 
-// whileRunning waits for Run, and calls work with a context that also ends when the listener stops. The drain waits for
-// work.
-func (l *base) whileRunning(ctx context.Context, c *call, work func(context.Context, *call) error) error {
+// whileRunning waits for Run, and handles the message with a context that also ends when the listener stops. The
+// drain waits for it.
+func (l *Listener) whileRunning(ctx context.Context, c *call) error {
 	if !l.enter() {
 		return context.Cause(l.stopping)
 	}
@@ -94,11 +85,11 @@ func (l *base) whileRunning(ctx context.Context, c *call, work func(context.Cont
 	if c.message.ID == "" {
 		c.message.identity = rand.Text()
 	}
-	return work(ctx, c)
+	return l.retry(ctx, c)
 }
 
 // awaitRun waits until Run has checked the store, or until ctx ends.
-func (l *base) awaitRun(ctx context.Context) {
+func (l *Listener) awaitRun(ctx context.Context) {
 	if !l.started.Load() {
 		warning := time.AfterFunc(runWarningDelay, func() {
 			if !l.started.Load() {
@@ -114,12 +105,9 @@ func (l *base) awaitRun(ctx context.Context) {
 	}
 }
 
-// processFunc passes a message to the engine once. It returns what to do next, and after which pause.
-type processFunc func(context.Context, *consumer.Batch[*call]) (consumer.Action, time.Duration)
-
 // deliver computes the key of a message and calls process. It returns the answer of process and the delivery's error.
 // The end of ctx cancels the delivery only as long as the handler has not started.
-func (l *base) deliver(ctx context.Context, c *call, process processFunc) (consumer.Action, time.Duration, error) {
+func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.Duration, error) {
 	delivery, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	c.detach = sync.OnceValue(context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) }))
@@ -133,6 +121,6 @@ func (l *base) deliver(ctx context.Context, c *call, process processFunc) (consu
 	if c.txHandler != nil {
 		it.Delivery.Tx = c.run
 	}
-	action, pause := process(delivery, batch)
+	action, pause := l.process(delivery, batch)
 	return action, pause, it.Result.Err
 }

@@ -3,43 +3,14 @@ package anylistener
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // deadLetterPause is the pause before the DeadLetterFunc is called again after a failure.
 const deadLetterPause = time.Second
-
-// Listener runs the handlers of one consumer group once per business key, for a broker with offsets, such as Kafka.
-// It retries a failed message inside [Listener.Handle]. It is safe for concurrent use.
-type Listener struct {
-	base
-	saveDeadLetter DeadLetterFunc
-}
-
-// DeadLetterFunc gets a message that has used up its retries or whose error is [dedup.Permanent] or
-// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when the
-// function returns nil. After an error or a panic, the function is called again every second, and the handler is not.
-// A crash before the acknowledgement can pass the same message twice. The function must be safe for concurrent use.
-type DeadLetterFunc func(ctx context.Context, m Message, cause error) error
-
-// New returns a [Listener] for a consumer group. The error lists every bad argument. The store is not contacted.
-func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) (*Listener, error) {
-	l := &Listener{saveDeadLetter: saveDeadLetter}
-	err := l.init(group, s, o)
-	if saveDeadLetter == nil {
-		err = errors.Join(err, errors.New(name+": saveDeadLetter is nil: pass a function that saves the messages "+
-			"which keep failing, or use NewTryListener if your broker redelivers by itself"))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return l, nil
-}
 
 // Handle runs handler unless the message is a duplicate. It returns nil when the message may be acknowledged: its
 // key is recorded as done, or the [DeadLetterFunc] has taken it.
@@ -56,14 +27,14 @@ func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) 
 // If handler changes the bytes of m.Body or the entries of m.Headers and fails, Handle undoes that before the retry or
 // the dead letter. Do not reuse their memory until Handle returns. Other changes to your client's message remain.
 func (l *Listener) Handle(ctx context.Context, m Message, handler func(context.Context) error) error {
-	return l.handle(ctx, &call{message: m, handler: handler}, l.retry)
+	return l.handle(ctx, &call{message: m, handler: handler})
 }
 
 // HandleTx is [Listener.Handle] with a handler that runs in a transaction. Write through tx and return nil: your
 // changes and the record of the key are then committed together. Never commit or roll back yourself. The store must
-// be a [store.Transactor], such as mysqlstore. [dedup.Guard.DoTx] tells which fields of the policy count.
+// be a store.Transactor, such as mysqlstore. [dedup.Guard.DoTx] tells which fields of the policy count.
 func (l *Listener) HandleTx(ctx context.Context, m Message, handler func(context.Context, *sql.Tx) error) error {
-	return l.handle(ctx, &call{message: m, txHandler: handler}, l.retry)
+	return l.handle(ctx, &call{message: m, txHandler: handler})
 }
 
 // retry delivers a message until it may be acknowledged, or until ctx ends.
@@ -83,7 +54,7 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	for pause := time.Duration(0); c.pause(ctx, pause); {
 		var action consumer.Action
 		var cause error
-		action, pause, cause = l.deliver(ctx, c, l.process)
+		action, pause, cause = l.deliver(ctx, c)
 		if action == consumer.Acknowledge {
 			return nil
 		}
@@ -100,7 +71,8 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	return context.Cause(ctx)
 }
 
-// process is the processFunc of Handle, which counts the retries in memory.
+// process passes a message to the engine once, and counts the retries in memory. It returns what to do next, and after
+// which pause.
 func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (consumer.Action, time.Duration) {
 	it := batch.Items[0]
 	c := it.Source

@@ -21,54 +21,60 @@ const name = "anylistener"
 // flushTimeout is how long Run waits at shutdown for pending success records to be written to the store.
 const flushTimeout = 10 * time.Second
 
-// base is what Listener and TryListener share: the consumer and its life cycle.
-type base struct {
-	oneTry   bool // it is part of a TryListener
-	options  Options
-	consumer *consumer.Consumer[*call]
-	started  atomic.Bool
-	ready    chan struct{} // closed when Run has checked the store
+// Listener runs the handlers of one consumer group once per business key, for a broker with offsets, such as Kafka.
+// It retries a failed message inside [Listener.Handle]. It is safe for concurrent use.
+type Listener struct {
+	options        Options
+	saveDeadLetter DeadLetterFunc
+	consumer       *consumer.Consumer[*call]
+	started        atomic.Bool
+	ready          chan struct{} // closed when Run has checked the store
 
 	stopping context.Context // ends when Run accepts no more messages
 	stop     context.CancelCauseFunc
 
 	mu      sync.Mutex    // guards calls and failure, and is held when stopping ends
-	calls   int           // the calls of Handle or Try that have not returned
+	calls   int           // the calls of Handle or HandleTx that have not returned
 	failure error         // why the listener is stopping; nil for a clean stop
 	idle    chan struct{} // closed when stopping has ended and calls is 0
 }
 
-// init validates the options and makes the consumer.
-func (l *base) init(group string, s store.Store, o Options) error {
+// DeadLetterFunc gets a message that has used up its retries or whose error is [dedup.Permanent] or
+// [dedup.ErrConflict], and that error. Save the message, for example in another topic: it is acknowledged when the
+// function returns nil. After an error or a panic, the function is called again every second, and the handler is not.
+// A crash before the acknowledgement can pass the same message twice. The function must be safe for concurrent use.
+type DeadLetterFunc func(ctx context.Context, m Message, cause error) error
+
+// New returns a [Listener] for a consumer group. The error lists every bad argument. The store is not contacted.
+func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) (*Listener, error) {
 	if o.Retries == nil {
 		o.Retries = settings.KafkaRetries()
 	}
 	shared := o.shared(group)
 	err := o.validate(shared, s)
-	if err != nil {
-		return err
+	if saveDeadLetter == nil {
+		err = errors.Join(err, errors.New(name+": saveDeadLetter is nil: pass a function that saves the messages "+
+			"which keep failing"))
 	}
-	l.options = o
-	l.ready = make(chan struct{})
-	l.idle = make(chan struct{})
+	if err != nil {
+		return nil, err
+	}
+	l := &Listener{options: o, saveDeadLetter: saveDeadLetter, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
-		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: l.fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: !l.oneTry, OneTry: l.oneTry,
+		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: fitPolicy,
+		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: true,
 	}, s, shared)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	run := func(ctx context.Context, c *call) error { return c.run(ctx, nil) }
 	l.consumer.Handlers.Add(&consumer.Handler[*call]{One: run})
 	l.stopping, l.stop = context.WithCancelCause(context.Background())
-	return nil
+	return l, nil
 }
 
 // fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
-func (l *base) fitPolicy(p dedup.Policy) dedup.Policy {
-	if l.oneTry && (p.MaxAttempts == 0 || p.Mode == dedup.Shadow) {
-		p.MaxAttempts = len(l.options.Retries) + 1
-	}
+func fitPolicy(p dedup.Policy) dedup.Policy {
 	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
 	return p.WithDefaults()
 }
@@ -82,7 +88,7 @@ func (l *base) fitPolicy(p dedup.Policy) dedup.Policy {
 //
 // It returns the error of the check, that of consume unless ctx has ended, and how many handlers or unrecorded
 // successes are left. After a clean stop it returns nil. A listener can run only once.
-func (l *base) Run(ctx context.Context, consume func(context.Context) error) error {
+func (l *Listener) Run(ctx context.Context, consume func(context.Context) error) error {
 	ctx, finished := l.consumer.Lifecycle.UntilClosed(ctx)
 	defer finished()
 	if !l.started.CompareAndSwap(false, true) {
@@ -101,7 +107,7 @@ func (l *base) Run(ctx context.Context, consume func(context.Context) error) err
 }
 
 // consume runs the user's loop until it returns or ctx ends, and drains.
-func (l *base) consume(ctx context.Context, loop func(context.Context) error) error {
+func (l *Listener) consume(ctx context.Context, loop func(context.Context) error) error {
 	close(l.ready)
 	receiving, stopReceiving := context.WithCancel(ctx)
 	loopEnded := make(chan struct{})
@@ -124,7 +130,7 @@ func (l *base) consume(ctx context.Context, loop func(context.Context) error) er
 }
 
 // drain waits for the running handlers and the user's loop, and then for the store to record the successes.
-func (l *base) drain(loopEnded <-chan struct{}) error {
+func (l *Listener) drain(loopEnded <-chan struct{}) error {
 	ctx, cancel := context.WithTimeout(context.Background(), l.consumer.Rules.Options.DrainTimeout)
 	defer cancel()
 	err := l.consumer.Lifecycle.Drain(ctx, func() int { return l.Stats().Running }, l.idle, loopEnded)
@@ -133,8 +139,8 @@ func (l *base) drain(loopEnded <-chan struct{}) error {
 	return errors.Join(err, l.consumer.Lifecycle.Flush(ctx))
 }
 
-// enter counts a call of Handle or Try. It returns false if the listener is stopping.
-func (l *base) enter() bool {
+// enter counts a call of Handle or HandleTx. It returns false if the listener is stopping.
+func (l *Listener) enter() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stopping.Err() != nil {
@@ -145,7 +151,7 @@ func (l *base) enter() bool {
 }
 
 // leave undoes enter.
-func (l *base) leave() {
+func (l *Listener) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls--
@@ -156,7 +162,7 @@ func (l *base) leave() {
 
 // stopCalls refuses further calls and ends those that are waiting. Those calls and Run return failure; if it is nil,
 // the calls return dedup.ErrDraining. Only the first call of stopCalls has an effect.
-func (l *base) stopCalls(failure error) {
+func (l *Listener) stopCalls(failure error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stopping.Err() != nil {
@@ -170,18 +176,18 @@ func (l *base) stopCalls(failure error) {
 }
 
 // Ready returns a channel that is closed when Run has checked the store and messages can run.
-func (l *base) Ready() <-chan struct{} { return l.ready }
+func (l *Listener) Ready() <-chan struct{} { return l.ready }
 
 // Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
 // always answers 200. The second answers 200 from Ready until the drain begins, and 503 otherwise.
 // It calls no server, and it does not know whether your client has reached the broker.
-func (l *base) Probes() http.Handler { return l.consumer.Lifecycle.Probes(l.ready) }
+func (l *Listener) Probes() http.Handler { return l.consumer.Lifecycle.Probes(l.ready) }
 
 // Stats returns the gauges of the engine.
-func (l *base) Stats() dedup.Stats { return l.consumer.Guard.Stats() }
+func (l *Listener) Stats() dedup.Stats { return l.consumer.Guard.Stats() }
 
 // Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
-func (l *base) Gauges() []store.Gauge { return l.consumer.Guard.Gauges() }
+func (l *Listener) Gauges() []store.Gauge { return l.consumer.Guard.Gauges() }
 
 // Healthy returns the [dedup.Loss] that was detected within the last minute, or nil.
-func (l *base) Healthy() error { return l.consumer.Guard.Healthy() }
+func (l *Listener) Healthy() error { return l.consumer.Guard.Healthy() }

@@ -136,11 +136,10 @@ func (f *fixture) create() {
 }
 
 // run starts Run. The result stops it and returns its error.
-func (f *fixture) run() (stop func() error) { return f.runWith(f.Listener.Run) }
-
-func (f *fixture) runWith(run func(context.Context, func(context.Context) error) error) (stop func() error) {
+func (f *fixture) run() (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := background(func() error { return run(ctx, nil) })
+	l := f.Listener
+	ended := background(func() error { return l.Run(ctx, nil) })
 	stop = sync.OnceValue(func() error { cancel(); return <-ended })
 	f.Cleanup(func() { _ = stop() }) // A test that expects an error asks for it.
 	return stop

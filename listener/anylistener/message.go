@@ -14,7 +14,7 @@ import (
 // Message describes a message of your client. Set Topic, and the fields that your key function reads.
 type Message struct {
 	Topic   string
-	Tag     string            // RocketMQ's tag or a routing key; part of the key unless Options.KeyWithoutTag is set
+	Tag     string            // the kind of event; part of the key unless Options.KeyWithoutTag is set
 	Key     string            // the Kafka key or RocketMQ's KEYS, for key.Keys
 	Body    []byte            // for key.JSON and key.Body
 	Headers map[string]string // for key.Property, for tracing, and for the original topic of a dead letter
@@ -23,7 +23,7 @@ type Message struct {
 	// With Kafka, use [KafkaID].
 	//
 	// Without an ID, a message that has no business key runs again when it is redelivered. Handle then applies
-	// Policy.MaxAttempts only within one call, and Try shares the attempts among messages with the same Key and Body.
+	// Policy.MaxAttempts only within one call.
 	ID string
 
 	// Source is optional. Put your client's message here if your DeadLetterFunc needs it. It is not copied.
@@ -49,15 +49,8 @@ func (m *Message) GetProperty(name string) string { return m.Headers[name] }
 func defaultKey(m *key.Message) (string, error) { return m.Source.(*Message).identity, nil }
 
 // number returns a hash of the message's identity, for use as dedup.Delivery.Message.
-// For Try, a message without an ID is hashed by Key and Body, so that its next delivery gets the same number. The
-// headers are left out, because brokers add some.
-func (m *Message) number(oneTry bool) uint64 {
+func (m *Message) number() uint64 {
 	h := fnv.New64a()
-	if oneTry && m.ID == "" {
-		_, _ = h.Write([]byte(m.Key + "\x00")) // It never fails.
-		_, _ = h.Write(m.Body)
-		return h.Sum64()
-	}
 	_, _ = h.Write([]byte(m.identity)) // It never fails.
 	return h.Sum64()
 }
@@ -104,13 +97,13 @@ func copyFields(m key.Message) *key.Message {
 }
 
 // decode converts the message of a call to the broker-independent consumer.Message.
-func (l *base) decode(c *call, to *consumer.Message) {
+func (l *Listener) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
 	to.Topic = m.Topic
-	to.Number = m.number(l.oneTry)
+	to.Number = m.number()
 	to.Properties = m
 	to.Origin = m.origin()
-	to.Redelivered = c.redelivered || c.retries > 0
-	to.Last = !l.oneTry && c.retries >= len(l.options.Retries)
+	to.Redelivered = c.retries > 0
+	to.Last = c.retries >= len(l.options.Retries)
 }

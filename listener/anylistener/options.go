@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// Options are the settings of a [Listener] or a [TryListener]. Only Key is required.
+// Options are the settings of a [Listener]. Only Key is required.
 type Options struct {
 	// Key finds the business key of a message, such as key.JSON("order.no"). It may be nil only if every entry of
 	// Topics has a Key.
@@ -38,7 +38,6 @@ type Options struct {
 
 	// Retries are the pauses before a failed message runs again. After the last retry it is a dead letter.
 	// nil: 8 retries from 1 s to 10 min, 19 minutes in all; an empty slice: none. Handle blocks during a pause.
-	// Try returns it as Result.Delay, and repeats the last one if Policy.MaxAttempts allows more runs.
 	Retries []time.Duration
 
 	// Application is the first part of every key. Leave it empty: it is then the consumer group. Two groups with

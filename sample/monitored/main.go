@@ -59,7 +59,7 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	observer, err := prommetrics.New(registry, "billing", "orders")
 	check(err)
 	options := dedup.Options{Observer: observer, Gaugers: []store.Gauger{reconciler}}
-	l := must(anylistener.NewTryListener("billing", records, anylistener.Options{Key: key.Keys(), Guard: options}))
+	l := must(anylistener.New("billing", records, discard, anylistener.Options{Key: key.Keys(), Guard: options}))
 	check(observer.Gauges(l))
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 
@@ -79,10 +79,13 @@ func run(ctx context.Context, dir string, port net.Listener) {
 	for n := 0; ctx.Err() == nil; n++ {
 		order := n - n/5 // every fifth message is a duplicate
 		m := anylistener.Message{Topic: "orders", Key: fmt.Sprint("A", order), ID: fmt.Sprint("M", n)}
-		// A real consumer tells its broker the result.
-		_ = l.Try(ctx, anylistener.Delivery{Message: m}, func(context.Context) error { return charge(order) })
+		// An error only says that the listener is stopping.
+		_ = l.Handle(ctx, m, func(context.Context) error { return charge(order) })
 	}
 }
+
+// discard drops a dead letter. A real consumer must save it.
+func discard(context.Context, anylistener.Message, error) error { return nil }
 
 func charge(order int) error {
 	time.Sleep(50 * time.Millisecond)

@@ -99,7 +99,7 @@ full_tier() {
   stop_after_failure start
   phase brokers broker_tests "$@"
   [ "$tier" != long ] || [ -n "$filter" ] || phase variants variants
-  stop_servers 'rocketmq|kafka|rabbitmq'
+  stop_servers 'rocketmq|kafka'
   phase race-with-servers race_with_servers "$@"
   phase without-race without_race "$@"
   stop_servers

@@ -47,18 +47,15 @@ func TestARetryOnRocketMQIsReadInEveryVersion(t *testing.T) {
 func TestAMessageOfAnyClientHasTheSameNumberInEveryVersion(t *testing.T) {
 	t.Parallel()
 	s := newMemory(t)
-	l, err := anylistener.NewTryListener(group, s, anylistener.Options{Key: key.Keys(), Logger: quiet})
+	discard := func(context.Context, anylistener.Message, error) error { return nil }
+	l, err := anylistener.New(group, s, discard, anylistener.Options{Key: key.Keys(), Logger: quiet})
 	must(t, err)
 	must(t, l.Start(t.Context(), func(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}))
 	defer l.Close()
-	for want, m := range map[string]anylistener.Message{
-		"8602510855423189853":  {Topic: "orders", Tag: "paid", Key: "A1", ID: "1@3@loyw3v28"},
-		"15498356359343166154": {Topic: "orders", Tag: "paid", Key: "A2", Body: []byte("no ID")},
-	} {
-		l.Try(t.Context(), anylistener.Delivery{Message: m}, succeed)
-		expect(t, m.Key, get(t, s, m.Key).Owner.Message(), want)
-	}
+	m := anylistener.Message{Topic: "orders", Tag: "paid", Key: "A1", ID: "1@3@loyw3v28"}
+	must(t, l.Handle(t.Context(), m, succeed))
+	expect(t, m.Key, get(t, s, m.Key).Owner.Message(), "8602510855423189853")
 }

@@ -32,7 +32,7 @@ func newBroker(s *scenario) broker {
 	switch {
 	case s.rocketMQ():
 		return newRocketMQ(s)
-	case s.is("listener", "any client", "one try"):
+	case s.is("listener", "any client"):
 		queues := map[string]chan message{payments: make(chan message, 8), refunds: make(chan message, 8)}
 		return &anyClient{s: s, queues: queues}
 	}
@@ -324,7 +324,7 @@ func (b *anyClient) consume(ctx context.Context, topics []string) error {
 		o.Topics = append(o.Topics, b.s.topic(topic))
 		subscribed[topic] = b.queues[topic]
 	}
-	l, err := b.listener(o)
+	l, err := anylistener.New(b.s.group, b.s.records, b.deadLetter, o)
 	if err != nil {
 		return err
 	}
@@ -343,19 +343,7 @@ func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	})
 }
 
-// anyListener is an anylistener.Listener or an anylistener.TryListener.
-type anyListener interface {
-	Run(context.Context, func(context.Context) error) error
-}
-
-func (b *anyClient) listener(o anylistener.Options) (anyListener, error) {
-	if b.s.is("listener", "one try") {
-		return anylistener.NewTryListener(b.s.group, b.s.records, o)
-	}
-	return anylistener.New(b.s.group, b.s.records, b.deadLetter, o)
-}
-
-func (b *anyClient) deliver(ctx context.Context, l anyListener, sent message) error {
+func (b *anyClient) deliver(ctx context.Context, l *anylistener.Listener, sent message) error {
 	m := anylistener.Message{
 		Topic: sent.topic, ID: sent.id, Key: sent.key, Body: []byte(sent.body), Headers: map[string]string{"id": sent.id},
 	}
@@ -364,30 +352,10 @@ func (b *anyClient) deliver(ctx context.Context, l anyListener, sent message) er
 			clear(m.Body)
 		})
 	}
-	withoutTx := func(ctx context.Context) error { return handle(ctx, nil) }
-	inTx := b.s.inTx()
-	var r anylistener.Result
-	switch l := l.(type) {
-	case *anylistener.Listener:
-		if inTx {
-			return l.HandleTx(ctx, m, handle)
-		}
-		return l.Handle(ctx, m, withoutTx)
-	case *anylistener.TryListener:
-		if inTx {
-			r = l.TryTx(ctx, anylistener.Delivery{Message: m}, handle)
-		} else {
-			r = l.Try(ctx, anylistener.Delivery{Message: m}, withoutTx)
-		}
+	if b.s.inTx() {
+		return l.HandleTx(ctx, m, handle)
 	}
-	if r.Action == anylistener.DeadLetter {
-		return b.deadLetter(ctx, m, r.Err)
-	}
-	if r.Action == anylistener.Redeliver {
-		sent.body = string(m.Body) // A retry queue gets the bytes that the handler has seen.
-		time.AfterFunc(r.Delay, func() { b.send(sent) })
-	}
-	return nil
+	return l.Handle(ctx, m, func(ctx context.Context) error { return handle(ctx, nil) })
 }
 
 func (b *anyClient) deadLetter(_ context.Context, m anylistener.Message, _ error) error {

@@ -27,7 +27,7 @@ const concurrency = 32
 var dimensions = map[string][]string{
 	"listener": {
 		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
-		"any client", "one try",
+		"any client",
 	},
 	"subject":       {"first in its queue", "claimed early"},
 	"push consumer": {"limits in Options", "limits in the client's options", "framework"},

@@ -235,7 +235,7 @@ func (s *scenario) checkSettings() {
 			s.t.Errorf("rule 3: a message met the outage with %s, want %s", action, s.storeDownAction())
 		}
 	}
-	if !s.is("client hook", "none") && !s.is("listener", "any client", "one try") && s.count(hookCalls) == 0 {
+	if !s.is("client hook", "none") && !s.is("listener", "any client") && s.count(hookCalls) == 0 {
 		s.t.Error("rule 3: the client's hook was never called")
 	}
 }

@@ -115,9 +115,6 @@ func (s *scenario) storeIsDown(k store.Key) bool {
 	}
 	// A listener claims the counter or the dead-letter record of a message before it reports the failure.
 	afterFailure := s.count(failed+subject) > 0 || strings.Contains(k.Tag, "#")
-	if s.is("listener", "one try") && afterFailure { // It counts failures only in the store.
-		return false
-	}
 	s.record(refusedClaims)
 	// With every setting, an ordered queue waits for the store before it publishes a dead letter.
 	waits := s.storeDownAction() == "wait" || (s.orderly() && afterFailure)
