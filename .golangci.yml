@@ -22,7 +22,7 @@ linters:
       # The defaults of the stand-alone staticcheck. revive checks the comments.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
 
-    # The import rules. Tests may import anything. A path matches as a prefix unless it ends with "$".
+    # The import rules. Tests may import anything but the module test. A path matches as a prefix unless it ends with "$".
     depguard:
       rules:
         # These rules list everything that the packages may import.
@@ -58,9 +58,9 @@ linters:
           files:
             - "${config-path}/{admin,admin/console,dedup}/*.go"
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
-            - "${config-path}/listener/anylistener/*.go"
+            - "${config-path}/listener/{anylistener,inspect}/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{connect,testkit/pushtest,testkit/testserver}/**"
+            - "!${config-path}/internal/{connect,remoting,testkit/pushtest,testkit/testserver}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 
@@ -79,17 +79,29 @@ linters:
           files: ["${config-path}/dedup/**", "!$test"]
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status, desc: tell the dedup.Tracker instead}
+        the-library-does-not-import-the-tool:
+          list-mode: lax
+          files: [$all, "!${config-path}/{admin,cmd,internal/doctor,sample,test}/**", "!$test"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: tools use listener/inspect instead}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/cmd, desc: the library must work without the tool}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor, desc: it belongs to the tool}
+        released-modules-do-not-import-test: # This rule holds for their tests, too.
+          list-mode: lax
+          files: [$all, "!${config-path}/{sample/recipes,test}/**"]
+          deny:
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/test/, desc: move the test into the module test}
         below-the-consumer:
           list-mode: lax
           files:
             - "${config-path}/{dedup,internal/records,internal/status,store}/**"
             - "!$test"
           deny:
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer, desc: imports point downward}
         below-the-listeners:
           list-mode: lax
           files: ["${config-path}/{admin,dedup,internal,store}/**", "!${config-path}/internal/connect/**", "!$test"]
+          allow: [github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect]
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/listener, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/metrics, desc: imports point downward}
@@ -99,11 +111,10 @@ linters:
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/config, desc: imports point downward}
-        listener-only-consumes:
+        no-reflection-in-the-listener:
           list-mode: lax
           files: ["${config-path}/listener/*.go", "!$test"]
           deny:
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: administration is in listener/rmqadmin}
             - {pkg: reflect, desc: code that reaches into the RocketMQ client is in listener/internal/push}
 
         no-unsafe:

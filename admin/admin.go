@@ -8,7 +8,7 @@
 //
 // Anyone who can write to the store or to a topic can choose the texts that this package returns. Owners, errors
 // and settings have their invisible characters escaped. Keys and bodies are raw: print them with
-// [store.Key.String] and [Message.Text].
+// [store.Key.String] and [inspect.Message.Text].
 //
 // The API of this package may still change.
 package admin
@@ -23,14 +23,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Options tune an [Admin]. The zero value works.
 type Options struct {
-	Application string       // only keys and counts of this application; "" for all
-	Broker      Broker       // needed to read or replay messages, and for the audit
-	ChangeLog   *slog.Logger // gets a line before each change, whatever its level; nil means slog.Default()
+	Application string         // only keys and counts of this application; "" for all
+	Broker      inspect.Broker // needed to read or replay messages, and for the audit
+	ChangeLog   *slog.Logger   // gets a line before each change, whatever its level; nil means slog.Default()
 
 	// Group is the consumer group, without its namespace. Set it if several groups share the Application. The dead
 	// letters of the other groups are then not listed, and a Replay of one of them needs Change.Force.

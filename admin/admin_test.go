@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -50,14 +51,14 @@ func Example() {
 type shop struct {
 	*testing.T
 	*admin.Admin
-	admin.Broker
+	inspect.Broker
 	records   store.Store
 	guard     *dedup.Guard
 	tracker   *tracker.Tracker
 	changeLog strings.Builder
 
 	mu       sync.Mutex // guards what follows
-	messages []admin.Message
+	messages []inspect.Message
 	sent     []uint64
 	down     error // of the broker
 }
@@ -87,18 +88,18 @@ func (s *shop) use(records store.Store) {
 	})
 }
 
-func (s *shop) Queues(ctx context.Context, topic string) ([]admin.Queue, error) {
+func (s *shop) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
 	return (&fakebroker.Broker{Messages: s.messages}).Queues(ctx, topic)
 }
 
-func (s *shop) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (s *shop) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	return (&fakebroker.Broker{Messages: s.messages}).Read(ctx, ranges, visit)
 }
 
 // deliver delivers a message whose handler returns err, and waits for the next report.
 func (s *shop) deliver(id string, number uint64, err error) dedup.Outcome {
 	defer time.Sleep(1001 * time.Millisecond)
-	s.messages = append(s.messages, admin.Message{
+	s.messages = append(s.messages, inspect.Message{
 		Key: key(id), Number: number, ID: fmt.Sprint("m", number), Sent: time.Now(), Send: func(context.Context) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -142,7 +143,7 @@ func TestMessagesAreMergedAndBounded(t *testing.T) {
 		sent := time.Now()
 		tagged := key("A")
 		tagged.Tag = "paid"
-		s.messages = []admin.Message{
+		s.messages = []inspect.Message{
 			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent.Add(time.Hour), Retries: 2, Dead: true},
 			{Key: tagged, Number: 2, ID: "n", Sent: sent.Add(time.Minute), Body: []byte(strings.Repeat("单", 30_000))},
 			{Key: key("A"), Number: 1, ID: "m\x1b", Sent: sent},
@@ -156,7 +157,7 @@ func TestMessagesAreMergedAndBounded(t *testing.T) {
 			t.Errorf("got %d messages, want only the one with the tag, and 64 KiB of whole characters", len(got))
 		}
 		for n := range uint64(200) {
-			s.messages = append(s.messages, admin.Message{Key: key("B"), Number: n})
+			s.messages = append(s.messages, inspect.Message{Key: key("B"), Number: n})
 		}
 		if got, err := s.Messages(s.Context(), key("B"), 0); len(got) != 100 || err == nil {
 			t.Errorf("got %d messages and %v, want 100 and that there are more", len(got), err)
@@ -168,7 +169,7 @@ func TestTheMessagesOfOtherConsumersAreNotSearched(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("1", 1, nil)
 		foreign := store.Key{Application: "billing", Topic: "salaries", ID: "1"}
-		s.messages = append(s.messages, admin.Message{Key: foreign, Send: s.messages[0].Send})
+		s.messages = append(s.messages, inspect.Message{Key: foreign, Send: s.messages[0].Send})
 		for _, o := range []admin.Options{{Broker: s}, {Broker: s, Topics: []string{"orders"}}} {
 			a, _ := admin.New(s.records, o)
 			for _, k := range []store.Key{foreign, {Application: "shipping", Topic: "orders", ID: "1"}} {

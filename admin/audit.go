@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -54,9 +55,9 @@ type AuditReport struct {
 	CannotTell  int `json:"cannot_tell"` // it may or may not have run
 	Unaccounted int `json:"unaccounted"` // the group has passed it, and nothing shows that it was ever delivered
 
-	Reasons map[string]int `json:"reasons,omitempty"` // CannotTell by reason
-	Unseen  []string       `json:"unseen,omitempty"`  // says what was not read, and if a gap may begin earlier
-	Ranges  []Range        `json:"-"`                 // the offsets that were to be checked
+	Reasons map[string]int  `json:"reasons,omitempty"` // CannotTell by reason
+	Unseen  []string        `json:"unseen,omitempty"`  // says what was not read, and if a gap may begin earlier
+	Ranges  []inspect.Range `json:"-"`                 // the offsets that were to be checked
 }
 
 // The values of AuditedMessage.Status.
@@ -144,7 +145,7 @@ const (
 // others are kept in undecided, and checked against all other sources in auditcheck.go.
 type auditor struct {
 	options  AuditOptions
-	broker   Broker
+	broker   inspect.Broker
 	database store.Store
 	reader   reader
 	limiter  sleep.Limiter
@@ -191,7 +192,7 @@ func (au *auditor) addTopic(ctx context.Context, name string) {
 		t.queues[q.Name] = &auditedQueue{Queue: q, topic: t, from: from, firstDone: q.End}
 		t.unread += q.End - from
 		t.compacted = t.compacted || q.Compacted
-		au.report.Ranges = append(au.report.Ranges, Range{Queue: q, From: from, To: q.End})
+		au.report.Ranges = append(au.report.Ranges, inspect.Range{Queue: q, From: from, To: q.End})
 	}
 }
 
@@ -274,14 +275,16 @@ func (au *auditor) noteUnseen(err error) {
 }
 
 // readRanges reads messages at the audit's rate, and reports whether it could read all.
-func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Message) bool) (complete bool) {
+func (au *auditor) readRanges(
+	ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool,
+) (complete bool) {
 	for i := range ranges {
 		ranges[i].Optional = true
 	}
-	if !slices.ContainsFunc(ranges, func(r Range) bool { return r.From != r.To }) {
+	if !slices.ContainsFunc(ranges, func(r inspect.Range) bool { return r.From != r.To }) {
 		return true
 	}
-	err := au.broker.Read(ctx, ranges, func(m Message) bool {
+	err := au.broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		return visit(m) && au.limiter.Wait(ctx)
 	})
 	au.noteUnseen(err)
@@ -292,7 +295,7 @@ func (au *auditor) readRanges(ctx context.Context, ranges []Range, visit func(Me
 func (au *auditor) firstPass(ctx context.Context) (err error) {
 	var batch []auditItem
 	var started []*auditLookUp
-	complete := au.readRanges(ctx, au.report.Ranges, func(m Message) bool {
+	complete := au.readRanges(ctx, au.report.Ranges, func(m inspect.Message) bool {
 		if m.Key.ID != "" && !au.reader.covers(m.Key.Application) {
 			err = ErrOtherConsumer
 			return false

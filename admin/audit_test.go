@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -75,9 +76,9 @@ func (g *auditedGroup) consumeFor(d time.Duration) {
 }
 
 // send returns the new message, which may be changed until the next one is sent.
-func (g *auditedGroup) send(id string) *admin.Message {
+func (g *auditedGroup) send(id string) *inspect.Message {
 	number := uint64(len(g.Messages) + 1)
-	g.Messages = append(g.Messages, admin.Message{
+	g.Messages = append(g.Messages, inspect.Message{
 		Key: store.Key{Application: "billing", Topic: "orders", ID: id}, Number: number, ID: id, Tag: "paid",
 		Stored: time.Now(), Fingerprint: 1,
 	})
@@ -85,17 +86,17 @@ func (g *auditedGroup) send(id string) *admin.Message {
 	return &g.Messages[number-1]
 }
 
-func (g *auditedGroup) copyTo(topic string, m *admin.Message) {
+func (g *auditedGroup) copyTo(topic string, m *inspect.Message) {
 	copied := *m
 	copied.Topic = topic
 	g.Messages = append(g.Messages, copied)
 }
 
-func (g *auditedGroup) complete(m *admin.Message, f store.Fingerprint) {
+func (g *auditedGroup) complete(m *inspect.Message, f store.Fingerprint) {
 	g.must(single.Of(g.records).CompleteWith(g.t.Context(), m.Key, store.NewOwner(), g.settings.Retention, f))
 }
 
-func (g *auditedGroup) claim(m *admin.Message, owner store.Owner) {
+func (g *auditedGroup) claim(m *inspect.Message, owner store.Owner) {
 	c := store.Claim{Key: m.Key, Owner: owner, Lease: time.Second, AttemptRetention: 24 * time.Hour}
 	_, err := single.Of(g.records).Claim(g.t.Context(), c)
 	g.must(err)
@@ -103,7 +104,7 @@ func (g *auditedGroup) claim(m *admin.Message, owner store.Owner) {
 }
 
 // listRetries lists n messages as retrying, from the number of m on.
-func (g *auditedGroup) listRetries(m admin.Message, n uint64) {
+func (g *auditedGroup) listRetries(m inspect.Message, n uint64) {
 	w := status.NewWriter(g.records, "billing", store.NewOwner())
 	for i := range n {
 		w.AddRetrying(status.Failure{Key: m.Key, Number: m.Number + i}, 24*time.Hour)
@@ -115,28 +116,28 @@ func (g *auditedGroup) process() *status.Writer {
 	return status.NewWriter(g.records, "billing", store.NewOwner())
 }
 
-func (g *auditedGroup) Queues(ctx context.Context, topic string) ([]admin.Queue, error) {
+func (g *auditedGroup) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
 	if topic == g.refused {
-		return nil, fmt.Errorf("%w: no permission", admin.ErrIncomplete)
+		return nil, fmt.Errorf("%w: no permission", inspect.ErrIncomplete)
 	}
 	queues, err := g.Broker.Queues(ctx, topic)
 	if topic == "orders" {
 		queues[0].Oldest = g.oldest
 		queues[0].Compacted = g.compacted != 0
 		if g.emptied != "" {
-			queues = append(queues, admin.Queue{Topic: topic, Name: g.emptied, Oldest: 9, End: 9, Committed: 9})
+			queues = append(queues, inspect.Queue{Topic: topic, Name: g.emptied, Oldest: 9, End: 9, Committed: 9})
 		}
 	}
 	return queues, err
 }
 
-func (g *auditedGroup) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+func (g *auditedGroup) OffsetAt(ctx context.Context, q inspect.Queue, t time.Time) (int64, error) {
 	offset, err := g.Broker.OffsetAt(ctx, q, t)
 	return max(offset, q.Oldest), err
 }
 
-func (g *auditedGroup) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
-	return g.Broker.Read(ctx, ranges, func(m admin.Message) bool { return m.Number == g.compacted || m.Number == g.aborted || visit(m) })
+func (g *auditedGroup) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
+	return g.Broker.Read(ctx, ranges, func(m inspect.Message) bool { return m.Number == g.compacted || m.Number == g.aborted || visit(m) })
 }
 
 func (g *auditedGroup) admin() *admin.Admin {
@@ -194,9 +195,9 @@ func TestAMessageIsLostOnlyIfNothingElseExplainsItsMissingRecord(t *testing.T) {
 		stage func(*group)
 	}{
 		{"without a record", true, func(g *group) { g.send("B"); g.send("A") }},
-		{"done by a retry", true, func(g *group) { g.copyTo(admin.RetryTopic, g.send("A")) }},
+		{"done by a retry", true, func(g *group) { g.copyTo(inspect.RetryTopic, g.send("A")) }},
 		{"done", false, func(g *group) { g.complete(g.send("A"), 1) }},
-		{"dead", false, func(g *group) { g.copyTo(admin.DeadLetterTopic, g.send("A")) }},
+		{"dead", false, func(g *group) { g.copyTo(inspect.DeadLetterTopic, g.send("A")) }},
 		{"before the first offset", false, func(g *group) { g.send("A"); g.startAt(1) }},
 		{"a duplicate of an expired record", false, (*group).skippedDuplicate},
 		{"expired", false, func(g *group) {
@@ -254,7 +255,7 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 	shortRetention := func(s *status.AuditSettings) { s.Retention = time.Hour }
 	crash := func(g *group) { g.must(g.process().SendReport(g.t.Context(), status.ProcessState{})) }
 	loss := func(g *group) { g.must(g.process().SaveCoverage(g.t.Context(), time.Now(), nil)) }
-	keyless := func(g *group) *admin.Message {
+	keyless := func(g *group) *inspect.Message {
 		m := g.send("A")
 		m.Key.ID = ""
 		m.Err = errors.New("no key")
@@ -365,30 +366,30 @@ func TestAnAuditRaisesAnAlarmOnlyWithoutAnyOtherExplanation(t *testing.T) {
 		}},
 
 		{"keyless", "cannot_tell", "cannot be computed", func(g *group) { keyless(g) }},
-		{"keyless and dead", "dead", "", func(g *group) { g.copyTo(admin.DeadLetterTopic, keyless(g)) }},
+		{"keyless and dead", "dead", "", func(g *group) { g.copyTo(inspect.DeadLetterTopic, keyless(g)) }},
 		{"dead in the inventory only", "dead", "", func(g *group) {
 			g.must(status.SaveDeadLetters(g.t.Context(), g.records, status.Failure{Key: g.send("A").Key, Number: 1}))
 		}},
 		{"dead in its record only", "dead", "", func(g *group) { g.claim(g.send("A"), store.NewOwner().For(1).AsDead()) }},
 		{"dismissed", "dismissed", "", func(g *group) {
-			g.copyTo(admin.DeadLetterTopic, g.send("A"))
+			g.copyTo(inspect.DeadLetterTopic, g.send("A"))
 			g.must(status.SetState(g.t.Context(), g.records, status.Dismissed, "", status.FailureIDOf(g.Messages[0].Key, 1)))
 		}},
-		{"a dead conflict", "dead", "", func(g *group) { g.complete(g.send("A"), 2); g.copyTo(admin.DeadLetterTopic, &g.Messages[0]) }},
+		{"a dead conflict", "dead", "", func(g *group) { g.complete(g.send("A"), 2); g.copyTo(inspect.DeadLetterTopic, &g.Messages[0]) }},
 		{"a conflict without a dead letter", "cannot_tell", "fingerprint", func(g *group) { g.complete(g.send("A"), 2) }},
 		{"a skipped conflict", "done", "fingerprint", func(g *group) {
 			during(func(s *status.AuditSettings) { s.SkipConflicts = true })(g)
 			g.complete(&g.Messages[0], 2)
 		}},
-		{"an unreadable dead-letter queue", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.refused = admin.DeadLetterTopic }},
-		{"an unreadable retry topic", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.refused = admin.RetryTopic }},
+		{"an unreadable dead-letter queue", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.refused = inspect.DeadLetterTopic }},
+		{"an unreadable retry topic", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.refused = inspect.RetryTopic }},
 
 		{"interrupted", "retrying", "", func(g *group) { g.claim(g.send("A"), store.NewOwner()) }},
 		{"an unrecorded success", "cannot_tell", "was delivered", func(g *group) { g.claim(g.send("A"), store.NewOwner()); g.consumeFor(3 * time.Hour) }},
-		{"in the retry topic", "retrying", "", func(g *group) { g.copyTo(admin.RetryTopic, g.send("A")); g.consumeFor(3 * time.Hour) }},
+		{"in the retry topic", "retrying", "", func(g *group) { g.copyTo(inspect.RetryTopic, g.send("A")); g.consumeFor(3 * time.Hour) }},
 		{"skipped in the retry topic", "cannot_tell", "was delivered", func(g *group) {
-			g.copyTo(admin.RetryTopic, g.send("A"))
-			g.Committed[admin.RetryTopic] = 1
+			g.copyTo(inspect.RetryTopic, g.send("A"))
+			g.Committed[inspect.RetryTopic] = 1
 			g.consumeFor(3 * time.Hour)
 		}},
 		{"a rollback that is listed late", "retrying", "", func(g *group) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -167,8 +168,8 @@ func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
 			tr.messages[e.ID()] = messageTrace{state: e.State, lastFailed: e.LastFailed.Unix(), dead: e.Dead()}
 		}
 	}
-	au.readGroupTopic(ctx, RetryTopic, tr)
-	au.readGroupTopic(ctx, DeadLetterTopic, tr)
+	au.readGroupTopic(ctx, inspect.RetryTopic, tr)
+	au.readGroupTopic(ctx, inspect.DeadLetterTopic, tr)
 	nodes, err := au.reader.latestReports(ctx)
 	for _, n := range nodes {
 		if last := time.Now().Add(-n.Age); !n.Ended && !n.Alive() && last.After(tr.crash) {
@@ -182,17 +183,17 @@ func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
 func (au *auditor) readGroupTopic(ctx context.Context, topic string, tr *traces) {
 	queues, err := au.broker.Queues(ctx, topic)
 	au.noteUnseen(err)
-	var ranges []Range
+	var ranges []inspect.Range
 	committed := map[string]int64{}
 	for _, q := range queues {
-		ranges = append(ranges, Range{Queue: q, From: q.Oldest, To: q.End})
+		ranges = append(ranges, inspect.Range{Queue: q, From: q.Oldest, To: q.End})
 		committed[q.Name] = q.Committed
 	}
-	complete := au.readRanges(ctx, ranges, func(m Message) bool {
+	complete := au.readRanges(ctx, ranges, func(m inspect.Message) bool {
 		id := status.FailureIDOf(m.Key, m.Number)
 		if trace, wanted := tr.messages[id]; wanted {
-			trace.dead = trace.dead || topic == DeadLetterTopic
-			trace.queued = trace.queued || (topic == RetryTopic && m.Offset >= committed[m.Queue])
+			trace.dead = trace.dead || topic == inspect.DeadLetterTopic
+			trace.queued = trace.queued || (topic == inspect.RetryTopic && m.Offset >= committed[m.Queue])
 			trace.lastFailed = max(trace.lastFailed, m.Stored.Unix())
 			tr.messages[id] = trace
 		}
@@ -284,12 +285,12 @@ func (au *auditor) checkEarlierDuplicates(ctx context.Context) {
 func (au *auditor) readOldMessages(
 	ctx context.Context, t *auditedTopic, found map[store.Key]bool, isOld func(*auditItem) bool,
 ) (complete bool) {
-	var ranges []Range
+	var ranges []inspect.Range
 	for _, q := range t.queues {
-		ranges = append(ranges, Range{Queue: q.Queue, From: q.Oldest, To: q.End})
+		ranges = append(ranges, inspect.Range{Queue: q.Queue, From: q.Oldest, To: q.End})
 		t.unread += q.End - q.Oldest
 	}
-	return au.readRanges(ctx, ranges, func(m Message) bool {
+	return au.readRanges(ctx, ranges, func(m inspect.Message) bool {
 		it := t.observe(&m)
 		if _, wanted := found[it.key]; wanted && isOld(&it) {
 			found[it.key] = true
@@ -305,15 +306,15 @@ func (au *auditor) reachesBack(ctx context.Context, t *auditedTopic, since time.
 	if window == 0 {
 		return true
 	}
-	var ranges []Range
+	var ranges []inspect.Range
 	for _, q := range t.queues {
 		offset, err := au.broker.OffsetAt(ctx, q.Queue, since.Add(-window-clockMargin))
 		au.noteUnseen(err)
 		if err != nil {
 			return false
 		}
-		ranges = append(ranges, Range{Queue: q.Queue, From: offset})
+		ranges = append(ranges, inspect.Range{Queue: q.Queue, From: offset})
 	}
-	trimmed := slices.ContainsFunc(ranges, func(r Range) bool { return r.MayBeTrimmed(ranges) })
+	trimmed := slices.ContainsFunc(ranges, func(r inspect.Range) bool { return r.MayBeTrimmed(ranges) })
 	return !trimmed && !t.incomplete && !t.lacksMessages()
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 const (
@@ -21,12 +23,12 @@ func (au *auditor) checkEarlier(ctx context.Context) error {
 	ranges := slices.Clone(au.report.Ranges)
 	found := map[*auditedQueue]int{}
 	for step := int64(lookBack); len(ranges) > 0; step = min(2*step, maxLookBackStep) {
-		ranges = slices.DeleteFunc(ranges, func(r Range) bool {
+		ranges = slices.DeleteFunc(ranges, func(r inspect.Range) bool {
 			q := au.topics[r.Queue.Topic].queues[r.Queue.Name]
 			return found[q] >= lookBack || r.From <= max(q.Oldest, q.oldUntil)
 		})
 		for i, r := range ranges {
-			ranges[i] = Range{Queue: r.Queue, From: max(r.From-step, r.Queue.Oldest), To: r.From}
+			ranges[i] = inspect.Range{Queue: r.Queue, From: max(r.From-step, r.Queue.Oldest), To: r.From}
 		}
 		items, complete := au.readSubscribed(ctx, ranges)
 		for i := range items {
@@ -45,8 +47,8 @@ func (au *auditor) checkEarlier(ctx context.Context) error {
 }
 
 // readSubscribed reads ranges that precede those of the audit, and returns the messages that were not filtered.
-func (au *auditor) readSubscribed(ctx context.Context, ranges []Range) (items []auditItem, complete bool) {
-	complete = au.readRanges(ctx, ranges, func(m Message) bool {
+func (au *auditor) readSubscribed(ctx context.Context, ranges []inspect.Range) (items []auditItem, complete bool) {
+	complete = au.readRanges(ctx, ranges, func(m inspect.Message) bool {
 		t := au.topics[m.Topic]
 		t.unread++ // This undoes the decrement in observe, because the message is outside the range.
 		it := t.observe(&m)

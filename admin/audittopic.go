@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 const (
@@ -33,7 +34,7 @@ type auditedTopic struct {
 }
 
 type auditedQueue struct {
-	Queue
+	inspect.Queue
 	topic *auditedTopic
 
 	from      int64 // the offset at which the audit's range begins
@@ -46,7 +47,7 @@ type auditedQueue struct {
 }
 
 // observe notes that a message was read. It copies the strings, which may share their memory with a body.
-func (t *auditedTopic) observe(m *Message) auditItem {
+func (t *auditedTopic) observe(m *inspect.Message) auditItem {
 	it := auditItem{
 		queue: t.queues[m.Queue], offset: m.Offset, id: strings.Clone(m.ID), tag: strings.Clone(m.Tag), key: m.Key,
 		number: m.Number, fingerprint: m.Fingerprint, stored: m.Stored, unreadable: m.Err != nil,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -204,7 +205,7 @@ type keyChange struct {
 	allLetters *letterSet // Dismiss
 
 	// The following fields are used only by Replay.
-	message *Message
+	message *inspect.Message
 	sent    time.Time // zero until the message is sent
 	runs    int       // how many runs of the key had failed before the replay
 

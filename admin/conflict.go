@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -15,7 +16,8 @@ func fingerprintOf(r store.Record) store.Fingerprint {
 	return cmp.Or(r.Fingerprint, steps.Fingerprint(r.Steps))
 }
 
-func (m *Message) conflictsWith(r store.Record) bool {
+// conflicts reports whether m has another fingerprint than the message that has written r.
+func conflicts(m *inspect.Message, r store.Record) bool {
 	return m.Fingerprint.ConflictsWith(cmp.Or(r.Fingerprint, steps.RequiredFingerprint(r.Steps, m.Number)))
 }
 
@@ -28,7 +30,7 @@ func conflictError(messageID string) error {
 }
 
 // markConflicts sets Conflict in each message that has another fingerprint than the record of its key.
-func (a *Admin) markConflicts(ctx context.Context, messages []Message) error {
+func (a *Admin) markConflicts(ctx context.Context, messages []inspect.Message) error {
 	for i := range messages {
 		m := &messages[i]
 		if m.Fingerprint == 0 {
@@ -38,7 +40,7 @@ func (a *Admin) markConflicts(ctx context.Context, messages []Message) error {
 		if err != nil {
 			return fmt.Errorf("the fingerprints could not be compared: %w", err)
 		}
-		m.Conflict = m.conflictsWith(r)
+		m.Conflict = conflicts(m, r)
 	}
 	return nil
 }

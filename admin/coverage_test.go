@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -91,7 +91,7 @@ func TestFindDoesNotReadAllRecords(t *testing.T) {
 	}{
 		{"a tagged order", "4999", 3, true, 1, 0, nil},
 		{"an unknown order", "none", 3, true, 0, 1000, nil},
-		{"a tagged order without reports", "4999", 1, false, 1, 2000, admin.ErrIncomplete},
+		{"a tagged order without reports", "4999", 1, false, 1, 2000, inspect.ErrIncomplete},
 		{"an unknown order without reports", "none", 1, false, 0, 2000, errors.ErrUnsupported},
 		{"too many tags", "none", 600, true, 0, 2000, errors.ErrUnsupported},
 	} {

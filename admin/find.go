@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -24,7 +25,7 @@ const (
 //
 // If the consumers do not report their tags, Find takes them from the first 2,000 records. If it finds nothing in a
 // store that has more or cannot be listed, the error wraps [errors.ErrUnsupported]: try [Admin.FindByMessages] then.
-// If it finds entries and there may be more, it returns them with an error that wraps [ErrIncomplete].
+// If it finds entries and there may be more, it returns them with an error that wraps [inspect.ErrIncomplete].
 func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	scopes, err := a.scopes(ctx, a.Application(), topic)
 	if err != nil {
@@ -57,7 +58,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	unlistable := errors.Is(err, errors.ErrUnsupported)
 	switch {
 	case unlistable && slices.ContainsFunc(found, func(e Entry) bool { return e.Key.Tag != "" }):
-		return found, fmt.Errorf("%w: the ID may have more records, so give the whole key: %w", ErrIncomplete, err)
+		return found, fmt.Errorf("%w: the ID may have more records, so give the whole key: %w", inspect.ErrIncomplete, err)
 	case unlistable && (reported || len(found) > 0):
 		return found, nil
 	case err != nil:
@@ -71,7 +72,7 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	case !slices.ContainsFunc(found, hasRecord) && (!whole || a.OmitsDone(ctx, Selection{})):
 		return nil, fmt.Errorf("%s: %w", why, errors.ErrUnsupported)
 	case !whole:
-		return found, fmt.Errorf("the ID may have more records; %s: %w", why, ErrIncomplete)
+		return found, fmt.Errorf("the ID may have more records; %s: %w", why, inspect.ErrIncomplete)
 	}
 	return found, nil
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // Lag describes the messages of a topic after the consumer group's committed offsets. They include messages that the
@@ -33,15 +35,15 @@ func (a *Admin) Lag(ctx context.Context) (all []Lag, unseen error) {
 		return nil, cmp.Or(err, errNoTopics)
 	}
 	noConsumers := true
-	for _, topic := range append(slices.Clip(topics), RetryTopic) {
+	for _, topic := range append(slices.Clip(topics), inspect.RetryTopic) {
 		l := Lag{Topic: topic, NoConsumer: noConsumers} // any member reads the retry topic
-		if topic != RetryTopic {
+		if topic != inspect.RetryTopic {
 			refusal := a.options.Broker.CheckGroup(ctx, topic, true)
 			l.NoConsumer = refusal != nil && !errors.Is(refusal, errors.ErrUnsupported)
 			noConsumers = noConsumers && l.NoConsumer
 		}
 		err := l.measure(ctx, a.options.Broker)
-		if l.Messages > 0 || (err == nil && topic != RetryTopic) {
+		if l.Messages > 0 || (err == nil && topic != inspect.RetryTopic) {
 			all = append(all, l)
 		}
 		unseen = errors.Join(unseen, err)
@@ -53,9 +55,9 @@ func (a *Admin) Lag(ctx context.Context) (all []Lag, unseen error) {
 }
 
 // measure sets Messages, Oldest and NoOffset. The error says why some queues are left out.
-func (l *Lag) measure(ctx context.Context, b Broker) error {
+func (l *Lag) measure(ctx context.Context, b inspect.Broker) error {
 	queues, err := b.Queues(ctx, l.Topic)
-	var waiting []Range
+	var waiting []inspect.Range
 	for _, q := range queues {
 		from := max(q.Committed, q.Oldest)
 		switch {
@@ -63,11 +65,11 @@ func (l *Lag) measure(ctx context.Context, b Broker) error {
 			return fmt.Errorf("the offsets of the group cannot be read: %w", q.CommittedErr)
 		case q.Committed > q.End:
 			err = cmp.Or(err, fmt.Errorf("%w: the group's offset is past the end of queue %s of %s",
-				ErrIncomplete, q.Name, l.Topic))
+				inspect.ErrIncomplete, q.Name, l.Topic))
 		case from < q.End:
 			l.NoOffset = l.NoOffset || q.Committed < 0
 			l.Messages += q.End - from
-			waiting = append(waiting, Range{Queue: q, From: from, To: q.End, Optional: !l.NoConsumer})
+			waiting = append(waiting, inspect.Range{Queue: q, From: from, To: q.End, Optional: !l.NoConsumer})
 		}
 	}
 	for n := int64(1); len(waiting) > 0; n *= 8 {
@@ -78,13 +80,15 @@ func (l *Lag) measure(ctx context.Context, b Broker) error {
 
 // readFirst looks for the oldest message in the first n offsets of each range. Offsets before the first message, such
 // as Kafka's transaction markers, are taken off the count. It returns the rest of the ranges that had no message.
-func (l *Lag) readFirst(ctx context.Context, b Broker, waiting []Range, n int64) (rest []Range) {
+func (l *Lag) readFirst(
+	ctx context.Context, b inspect.Broker, waiting []inspect.Range, n int64,
+) (rest []inspect.Range) {
 	heads := slices.Clone(waiting)
 	for i := range heads {
 		heads[i].To = min(heads[i].To, heads[i].From+n)
 	}
 	first := map[string]int64{} // the offset of the first message, by queue
-	err := b.Read(ctx, heads, func(m Message) bool {
+	err := b.Read(ctx, heads, func(m inspect.Message) bool {
 		if _, found := first[m.Queue]; !found {
 			first[m.Queue] = m.Offset
 		}

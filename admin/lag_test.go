@@ -10,32 +10,32 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // laggingBroker has one queue of orders, whose offsets from 10 on hold messages that are an hour old.
 type laggingBroker struct {
 	fakebroker.Broker
-	queue               admin.Queue
+	queue               inspect.Queue
 	errQueues, errGroup error
 	noToolsGroup        bool
 }
 
-func (b *laggingBroker) Queues(_ context.Context, topic string) ([]admin.Queue, error) {
+func (b *laggingBroker) Queues(_ context.Context, topic string) ([]inspect.Queue, error) {
 	if topic != "orders" {
 		return nil, nil
 	}
-	return []admin.Queue{b.queue}, b.errQueues
+	return []inspect.Queue{b.queue}, b.errQueues
 }
 
-func (b *laggingBroker) Read(_ context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *laggingBroker) Read(_ context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	if b.noToolsGroup && ranges[0].Optional {
-		return admin.ErrIncomplete
+		return inspect.ErrIncomplete
 	}
 	if first := max(ranges[0].From, 10); first < ranges[0].To {
-		visit(admin.Message{Offset: first, Stored: time.Now().Add(-time.Hour)})
+		visit(inspect.Message{Offset: first, Stored: time.Now().Add(-time.Hour)})
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (b *laggingBroker) Read(_ context.Context, ranges []admin.Range, visit func
 func (b *laggingBroker) CheckGroup(context.Context, string, bool) error { return b.errGroup }
 
 func TestTheLagSaysWhatWaitsAndWhatIsUnknown(t *testing.T) {
-	forty := admin.Queue{Committed: 10, End: 50}
+	forty := inspect.Queue{Committed: 10, End: 50}
 	for name, c := range map[string]struct {
 		broker laggingBroker
 		want   string
@@ -52,12 +52,12 @@ func TestTheLagSaysWhatWaitsAndWhatIsUnknown(t *testing.T) {
 		"a slow consumer":            {laggingBroker{queue: forty}, "warning 40 "},
 		"a pull consumer":            {laggingBroker{queue: forty, errGroup: errors.ErrUnsupported}, "warning 40 "},
 		"reading could undo a reset": {laggingBroker{queue: forty, noToolsGroup: true}, "ok 40 messages wait in orders, of unknown age"},
-		"only transaction markers":   {laggingBroker{queue: admin.Queue{End: 10}, errGroup: errDown}, "ok no message waits in orders;<nil>"},
-		"messages after markers":     {laggingBroker{queue: admin.Queue{End: 50}}, "warning 40 "},
-		"no offset":                  {laggingBroker{queue: admin.Queue{Committed: -1, Oldest: 20, End: 50}}, "warning 30 messages wait in orders, the oldest for 1h0m0s, counting whole"},
-		"an unreadable offset":       {laggingBroker{queue: admin.Queue{CommittedErr: errDown}}, "the offsets of the group cannot be read"},
-		"an offset past the end":     {laggingBroker{queue: admin.Queue{Committed: 1}}, admin.ErrIncomplete.Error()},
-		"a master is down":           {laggingBroker{errQueues: admin.ErrIncomplete}, admin.ErrIncomplete.Error()},
+		"only transaction markers":   {laggingBroker{queue: inspect.Queue{End: 10}, errGroup: errDown}, "ok no message waits in orders;<nil>"},
+		"messages after markers":     {laggingBroker{queue: inspect.Queue{End: 50}}, "warning 40 "},
+		"no offset":                  {laggingBroker{queue: inspect.Queue{Committed: -1, Oldest: 20, End: 50}}, "warning 30 messages wait in orders, the oldest for 1h0m0s, counting whole"},
+		"an unreadable offset":       {laggingBroker{queue: inspect.Queue{CommittedErr: errDown}}, "the offsets of the group cannot be read"},
+		"an offset past the end":     {laggingBroker{queue: inspect.Queue{Committed: 1}}, inspect.ErrIncomplete.Error()},
+		"a master is down":           {laggingBroker{errQueues: inspect.ErrIncomplete}, inspect.ErrIncomplete.Error()},
 	} {
 		inQuietShop(t, name, func(s *shop) {
 			s.useBroker(&c.broker, "orders")

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -93,7 +94,7 @@ func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, erro
 			continue
 		}
 		d.Open = append(d.Open, e)
-		if group := l.queued.orderGroup(); group != "" {
+		if group := orderGroup(l.queued); group != "" {
 			d.ReplayTogether = d.ReplayTogether || cmp.Or(classes[group], e.Error) != e.Error
 			classes[group] = e.Error
 		}
@@ -109,8 +110,8 @@ func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, erro
 // letter is a dead letter in any state.
 type letter struct {
 	status.Failure
-	recorded bool    // the store lists it as dead
-	queued   Message // its last copy in the dead-letter queue, without Body and Send; zero if none was seen
+	recorded bool            // the store lists it as dead
+	queued   inspect.Message // its last copy in the dead-letter queue, without Body and Send; zero if none was seen
 
 	otherGroup string // a group in which the message has failed, if it has not failed in Options.Group
 }
@@ -233,7 +234,7 @@ func (k *keyLetters) add(l *letter) {
 // letterReader merges the dead letters that the store lists with those in the broker's dead-letter queue.
 type letterReader struct {
 	store  store.Store
-	broker Broker // may be nil
+	broker inspect.Broker // may be nil
 	reader reader
 	group  string // see Options.Group
 }
@@ -296,17 +297,17 @@ func (lr letterReader) leavesOut(l *letter) bool {
 
 // readQueue returns up to maxSelected of the latest messages in the dead-letter queue. An error means that it may have
 // more.
-func (lr letterReader) readQueue(ctx context.Context) (map[status.FailureID]Message, error) {
+func (lr letterReader) readQueue(ctx context.Context) (map[status.FailureID]inspect.Message, error) {
 	if lr.broker == nil {
 		return nil, errQueueNotRead
 	}
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	queues, errQueues := lr.broker.Queues(ctx, DeadLetterTopic)
-	var ranges []Range
+	queues, errQueues := lr.broker.Queues(ctx, inspect.DeadLetterTopic)
+	var ranges []inspect.Range
 	for _, q := range queues {
 		if q.Oldest < q.End {
-			ranges = append(ranges, Range{Queue: q, From: q.Oldest, To: q.End})
+			ranges = append(ranges, inspect.Range{Queue: q, From: q.Oldest, To: q.End})
 		}
 	}
 	depth := int64(maxSelected / max(len(ranges), 1))
@@ -315,8 +316,8 @@ func (lr letterReader) readQueue(ctx context.Context) (map[status.FailureID]Mess
 	if len(older) > 0 {
 		errLeftOut = fmt.Errorf("only the latest %d messages of each queue were read", depth)
 	}
-	found := map[status.FailureID]Message{}
-	errRead := lr.broker.Read(ctx, ranges, func(m Message) bool {
+	found := map[status.FailureID]inspect.Message{}
+	errRead := lr.broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		if !lr.reader.covers(m.Key.Application) {
 			errLeftOut = errors.New("the broker is configured for another application")
 			return false

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -54,23 +55,23 @@ func (f *letterFixture) watch(loss time.Time) {
 }
 
 // complete makes the key of m done for an hour.
-func (f *letterFixture) complete(m admin.Message, fingerprint store.Fingerprint) {
+func (f *letterFixture) complete(m inspect.Message, fingerprint store.Fingerprint) {
 	f.check(single.Of(f.store).CompleteWith(f.Context(), m.Key, store.NewOwner().For(m.Number), time.Hour, fingerprint))
 }
 
-func (f *letterFixture) get(m admin.Message) admin.Entry {
+func (f *letterFixture) get(m inspect.Message) admin.Entry {
 	e, err := f.admin.Get(f.Context(), m.Key)
 	f.check(err)
 	return e
 }
 
 // atOffsetZero returns the entry that an audit gives the first message of the topic.
-func atOffsetZero(m admin.Message) admin.Entry {
+func atOffsetZero(m inspect.Message) admin.Entry {
 	return admin.Entry{Key: m.Key, Message: &admin.MessageRef{ID: m.ID, Topic: "t", Queue: "0"}}
 }
 
 // add gives the broker a message like m, and lists it in the store like e unless e is nil.
-func (f *letterFixture) add(id string, m admin.Message, e *status.Failure) admin.Message {
+func (f *letterFixture) add(id string, m inspect.Message, e *status.Failure) inspect.Message {
 	m.Key = store.Key{Application: "g", Topic: "t", ID: id}
 	m.Sequence = int64(len(f.broker.Messages) + 1)
 	m.Number = uint64(m.Sequence)
@@ -125,7 +126,7 @@ func TestADeadLetterIsOpenUntilItHasRunAndNeedsForceIfItsPastIsUnknown(t *testin
 			synctest.Test(t, func(t *testing.T) {
 				f := newLetterFixture(t)
 				f.watch(time.Time{})
-				m := f.add("A", admin.Message{Dead: c.inQueue}, c.entry)
+				m := f.add("A", inspect.Message{Dead: c.inQueue}, c.entry)
 				f.broker.Messages = append(f.broker.Messages, m) // a second copy
 				time.Sleep(72 * time.Hour)
 				d := f.list()
@@ -149,7 +150,7 @@ func TestDeadLettersOfOneKeyAreListedEachAndRunOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
 		for range 3 {
-			f.add("A", admin.Message{Dead: true}, &status.Failure{})
+			f.add("A", inspect.Message{Dead: true}, &status.Failure{})
 			time.Sleep(time.Second)
 		}
 		f.check(f.apply(admin.Dismiss, false, f.list().Open[0]))
@@ -158,7 +159,7 @@ func TestDeadLettersOfOneKeyAreListedEachAndRunOnce(t *testing.T) {
 		if len(open) != 2 || !slices.Equal(f.sent, []uint64{2}) || len(f.list().Open) > 0 {
 			t.Errorf("got %d open and the runs %v, want two, of which the first runs", len(open), f.sent)
 		}
-		f.broker.Err = admin.ErrIncomplete
+		f.broker.Err = inspect.ErrIncomplete
 		if f.list().Unseen == nil {
 			t.Error("the list claims to be complete without the dead-letter queue")
 		}
@@ -168,7 +169,7 @@ func TestDeadLettersOfOneKeyAreListedEachAndRunOnce(t *testing.T) {
 func TestAMessageThatIsNamedByItsOffsetRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
-		m := f.add("A", admin.Message{}, nil)
+		m := f.add("A", inspect.Message{}, nil)
 		for _, c := range []struct {
 			id    string
 			after time.Duration
@@ -191,7 +192,7 @@ func TestKeysOfAnOrderedConsumerAreReplayedInOrderAcrossPages(t *testing.T) {
 		f := newLetterFixture(t)
 		var entries []admin.Entry
 		for i := range 1020 {
-			m := f.add(fmt.Sprint(i), admin.Message{Ordered: true, OrderKey: fmt.Sprint(i % 100)}, nil)
+			m := f.add(fmt.Sprint(i), inspect.Message{Ordered: true, OrderKey: fmt.Sprint(i % 100)}, nil)
 			entries = append(entries, admin.Entry{Key: m.Key, Status: admin.Absent})
 		}
 		slices.Reverse(entries)
@@ -206,7 +207,7 @@ func TestOrderedDeadLettersAreNotReplayedInParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
 		for i, class := range []string{"timeout", "timeout", "no such order"} {
-			f.add(fmt.Sprint(i), admin.Message{Dead: true, Ordered: true}, &status.Failure{Error: class})
+			f.add(fmt.Sprint(i), inspect.Message{Dead: true, Ordered: true}, &status.Failure{Error: class})
 			if got := f.list().ReplayTogether; got != (i == 2) {
 				t.Errorf("ReplayTogether of %d: got %v", i+1, got)
 			}
@@ -219,15 +220,15 @@ func TestOrderedDeadLettersAreNotReplayedInParts(t *testing.T) {
 }
 
 func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
-	dead := admin.Message{Dead: true}
-	ordered := admin.Message{Dead: true, Ordered: true}
+	dead := inspect.Message{Dead: true}
+	ordered := inspect.Message{Dead: true, Ordered: true}
 	for name, c := range map[string]struct {
 		want  string // in the error; "" for none
 		stage func(*letterFixture) admin.Entry
 	}{
 		"a corrected message has run and expired": {"older than the retention", func(f *letterFixture) admin.Entry {
 			f.watch(time.Time{})
-			f.complete(f.add("A", admin.Message{Dead: true, Fingerprint: 1}, &status.Failure{Fingerprint: 1}), 2)
+			f.complete(f.add("A", inspect.Message{Dead: true, Fingerprint: 1}, &status.Failure{Fingerprint: 1}), 2)
 			time.Sleep(72 * time.Hour)
 			return f.list().Open[0]
 		}},
@@ -251,10 +252,10 @@ func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
 		"records were lost before it was sent": {"", func(f *letterFixture) admin.Entry {
 			f.watch(time.Now())
 			time.Sleep(time.Minute)
-			return atOffsetZero(f.add("A", admin.Message{}, nil))
+			return atOffsetZero(f.add("A", inspect.Message{}, nil))
 		}},
 		"the store was emptied after the audit": {"may be lost", func(f *letterFixture) admin.Entry {
-			m := f.add("A", admin.Message{}, nil)
+			m := f.add("A", inspect.Message{}, nil)
 			time.Sleep(time.Minute)
 			f.watch(time.Time{})
 			return atOffsetZero(m)
@@ -270,14 +271,14 @@ func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
 			return f.get(f.add("closed", ordered, &status.Failure{Steps: true}))
 		}},
 		"the broker has deleted the earlier one": {"earlier dead letter m1", func(f *letterFixture) admin.Entry {
-			f.add("created", admin.Message{Ordered: true}, &status.Failure{MessageID: "m1"})
+			f.add("created", inspect.Message{Ordered: true}, &status.Failure{MessageID: "m1"})
 			time.Sleep(time.Second)
 			return f.get(f.add("closed", ordered, &status.Failure{}))
 		}},
 		"the first open one of its order": {"", func(f *letterFixture) admin.Entry {
 			f.add("created", ordered, &status.Failure{})
 			f.check(f.apply(admin.Dismiss, false, f.list().Open...))
-			f.add("other", admin.Message{Dead: true, Ordered: true, OrderKey: "other"}, &status.Failure{})
+			f.add("other", inspect.Message{Dead: true, Ordered: true, OrderKey: "other"}, &status.Failure{})
 			m := f.add("paid", ordered, &status.Failure{})
 			f.add("closed", ordered, &status.Failure{})
 			return f.get(m)
@@ -305,8 +306,8 @@ func TestAReplayThatMayRepeatWorkOrChangeTheOrderNeedsForce(t *testing.T) {
 func TestAKeyDoesNotOvertakeOneWhoseMessageIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
-		first := f.get(f.add("created", admin.Message{Dead: true, Ordered: true}, &status.Failure{}))
-		second := f.get(f.add("closed", admin.Message{Dead: true, Ordered: true}, &status.Failure{}))
+		first := f.get(f.add("created", inspect.Message{Dead: true, Ordered: true}, &status.Failure{}))
+		second := f.get(f.add("closed", inspect.Message{Dead: true, Ordered: true}, &status.Failure{}))
 		f.broker.Messages = f.broker.Messages[1:]
 		if err := f.apply(admin.Replay, false, first, second); !errors.Is(err, admin.ErrNoMessage) || len(f.sent) > 0 {
 			t.Errorf("got %v and the runs %v, want none", err, f.sent)
@@ -317,7 +318,7 @@ func TestAKeyDoesNotOvertakeOneWhoseMessageIsMissing(t *testing.T) {
 func TestAMessageWithAnotherKeyThanItsEntryIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
-		e := atOffsetZero(f.add("A", admin.Message{}, nil))
+		e := atOffsetZero(f.add("A", inspect.Message{}, nil))
 		e.Key.ID = "B"
 		if err := f.apply(admin.Replay, true, e); err == nil || len(f.sent) > 0 {
 			t.Errorf("got %v and the runs %v, want an error", err, f.sent)
@@ -328,7 +329,7 @@ func TestAMessageWithAnotherKeyThanItsEntryIsNotSent(t *testing.T) {
 func TestADeadLetterStaysOpenIfAConflictingMessageOvertakesItsReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
-		m := f.add("A", admin.Message{Dead: true, Fingerprint: 1}, &status.Failure{Fingerprint: 1})
+		m := f.add("A", inspect.Message{Dead: true, Fingerprint: 1}, &status.Failure{Fingerprint: 1})
 		f.broker.Messages[0].Send = func(ctx context.Context) error {
 			return single.Of(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 2)
 		}
@@ -341,7 +342,7 @@ func TestADeadLetterStaysOpenIfAConflictingMessageOvertakesItsReplay(t *testing.
 func TestABusinessIDIncludesItsUnfinishedKeysWithoutARecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLetterFixture(t)
-		m := f.add("A", admin.Message{}, nil)
+		m := f.add("A", inspect.Message{}, nil)
 		f.complete(m, 0)
 		w := status.NewWriter(f.store, "billing", store.NewOwner())
 		m.Key.Tag = "paid"

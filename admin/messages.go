@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -42,7 +43,7 @@ func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 //
 // A message and its retries, replays and dead letters are returned as one Message, without Send and with the first
 // 64 KiB of the body. An error means that there may be more messages: those found so far are returned with it.
-func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message, error) {
+func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]inspect.Message, error) {
 	found, keyless, err := a.finder.search(ctx, k, depth)
 	if errRecord := a.markConflicts(context.WithoutCancel(ctx), found); errRecord != nil { // ctx may have ended
 		err = errors.Join(err, errRecord)
@@ -56,10 +57,10 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]Message
 
 // FindByMessages is [Admin.Find] for a store that cannot be listed. It takes the tags from the messages that
 // [Admin.Messages] finds for k, and returns the entries that have a record. If that search was incomplete, it returns
-// those found so far with an error that wraps [ErrIncomplete].
+// those found so far with an error that wraps [inspect.ErrIncomplete].
 func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
 	messages, _, incomplete := a.finder.search(ctx, k, depth) // a message without a key has no record
-	messages = slices.DeleteFunc(messages, func(m Message) bool { return !m.has(k) })
+	messages = slices.DeleteFunc(messages, func(m inspect.Message) bool { return !hasKey(m, k) })
 	const remedy = "the tags in this store cannot be listed, so give the whole key"
 	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
 		return nil, errors.Join(fmt.Errorf("no message tells the tag; %s: %w", remedy, errors.ErrUnsupported), incomplete)
@@ -75,8 +76,8 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 			found = append(found, e)
 		}
 	}
-	if incomplete != nil && !errors.Is(incomplete, ErrIncomplete) {
-		incomplete = fmt.Errorf("%w: %w", ErrIncomplete, incomplete)
+	if incomplete != nil && !errors.Is(incomplete, inspect.ErrIncomplete) {
+		incomplete = fmt.Errorf("%w: %w", inspect.ErrIncomplete, incomplete)
 	}
 	if incomplete != nil {
 		return found, fmt.Errorf("the ID may have more records; %s: %w", remedy, incomplete)
@@ -86,13 +87,15 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 
 // messageFinder asks the broker for the messages of keys, and checks whether a replay would reach a consumer.
 type messageFinder struct {
-	broker Broker   // may be nil
-	topics []string // Options.Topics
+	broker inspect.Broker // may be nil
+	topics []string       // Options.Topics
 	reader reader
 }
 
 // search returns the messages of k, and how many dead letters and retries in its topics have no key.
-func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (found []Message, keyless int, _ error) {
+func (mf messageFinder) search(
+	ctx context.Context, k store.Key, depth int,
+) (found []inspect.Message, keyless int, _ error) {
 	if mf.broker == nil {
 		return nil, 0, errNoBroker
 	}
@@ -105,7 +108,7 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 	topics := search.topics()
 	withoutKey := map[uint64]bool{}
 	var full, foreign, byMessageID bool
-	err = mf.scan(ctx, search, func(m Message) bool {
+	err = mf.scan(ctx, search, func(m inspect.Message) bool {
 		switch {
 		case k.Application != "" && m.Key.Bounded().Application != k.Bounded().Application:
 			foreign = true // a Broker gives all keys the application of its consumer
@@ -117,13 +120,13 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 		case m.Key.ID == "" && (m.Dead || m.Retries > 0):
 			withoutKey[m.Number] = true
 			return true
-		case !m.has(k):
+		case !hasKey(m, k):
 			return true
 		}
-		i := slices.IndexFunc(found, func(f Message) bool { return f.Number == m.Number && f.Key == m.Key })
+		i := slices.IndexFunc(found, func(f inspect.Message) bool { return f.Number == m.Number && f.Key == m.Key })
 		switch {
 		case i >= 0:
-			found[i].merge(m)
+			mergeCopy(&found[i], m)
 		case len(found) == maxMessages:
 			full = true
 		default:
@@ -147,7 +150,9 @@ func (mf messageFinder) search(ctx context.Context, k store.Key, depth int) (fou
 	if full {
 		err = errors.Join(err, fmt.Errorf("more than %d messages have this key", maxMessages))
 	}
-	slices.SortFunc(found, func(a, b Message) int { return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(found, func(a, b inspect.Message) int {
+		return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.ID, b.ID))
+	})
 	return found, len(withoutKey), err
 }
 
@@ -196,8 +201,8 @@ func (mf messageFinder) ownTopics(ctx context.Context, application string) ([]st
 	return slices.Sorted(maps.Keys(topics)), err
 }
 
-// has reports whether the key of m has the ID of k, and those other parts of k that are set.
-func (m *Message) has(k store.Key) bool {
+// hasKey reports whether the key of m has the ID of k, and those other parts of k that are set.
+func hasKey(m inspect.Message, k store.Key) bool {
 	if m.Key.ID != k.ID && m.Key.Bounded().ID != k.Bounded().ID {
 		return false
 	}
@@ -207,16 +212,12 @@ func (m *Message) has(k store.Key) bool {
 		cmp.Or(want.Topic, got.Topic) == got.Topic && cmp.Or(want.Tag, got.Tag) == got.Tag
 }
 
-// merge combines m with another copy of the same message: a retry, a dead letter or the original. It keeps the higher
-// retry count and the earlier send time, and sets Dead if either copy is a dead letter.
-func (m *Message) merge(other Message) {
+// mergeCopy combines m with another copy of the same message: a retry, a dead letter or the original. It keeps the
+// higher retry count and the earlier send time, and sets Dead if either copy is a dead letter.
+func mergeCopy(m *inspect.Message, other inspect.Message) {
 	m.Retries = max(m.Retries, other.Retries)
 	m.Dead = m.Dead || other.Dead
 	if other.Sent.Before(m.Sent) {
 		m.Sent = other.Sent
 	}
 }
-
-// Text returns the body as text that is safe to print. Line feeds and tabs stay; other invisible characters, and
-// bytes that are not UTF-8, are escaped as in Go, such as \x1b.
-func (m Message) Text() string { return printable.Lines(string(m.Body)) }

@@ -15,13 +15,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // recordingBroker has fixed messages, and remembers what it was asked.
 type recordingBroker struct {
 	fakebroker.Broker
-	messages  []admin.Message
+	messages  []inspect.Message
 	errSearch error
 	errGroup  map[string]error // by topic
 
@@ -30,20 +31,20 @@ type recordingBroker struct {
 	read     int
 }
 
-func (b *recordingBroker) LookUp(_ context.Context, topic string, ids []string, _ func(admin.Message) bool) error {
+func (b *recordingBroker) LookUp(_ context.Context, topic string, ids []string, _ func(inspect.Message) bool) error {
 	b.searches = append(b.searches, fmt.Sprint(topic, ids))
 	return nil
 }
 
-func (b *recordingBroker) Queues(ctx context.Context, topic string) ([]admin.Queue, error) {
+func (b *recordingBroker) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
 	b.searches = append(b.searches, topic)
 	b.Messages = b.messages
 	return b.Broker.Queues(ctx, topic)
 }
 
-func (b *recordingBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *recordingBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	b.Err = b.errSearch
-	return b.Broker.Read(ctx, ranges, func(m admin.Message) bool {
+	return b.Broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		b.read++
 		return visit(m)
 	})
@@ -54,7 +55,7 @@ func (b *recordingBroker) CheckGroup(_ context.Context, topic string, dryRun boo
 	return b.errGroup[topic]
 }
 
-func (s *shop) useBroker(b admin.Broker, topics ...string) {
+func (s *shop) useBroker(b inspect.Broker, topics ...string) {
 	s.Admin, _ = admin.New(s.records, admin.Options{Application: "billing", Topics: topics, Broker: b})
 }
 
@@ -115,7 +116,7 @@ func TestMessagesAreSortedAndThoseWithoutAKeyAreCounted(t *testing.T) {
 		late := early.Add(time.Hour)
 		tagged := key("1")
 		tagged.Tag = "eu"
-		s.useBroker(&recordingBroker{errSearch: errDown, messages: []admin.Message{
+		s.useBroker(&recordingBroker{errSearch: errDown, messages: []inspect.Message{
 			{Key: store.Key{Application: "billing", Topic: "salaries"}, Number: 4, Dead: true},
 			{Key: key(""), Number: 5, Dead: true},
 			{Key: key(""), Number: 6, Retries: 1},
@@ -126,7 +127,7 @@ func TestMessagesAreSortedAndThoseWithoutAKeyAreCounted(t *testing.T) {
 			{Key: key("1"), Number: 2, ID: "c", Sent: early},
 			{Key: key("1"), Number: 2, ID: "c", Sent: late, Retries: 3, Dead: true},
 		}}, "orders")
-		want := []admin.Message{
+		want := []inspect.Message{
 			{Key: key("1"), Number: 2, ID: "c", Sent: early, Retries: 3, Dead: true, Topic: "%DLQ%", Queue: "0", Offset: 2},
 			{Key: tagged, Number: 1, ID: "a", Sent: late, Topic: "orders", Queue: "0", Offset: 4},
 			{Key: key("1"), Number: 1, ID: "b", Sent: late, Body: []byte("body"), Size: 4, Topic: "orders", Queue: "0", Offset: 3},
@@ -154,14 +155,14 @@ func TestAReplayChoosesItsMessage(t *testing.T) {
 		"the operator names another":     {recorded: 1, id: "m2", want: "m2", read: 1},
 		"nobody names one":               {want: "m4", read: 4},
 		"the named one is gone":          {id: "m9", want: "m4", wantErr: admin.ErrNoMessage, read: 4},
-		"a partial search finds it":      {recorded: 1, errSearch: admin.ErrIncomplete, want: "m1", read: 3},
-		"a partial search may miss some": {errSearch: admin.ErrIncomplete, want: "m4", wantErr: admin.ErrIncomplete, read: 4},
+		"a partial search finds it":      {recorded: 1, errSearch: inspect.ErrIncomplete, want: "m1", read: 3},
+		"a partial search may miss some": {errSearch: inspect.ErrIncomplete, want: "m4", wantErr: inspect.ErrIncomplete, read: 4},
 	} {
 		inQuietShop(t, name, func(s *shop) {
 			s.deliver("1", c.recorded, nil)
 			b := &recordingBroker{errSearch: c.errSearch}
 			for _, n := range []uint64{2, 4, 1, 3} {
-				m := admin.Message{Key: key("1"), Number: n, ID: fmt.Sprint("m", n), Sent: time.Unix(int64(n), 0)}
+				m := inspect.Message{Key: key("1"), Number: n, ID: fmt.Sprint("m", n), Sent: time.Unix(int64(n), 0)}
 				b.messages = append(b.messages, m)
 			}
 			s.useBroker(b)
@@ -221,7 +222,7 @@ func TestFindByMessagesReturnsEachRecordOnce(t *testing.T) {
 			s.deliver("1", number, nil)
 		}
 		s.messages[2].Key.Tag = "without a record"
-		for errSearch, want := range map[error]error{nil: nil, errDown: admin.ErrIncomplete} {
+		for errSearch, want := range map[error]error{nil: nil, errDown: inspect.ErrIncomplete} {
 			s.useBroker(&recordingBroker{messages: s.messages, errSearch: errSearch})
 			if got, err := s.FindByMessages(s.Context(), key("1"), 0); len(got) != 1 || !errors.Is(err, want) {
 				s.Errorf("got %v, %v, want one entry and %v", got, err, want)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -16,7 +17,7 @@ var errEarlierUnfinished = errors.New("not sent, because the consumer keeps orde
 
 // orderGroup returns a text that is the same for messages that must run in their original order, or "" if the
 // consumer keeps no order.
-func (m *Message) orderGroup() string {
+func orderGroup(m inspect.Message) string {
 	if !m.Ordered {
 		return ""
 	}
@@ -135,7 +136,7 @@ func leftOutBy(selected []Entry, all letterSet) leftOutLetters {
 		if l.State != status.Open || ids[id] || keys[l.Key.Bounded()] {
 			continue
 		}
-		group := l.queued.orderGroup()
+		group := orderGroup(l.queued)
 		if first := left.byGroup[group]; first == nil || l.queued.Sequence < first.queued.Sequence {
 			left.byGroup[group] = l
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 var (
@@ -86,15 +87,15 @@ func (mf messageFinder) findByPosition(ctx context.Context, changes []*keyChange
 		return nil
 	}
 	wanted := map[MessageRef]*keyChange{}
-	ranges := map[Queue]Range{}
+	ranges := map[inspect.Queue]inspect.Range{}
 	for _, s := range changes {
 		m := s.Entry.Message
 		wanted[MessageRef{Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}] = s
-		q := Queue{Topic: m.Topic, Name: m.Queue}
-		r := cmp.Or(ranges[q], Range{Queue: q, From: m.Offset, To: m.Offset})
-		ranges[q] = Range{Queue: q, From: min(r.From, m.Offset), To: max(r.To, m.Offset+1)}
+		q := inspect.Queue{Topic: m.Topic, Name: m.Queue}
+		r := cmp.Or(ranges[q], inspect.Range{Queue: q, From: m.Offset, To: m.Offset})
+		ranges[q] = inspect.Range{Queue: q, From: min(r.From, m.Offset), To: max(r.To, m.Offset+1)}
 	}
-	err := mf.broker.Read(ctx, slices.Collect(maps.Values(ranges)), func(m Message) bool {
+	err := mf.broker.Read(ctx, slices.Collect(maps.Values(ranges)), func(m inspect.Message) bool {
 		s := wanted[MessageRef{Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}]
 		if s != nil && printable.Line(s.Entry.Message.ID) == printable.Line(m.ID) {
 			s.setMessage(m)
@@ -118,7 +119,7 @@ func (mf messageFinder) findByNumber(ctx context.Context, c Change, changes []*k
 		wanted[s.Entry.Message.letter] = s
 		search.keys = append(search.keys, s.Entry.Key)
 	}
-	err := mf.scan(ctx, search, func(m Message) bool {
+	err := mf.scan(ctx, search, func(m inspect.Message) bool {
 		if id := status.FailureIDOf(m.Key, m.Number); wanted[id] != nil {
 			wanted[id].setMessage(m)
 			delete(wanted, id)
@@ -153,10 +154,10 @@ func checkFound(changes []*keyChange, errSearch error, where string) error {
 	return nil
 }
 
-func (s *keyChange) setMessage(m Message) {
+func (s *keyChange) setMessage(m inspect.Message) {
 	s.message = &m
 	s.MessageID = printable.Line(m.ID)
-	s.orderGroup = m.orderGroup()
+	s.orderGroup = orderGroup(m)
 	s.sequence = m.Sequence
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -113,7 +114,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) (err
 		s.Entry = now
 		s.checkNamed(rc.change)
 	} else {
-		s.Skipped = now.Status == Done && !s.message.conflictsWith(now.Record)
+		s.Skipped = now.Status == Done && !conflicts(s.message, now.Record)
 	}
 	if s.Err != nil || s.Skipped || rc.change.Force {
 		return nil
@@ -179,7 +180,7 @@ func (s *keyChange) checkNamed(c Change) {
 	case otherKey && !c.Force:
 		s.Err = needsForce("check the key setting, because its consumer ran it with another key, " +
 			s.letter.Key.String() + runsAgain)
-	case s.Entry.Status == Done && (differs || s.message.conflictsWith(r)):
+	case s.Entry.Status == Done && (differs || conflicts(s.message, r)):
 		s.Err = conflictError(s.message.ID)
 	case s.Entry.Status == Done:
 		s.Skipped = true
@@ -228,13 +229,13 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 
 // tracks reports whether the store lists the letter as open, with the key and the fingerprint of m. Only then do
 // consumers notice when that key is done. The letter may be nil.
-func (l *letter) tracks(m *Message) bool {
+func (l *letter) tracks(m *inspect.Message) bool {
 	return l != nil && l.recorded && l.State == status.Open &&
 		l.Key.Bounded() == m.Key.Bounded() && l.Fingerprint == cmp.Or(m.Fingerprint, l.Fingerprint)
 }
 
 // withKeyOf returns the letter's entry with the key and the fingerprint that its message has now.
-func (l *letter) withKeyOf(m *Message) status.Failure {
+func (l *letter) withKeyOf(m *inspect.Message) status.Failure {
 	e := l.Failure
 	e.Key = m.Key
 	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)

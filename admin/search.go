@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -50,9 +51,9 @@ const firstRound = 256
 
 // scan passes messages that may have the wanted keys to found, until found returns false. It asks the broker's index,
 // and then reads the queues from their ends. If it has left something out, the error wraps ErrIncomplete.
-func (mf messageFinder) scan(ctx context.Context, q query, found func(Message) (more bool)) error {
+func (mf messageFinder) scan(ctx context.Context, q query, found func(inspect.Message) (more bool)) error {
 	more := true
-	visit := func(m Message) bool {
+	visit := func(m inspect.Message) bool {
 		if m.Err == nil || q.all {
 			more = found(m)
 		}
@@ -70,7 +71,7 @@ func (mf messageFinder) scan(ctx context.Context, q query, found func(Message) (
 	}
 	unread, leftOut := mf.latest(ctx, q)
 	for size := int64(firstRound); len(unread) > 0; size *= 4 {
-		var round []Range
+		var round []inspect.Range
 		round, unread = splitLatest(unread, size)
 		err := mf.broker.Read(ctx, round, visit)
 		if !more {
@@ -85,43 +86,43 @@ func (mf messageFinder) scan(ctx context.Context, q query, found func(Message) (
 }
 
 // isFatal reports whether a call to a Broker has failed as a whole, as opposed to leaving out some queues.
-func isFatal(err error) bool { return err != nil && !errors.Is(err, ErrIncomplete) }
+func isFatal(err error) bool { return err != nil && !errors.Is(err, inspect.ErrIncomplete) }
 
 // latest returns the ranges that a search reads, and an error that says why others are left out.
-func (mf messageFinder) latest(ctx context.Context, q query) (ranges []Range, leftOut error) {
-	topics := append([]string{DeadLetterTopic}, q.topics()...)
+func (mf messageFinder) latest(ctx context.Context, q query) (ranges []inspect.Range, leftOut error) {
+	topics := append([]string{inspect.DeadLetterTopic}, q.topics()...)
 	if q.all {
-		topics = append(topics, RetryTopic)
+		topics = append(topics, inspect.RetryTopic)
 	}
 	for _, topic := range topics {
 		queues, err := mf.broker.Queues(ctx, topic)
 		if isFatal(err) {
 			return nil, err
 		}
-		if q.all || topic != DeadLetterTopic { // a replay does not need the right to read dead letters
+		if q.all || topic != inspect.DeadLetterTopic { // a replay does not need the right to read dead letters
 			leftOut = errors.Join(leftOut, err)
 		}
 		older := false
 		for _, queue := range queues {
 			from := max(queue.Oldest, queue.End-int64(q.depth))
 			older = older || from > queue.Oldest
-			ranges = append(ranges, Range{Queue: queue, From: from, To: queue.End})
+			ranges = append(ranges, inspect.Range{Queue: queue, From: from, To: queue.End})
 		}
 		if older && q.all {
 			leftOut = errors.Join(leftOut,
-				fmt.Errorf("%w: only the latest %d messages of each queue of %s were read", ErrIncomplete, q.depth, topic))
+				fmt.Errorf("%w: only the latest %d messages of each queue of %s were read", inspect.ErrIncomplete, q.depth, topic))
 		}
 	}
 	return ranges, leftOut
 }
 
 // splitLatest splits each range into its last n offsets and, if there are more, the rest.
-func splitLatest(ranges []Range, n int64) (latest, rest []Range) {
+func splitLatest(ranges []inspect.Range, n int64) (latest, rest []inspect.Range) {
 	for _, r := range ranges {
 		cut := max(r.From, r.To-n)
-		latest = append(latest, Range{Queue: r.Queue, From: cut, To: r.To})
+		latest = append(latest, inspect.Range{Queue: r.Queue, From: cut, To: r.To})
 		if cut > r.From {
-			rest = append(rest, Range{Queue: r.Queue, From: r.From, To: cut})
+			rest = append(rest, inspect.Range{Queue: r.Queue, From: r.From, To: cut})
 		}
 	}
 	return latest, rest

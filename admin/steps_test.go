@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -24,7 +25,7 @@ type order struct {
 
 // run delivers a message whose handler runs the step lock and then rest.
 func (o *order) run(message uint64, rest func(context.Context) error) dedup.Result {
-	o.messages = []admin.Message{{Key: key("1"), Number: message, Send: func(context.Context) error { return o.down }}}
+	o.messages = []inspect.Message{{Key: key("1"), Number: message, Send: func(context.Context) error { return o.down }}}
 	d := dedup.Delivery{Key: key("1"), Message: message, Policy: dedup.Policy{Retention: 72 * time.Hour}}
 	return o.guard.Deliver(o.Context(), d, func(ctx context.Context) error {
 		if _, err := dedup.Step(ctx, "lock", func(context.Context) (int, error) { o.locks++; return 0, nil }); err != nil {
@@ -42,7 +43,7 @@ func returns(err error) func(context.Context) error {
 func (s *shop) pay(number uint64, err error) dedup.Result {
 	defer time.Sleep(1001 * time.Millisecond)
 	d := dedup.Delivery{Key: key("1"), Message: number, Fingerprint: store.Fingerprint(number)}
-	s.messages = append(s.messages, admin.Message{
+	s.messages = append(s.messages, inspect.Message{
 		Key: d.Key, Number: number, ID: fmt.Sprint("m", number), Fingerprint: d.Fingerprint, Sent: time.Now(),
 		Send: func(context.Context) error { return s.down },
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -18,14 +19,16 @@ import (
 type surveyor struct {
 	Survey
 	reader    reader
-	selection Selection                    // only Topic and OlderThan
-	nodes     map[string]*status.Report    // the latest report of each process
-	listed    map[string]bool              // the keys that are in the survey
-	dead      map[status.FailureID]Message // the messages in the dead-letter queue
+	selection Selection                            // only Topic and OlderThan
+	nodes     map[string]*status.Report            // the latest report of each process
+	listed    map[string]bool                      // the keys that are in the survey
+	dead      map[status.FailureID]inspect.Message // the messages in the dead-letter queue
 }
 
 // survey returns the running and retrying keys that a selection's Topic and OlderThan select.
-func (rd reader) survey(ctx context.Context, selection Selection, dead map[status.FailureID]Message) (Survey, error) {
+func (rd reader) survey(
+	ctx context.Context, selection Selection, dead map[status.FailureID]inspect.Message,
+) (Survey, error) {
 	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}, dead: dead}
 	s.Began = localtime.Of(time.Now())
 	var err error

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -108,7 +109,7 @@ func TestTheSurveyFindsTheClaimOfAKilledConsumer(t *testing.T) {
 func TestDeadLettersThatNoConsumerHasReportedAreListedFromTheQueue(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.deliver("given-up-by-the-broker", 1, errBug)
-		s.messages = append(s.messages, admin.Message{Key: key("given-up-by-java"), Number: 2})
+		s.messages = append(s.messages, inspect.Message{Key: key("given-up-by-java"), Number: 2})
 		for i := range s.messages {
 			s.messages[i].Dead = true
 		}

@@ -64,7 +64,7 @@ func (w replayWaiter) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
 	case err != nil:
 		s.Err = fmt.Errorf("%w as far as is known: %v", ErrNotRun, err)
-	case status == Done && s.message.conflictsWith(r):
+	case status == Done && conflicts(s.message, r):
 		s.Err = fmt.Errorf("%w, because a message with another fingerprint ran first", ErrRunFailed)
 	case status == Done:
 		s.Err = nil

@@ -125,7 +125,7 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 	}
 	s.Entry.Record.Steps = now.Steps
 	s.Entry.Record.Fingerprint = now.Fingerprint
-	if c.Action == Replay && s.message.conflictsWith(now) {
+	if c.Action == Replay && conflicts(s.message, now) {
 		return conflictError(s.message.ID)
 	}
 	if c.Action == Replay && now.Steps != "" && refusesAllClaims(now) {
@@ -145,7 +145,7 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 // skipIfDone changes the result of a replay from ErrChanged to Skipped if a retry or a duplicate was quicker.
 func (w writer) skipIfDone(ctx context.Context, s *keyChange) {
 	now, _ := w.reader.record(ctx, s.Entry.Key) // After an error, the result stays ErrChanged.
-	if s.Entry.Status != Done && now.Status == store.StatusDone && !s.message.conflictsWith(now) {
+	if s.Entry.Status != Done && now.Status == store.StatusDone && !conflicts(s.message, now) {
 		s.Err = nil
 		s.Skipped = true
 	}

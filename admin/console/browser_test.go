@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -123,7 +124,7 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 			run := func(ctx context.Context) error {
 				return single.Of(s).CompleteWith(ctx, order("A1"), store.NewOwner(), time.Hour, 0)
 			}
-			broker := &fakebroker.Broker{Messages: []admin.Message{
+			broker := &fakebroker.Broker{Messages: []inspect.Message{
 				{Key: order("A1"), Number: 1, ID: "m1", Dead: true, Send: run}, {Key: order(""), Number: 2, ID: "m2", Dead: true},
 			}}
 			if err := status.SaveDeadLetters(t.Context(), s, status.Failure{Key: order("A1"), Number: 1, Steps: true}); err != nil {
@@ -180,11 +181,11 @@ return faults;`
 // echoBroker has one dead letter for every key, with a long ID and body.
 type echoBroker struct{ fakebroker.Broker }
 
-func (echoBroker) LookUp(_ context.Context, topic string, ids []string, found func(admin.Message) bool) error {
+func (echoBroker) LookUp(_ context.Context, topic string, ids []string, found func(inspect.Message) bool) error {
 	long := strings.Repeat("W", 300)
 	for _, id := range ids {
 		k := store.Key{Application: "billing", Topic: topic, ID: id}
-		found(admin.Message{Key: k, Number: 1, ID: long, Body: []byte(long), Dead: true})
+		found(inspect.Message{Key: k, Number: 1, ID: long, Body: []byte(long), Dead: true})
 	}
 	return nil
 }

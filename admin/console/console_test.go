@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -219,8 +220,8 @@ type silentBroker struct {
 	looked chan struct{} // closed when the test has read the first part of the page
 }
 
-func (b silentBroker) LookUp(ctx context.Context, _ string, _ []string, found func(admin.Message) bool) error {
-	found(admin.Message{Key: dead, Number: 7, ID: hostile, Body: []byte(hostile)})
+func (b silentBroker) LookUp(ctx context.Context, _ string, _ []string, found func(inspect.Message) bool) error {
+	found(inspect.Message{Key: dead, Number: 7, ID: hostile, Body: []byte(hostile)})
 	<-b.looked
 	<-ctx.Done()
 	return ctx.Err()

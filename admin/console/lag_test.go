@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 type brokerWithoutConsumers struct{ fakebroker.Broker }
@@ -24,7 +25,7 @@ func TestABrowserShowsTheLag(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
 	broker := new(brokerWithoutConsumers)
-	broker.Messages = slices.Repeat([]admin.Message{{Key: order("A1"), Stored: time.Now().Add(-7 * time.Hour)}}, 40)
+	broker.Messages = slices.Repeat([]inspect.Message{{Key: order("A1"), Stored: time.Now().Add(-7 * time.Hour)}}, 40)
 	a, _ := admin.New(s, admin.Options{Broker: broker, Topics: []string{"orders"}})
 	s.handler = console.New(a, console.Options{})
 	b, address := browse(t, s)

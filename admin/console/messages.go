@@ -10,14 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // messages is the data of the list of a key's messages.
 type messages struct {
-	Found  []admin.Message
+	Found  []inspect.Message
 	Err    error // why there may be more
 	Bodies bool  // visitors may ask for a body, and for the results of steps
 
@@ -59,7 +59,7 @@ func (c *console) findAnywhere(v *view) error {
 			return err
 		})
 	}
-	if len(v.Entries) > 0 && errors.Is(err, admin.ErrIncomplete) {
+	if len(v.Entries) > 0 && errors.Is(err, inspect.ErrIncomplete) {
 		v.Messages.MoreRecords = true
 		return nil
 	}
@@ -95,7 +95,7 @@ func (v *view) HasBroker() bool { return v.admin.HasBroker() }
 func (v *view) Searches() bool { return v.HasBroker() && v.wanted().ID != "" }
 
 // ShowsBody reports whether the visitor has asked for the body of m, and may see it.
-func (v *view) ShowsBody(m admin.Message) bool {
+func (v *view) ShowsBody(m inspect.Message) bool {
 	return v.Messages.Bodies && v.Form.Get("body") == strconv.FormatUint(m.Number, 10)
 }
 

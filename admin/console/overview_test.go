@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -70,7 +71,7 @@ func (s *site) overview(t *testing.T, language string) string {
 }
 
 // addLetter lists a dead letter of the order A1, or one without a key if its class says so.
-func (s *site) addLetter(t *testing.T, class, text string) admin.Message {
+func (s *site) addLetter(t *testing.T, class, text string) inspect.Message {
 	t.Helper()
 	f := status.Failure{Key: order("A1"), Number: 1, Error: class, ErrorText: text}
 	if class == "no key" {
@@ -79,7 +80,7 @@ func (s *site) addLetter(t *testing.T, class, text string) admin.Message {
 	if err := status.SaveDeadLetters(t.Context(), s, f); err != nil {
 		t.Fatal(err)
 	}
-	return admin.Message{Key: f.Key, Number: f.Number, ID: "m1", Dead: true}
+	return inspect.Message{Key: f.Key, Number: f.Number, ID: "m1", Dead: true}
 }
 
 // Two queues have a first message with the same ID, as on Kafka.

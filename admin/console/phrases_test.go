@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// inspect calls visit for each node of the Go files below some directories, except for tests and this package.
-func inspect(t *testing.T, directories []string, visit func(file string, n ast.Node)) {
+// visitNodes calls visit for each node of the Go files below some directories, except for tests and this package.
+func visitNodes(t *testing.T, directories []string, visit func(file string, n ast.Node)) {
 	t.Helper()
 	for _, directory := range directories {
 		err := filepath.WalkDir("../../"+directory, func(name string, _ fs.DirEntry, err error) error {
@@ -77,7 +77,7 @@ func nameOf(e ast.Expr) string {
 // textsOfAdmin returns the string literals of package admin by file.
 func textsOfAdmin(t *testing.T) map[string][]string {
 	texts := map[string][]string{}
-	inspect(t, []string{"admin"}, func(file string, n ast.Node) {
+	visitNodes(t, []string{"admin", "listener/inspect"}, func(file string, n ast.Node) {
 		if _, whole := n.(*ast.File); whole {
 			texts[file] = textsIn(n)
 		}
@@ -125,7 +125,7 @@ func TestEveryClassReasonNoteAndStatusIsTranslated(t *testing.T) {
 	found := map[string][]string{} // by kind
 	constants := map[string]string{}
 	var classArguments []ast.Expr
-	inspect(t, []string{"admin", "dedup", "internal/consumer", "internal/status", "listener"}, func(_ string, n ast.Node) {
+	visitNodes(t, []string{"admin", "dedup", "internal/consumer", "internal/status", "listener"}, func(_ string, n ast.Node) {
 		switch n := n.(type) {
 		case *ast.ValueSpec:
 			name := n.Names[0].Name

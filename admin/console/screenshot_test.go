@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -83,10 +84,10 @@ func newIncident(t *testing.T, class, otherClass string) *site {
 		if err := status.SaveDeadLetters(t.Context(), s, f); err != nil {
 			t.Fatal(err)
 		}
-		broker.Messages = append(broker.Messages, admin.Message{Key: f.Key, Number: f.Number, Dead: true})
+		broker.Messages = append(broker.Messages, inspect.Message{Key: f.Key, Number: f.Number, Dead: true})
 	}
-	waiting := admin.Message{Key: order("A55731"), Stored: now.Add(-4 * time.Minute)}
-	broker.Messages = append(broker.Messages, slices.Repeat([]admin.Message{waiting}, 212)...)
+	waiting := inspect.Message{Key: order("A55731"), Stored: now.Add(-4 * time.Minute)}
+	broker.Messages = append(broker.Messages, slices.Repeat([]inspect.Message{waiting}, 212)...)
 	s.addBlocked(t, status.BlockedMessage{
 		Name: "first", Topic: "orders", Queue: "orders/broker-a/3", MessageID: "0A00000700012A9F3C5E41D80017",
 		Key: waiting.Key.String(), Why: status.WhyFails, Error: "timeout", Age: 4 * time.Minute, Pause: time.Minute,

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/duplicates"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -39,9 +39,9 @@ type analysis struct {
 	KeysPerSecond float64    `json:"keys_per_second,omitempty"`
 	Storage       []estimate `json:"storage,omitempty"`
 
-	broker             admin.Broker
+	broker             inspect.Broker
 	flags              *analyzeFlags
-	ranges             []admin.Range
+	ranges             []inspect.Range
 	unseen             error // why the counts may be too low
 	keyBytes, tagBytes int64 // of all messages with a key
 	record             sizing.Record
@@ -59,7 +59,7 @@ type duplicateExample struct {
 const analysisNote = "This counts messages that were sent more than once. It cannot see redeliveries after a crash, " +
 	"a rebalance, a retry or an offset reset, nor duplicates of messages from before this period."
 
-func newAnalysis(b admin.Broker, fl *analyzeFlags) *analysis {
+func newAnalysis(b inspect.Broker, fl *analyzeFlags) *analysis {
 	now := time.Now()
 	return &analysis{Topic: fl.topic.Name, From: now, To: now, Note: analysisNote, broker: b, flags: fl}
 }
@@ -108,10 +108,10 @@ func (a *analysis) findRanges(ctx context.Context) (total int64) {
 		case from > q.Oldest:
 			a.From = since
 		}
-		a.ranges = append(a.ranges, admin.Range{Queue: q, From: from, To: q.End, Optional: true})
+		a.ranges = append(a.ranges, inspect.Range{Queue: q, From: from, To: q.End, Optional: true})
 		total += q.End - from
 	}
-	if slices.ContainsFunc(a.ranges, func(r admin.Range) bool { return r.MayBeTrimmed(a.ranges) }) {
+	if slices.ContainsFunc(a.ranges, func(r inspect.Range) bool { return r.MayBeTrimmed(a.ranges) }) {
 		errDeleted = errors.New("the broker has deleted messages that may belong to this period: try a shorter --since")
 	}
 	a.unseen = errors.Join(errQueues, errOffset, errDeleted)
@@ -127,7 +127,7 @@ func (a *analysis) read(ctx context.Context, counter *duplicates.Counter, showPr
 	since := a.flags.since
 	empty := dedup.FingerprintOf("")
 	limit := sleep.Limiter{PerSecond: a.flags.rate}
-	errRead := a.broker.Read(ctx, a.ranges, func(m admin.Message) bool {
+	errRead := a.broker.Read(ctx, a.ranges, func(m inspect.Message) bool {
 		a.Messages++
 		showProgress()
 		if m.Stored.Before(a.From) && m.Stored.After(since) {
@@ -157,8 +157,8 @@ func (a *analysis) example(ctx context.Context, p duplicates.Pair) duplicateExam
 	e := duplicateExample{
 		First: position(p.First), Duplicate: position(p.Duplicate), Delay: p.Delay().Seconds(), Conflict: p.Conflict(),
 	}
-	one := admin.Range{Queue: a.ranges[p.Duplicate.Queue].Queue, From: p.Duplicate.Offset, To: p.Duplicate.Offset + 1}
-	_ = a.broker.Read(ctx, []admin.Range{one}, func(m admin.Message) bool { // the positions are useful without the key
+	one := inspect.Range{Queue: a.ranges[p.Duplicate.Queue].Queue, From: p.Duplicate.Offset, To: p.Duplicate.Offset + 1}
+	_ = a.broker.Read(ctx, []inspect.Range{one}, func(m inspect.Message) bool { // the positions are useful without the key
 		e.Key = m.Key.Bounded().ID
 		return false
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // auditStatuses are the values of --list.
@@ -146,16 +147,16 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 
 // progressBroker shows how far each read of a broker has got.
 type progressBroker struct {
-	admin.Broker
+	inspect.Broker
 	bar *progress
 }
 
-func (b progressBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b progressBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	var read, total int
 	for _, r := range ranges {
 		total += int(r.To - r.From)
 	}
-	return b.Broker.Read(ctx, ranges, func(m admin.Message) bool {
+	return b.Broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		read++
 		b.bar.show(read, total)
 		return visit(m)

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -56,7 +57,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	a, entries, err := op.selectEntries(ctx, &g.keys, args, g.searchLimits)
 	var result error
 	switch {
-	case len(entries) > 0 && errors.Is(err, admin.ErrIncomplete):
+	case len(entries) > 0 && errors.Is(err, inspect.ErrIncomplete):
 		result = err
 	case a != nil && errors.Is(err, errors.ErrUnsupported):
 		return errors.Join(err, op.checkCoverage(ctx, a, "", g.keys.Topic))
@@ -93,7 +94,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin.Admin, k store.Key) error {
 	coverage, doubt := op.readCoverage(ctx, a, k.Application, k.Topic)
 	list := g.findMessages(ctx, op, k, false)
-	hasKey := func(m admin.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }
+	hasKey := func(m inspect.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }
 	if len(list.found) > 0 && !slices.ContainsFunc(list.found, hasKey) {
 		op.sayMessageID(list.found[0])
 		return g.printMessages(op, list)
@@ -124,7 +125,7 @@ func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin
 // brokerMessageID matches the message IDs that RocketMQ's clients make, and those of Kafka.
 var brokerMessageID = regexp.MustCompile(`^([0-9A-Fa-f]{32,}|\d+@\d+)$`)
 
-func (op *operator) sayMessageID(m admin.Message) {
+func (op *operator) sayMessageID(m inspect.Message) {
 	if m.Key.ID == "" {
 		op.say("this is a message ID, and the message has no readable key")
 		return

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,13 +21,13 @@ const (
 )
 
 var errOnlyListed = fmt.Errorf("%w: the key is a Go function of your service, so only the messages are found that "+
-	"have failed or that a record names", admin.ErrIncomplete)
+	"have failed or that a record names", inspect.ErrIncomplete)
 
 // listedBroker is the broker for topics whose key or fingerprint is a Go function that only the service has. It gives
 // each message the key and the fingerprint under which the consumers have listed or recorded it. It is safe for
 // concurrent use.
 type listedBroker struct {
-	admin.Broker
+	inspect.Broker
 	records     store.Store
 	application string
 	functions   map[string]saved.Functions // by topic
@@ -48,14 +48,14 @@ func (b *listedBroker) Examine(ctx context.Context) []diag.Finding {
 	return b.Broker.(diag.Examiner).Examine(ctx)
 }
 
-func (b *listedBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *listedBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	var errStore error
 	err := b.Broker.Read(ctx, ranges, b.withKeys(ctx, visit, &errStore))
 	return cmp.Or(errStore, err)
 }
 
 // LookUp also reads the records of the business keys, because each names the message that has run last.
-func (b *listedBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+func (b *listedBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(inspect.Message) bool) error {
 	if !b.functions[topic].Key {
 		var errStore error
 		err := b.Broker.LookUp(ctx, topic, ids, b.withKeys(ctx, visit, &errStore))
@@ -69,9 +69,9 @@ func (b *listedBroker) LookUp(ctx context.Context, topic string, ids []string, v
 // withKeys returns a function that corrects a message and passes it to visit. If the store fails, that function sets
 // *errStore and stops the reading.
 func (b *listedBroker) withKeys(
-	ctx context.Context, visit func(admin.Message) bool, errStore *error,
-) func(admin.Message) bool {
-	return func(m admin.Message) bool {
+	ctx context.Context, visit func(inspect.Message) bool, errStore *error,
+) func(inspect.Message) bool {
+	return func(m inspect.Message) bool {
 		if f, found := b.functions[m.Key.Topic]; found {
 			*errStore = cmp.Or(*errStore, b.correct(ctx, &m, f))
 		}
@@ -81,7 +81,7 @@ func (b *listedBroker) withKeys(
 
 // correct gives a message the key or the fingerprint that the consumers have saved for it. It returns only errors of
 // the store.
-func (b *listedBroker) correct(ctx context.Context, m *admin.Message, f saved.Functions) error {
+func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.Functions) error {
 	known, err := b.find(ctx, status.FailureIDOf(m.Key, m.Number))
 	if f.Fingerprint {
 		m.Fingerprint = known.fingerprint

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -24,7 +25,7 @@ type messageList struct {
 	// OpenLetters is how many of the key's dead letters are open. It is nil if none was found, or if that is unknown.
 	OpenLetters *int `json:"open_dead_letters,omitempty"`
 
-	found       []admin.Message
+	found       []inspect.Message
 	searched    bool
 	notSearched string        // why not; "" if the operator has asked for no search
 	letters     []admin.Entry // the open dead letters of the key
@@ -73,7 +74,7 @@ func (g *getFlags) findMessages(ctx context.Context, op *operator, k store.Key, 
 	return list
 }
 
-func isDeadLetter(m admin.Message) bool { return m.Dead }
+func isDeadLetter(m inspect.Message) bool { return m.Dead }
 
 func (g *getFlags) addOpenLetters(ctx context.Context, op *operator, k store.Key, list *messageList) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
@@ -132,7 +133,7 @@ func (op *operator) cannotSearch() string {
 	return ""
 }
 
-func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]admin.Message, error) {
+func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]inspect.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	if err := op.openBroker(ctx); err != nil {
@@ -146,7 +147,7 @@ func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]adm
 	return a.Messages(ctx, k, g.depth)
 }
 
-func (g *getFlags) listed(m admin.Message) listedMessage {
+func (g *getFlags) listed(m inspect.Message) listedMessage {
 	l := listedMessage{
 		ID: m.ID, Key: m.Key.String(), Sent: localtime.Of(m.Sent), Retries: m.Retries, DeadLetter: m.Dead, Size: m.Size,
 		Conflict: m.Conflict, Truncated: g.bodies && len(m.Body) < m.Size,

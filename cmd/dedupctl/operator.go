@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -36,8 +37,8 @@ type operator struct {
 
 	records      store.Store // nil until openStore
 	closeRecords func() error
-	storeErr     error        // why the store cannot be used
-	broker       admin.Broker // nil until openBroker
+	storeErr     error          // why the store cannot be used
+	broker       inspect.Broker // nil until openBroker
 	closers      []func() error
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -21,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -48,7 +48,7 @@ func (a noStore) Traits() store.Traits {
 
 // rocketMQBroker returns the brokers of c for package admin. With the store of c it also finds masters that the name
 // servers have forgotten; s may be nil. It connects to nothing.
-func rocketMQBroker(c config.Config, s store.Store) (admin.Broker, error) {
+func rocketMQBroker(c config.Config, s store.Store) (inspect.Broker, error) {
 	l, err := keysOnly(c, s)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func checkNameServers(ctx context.Context, c config.Config) error {
 	ctx, cancel := connect.WithStartTimeout(ctx)
 	defer cancel()
 	_, err = b.Queues(ctx, "dedupctl-no-such-topic") // A missing topic is an answer, and no broker is asked about it.
-	if errors.Is(err, admin.ErrIncomplete) {
+	if errors.Is(err, inspect.ErrIncomplete) {
 		return nil
 	}
 	return connect.ExplainRocketMQ(cmp.Or(errors.Unwrap(err), err)) // The outer error only names that topic.

@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -231,9 +232,9 @@ type stagedOrder struct {
 	admin   *admin.Admin
 	inTx    bool // the handler runs in a transaction
 
-	latest  admin.Message   // the events concern this message
-	waiting []admin.Message // retries and replays
-	running store.Owner     // zero unless a handler is running
+	latest  inspect.Message   // the events concern this message
+	waiting []inspect.Message // retries and replays
+	running store.Owner       // zero unless a handler is running
 	charges int
 	onLog   func() // called at a line in the change log, which is the last thing before a write
 }
@@ -356,7 +357,7 @@ func (o *stagedOrder) happen(events string) {
 }
 
 func (o *stagedOrder) produce(amount store.Fingerprint) {
-	m := admin.Message{Key: o.key, Number: o.latest.Number + 10, Sent: time.Now()}
+	m := inspect.Message{Key: o.key, Number: o.latest.Number + 10, Sent: time.Now()}
 	m.ID = fmt.Sprint("m", m.Number)
 	if !o.records.Traits().SharesWithJava {
 		m.Fingerprint = amount
@@ -370,12 +371,12 @@ func (o *stagedOrder) produce(amount store.Fingerprint) {
 }
 
 // next uses up a waiting delivery, if there is one, and returns the latest message.
-func (o *stagedOrder) next() admin.Message {
+func (o *stagedOrder) next() inspect.Message {
 	o.waiting = o.waiting[min(len(o.waiting), 1):]
 	return o.latest
 }
 
-func (o *stagedOrder) deliver(m admin.Message, failure error) (dedup.Delivery, dedup.Result) {
+func (o *stagedOrder) deliver(m inspect.Message, failure error) (dedup.Delivery, dedup.Result) {
 	d := dedup.Delivery{Key: o.key, Message: m.Number, MessageID: m.ID, Fingerprint: m.Fingerprint}
 	d.Policy = dedup.Policy{Lease: 10 * wait.Limit, MaxConsumeTime: 10 * wait.Limit}
 	handler := func(context.Context) error {
@@ -408,7 +409,7 @@ func (o *stagedOrder) deliverLast(failure error) {
 	o.deadLetter(o.latest)
 }
 
-func (o *stagedOrder) deadLetter(m admin.Message) {
+func (o *stagedOrder) deadLetter(m inspect.Message) {
 	m.Dead = true
 	m.Stored = time.Now()
 	o.broker.Messages = append(o.broker.Messages, m)

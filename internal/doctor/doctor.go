@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -167,7 +168,7 @@ func lostRecords(c admin.Coverage, t store.Traits) diag.Finding {
 func Lag(l admin.Lag) diag.Finding {
 	const check = "lag"
 	topic := l.Topic
-	if topic == admin.RetryTopic {
+	if topic == inspect.RetryTopic {
 		topic = "the retry topic"
 	}
 	if l.Messages == 0 {
@@ -185,7 +186,7 @@ func Lag(l admin.Lag) diag.Finding {
 		return found.If(true, diag.Problem, "no consumer reads them, and the broker deletes old messages",
 			"start a consumer of this topic")
 	}
-	late := l.Age() > maxLag && l.Topic != admin.RetryTopic // Kafka's retries wait there on purpose
+	late := l.Age() > maxLag && l.Topic != inspect.RetryTopic // Kafka's retries wait there on purpose
 	return found.If(late, diag.Warning, "the consumers are too slow, or one message holds up the offset of its queue",
 		"add consumers, unless a queue is blocked or a handler hangs: see dedupctl stuck")
 }

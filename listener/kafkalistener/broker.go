@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // groupBroker lets package admin inspect and replay the records of one Kafka consumer group. It is safe for concurrent
@@ -22,9 +22,9 @@ type groupBroker struct {
 
 var _ diag.Examiner = (*groupBroker)(nil)
 
-// Broker returns the listener's [admin.Broker]. Pass a client that consumes nothing, and close it yourself.
+// Broker returns the listener's [inspect.Broker]. Pass a client that consumes nothing, and close it yourself.
 // Searches and replays make more clients with its options, so they refuse a [kgo.HookNewClient] such as kprom.
-func (l *Listener) Broker(client *kgo.Client) admin.Broker {
+func (l *Listener) Broker(client *kgo.Client) inspect.Broker {
 	return &groupBroker{listener: l, client: client, admin: kadm.NewClient(client)}
 }
 

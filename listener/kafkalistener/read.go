@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
-// Queues implements [admin.Broker]. A partition ends before its first open transaction.
-func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
+// Queues implements [inspect.Broker]. A partition ends before its first open transaction.
+func (b *groupBroker) Queues(ctx context.Context, topic string) (all []inspect.Queue, _ error) {
 	name := b.topicName(topic)
 	topics, err := b.admin.ListTopics(ctx, name)
 	switch {
@@ -46,7 +46,7 @@ func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Que
 			err = leftOut(topicPartition{name, p.Partition}, cause)
 			continue
 		}
-		q := admin.Queue{
+		q := inspect.Queue{
 			Topic: topic, Name: strconv.Itoa(int(p.Partition)), Oldest: start.Offset, End: end.Offset,
 			Committed: -1, CommittedErr: errCommitted, Compacted: compacted,
 		}
@@ -72,22 +72,22 @@ func (b *groupBroker) checkOpenTransaction(ctx context.Context, at topicPartitio
 		return err
 	}
 	return fmt.Errorf("%w: in partition %d of %s, all records from offset %d on wait for an open transaction with a "+
-		"timestamp older than %v: see kafka-transactions.sh", admin.ErrIncomplete, at.partition, at.topic, offset,
+		"timestamp older than %v: see kafka-transactions.sh", inspect.ErrIncomplete, at.partition, at.topic, offset,
 		longTransaction)
 }
 
 // topicName returns the name under which Kafka knows a topic.
 func (b *groupBroker) topicName(topic string) string {
 	switch topic {
-	case admin.RetryTopic:
+	case inspect.RetryTopic:
 		return b.listener.options.RetryTopic
-	case admin.DeadLetterTopic:
+	case inspect.DeadLetterTopic:
 		return b.listener.options.DeadLetterTopic
 	}
 	return topic
 }
 
-func (b *groupBroker) locate(q admin.Queue) (topicPartition, error) {
+func (b *groupBroker) locate(q inspect.Queue) (topicPartition, error) {
 	partition, err := strconv.ParseUint(q.Name, 10, 31)
 	if err != nil {
 		return topicPartition{}, fmt.Errorf("kafkalistener: the queue %q is not the number of a partition", q.Name)
@@ -95,8 +95,8 @@ func (b *groupBroker) locate(q admin.Queue) (topicPartition, error) {
 	return topicPartition{b.topicName(q.Topic), int32(partition)}, nil
 }
 
-// OffsetAt implements [admin.Broker]. If producers set the timestamps, older records can follow that offset.
-func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+// OffsetAt implements [inspect.Broker]. If producers set the timestamps, older records can follow that offset.
+func (b *groupBroker) OffsetAt(ctx context.Context, q inspect.Queue, t time.Time) (int64, error) {
 	at, err := b.locate(q)
 	if err != nil {
 		return 0, err
@@ -144,8 +144,8 @@ func (b *groupBroker) firstOffsetSince(ctx context.Context, at topicPartition, t
 	return -1, nil
 }
 
-// LookUp implements [admin.Broker]. Kafka has no index, so it finds only IDs of the form partition@offset.
-func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+// LookUp implements [inspect.Broker]. Kafka has no index, so it finds only IDs of the form partition@offset.
+func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(inspect.Message) bool) error {
 	more := true
 	for _, id := range ids {
 		partition, number, _ := strings.Cut(id, "@")
@@ -154,9 +154,9 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 			continue
 		}
 		queues, err := b.Queues(ctx, topic)
-		i := slices.IndexFunc(queues, func(q admin.Queue) bool { return q.Name == partition })
+		i := slices.IndexFunc(queues, func(q inspect.Queue) bool { return q.Name == partition })
 		if i >= 0 && offset >= queues[i].Oldest && offset < queues[i].End {
-			err = b.Read(ctx, []admin.Range{{Queue: queues[i], From: offset, To: offset + 1}}, func(m admin.Message) bool {
+			err = b.Read(ctx, []inspect.Range{{Queue: queues[i], From: offset, To: offset + 1}}, func(m inspect.Message) bool {
 				more = visit(m)
 				return more
 			})
@@ -175,10 +175,10 @@ const (
 	readWait        = 100 * time.Millisecond // a broker without new records must not hold up the other fetches
 )
 
-// Read implements [admin.Broker]. It joins no group. It skips aborted records, and the retries and dead letters of
+// Read implements [inspect.Broker]. It joins no group. It skips aborted records, and the retries and dead letters of
 // other groups. Message.Send publishes to the group's retry topic, and creates it if it is missing.
-func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) (err error) {
-	r := rangeReader{broker: b, open: map[topicPartition]*admin.Range{}, gaps: map[topicPartition]int64{}}
+func (b *groupBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) (err error) {
+	r := rangeReader{broker: b, open: map[topicPartition]*inspect.Range{}, gaps: map[topicPartition]int64{}}
 	for _, wanted := range ranges {
 		at, err := b.locate(wanted.Queue)
 		if err != nil {
@@ -206,8 +206,8 @@ func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func
 type rangeReader struct {
 	broker *groupBroker
 	client *kgo.Client
-	open   map[topicPartition]*admin.Range // the offsets that are not read yet
-	gaps   map[topicPartition]int64        // the first offset for which no record came
+	open   map[topicPartition]*inspect.Range // the offsets that are not read yet
+	gaps   map[topicPartition]int64          // the first offset for which no record came
 }
 
 func (r rangeReader) firstOffsets() offsets {
@@ -221,7 +221,7 @@ func (r rangeReader) firstOffsets() offsets {
 	return first
 }
 
-func (r rangeReader) run(ctx context.Context, visit func(admin.Message) bool) error {
+func (r rangeReader) run(ctx context.Context, visit func(inspect.Message) bool) error {
 	unseen := map[string]error{} // one reason for each topic
 	var batch []conversion
 	flush := func() (more bool) {
@@ -262,7 +262,7 @@ func (r rangeReader) run(ctx context.Context, visit func(admin.Message) bool) er
 }
 
 // advance notes that a record has come. It returns the record's queue if the caller wants the record, or else nil.
-func (r rangeReader) advance(record *kgo.Record) *admin.Queue {
+func (r rangeReader) advance(record *kgo.Record) *inspect.Queue {
 	at := topicPartition{record.Topic, record.Partition}
 	wanted := r.open[at]
 	if wanted == nil || record.Offset < wanted.From {
@@ -278,7 +278,7 @@ func (r rangeReader) advance(record *kgo.Record) *admin.Queue {
 	if record.Offset >= wanted.To || record.Attrs.IsControl() {
 		return nil
 	}
-	forwarded := wanted.Queue.Topic == admin.RetryTopic || wanted.Queue.Topic == admin.DeadLetterTopic
+	forwarded := wanted.Queue.Topic == inspect.RetryTopic || wanted.Queue.Topic == inspect.DeadLetterTopic
 	if forwarded && otherGroup(record, r.broker.listener.group) != "" {
 		return nil
 	}
@@ -310,16 +310,16 @@ func (r rangeReader) checkGaps(ctx context.Context) error {
 	return nil
 }
 
-// KeySetting implements [admin.Broker].
+// KeySetting implements [inspect.Broker].
 func (b *groupBroker) KeySetting(topic string) string {
 	return consumer.KeyNameOf(b.listener.consumer, topic)
 }
 
 // conversion is a record that a Read wants, and the message that is made from it.
 type conversion struct {
-	queue   *admin.Queue
+	queue   *inspect.Queue
 	record  *kgo.Record
-	message admin.Message
+	message inspect.Message
 }
 
 const (
@@ -329,7 +329,7 @@ const (
 
 // visitAll converts the records in parallel, and passes them to visit in their order until it returns false. Kafka
 // delivers records faster than one processor can compute their keys.
-func (b *groupBroker) visitAll(batch []conversion, visit func(admin.Message) bool) (more bool) {
+func (b *groupBroker) visitAll(batch []conversion, visit func(inspect.Message) bool) (more bool) {
 	var tasks sync.WaitGroup
 	for part := range slices.Chunk(batch, conversionsPerTask) {
 		tasks.Go(func() {
@@ -348,18 +348,18 @@ func (b *groupBroker) visitAll(batch []conversion, visit func(admin.Message) boo
 }
 
 // message converts a stored record, and computes its key as a consumer would.
-func (b *groupBroker) message(q *admin.Queue, stored *kgo.Record) admin.Message {
+func (b *groupBroker) message(q *inspect.Queue, stored *kgo.Record) inspect.Message {
 	r := stored
-	dead := q.Topic == admin.DeadLetterTopic
+	dead := q.Topic == inspect.DeadLetterTopic
 	retries := 0
-	if dead || q.Topic == admin.RetryTopic { // restore the original position, from which the default key is made
+	if dead || q.Topic == inspect.RetryTopic { // restore the original position, from which the default key is made
 		_, added := splitHeaders(stored)
 		retries, _ = strconv.Atoi(added[kafkaheader.Retries]) // a malformed header counts as 0
 		r = original(stored)
 	}
 	d, err := consumer.DeliveryOf(b.listener.consumer, &item{record: r})
 	id := strconv.Itoa(int(r.Partition)) + "@" + strconv.FormatInt(r.Offset, 10)
-	return admin.Message{
+	return inspect.Message{
 		Key: d.Key, Number: d.Message, ID: id, Sent: r.Timestamp, Sequence: r.Offset,
 		Topic: q.Topic, Queue: q.Name, Offset: stored.Offset, Stored: stored.Timestamp,
 		Policy: d.Policy, Ordered: d.Ordered, OrderKey: b.orderKey(r), Fallback: d.Fallback, Err: err,
@@ -379,15 +379,15 @@ func (b *groupBroker) orderKey(r *kgo.Record) string {
 	return strconv.Itoa(int(r.Partition)) + " " + string(r.Key)
 }
 
-// unreadable explains a failed request. It wraps admin.ErrIncomplete if Kafka has answered with an error code, such as
-// that of a missing right, because other topics may still be readable.
+// unreadable explains a failed request. It wraps inspect.ErrIncomplete if Kafka has answered with an error code, such
+// as that of a missing right, because other topics may still be readable.
 func unreadable(topic string, err error) error {
 	if _, refused := errors.AsType[*kerr.Error](err); refused {
-		return fmt.Errorf("%w: %s cannot be read: %w", admin.ErrIncomplete, topic, err)
+		return fmt.Errorf("%w: %s cannot be read: %w", inspect.ErrIncomplete, topic, err)
 	}
 	return fmt.Errorf("kafkalistener: read %s: %w", topic, err)
 }
 
 func leftOut(at topicPartition, cause error) error {
-	return fmt.Errorf("%w: partition %d of %s cannot be read: %w", admin.ErrIncomplete, at.partition, at.topic, cause)
+	return fmt.Errorf("%w: partition %d of %s cannot be read: %w", inspect.ErrIncomplete, at.partition, at.topic, cause)
 }

@@ -5,9 +5,9 @@
 package rmqadmin
 
 import (
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -23,7 +23,7 @@ var _ diag.Examiner = (*groupBroker)(nil)
 
 // NewBroker returns the value for admin.Options.Broker. It reads the messages of the consumer group of l, and computes
 // their keys as l does. It uses only the fields TLS and Credentials of o.
-func NewBroker(l listener.Listener, nameServers []string, o Options) admin.Broker {
+func NewBroker(l listener.Listener, nameServers []string, o Options) inspect.Broker {
 	settings := rmq.SettingsOf(l)
 	return &groupBroker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
 }

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// Queues implements [admin.Broker]. RocketMQ 4 gives the committed offset 0 for a group that has none.
-func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Queue, _ error) {
+// Queues implements [inspect.Broker]. RocketMQ 4 gives the committed offset 0 for a group that has none.
+func (b *groupBroker) Queues(ctx context.Context, topic string) (all []inspect.Queue, _ error) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	name := b.topicName(topic)
@@ -27,7 +27,7 @@ func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Que
 	switch {
 	case err != nil && !rmq.IsTopicMissing(err):
 		unseen = append(unseen, unreadable(rmq.QueueSet{Topic: name}, err))
-	case err != nil && topic != admin.RetryTopic && topic != admin.DeadLetterTopic:
+	case err != nil && topic != inspect.RetryTopic && topic != inspect.DeadLetterTopic:
 		unseen = append(unseen, fmt.Errorf("the topic %s does not exist, or all its brokers are down", name))
 	}
 	for _, set := range sets {
@@ -41,9 +41,9 @@ func (b *groupBroker) Queues(ctx context.Context, topic string) (all []admin.Que
 // topicName returns the name under which brokers know a topic.
 func (b *groupBroker) topicName(topic string) string {
 	switch topic {
-	case admin.RetryTopic:
+	case inspect.RetryTopic:
 		return rmq.RetryPrefix + b.servers.Group
-	case admin.DeadLetterTopic:
+	case inspect.DeadLetterTopic:
 		return rmq.DeadLetterPrefix + b.servers.Group
 	}
 	return b.named(topic)
@@ -53,8 +53,8 @@ func (b *groupBroker) topicName(topic string) string {
 // a master, so its queues seem not to exist.
 func (b *groupBroker) unlistedMasters(ctx context.Context, topic string, listed []rmq.QueueSet) (down []error) {
 	consumed := topic
-	if topic == admin.DeadLetterTopic { // any broker that has retries can have dead letters
-		consumed = admin.RetryTopic
+	if topic == inspect.DeadLetterTopic { // any broker that has retries can have dead letters
+		consumed = inspect.RetryTopic
 	}
 	known, _ := b.servers.LoadHistory(ctx, b.topicName(consumed)) // callers notice a store that is down
 	for _, p := range b.servers.AsTool().UnlistedMasters(ctx, b.topicName(topic), known.Masters, listed) {
@@ -64,7 +64,7 @@ func (b *groupBroker) unlistedMasters(ctx context.Context, topic string, listed 
 }
 
 // queuesOf returns the queues of a topic on one broker.
-func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.QueueSet) (all []admin.Queue, _ error) {
+func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.QueueSet) (all []inspect.Queue, _ error) {
 	if !printable.Is(set.Broker) { // The names of its queues would be printed.
 		return nil, fmt.Errorf("the broker %q is not read, because its name has invisible characters", set.Broker)
 	}
@@ -79,7 +79,7 @@ func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.Queu
 		if !found {
 			p.Offset = -1
 		}
-		all = append(all, admin.Queue{Topic: topic, Name: p.Queue, Oldest: p.Oldest, End: p.End, Committed: p.Offset})
+		all = append(all, inspect.Queue{Topic: topic, Name: p.Queue, Oldest: p.Oldest, End: p.End, Committed: p.Offset})
 	}
 	if set.Write > set.Read {
 		return all, fmt.Errorf("only %d of the %d queues of %s on %s can be read: raise readQueueNums with mqadmin "+
@@ -88,9 +88,9 @@ func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.Queu
 	return all, nil
 }
 
-// OffsetAt implements [admin.Broker] with a binary search. The broker's own search is not used, because RocketMQ 4
+// OffsetAt implements [inspect.Broker] with a binary search. The broker's own search is not used, because RocketMQ 4
 // returns the nearest message even if it is older, and a proxy may refuse the request.
-func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) (int64, error) {
+func (b *groupBroker) OffsetAt(ctx context.Context, q inspect.Queue, t time.Time) (int64, error) {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	reader.KeepResets = true
@@ -121,7 +121,7 @@ func (b *groupBroker) OffsetAt(ctx context.Context, q admin.Queue, t time.Time) 
 type routes map[string][]rmq.QueueSet
 
 // locate returns the broker and the ID of a queue.
-func (b *groupBroker) locate(ctx context.Context, q admin.Queue, known routes) (_ rmq.QueueSet, id int, err error) {
+func (b *groupBroker) locate(ctx context.Context, q inspect.Queue, known routes) (_ rmq.QueueSet, id int, err error) {
 	topic := b.topicName(q.Topic)
 	if _, asked := known[topic]; !asked {
 		if known[topic], err = b.servers.QueueSets(ctx, topic); err != nil {
@@ -149,7 +149,7 @@ func missing(set rmq.QueueSet, id int, offset int64) error {
 	return fmt.Errorf("queue %s of %s no longer has the offset %d", rmq.QueueName(set.Queue(id)), set.Topic, offset)
 }
 
-// incomplete returns an error that wraps admin.ErrIncomplete and each distinct reason, or nil if all reasons are nil.
+// incomplete returns an error that wraps inspect.ErrIncomplete and each distinct reason, or nil if all reasons are nil.
 // If ctx has ended, that is the only reason.
 func incomplete(ctx context.Context, reasons []error) error {
 	var distinct []error
@@ -166,5 +166,5 @@ func incomplete(ctx context.Context, reasons []error) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("rmqadmin: %w", ctx.Err())
 	}
-	return fmt.Errorf("%w: %w", admin.ErrIncomplete, errors.Join(distinct...))
+	return fmt.Errorf("%w: %w", inspect.ErrIncomplete, errors.Join(distinct...))
 }

@@ -16,10 +16,10 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -30,16 +30,16 @@ const (
 
 // cursor is the state of one range during a Read. It belongs to one goroutine at a time.
 type cursor struct {
-	admin.Range // the offsets that are not pulled yet
-	set         rmq.QueueSet
-	id          int
-	body        []byte // the messages of the latest pull
-	err         error  // the first reason why messages of the range were left out
+	inspect.Range // the offsets that are not pulled yet
+	set           rmq.QueueSet
+	id            int
+	body          []byte // the messages of the latest pull
+	err           error  // the first reason why messages of the range were left out
 }
 
-// Read implements [admin.Broker]. It pulls as the group TOOLS_CONSUMER or, if the broker refuses that, as the
+// Read implements [inspect.Broker]. It pulls as the group TOOLS_CONSUMER or, if the broker refuses that, as the
 // listener's group. Message.Send publishes to the group's retry topic.
-func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *groupBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	waiting, unseen := b.cursors(ctx, ranges)
 	open := len(waiting)
 	pulled := make(chan *cursor)
@@ -75,7 +75,7 @@ func (b *groupBroker) Read(ctx context.Context, ranges []admin.Range, visit func
 }
 
 // cursors returns a channel with a cursor for each range that is not empty, and the errors of unknown queues.
-func (b *groupBroker) cursors(ctx context.Context, ranges []admin.Range) (_ chan *cursor, unseen []error) {
+func (b *groupBroker) cursors(ctx context.Context, ranges []inspect.Range) (_ chan *cursor, unseen []error) {
 	cursors := make(chan *cursor, len(ranges))
 	known := routes{}
 	for _, r := range ranges {
@@ -193,8 +193,8 @@ func unpacksTooFar(stored []byte) bool {
 	return n > maxPlainBody
 }
 
-// LookUp implements [admin.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.
-func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(admin.Message) bool) error {
+// LookUp implements [inspect.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.
+func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(inspect.Message) bool) error {
 	reader := b.servers.Pooled()
 	defer reader.Pool.Close()
 	sets, err := reader.QueueSets(ctx, b.topicName(topic))
@@ -224,13 +224,13 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 	return incomplete(ctx, unseen)
 }
 
-// KeySetting implements [admin.Broker].
+// KeySetting implements [inspect.Broker].
 func (b *groupBroker) KeySetting(topic string) string { return core.KeyNameOf(b.listener, topic) }
 
 // message converts a stored message, and computes its key as a consumer would.
-func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) admin.Message {
+func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) inspect.Message {
 	*m.Queue = set.Queue(m.Queue.QueueId)
-	dead := topic == admin.DeadLetterTopic
+	dead := topic == inspect.DeadLetterTopic
 	retries := int(m.ReconsumeTimes)
 	if dead { // the broker counts the move to the dead-letter queue as one more retry
 		m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
@@ -238,7 +238,7 @@ func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.Messa
 	}
 	d, err := core.DeliveryOf(b.listener, m)
 	sequence, born := rmq.FirstStored(m)
-	return admin.Message{
+	return inspect.Message{
 		Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(born), Sequence: sequence, Tag: m.GetTags(),
 		Topic: topic, Queue: rmq.QueueName(*m.Queue), Offset: m.QueueOffset, Stored: time.UnixMilli(m.StoreTimestamp),
 		Policy: d.Policy, Ordered: d.Ordered, Fallback: d.Fallback, Err: err,

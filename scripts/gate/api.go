@@ -107,7 +107,7 @@ func formatGroup(api names, heading string, matches func(folder, name string) bo
 // isStable reports whether releases keep a name compatible. The comments of the packages that it names say the same.
 func isStable(folder, name string) bool {
 	switch folder {
-	case "admin", "admin/console", "store/storetest":
+	case "admin", "admin/console", "listener/inspect", "store/storetest":
 		return false
 	case "dedup":
 		return !slices.Contains([]string{"BatchOptions", "Delivery", "PendingEvent"}, name)

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -98,7 +99,7 @@ func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.E
 
 // WantAllAccounted audits a whole topic after a chaos test. It also fails for "cannot tell", because that would be the
 // status of a lost message after a crash or a restart of the store.
-func WantAllAccounted(t *testing.T, s store.Store, b admin.Broker, application, topic string) {
+func WantAllAccounted(t *testing.T, s store.Store, b inspect.Broker, application, topic string) {
 	t.Helper()
 	a, err := admin.New(s, admin.Options{Application: application, Topics: []string{topic}, Broker: b})
 	if err != nil {

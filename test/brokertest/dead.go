@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -221,10 +222,10 @@ func changedFingerprint(f *Fixture) {
 // is forgotten.
 func replayConflict(f *Fixture, id string) {
 	a := f.admin()
-	var messages []admin.Message
+	var messages []inspect.Message
 	f.Await("the conflict to be listed", func() bool {
 		messages, _ = a.Messages(f.Context(), store.Key{ID: id}, 0) // It fails until the consumer has reported its topic.
-		messages = slices.DeleteFunc(messages, func(m admin.Message) bool { return !m.Conflict })
+		messages = slices.DeleteFunc(messages, func(m inspect.Message) bool { return !m.Conflict })
 		return len(messages) == 1
 	})
 	apply := func(action admin.Action, status admin.Status) (failed error) {

@@ -7,10 +7,10 @@ import (
 	"context"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -55,7 +55,7 @@ type Consumer interface {
 
 // Operator is what dedupctl uses of a broker.
 type Operator interface {
-	admin.Broker
+	inspect.Broker
 	diag.Examiner
 }
 

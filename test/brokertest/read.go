@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
-// readRanges checks admin.Broker on a topic whose first two messages in each queue were deleted.
+// readRanges checks inspect.Broker on a topic whose first two messages in each queue were deleted.
 func readRanges(f *Fixture) {
 	b := f.Operator(f.Store, f.Options)
 	if b == nil {
@@ -16,22 +16,22 @@ func readRanges(f *Fixture) {
 	}
 	topic := f.Driver.Name(Orders)
 	sent := slices.Concat(createOldTopic(f), f.SendOrders("new", 80, 0, 1))
-	var queues []admin.Queue
+	var queues []inspect.Queue
 	f.Await("two queues with 47 offsets", func() bool {
 		var err error
 		queues, err = b.Queues(f.Context(), topic)
 		f.Must(err)
 		return len(queues) == 2 && queues[0].End == 47 && queues[1].End == 47
 	})
-	read := func(from, to int64) (all []admin.Message, _ error) {
-		ranges := []admin.Range{{Queue: queues[0], From: from, To: to}, {Queue: queues[1], From: from, To: to}}
-		err := b.Read(f.Context(), ranges, func(m admin.Message) bool {
+	read := func(from, to int64) (all []inspect.Message, _ error) {
+		ranges := []inspect.Range{{Queue: queues[0], From: from, To: to}, {Queue: queues[1], From: from, To: to}}
+		err := b.Read(f.Context(), ranges, func(m inspect.Message) bool {
 			all = append(all, m)
 			return true
 		})
 		return all, err
 	}
-	if got, err := read(0, 5); len(got) != 6 || !errors.Is(err, admin.ErrIncomplete) {
+	if got, err := read(0, 5); len(got) != 6 || !errors.Is(err, inspect.ErrIncomplete) {
 		f.Errorf("with deleted offsets: got %d messages and %v, want 6 and ErrIncomplete", len(got), err)
 	}
 	all, err := read(queues[0].Oldest, 47)
@@ -44,21 +44,22 @@ func readRanges(f *Fixture) {
 	if err != nil || !slices.Equal(ids, sent) {
 		f.Fatalf("got %v, %v; want %v", ids, err, sent)
 	}
-	wantOffsetsAt(f, b, queues[0], slices.DeleteFunc(all, func(m admin.Message) bool { return m.Queue != queues[0].Name }))
+	inFirstQueue := slices.DeleteFunc(all, func(m inspect.Message) bool { return m.Queue != queues[0].Name })
+	wantOffsetsAt(f, b, queues[0], inFirstQueue)
 	if after, err := b.Queues(f.Context(), topic); err != nil || !slices.Equal(after, queues) {
 		f.Errorf("after reading: got %v, %v; want the same offsets as in %v", after, err, queues)
 	}
-	if own, _ := b.Queues(f.Context(), admin.DeadLetterTopic); len(own) > 0 { // the account may lack this right
+	if own, _ := b.Queues(f.Context(), inspect.DeadLetterTopic); len(own) > 0 { // the account may lack this right
 		f.Errorf("got the dead-letter queues %v, want none to be created", own)
 	}
 }
 
 // wantOffsetsAt checks Broker.OffsetAt against all messages of a queue.
-func wantOffsetsAt(f *Fixture, b admin.Broker, q admin.Queue, all []admin.Message) {
+func wantOffsetsAt(f *Fixture, b inspect.Broker, q inspect.Queue, all []inspect.Message) {
 	last := all[len(all)-1].Stored
 	for _, at := range []time.Time{{}, all[4].Stored.Add(time.Millisecond), last, last.Add(time.Millisecond)} {
 		want := q.End
-		if i := slices.IndexFunc(all, func(m admin.Message) bool { return !m.Stored.Before(at) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(m inspect.Message) bool { return !m.Stored.Before(at) }); i >= 0 {
 			want = all[i].Offset
 		}
 		if got, err := b.OffsetAt(f.Context(), q, at); got != want || err != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -480,7 +481,7 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	a, err := admin.New(r.store, admin.Options{Broker: l.Broker(r.client), Topics: []string{r.orders}})
 	r.must(err)
 	_, err = a.Messages(t.Context(), store.Key{ID: "none"}, depth)
-	if !errors.Is(err, admin.ErrIncomplete) || len(ids) != depth {
+	if !errors.Is(err, inspect.ErrIncomplete) || len(ids) != depth {
 		t.Fatalf("got %d records and %v, want %d and that the search is incomplete", len(ids), err, depth)
 	}
 	newest := slices.Index(ids, "0@5999")
@@ -512,10 +513,10 @@ func TestASearchEndsAtATransactionMarkerAndSkipsAbortedRecords(t *testing.T) {
 }
 
 // readAll returns the records in the first partition of the orders.
-func (r *fixture) readAll(b admin.Broker) (all []admin.Message, _ error) {
+func (r *fixture) readAll(b inspect.Broker) (all []inspect.Message, _ error) {
 	queues, err := b.Queues(context.Background(), r.orders)
 	r.must(err)
-	err = b.Read(context.Background(), []admin.Range{{Queue: queues[0], To: queues[0].End}}, func(m admin.Message) bool {
+	err = b.Read(context.Background(), []inspect.Range{{Queue: queues[0], To: queues[0].End}}, func(m inspect.Message) bool {
 		all = append(all, m)
 		return true
 	})

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -238,14 +238,14 @@ func TestTwoGroupsCanShareTheirRetryAndDeadLetterTopics(t *testing.T) {
 			broker := l.Broker(r.client)
 			r.eventually("all retries are committed", func() bool {
 				time.Sleep(time.Second) // The client commits only every five seconds.
-				queues, err := broker.Queues(r.Context(), admin.RetryTopic)
+				queues, err := broker.Queues(r.Context(), inspect.RetryTopic)
 				return err == nil && queues[0].Committed == queues[0].End
 			})
-			queues, err := broker.Queues(r.Context(), admin.DeadLetterTopic)
+			queues, err := broker.Queues(r.Context(), inspect.DeadLetterTopic)
 			r.must(err)
 			dead := 0
-			all := []admin.Range{{Queue: queues[0], To: queues[0].End}}
-			r.must(broker.Read(r.Context(), all, func(admin.Message) bool { dead++; return true }))
+			all := []inspect.Range{{Queue: queues[0], To: queues[0].End}}
+			r.must(broker.Read(r.Context(), all, func(inspect.Message) bool { dead++; return true }))
 			if dead != 1 {
 				r.Errorf("an operator of %s sees %d dead letters, want 1", group, dead)
 			}

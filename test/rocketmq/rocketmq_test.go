@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
@@ -287,7 +288,7 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 	f.Consume()
 	f.AwaitDeadLetter(f.SendOrders("dead", 2)[0])
 	d.await("the route of the dead letters", func() bool { return d.queues(d.endpoint, d.Name(brokertest.DeadLetters)) > 0 })
-	list := func() (admin.Message, error) {
+	list := func() (inspect.Message, error) {
 		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options), Topics: []string{d.Name(orders)}})
 		f.Must(err)
 		found, err := a.Messages(f.Context(), store.Key{Topic: d.Name(orders), ID: "dead-0"}, 0)
@@ -297,7 +298,7 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 		return found[0], err
 	}
 	// The accounts of RocketMQ 4.9 may read every topic.
-	if _, err := list(); d.on != v4 && (!errors.Is(err, admin.ErrIncomplete) || !strings.Contains(err.Error(), "%DLQ%")) {
+	if _, err := list(); d.on != v4 && (!errors.Is(err, inspect.ErrIncomplete) || !strings.Contains(err.Error(), "%DLQ%")) {
 		f.Errorf("without the right to read dead letters: got %v, want to be told so", err)
 	}
 	d.credentials = d.account(withDeadLetters)

@@ -19,7 +19,7 @@ type Finding struct {
 	Fix   string `json:"fix,omitempty"` // the command or setting that helps
 }
 
-// Examiner checks a consumer group on its broker. The admin.Broker of RocketMQ and that of Kafka implement it.
+// Examiner checks a consumer group on its broker. The inspect.Broker of RocketMQ and that of Kafka implement it.
 type Examiner interface {
 	Examine(context.Context) []Finding
 }

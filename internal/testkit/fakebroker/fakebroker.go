@@ -1,4 +1,4 @@
-// Package fakebroker has an admin.Broker with fixed messages, for tests that run under fake time.
+// Package fakebroker has an inspect.Broker with fixed messages, for tests that run under fake time.
 package fakebroker
 
 import (
@@ -6,26 +6,26 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // Broker has one queue for each topic, and no index. A message is in its Topic if that is set, or else in the
 // dead-letter queue if it is Dead, or else in the topic of its key.
 type Broker struct {
-	Messages  []admin.Message
+	Messages  []inspect.Message
 	Committed map[string]int64 // by topic
 	Err       error            // returned by Read after the messages
 }
 
-var _ admin.Broker = (*Broker)(nil)
+var _ inspect.Broker = (*Broker)(nil)
 
 // Queues returns the only queue of a topic.
-func (b *Broker) Queues(_ context.Context, topic string) ([]admin.Queue, error) {
-	return []admin.Queue{{Topic: topic, Name: "0", End: int64(len(b.in(topic))), Committed: b.Committed[topic]}}, nil
+func (b *Broker) Queues(_ context.Context, topic string) ([]inspect.Queue, error) {
+	return []inspect.Queue{{Topic: topic, Name: "0", End: int64(len(b.in(topic))), Committed: b.Committed[topic]}}, nil
 }
 
 // OffsetAt returns the offset of the first message that was stored at or after t.
-func (b *Broker) OffsetAt(_ context.Context, q admin.Queue, t time.Time) (int64, error) {
+func (b *Broker) OffsetAt(_ context.Context, q inspect.Queue, t time.Time) (int64, error) {
 	for _, m := range b.in(q.Topic) {
 		if !m.Stored.Before(t) {
 			return m.Offset, nil
@@ -35,7 +35,7 @@ func (b *Broker) OffsetAt(_ context.Context, q admin.Queue, t time.Time) (int64,
 }
 
 // Read passes the messages of one range after another to visit.
-func (b *Broker) Read(_ context.Context, ranges []admin.Range, visit func(admin.Message) bool) error {
+func (b *Broker) Read(_ context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	for _, r := range ranges {
 		for _, m := range b.in(r.Queue.Topic) {
 			if m.Offset >= r.From && m.Offset < r.To && !visit(m) {
@@ -47,7 +47,9 @@ func (b *Broker) Read(_ context.Context, ranges []admin.Range, visit func(admin.
 }
 
 // LookUp finds nothing.
-func (*Broker) LookUp(context.Context, string, []string, func(admin.Message) bool) error { return nil }
+func (*Broker) LookUp(context.Context, string, []string, func(inspect.Message) bool) error {
+	return nil
+}
 
 // CheckGroup returns nil.
 func (*Broker) CheckGroup(context.Context, string, bool) error { return nil }
@@ -55,10 +57,10 @@ func (*Broker) CheckGroup(context.Context, string, bool) error { return nil }
 // KeySetting returns "keys".
 func (*Broker) KeySetting(string) string { return "keys" }
 
-func (b *Broker) in(topic string) (messages []admin.Message) {
+func (b *Broker) in(topic string) (messages []inspect.Message) {
 	for _, m := range b.Messages {
 		if m.Dead {
-			m.Topic = cmp.Or(m.Topic, admin.DeadLetterTopic)
+			m.Topic = cmp.Or(m.Topic, inspect.DeadLetterTopic)
 		}
 		m.Topic = cmp.Or(m.Topic, m.Key.Topic)
 		m.Queue = "0"
