@@ -48,6 +48,7 @@ jobs:
           scripts/services.sh up rocketmq redis
           servers=$(scripts/services.sh env strict)
           eval "$servers"
+          rm test/go.mod # That module needs Go 1.26, but its package install also builds as a part of the root module.
           go test -v -run TestAnOldService ./test/install -oldclient
   portable:
     strategy:
