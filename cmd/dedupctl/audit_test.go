@@ -163,7 +163,6 @@ func TestKafkaRecordsThatCannotBeSeenAreReported(t *testing.T) {
 	send := func(client *kgo.Client, partition int32, at time.Time) {
 		must(client.ProduceSync(t.Context(), &kgo.Record{Topic: s.topic, Partition: partition, Key: []byte("K"), Timestamp: at}).FirstErr())
 	}
-	analyze := "analyze -o=json --key=keys --topic=" + s.topic
 	client := connect(kgo.TransactionalID(s.topic), kgo.TransactionTimeout(10*time.Minute))
 	must(client.BeginTransaction())
 	send(client, 0, time.Now().Add(-10*time.Minute))
@@ -174,7 +173,8 @@ func TestKafkaRecordsThatCannotBeSeenAreReported(t *testing.T) {
 	must(client.EndTransaction(t.Context(), kgo.TryCommit))
 	must(client.BeginTransaction())
 	send(client, 0, time.Now())
-	s.answers(t, analyze, `"complete":true`, `"messages":1,`)
+	// The audit counts the one record, and lacks nothing but a consumer.
+	matches(t, s.ctl(t, 4, "audit", "-o=json"), `"cannot_tell":1,`, `"unseen":\["no consumer of the group[^"]*"\]`)
 
 	send(connect(), 1, time.UnixMilli(-1))
 	matches(t, s.ctl(t, 4, "audit", "-o=json"), "no valid timestamps")

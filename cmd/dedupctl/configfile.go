@@ -15,21 +15,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// loadPartly reads a file of which a command needs only a part. It returns all problems, and those of them that kept a
-// value from being read, such as a misspelt key.
-func loadPartly(file string) (c config.Config, all, unread config.Problems) {
+// loadPartly reads a file of which a command needs only a part. It returns the problems that kept a value from being
+// read, such as a misspelt key.
+func loadPartly(file string) (c config.Config, unread config.Problems) {
 	c, err := config.Load(file)
 	if err == nil {
-		return c, nil, nil
+		return c, nil
 	}
-	all = problemsOf(err)
 	invalid := problemsOf(c.Validate())
-	for _, p := range all {
+	for _, p := range problemsOf(err) {
 		if !slices.Contains(invalid, p) {
 			unread = append(unread, p)
 		}
 	}
-	return c, all, unread
+	return c, unread
 }
 
 // wholeFile is the field of a problem that belongs to no key, such as a syntax error.

@@ -75,7 +75,7 @@ const (
 // load returns the configuration that the file, the environment and the flags give together. If keys outside the
 // section store cannot be read, it also returns those mistakes, and uses only that section of the file.
 func (fl *connectionFlags) load() (_ config.Config, unread config.Problems, _ error) {
-	c, _, unread := loadPartly(fl.file)
+	c, unread := loadPartly(fl.file)
 	if err := inSections(unread, wholeFile, "store"); err != nil {
 		return c, nil, err
 	}

@@ -161,7 +161,7 @@ func (op *operator) checkStore(ctx context.Context) []diag.Finding {
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.config, op.records, a.Application()),
+	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.config.Store),
 		doctor.Examine(ctx, a, op.records, op.config.ShortestLease()))
 }
 

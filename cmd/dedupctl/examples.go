@@ -31,8 +31,6 @@ var examples = map[string][]string{
 	},
 
 	"consume":  {"consume -c consumer.yaml --exec ./charge.sh"},
-	"size":     {"size --rate 5000 --retention 3d"},
-	"analyze":  {"analyze --name-server 127.0.0.1:9876 --topic orders --key json:order.no --since 2d"},
 	"config":   {"config validate consumer.yaml"},
 	"validate": {"config validate consumer.yaml"},
 	"test-key": {"config test-key -c consumer.yaml --topic orders --body order.json"},

@@ -338,7 +338,6 @@ func TestHostileTextsAreShownEscaped(t *testing.T) {
 			for _, command := range commands {
 				outputs[command] = o.run(command)
 			}
-			outputs["analyze"] = s.withFile(t).run("analyze --key keys --topic " + s.topic)
 			for command, out := range outputs {
 				wantVisible(t, command, out)
 				if command != "get K --body" && regexp.MustCompile(`(?m)^\s*FORGED`).MatchString(out) { // A body has lines.

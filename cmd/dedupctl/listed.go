@@ -89,7 +89,6 @@ func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.
 	switch {
 	case f.Key && known.key.ID != "":
 		m.Key = known.key
-		m.Fallback = false
 		m.Err = nil
 	case f.Key:
 		m.Key.ID = ""

@@ -18,8 +18,6 @@
 //	dedupctl dev-broker
 //	dedupctl config validate FILE
 //	dedupctl config test-key -c FILE --topic TOPIC --body FILE
-//	dedupctl analyze --name-server HOST:PORT --topic TOPIC --key EXPRESSION
-//	dedupctl size --rate N --retention DURATION
 //
 // "dedupctl help COMMAND" lists the flags, and "dedupctl --version" prints the version. docs/runbook.md is the
 // runbook, and docs/dedupctl.md the reference. "serve", and "consume" with --probes or --metrics, answer /healthz and

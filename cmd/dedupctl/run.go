@@ -46,7 +46,7 @@ func (t *tool) root() *cobra.Command {
 		t.deadLetter(),
 		t.change(admin.MarkDone, "Record a key as done without running it"),
 		t.change(admin.Forget, "Remove the record of a key"),
-		t.consume(), t.produce(), t.size(), t.analyze(), t.devBroker(),
+		t.consume(), t.produce(), t.devBroker(),
 		newGroup("config", "Check a configuration without connecting",
 			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
 		newVerb("version", "Print the version", t.printVersion))

@@ -5,7 +5,6 @@ package main_test
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -55,22 +54,11 @@ func TestWrongUsage(t *testing.T) {
 		{"consumer", []string{"unknown: consumer", "Usage:"}},
 		{"config", []string{"no command", "validate"}},
 		{"config validate", []string{"want one FILE"}},
-		{"size", []string{"--rate is 0", "more than 0"}},
-		{"size --rate -1", []string{"--rate is -1"}},
-		{"size --rate NaN", []string{"--rate is NaN"}},
-		{"size --rate Inf", []string{"lower --rate"}},
-		{"size --rate 1e300", []string{"lower --rate"}},
-		{"size --rate 1e999", []string{"--rate", "out of range"}},
-		{"size --rate 1 --retention 0", []string{"--retention is 0s"}},
-		{"size --rate 1 --retention -1h", []string{"--retention is -1h"}},
-		{"size --rate 1 --retention 9999999h", []string{"--retention", "want a duration"}},
-		{"size --rate 1 --retention 1w", []string{"--retention", "6h or 2d"}},
+		{"audit --rate 99999999999999999999", []string{"--rate", "out of range"}},
+		{"stuck --older-than 9999999h", []string{"--older-than", "want a duration"}},
+		{"stuck --older-than 1w", []string{"--older-than", "6h or 2d"}},
 		{"audit -c " + f + " --since yesterday", []string{"--since", "2d, or a time"}},
 		{"stats -c " + f + " --since 2999-01-01", []string{"--since", "in the past"}},
-		{"size --rate 1 --key-length 0", []string{"--key-length is 0"}},
-		{"size --rate 1 --key-length 99999999999", []string{"--key-length is"}},
-		{"size --rate 1 -o xml", []string{"table or json"}},
-		{"size --rate 1 --topic other -c " + f, []string{`--topic is "other"`}},
 		{"consume", []string{"--config is missing"}},
 		{"consume -config " + f, []string{"either --exec"}},
 		{"consume -config " + f + " -exec true -step a=true", []string{"either --exec"}},
@@ -85,6 +73,7 @@ func TestWrongUsage(t *testing.T) {
 		{"consume -config " + f + " -exec true more", []string{`"more" is not a flag`}},
 		{"consume -config " + f + " -exec true -kill-after -1s", []string{"-kill-after"}},
 		{"consume -config " + f + " -exec true -kill-after 31s", []string{"-kill-after (31s)", "topics[0].lease (30s)"}},
+		{"consume -config " + f + " -exec true -kill-after 2d", []string{"-kill-after (48h0m0s)"}},
 		{"consume -verbose", []string{"-verbose"}},
 		{"produce -config " + f + " -topic orders -key A -body a -file b -resend 101 -count -1",
 			[]string{"--body and --file", "-resend", "-count"}},
@@ -221,31 +210,6 @@ func TestABadConfigurationIsToldInFullByEveryVerb(t *testing.T) {
 		stdout, stderr := once(t, 2, args...)
 		if !strings.Contains(stderr, "topics[0].key: ") || !strings.Contains(stderr, "topics[0].lease: ") || stdout != "" {
 			t.Errorf("%s: got %q, want both problems", args[0], stderr)
-		}
-	}
-}
-
-func TestSize(t *testing.T) {
-	t.Parallel()
-	f := file(t, `
-store: {redis: {addrs: ["127.0.0.1:1"]}}
-topics: [{name: a, retention: 1h}, {name: b, retention: 48h, fingerprint: "json:amount"}, {name: c}]
-`)
-	for args, want := range map[string]string{
-		"--rate 5000":                                `redis +432000000 +216 +93 GB of memory`,
-		"--rate 5000 --key-length 36":                `redis +432000000 +232 `,
-		"--rate 5000 --fingerprint":                  `redis +432000000 +232 `,
-		"--rate 1 --retention 2d":                    `redis +172800 `,
-		"--rate 1e-300":                              `redis +1 `,
-		"--rate 10 --retention 1h -o json":           `{"store":"redis","resource":"memory","records":36000,"bytes":7776000}`,
-		"--rate 1 -c " + f:                           `redis +172800 +232 `,
-		"--rate 1 --topic a -c " + f:                 `redis +3600 +216 `,
-		"--rate 1 --retention 1m -c " + f:            `redis +60 `,
-		"--rate 1 --fingerprint=false --config " + f: `redis +172800 +216 `,
-	} {
-		stdout, _ := once(t, 0, strings.Fields("size "+args)...)
-		if !regexp.MustCompile(want).MatchString(stdout) {
-			t.Errorf("%s: got\n%swant %q", args, stdout, want)
 		}
 	}
 }

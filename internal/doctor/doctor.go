@@ -88,7 +88,7 @@ func consumers(s admin.Stats, t store.Traits) []diag.Finding {
 	}
 	if s.WithJava {
 		all = append(all, diag.Found("consumers", "those in Java report nothing").
-			If(true, diag.Warning, "counts and the memory forecast leave them out", "use their own monitoring"))
+			If(true, diag.Warning, "the counts leave them out", "use their own monitoring"))
 	}
 	if _, ok := s.Gauges["filter_fill_ratio"]; ok {
 		all = append(all, filterFinding(s.Gauges))

@@ -114,7 +114,6 @@ type Message struct {
 	Policy   dedup.Policy // of its topic
 	Ordered  bool         // its consumer keeps the order of messages
 	OrderKey string       // if Ordered: it keeps its order with the messages of its topic that have the same OrderKey
-	Fallback bool         // it has no business key, so Key.ID is the default key
 	Err      error        // why its key or its fingerprint cannot be computed; without a key, Key.ID is ""
 
 	Retries int    // how often it has come again through the retry topic, or had when it became a dead letter

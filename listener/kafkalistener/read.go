@@ -362,7 +362,7 @@ func (b *groupBroker) message(q *inspect.Queue, stored *kgo.Record) inspect.Mess
 	return inspect.Message{
 		Key: d.Key, Number: d.Message, ID: id, Sent: r.Timestamp, Sequence: r.Offset,
 		Topic: q.Topic, Queue: q.Name, Offset: stored.Offset, Stored: stored.Timestamp,
-		Policy: d.Policy, Ordered: d.Ordered, OrderKey: b.orderKey(r), Fallback: d.Fallback, Err: err,
+		Policy: d.Policy, Ordered: d.Ordered, OrderKey: b.orderKey(r), Err: err,
 		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,
 		Send: func(ctx context.Context) error { return b.send(ctx, r) },
 	}

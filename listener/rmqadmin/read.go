@@ -241,7 +241,7 @@ func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.Messa
 	return inspect.Message{
 		Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(born), Sequence: sequence, Tag: m.GetTags(),
 		Topic: topic, Queue: rmq.QueueName(*m.Queue), Offset: m.QueueOffset, Stored: time.UnixMilli(m.StoreTimestamp),
-		Policy: d.Policy, Ordered: d.Ordered, Fallback: d.Fallback, Err: err,
+		Policy: d.Policy, Ordered: d.Ordered, Err: err,
 		Retries: retries, Dead: dead, Body: m.Body, Fingerprint: d.Fingerprint,
 		Send: func(ctx context.Context) error { return b.servers.Replay(ctx, set, m) },
 	}

@@ -4,14 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"math/bits"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -32,7 +30,12 @@ func layoutFor(records int) layout {
 	if records <= 0 {
 		return noLayout
 	}
-	return layout(bits.TrailingZeros(uint(limits.CompactBuckets(records) / slotCount)))
+	const load = 48 // the highest average of digests in a bucket; Redis keeps hashes of up to 512 fields small
+	var l layout
+	for slotCount<<l <= (records-1)/load {
+		l++
+	}
+	return l
 }
 
 // bucketCall returns a call that runs the script on the digest of c's key, and the number of that digest's bucket. The

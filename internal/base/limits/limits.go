@@ -22,16 +22,5 @@ const (
 	SuspectedLossRetention = 31 * 24 * time.Hour
 )
 
-// CompactBuckets returns among how many Redis hashes that many compact records are divided: the same power of two
-// for each of the 16,384 slots of a cluster.
-func CompactBuckets(records int) int {
-	const load = 48 // the highest average of digests in a bucket; Redis keeps hashes of up to 512 fields small
-	buckets := 16384
-	for buckets <= (records-1)/load {
-		buckets *= 2
-	}
-	return buckets
-}
-
 // DeadLetterRetention is how long a dead letter is listed for operators, and the least time for which its steps last.
 const DeadLetterRetention = 14 * 24 * time.Hour

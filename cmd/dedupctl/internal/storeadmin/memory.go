@@ -1,60 +1,46 @@
 package storeadmin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/sizing"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ExamineMemory warns of each Redis master that the current rate of new records will fill before their retention
-// ends. It takes the retentions from c, and the rate from the counts that the consumers of an application have saved
-// in records, a store from [Open]; "" means all applications. It returns nothing if c uses no Redis.
-// With compact records it also checks the settings that decide their size.
-func ExamineMemory(ctx context.Context, c config.Config, records store.Store, application string) []diag.Finding {
-	if !c.Store.Uses("redis") {
+// nearlyFull is the share of its memory limit from which a Redis server gets a warning.
+const nearlyFull = 0.8
+
+// ExamineMemory warns of each Redis master that is nearly full. With compact records it also checks the settings that
+// decide their size. It returns nothing if c uses no Redis.
+func ExamineMemory(ctx context.Context, c config.Store) []diag.Finding {
+	if !c.Uses("redis") {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, connect.StartTimeout)
 	defer cancel()
-	forecast, err := forecastRedis(ctx, c, records, application)
-	if err != nil {
-		return []diag.Finding{diag.Unchecked("memory", err)}
-	}
-	client, _, err := connect.NewRedis(c.Store.Redis, store.MaxDuration)
+	client, _, err := connect.NewRedis(c.Redis, store.MaxDuration)
 	if err != nil {
 		return []diag.Finding{diag.Unchecked("memory", err)}
 	}
 	defer client.Close()
-	var compact []diag.Finding
-	if setting := c.Store.Redis.Compact; setting > 0 {
-		var overhead float64
-		compact, overhead = examineCompact(ctx, client, setting, forecast.Records())
-		forecast.Enlarge(overhead)
+	all := checkMemory(ctx, client, c)
+	if c.Redis.Compact > 0 {
+		all = append(all, checkListpacks(ctx, client)...)
 	}
-	return append(checkMemory(ctx, client, forecast, c.Store), compact...)
+	return all
 }
 
-// checkMemory compares the forecast with the limit of each master.
-func checkMemory(
-	ctx context.Context, client redis.UniversalClient, forecast sizing.Forecast, c config.Store,
-) []diag.Finding {
+// checkMemory compares the memory that each master uses with its limit.
+func checkMemory(ctx context.Context, client redis.UniversalClient, c config.Store) []diag.Finding {
 	if c.Redis.NoInfo {
-		need := forecast.Need(0, 1)
-		found := diag.Found("memory", "%.1f new records a second need %s", forecast.Rate(), sizing.Format(need))
-		return []diag.Finding{found.If(true, diag.Unknown,
-			"maxmemory is not read, because store.redis.no_info is set", "compare the two yourself")}
+		return []diag.Finding{diag.Found("memory", "not checked, because store.redis.no_info is set").
+			If(true, diag.Unknown, "Redis may run out of memory unnoticed", "watch its memory with your own monitoring")}
 	}
 	masters, err := fromMasters(ctx, client, readMemory)
 	if err != nil {
@@ -62,49 +48,9 @@ func checkMemory(
 	}
 	var all []diag.Finding
 	for _, m := range masters {
-		all = append(all, m.check(forecast, 1/float64(len(masters)), c))
+		all = append(all, m.check(c))
 	}
 	return all
-}
-
-func forecastRedis(ctx context.Context, c config.Config, s store.Store, application string) (sizing.Forecast, error) {
-	reports, err := status.ReadReports(ctx, s)
-	reports = slices.DeleteFunc(reports, func(r status.Report) bool {
-		return application != "" && r.Application != application
-	})
-	query := store.Query{Application: application, Status: store.StatusDone, Limit: 1000}
-	sample, _ := s.Scan(ctx, query) // some stores cannot list their records
-	return sizing.NewForecast(reports, time.Now(), func(topic string) []sizing.Part {
-		r := typicalRecord(c, topic, sample.Records)
-		if c.Store.Type == "layered" {
-			r = r.Cached(c.Store.Layered.Retention)
-		}
-		switch {
-		case c.Store.Redis.Compact > 0:
-			return r.CompactRedis()
-		case c.Store.Redis.JavaCompatible:
-			return r.JavaRedis()
-		}
-		return r.Redis()
-	}), err
-}
-
-// typicalRecord describes a topic's done records, using one from the sample if there is one. The retention comes
-// from c if that lists the topic, because the record may be older than the latest change of the retention.
-func typicalRecord(c config.Config, topic string, sample []store.Record) sizing.Record {
-	r := sizing.Record{Key: sizing.ExampleKey(sizing.IDLength), Retention: c.PolicyOf(config.Topic{}).Retention}
-	if i := slices.IndexFunc(sample, func(r store.Record) bool { return r.Key.Topic == topic }); i >= 0 {
-		r.Key = sample[i].Key
-		r.Fingerprint = sample[i].Fingerprint != 0
-		if c.Store.Redis.Compact == 0 { // with compact records, a listed record shows only a retention of 30 seconds
-			r.Retention = cmp.Or(sample[i].Retention, r.Retention)
-		}
-	}
-	if i := slices.IndexFunc(c.Topics, func(t config.Topic) bool { return t.Name == topic }); i >= 0 {
-		r.Retention = c.PolicyOf(c.Topics[i]).Retention
-		r.Fingerprint = r.Fingerprint || c.Topics[i].Fingerprint != ""
-	}
-	return r
 }
 
 // redisMemory is the memory of one master, in bytes.
@@ -131,11 +77,9 @@ func readMemory(ctx context.Context, master *redis.Client) (redisMemory, error) 
 	return m, err
 }
 
-// check compares the master's limit with the forecast for its share of the records.
-func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Store) diag.Finding {
-	need := forecast.Need(m.used, share)
-	what := fmt.Sprintf("%s uses %s, and up to %s at %.1f new records a second",
-		m.address, sizing.Format(m.used), sizing.Format(need), share*forecast.Rate())
+// check warns if the master is nearly full. The remedy depends on what c keeps in Redis.
+func (m redisMemory) check(c config.Store) diag.Finding {
+	what := fmt.Sprintf("%s uses %s", m.address, megabytes(m.used))
 	if m.limit == 0 {
 		return diag.Found("memory", "%s; it shows no limit", what).If(!m.onDisk, diag.Unknown,
 			"it may run out of memory unnoticed", "set maxmemory, or compare with the size of the instance yourself")
@@ -149,6 +93,8 @@ func (m redisMemory) check(forecast sizing.Forecast, share float64, c config.Sto
 	case c.Redis.Compact == 0 && !c.Redis.JavaCompatible:
 		remedy += ", or set store.redis.compact to the number of records in one retention"
 	}
-	return diag.Found("memory", "%s; %s is %s", what, m.limitName, sizing.Format(m.limit)).
-		If(need > m.limit, diag.Warning, why, "give this server more than "+sizing.Format(need)+", or "+remedy)
+	return diag.Found("memory", "%s; %s is %s", what, m.limitName, megabytes(m.limit)).
+		If(m.used >= nearlyFull*m.limit, diag.Warning, why, "give this server more memory, or "+remedy)
 }
+
+func megabytes(bytes float64) string { return fmt.Sprintf("%.0f MB", bytes/1e6) }
