@@ -11,6 +11,7 @@ require (
 	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.1.0
 	github.com/twmb/franz-go v1.22.4
+	modernc.org/sqlite v1.62.0
 )
 
 require (
@@ -57,6 +58,5 @@ require (
 	modernc.org/libc v1.80.1 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.12.1 // indirect
-	modernc.org/sqlite v1.62.0 // indirect
 	stathat.com/c/consistent v1.0.0 // indirect
 )

@@ -54,20 +54,22 @@ usual_servers() {
 
 runs_everything_on_mysql() { [ "$entry" = $main_mysql ] && [ "${DEDUP_TEST_LONG:-}" = 1 ]; }
 
-# test_lowest_pgx uses a workspace without dedupctl and the samples, which select the newest pgx.
-test_lowest_pgx() (
+# test_lowest_sql_drivers uses a workspace without dedupctl and the samples, which select the newest pgx and SQLite.
+test_lowest_sql_drivers() (
   export GOWORK=$PWD/$results/go.work
   sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
-  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./test/postgres
+  local code=0
+  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./test/postgres || code=1
+  go_test -parallel 4 -run '^TestContract$|Commits' ./test/sqlite || code=1
+  return $code
 )
 
 # With GOWORK=off the root module has the versions of its own go.mod. The tests in test/install use them, too.
 test_lowest_drivers() {
   local code=0
-  GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' ./store/{redis,mysql,sqlite}store ||
-    code=1
+  GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' ./store/{redis,mysql}store || code=1
   GOWORK=off go_test ./config ./dedup/key ./store/filter/redisfilter || code=1
-  test_lowest_pgx || code=1
+  test_lowest_sql_drivers || code=1
   go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./test/install || code=1
   return $code
 }

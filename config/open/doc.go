@@ -1,8 +1,9 @@
 // Package open creates the store, the listener and the push consumer from a
 // configuration. Use this when your program is configured by a file or by its
-// environment. It links the drivers of all stores except PostgreSQL. For that, import one yourself:
+// environment. It links the drivers of all stores except PostgreSQL and SQLite. Import those yourself:
 //
 //	import _ "github.com/jackc/pgx/v5/stdlib" // or "github.com/lib/pq"; with both, pgx is used
+//	import _ "modernc.org/sqlite"
 //
 // A whole consumer, with errors left out:
 //

@@ -1,7 +1,6 @@
 package open_test
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -9,13 +8,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
+
+// The tests that connect to a store or a broker are in test/config, because this module lacks some of the drivers.
+
+const secret = "hunter2-very-secret"
 
 func TestMain(m *testing.M) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
@@ -23,10 +22,6 @@ func TestMain(m *testing.M) {
 	code := m.Run()
 	if strings.Contains(logged.String(), secret) {
 		fmt.Fprintln(os.Stderr, "FAIL: the log shows a secret:\n"+logged.String())
-		code = 1
-	}
-	if err := clean(); err != nil {
-		fmt.Fprintln(os.Stderr, "clean up:", err)
 		code = 1
 	}
 	os.Exit(code)
@@ -52,28 +47,6 @@ func (b *buffer) String() string {
 	return b.text.String()
 }
 
-// prefix keeps what one run of these tests writes apart from everything else.
-var prefix = "open-test-" + store.NewOwner().String() + ":"
-
-// clean removes what these tests have left on the shared server.
-func clean() error {
-	addr := os.Getenv("DEDUP_TEST_REDIS")
-	if addr == "" {
-		return nil
-	}
-	client := redis.NewClient(&redis.Options{Addr: addr})
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
-	defer cancel()
-	names := client.Scan(ctx, 0, prefix+"*", 1000).Iterator()
-	for names.Next(ctx) {
-		if err := client.Del(ctx, names.Val()).Err(); err != nil {
-			return err
-		}
-	}
-	return names.Err()
-}
-
 // configured is a valid configuration that nobody connects to.
 func configured() config.Config {
 	c := config.Default()
@@ -82,7 +55,13 @@ func configured() config.Config {
 	c.RocketMQ.Group = "open-test"
 	c.RocketMQ.ConsumeFrom = "first"
 	c.Store.Redis.Addrs = []string{"127.0.0.1:1"}
-	c.Store.Redis.Prefix = prefix
 	c.Topics = []config.Topic{{Name: "orders", Key: "keys"}}
 	return c
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

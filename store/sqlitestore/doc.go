@@ -2,6 +2,10 @@
 // consumers run on one machine and you want no server. Several processes can share the
 // file. Records survive restarts and, with the default options, a power cut.
 //
+// The package imports no driver, so your program must:
+//
+//	import _ "modernc.org/sqlite"
+//
 //	records, err := sqlitestore.Open(ctx, "dedup.db", sqlitestore.Options{})
 //	if err != nil { … }
 //	defer records.Close()

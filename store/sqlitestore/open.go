@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	_ "modernc.org/sqlite" // the driver "sqlite"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -24,6 +22,7 @@ const readers = 4
 
 // Open returns a store in the database file at path, which it creates if it is missing.
 // Several processes may open the same file. Close the store at the end.
+// Your program must import the driver modernc.org/sqlite.
 //
 // Open reports all mistakes in the options at once. If the file is not a database, is
 // not writable or has a table with other columns, Open leaves it unchanged and returns
@@ -41,7 +40,7 @@ func Open(ctx context.Context, path string, o Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sqlitestore: open %s: %w", path, err)
 	}
-	db, err := sql.Open("sqlite", source)
+	db, err := openDB(source)
 	if err != nil {
 		return nil, fmt.Errorf("sqlitestore: open %s: %w", path, err)
 	}
@@ -72,6 +71,8 @@ func sourceName(path string, o Options) (string, error) {
 // of modernc.org/sqlite. You may use db for your own tables, too. The store holds one of
 // its connections until you close the store, and uses others to read. Close the store
 // before db.
+//
+// With a driver that cannot stop a commit, the store refuses transactions.
 //
 // New sets the journal mode of the database to WAL, which stays.
 func New(ctx context.Context, db *sql.DB, o Options) (*Store, error) {

@@ -15,7 +15,7 @@ type Options struct {
 	// digits and _. It is created if it is missing. Default "dedup_record".
 	Table string
 
-	busyTimeout time.Duration // how long a call waits while another connection writes; only tests set it
+	busyTimeout time.Duration // how long a call waits while another connection writes; only test/sqlite sets it
 }
 
 func (o Options) withDefaults() Options {

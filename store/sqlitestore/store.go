@@ -22,6 +22,7 @@ type Store struct {
 	queue   *writeQueue
 	records sqlstore.Records
 	limiter batcher.ConnLimiter
+	hooks   hookSetter
 }
 
 var (

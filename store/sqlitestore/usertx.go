@@ -4,13 +4,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
-	"fmt"
-	"reflect"
 	"sync/atomic"
-
-	"modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -27,10 +22,6 @@ type userTx struct {
 	refused   atomic.Bool // a commit was refused
 }
 
-var errNoCommitHook = fmt.Errorf("%w: the driver of db cannot stop a handler's commit: for transactions, open db"+
-	` with the driver "sqlite" of modernc.org/sqlite; a wrapper must embed driver.Conn or have a method Raw`,
-	store.ErrInvalid)
-
 // beginLocked begins a transaction and takes the database's write lock, with a DELETE that matches no row. Without
 // the lock, a transaction that first reads could not write after another connection's commit.
 func (s *Store) beginLocked(ctx context.Context) (*userTx, error) {
@@ -45,7 +36,8 @@ func (s *Store) beginLocked(ctx context.Context) (*userTx, error) {
 		return nil, err
 	}
 	t := &userTx{conn: conn, release: release}
-	err = conn.Raw(t.forbidCommits)
+	t.forbidden.Store(true)
+	err = conn.Raw(func(driverConn any) error { return s.hooks.set(driverConn, t.onCommit) })
 	if err == nil {
 		t.Tx, err = conn.BeginTx(ctx, nil)
 	}
@@ -62,38 +54,13 @@ func (s *Store) beginLocked(ctx context.Context) (*userTx, error) {
 	return t, nil
 }
 
-// forbidCommits sets the commit hook of a driver's connection. The hook stays after close, and then allows all commits.
-func (t *userTx) forbidCommits(driverConn any) error {
-	switch c := driverConn.(type) {
-	case sqlite.HookRegisterer:
-		t.forbidden.Store(true)
-		c.RegisterCommitHook(func() (refuse int32) {
-			if !t.forbidden.Load() {
-				return 0
-			}
-			t.refused.Store(true)
-			return 1
-		})
-		return nil
-	case interface{ Raw() driver.Conn }:
-		return t.forbidCommits(c.Raw())
+// onCommit is the commit hook of the connection. It stays after close, and then allows all commits.
+func (t *userTx) onCommit() (refuse int32) {
+	if !t.forbidden.Load() {
+		return 0
 	}
-	if inner := connField(driverConn); inner != nil {
-		return t.forbidCommits(inner)
-	}
-	return errNoCommitHook
-}
-
-// connField returns the field Conn of a struct, or nil. A wrapper has that field if it embeds driver.Conn.
-func connField(wrapper any) any {
-	v := reflect.Indirect(reflect.ValueOf(wrapper))
-	if v.Kind() != reflect.Struct {
-		return nil
-	}
-	if field := v.FieldByName("Conn"); field.IsValid() {
-		return field.Interface()
-	}
-	return nil
+	t.refused.Store(true)
+	return 1
 }
 
 // run calls a handler. It returns nil if the handler has succeeded and the transaction is still open, which a savepoint

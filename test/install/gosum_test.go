@@ -17,7 +17,7 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 	// Package config/open chooses the store at run time, and openkafka is used together with it.
 	allowed := map[string][]string{
 		"github.com/RoaringBitmap/roaring/v2": {"store/filter/bitmapfilter", "config/open", "config/openkafka"},
-		"modernc.org/sqlite":                  {"store/sqlitestore", "config/open", "config/openkafka"},
+		"modernc.org/sqlite":                  nil,
 		"github.com/go-sql-driver/mysql":      {"store/mysqlstore", "config/open", "config/openkafka"},
 		"github.com/jackc/pgx/v5":             {"store/pgstore/pgxstore"},
 		"github.com/lib/pq":                   nil,
@@ -56,6 +56,18 @@ func TestNoLibraryButPgxstoreRequiresADriverForPostgreSQL(t *testing.T) {
 		got := driver.Match(readFile(t, "../.."+folder+"/go.mod"))
 		if want := slices.Contains(allowed, folder); got != want {
 			t.Errorf("%s requires a driver: got %v, want %v", module, got, want)
+		}
+	}
+}
+
+func TestNoLibraryRequiresTheDriverForSQLite(t *testing.T) {
+	t.Parallel()
+	allowed := []string{"/test", "/cmd/dedupctl", "/sample"}
+	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
+		folder := strings.TrimPrefix(module, root)
+		got := strings.Contains(string(readFile(t, "../.."+folder+"/go.mod")), "modernc.org/")
+		if want := slices.Contains(allowed, folder); got != want {
+			t.Errorf("%s requires the driver: got %v, want %v", module, got, want)
 		}
 	}
 }

@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package sqlitestore_test
+package sqlite_test
 
 import (
 	"context"
@@ -37,7 +35,7 @@ func newShop(t *testing.T) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() }) // nothing is left to lose
-	s, err := sqlitestore.New(t.Context(), db, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
+	s, err := sqlitestore.New(t.Context(), db, withBusyTimeout(sqlitestore.Options{}, wait.Limit))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,9 +239,16 @@ type (
 	opaqueConn    struct{ hiddenConn }
 	embeddingConn struct{ driver.Conn }
 	rawConn       struct{ hiddenConn }
+	emptyRawConn  struct{ hiddenConn }
+	otherHookConn struct{ hiddenConn }
 )
 
 func (c rawConn) Raw() driver.Conn { return c.hiddenConn }
+
+func (emptyRawConn) Raw() driver.Conn { return nil }
+
+// RegisterCommitHook is the method of another driver, whose hook cannot refuse a commit.
+func (otherHookConn) RegisterCommitHook(func() int32) {}
 
 func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 	t.Parallel()
@@ -251,9 +256,11 @@ func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 		wrap wrappingDriver
 		want error
 	}{
-		"it embeds the connection": {func(c driver.Conn) driver.Conn { return &embeddingConn{c} }, txend.ErrRolledBack},
-		"it has a method Raw":      {func(c driver.Conn) driver.Conn { return rawConn{c} }, txend.ErrRolledBack},
-		"it hides the connection":  {func(c driver.Conn) driver.Conn { return opaqueConn{c} }, store.ErrInvalid},
+		"it embeds the connection":     {func(c driver.Conn) driver.Conn { return &embeddingConn{c} }, txend.ErrRolledBack},
+		"it has a method Raw":          {func(c driver.Conn) driver.Conn { return rawConn{c} }, txend.ErrRolledBack},
+		"it hides the connection":      {func(c driver.Conn) driver.Conn { return opaqueConn{c} }, store.ErrInvalid},
+		"it has no connection to show": {func(c driver.Conn) driver.Conn { return emptyRawConn{c} }, store.ErrInvalid},
+		"it has another driver's hook": {func(c driver.Conn) driver.Conn { return otherHookConn{c} }, store.ErrInvalid},
 	} {
 		file := filepath.Join(t.TempDir(), "shop.db")
 		sql.Register(file, c.wrap)
@@ -267,6 +274,9 @@ func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 		k := store.Key{Application: "shop", Topic: "orders", ID: "A1"}
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 		_, err = s.Transact(t.Context(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			if errors.Is(c.want, store.ErrInvalid) {
+				t.Errorf("%s: the handler has run without protection", name)
+			}
 			_, err := tx.ExecContext(ctx, "COMMIT")
 			return err
 		})

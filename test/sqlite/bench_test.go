@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package sqlitestore_test
+package sqlite_test
 
 import (
 	"context"

@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package open_test
+package config_test
 
 import (
 	"context"

@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package sqlitestore_test
+package sqlite_test
 
 import (
 	"context"
@@ -73,7 +71,7 @@ func TestManyStoresOpenANewFileAtOnce(t *testing.T) {
 	for range 16 {
 		all.Go(func() {
 			<-start
-			s, err := sqlitestore.Open(context.Background(), path, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
+			s, err := sqlitestore.Open(context.Background(), path, withBusyTimeout(sqlitestore.Options{}, wait.Limit))
 			if err != nil {
 				t.Error(err)
 				return
@@ -110,9 +108,13 @@ func TestAnUnusablePathIsRefused(t *testing.T) {
 
 func TestATableOfAnotherShapeIsRefusedWithARemedy(t *testing.T) {
 	t.Parallel()
+	schema, err := os.ReadFile("../../store/sqlitestore/schema.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, c := range map[string]struct{ before, after, want string }{
 		"another table":       {before: `CREATE TABLE dedup_record (id INTEGER PRIMARY KEY, status TEXT)`, want: "application is missing, want BLOB"},
-		"no column for steps": {before: strings.Replace(sqlitestore.Schema, "  steps ", "  other ", 1), want: "steps is missing, want BLOB"},
+		"no column for steps": {before: strings.Replace(string(schema), "  steps ", "  other ", 1), want: "steps is missing, want BLOB"},
 		"a view":              {before: `CREATE VIEW dedup_record AS SELECT 1`, want: `"dedup_record" is already the name of a view, want table`},
 		"a table for index":   {before: `CREATE TABLE dedup_record_unfinished (x)`, want: `"dedup_record_unfinished" is already the name of a table, want index`},
 		"a renamed column":    {after: `ALTER TABLE dedup_record RENAME COLUMN retention_ms TO keep_ms`, want: " retention_ms is missing"},

@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package sqlitestore_test
+package sqlite_test
 
 import (
 	"context"
@@ -45,7 +43,7 @@ func TestACallCancelledWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s := open(t, path, sqlitestore.Options{}.WithBusyTimeout(20*time.Millisecond))
+	s := open(t, path, withBusyTimeout(sqlitestore.Options{}, 20*time.Millisecond))
 	unlock := lock(t, path)
 	_, err := single.Of(s).Claim(t.Context(), request("1"))
 	if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "locked") {
@@ -123,7 +121,7 @@ func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 func TestCloseWaitsForTheCallsBefore(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
-	s, err := sqlitestore.Open(t.Context(), path, sqlitestore.Options{}.WithBusyTimeout(wait.Limit))
+	s, err := sqlitestore.Open(t.Context(), path, withBusyTimeout(sqlitestore.Options{}, wait.Limit))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
-package sqlitestore_test
+package sqlite_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,8 +9,12 @@ import (
 	"math"
 	"net/url"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"testing"
+	"time"
+
+	_ "modernc.org/sqlite"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -90,7 +95,7 @@ func lock(t testing.TB, path string) (unlock func()) {
 
 func open(t testing.TB, path string, o sqlitestore.Options) *sqlitestore.Store {
 	t.Helper()
-	o = o.WithBusyTimeout(wait.Limit)
+	o = withBusyTimeout(o, wait.Limit)
 	s, err := sqlitestore.Open(t.Context(), path, o)
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +106,15 @@ func open(t testing.TB, path string, o sqlitestore.Options) *sqlitestore.Store {
 		}
 	})
 	return s
+}
+
+// withBusyTimeout sets how long a call waits for another writer, unless that is set already. The field is private,
+// because only tests need it.
+func withBusyTimeout(o sqlitestore.Options, d time.Duration) sqlitestore.Options {
+	timeout := reflect.ValueOf(&o).Elem().FieldByName("busyTimeout")
+	timeout = reflect.NewAt(timeout.Type(), timeout.Addr().UnsafePointer()).Elem()
+	timeout.SetInt(cmp.Or(timeout.Int(), int64(d)))
+	return o
 }
 
 // connect opens the file past the store. What pragmas name is set on every

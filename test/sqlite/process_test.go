@@ -1,6 +1,4 @@
-//go:build go1.26
-
-package sqlitestore_test
+package sqlite_test
 
 import (
 	"bufio"
@@ -33,7 +31,7 @@ func TestMain(m *testing.M) {
 	if !isChild {
 		os.Exit(m.Run())
 	}
-	s, err := sqlitestore.Open(context.Background(), os.Args[1], sqlitestore.Options{}.WithBusyTimeout(time.Minute))
+	s, err := sqlitestore.Open(context.Background(), os.Args[1], withBusyTimeout(sqlitestore.Options{}, time.Minute))
 	if err == nil {
 		err = errors.Join(act(s), s.Close())
 	}

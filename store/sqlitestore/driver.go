@@ -1,0 +1,101 @@
+package sqlitestore
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// This package does not import SQLite's driver, so that the library's other users do not get it into their go.mod.
+// This file has all that must recognize the driver without its types.
+
+const (
+	driverPackage = "modernc.org/sqlite"
+	driverImport  = `import _ "` + driverPackage + `"`
+)
+
+var errNoCommitHook = fmt.Errorf("%w: the driver of db cannot stop a handler's commit: for transactions, open db"+
+	` with the driver "sqlite" of %s v1.46.1 or newer; a wrapper must embed driver.Conn or have a method Raw`,
+	store.ErrInvalid, driverPackage)
+
+// openDB returns a pool of the driver that the program has imported. It does not open the file yet.
+func openDB(source string) (*sql.DB, error) {
+	if !slices.Contains(sql.Drivers(), "sqlite") {
+		return nil, errors.New("this program has no SQLite driver; add " + driverImport)
+	}
+	db, err := sql.Open("sqlite", source)
+	if err != nil {
+		return nil, err
+	}
+	if t := reflect.TypeOf(db.Driver()); t.Kind() != reflect.Pointer || t.Elem().PkgPath() != driverPackage {
+		err = fmt.Errorf(`the driver "sqlite" of this program is %v, which is not supported; replace its import with %s`,
+			t, driverImport)
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+// commitHook is called before each commit of a connection. Any result but 0 turns the commit into a rollback.
+type commitHook = func() int32
+
+// hookSetter sets the commit hooks of connections. The zero value is ready, and it is safe for concurrent use.
+type hookSetter struct {
+	methods sync.Map // the results of hookMethod by type, because looking up a method allocates
+}
+
+// set replaces the commit hook of a driver's connection, which may be inside wrappers. It returns errNoCommitHook if
+// it does not find a connection of the supported driver.
+func (h *hookSetter) set(driverConn any, hook commitHook) error {
+	if driverConn == nil {
+		return errNoCommitHook
+	}
+	if method := h.methodOf(reflect.TypeOf(driverConn)); method.IsValid() {
+		method.Call([]reflect.Value{reflect.ValueOf(driverConn), reflect.ValueOf(hook)})
+		return nil
+	}
+	if wrapper, ok := driverConn.(interface{ Raw() driver.Conn }); ok {
+		return h.set(wrapper.Raw(), hook)
+	}
+	return h.set(connField(driverConn), hook)
+}
+
+func (h *hookSetter) methodOf(conn reflect.Type) reflect.Value {
+	method, ok := h.methods.Load(conn)
+	if !ok {
+		method, _ = h.methods.LoadOrStore(conn, hookMethod(conn))
+	}
+	return method.(reflect.Value)
+}
+
+// hookMethod returns the method RegisterCommitHook(sqlite.CommitHookFn) of a type, with the receiver as its first
+// argument, or the zero Value. Another driver's method of that name does not count, because nothing says that its hook
+// can refuse a commit.
+func hookMethod(conn reflect.Type) reflect.Value {
+	method, ok := conn.MethodByName("RegisterCommitHook")
+	if !ok || method.Type.NumIn() != 2 || method.Type.NumOut() != 0 {
+		return reflect.Value{}
+	}
+	parameter := method.Type.In(1)
+	if parameter.PkgPath() != driverPackage || !reflect.TypeFor[commitHook]().AssignableTo(parameter) {
+		return reflect.Value{}
+	}
+	return method.Func
+}
+
+// connField returns the field Conn of a struct, or nil. A wrapper has that field if it embeds driver.Conn.
+func connField(wrapper any) any {
+	v := reflect.Indirect(reflect.ValueOf(wrapper))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	if field := v.FieldByName("Conn"); field.IsValid() {
+		return field.Interface()
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package config tests package config/open with real stores and brokers.
+package config
