@@ -10,8 +10,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -61,42 +59,34 @@ func (i *interceptor) copyOf(m *primitive.MessageExt) *primitive.MessageExt {
 func (i *interceptor) answer(
 	ctx context.Context, msgs []*primitive.MessageExt, end interceptionEnd,
 ) consumer.ConsumeResult {
-	listenerFailed := end.has(func(m messageState) bool { return m.listener == failed })
-	moved := end.has(func(m messageState) bool { return m.moves > 0 })
-	skipped := end.has(func(m messageState) bool { return m.callback == notCalled })
-	_, panicked := backport.AsType[*dedup.PanicError](end.err)
-	switch {
-	case listenerFailed && i.orderly && !panicked:
-		return consumer.SuspendCurrentQueueAMoment
-	case moved && !listenerFailed && i.sendRestBack(ctx, msgs, end):
+	plan := planAnswer(end)
+	if plan.split && i.sendRestBack(ctx, msgs, plan.rest) {
 		return consumer.ConsumeSuccess
-	case listenerFailed && !panicked:
-		return consumer.ConsumeRetryLater
-	case panicked, end.failed, skipped && end.err != nil:
+	}
+	switch plan.outcome {
+	case listenerFailed:
+		return failure(i.orderly)
+	case middlewareFailed:
 		return i.retry(ctx, msgs, cmp.Or(end.err, errRetryLater))
-	case skipped:
+	case someSkipped:
 		i.warned.Do(func() {
 			i.log.Warn("dedup: messages that an interceptor does not pass on are acknowledged without a run: " +
 				"return an error to get them again")
 		})
+	case allSucceeded:
 	}
 	return consumer.ConsumeSuccess
 }
 
-// sendRestBack publishes a retry for each unfinished message that is not yet in the retry topic or the dead-letter
-// queue, and reports whether the batch may then be acknowledged. The client can only retry the whole batch, which would
-// duplicate the messages that are already there.
-func (i *interceptor) sendRestBack(ctx context.Context, msgs []*primitive.MessageExt, end interceptionEnd) bool {
-	for n, m := range msgs {
-		state := end.messages[n]
-		sent := true
-		switch {
-		case state.moves > 0:
-		case state.listener == unanswered:
-			sent = i.sender.SendBack(ctx, m, 0)
-		case state.listener == notCalled && (end.failed || end.err != nil):
-			// The middleware has stopped at another message's failure, so this one keeps its retry count.
+// sendRestBack publishes the given retries, and returns false at the first failure.
+func (i *interceptor) sendRestBack(ctx context.Context, msgs []*primitive.MessageExt, rest []singleRetry) bool {
+	for _, r := range rest {
+		m := msgs[r.index]
+		var sent bool
+		if r.keepsCount {
 			sent = i.sender.SendRetry(ctx, m, 0, m.ReconsumeTimes)
+		} else {
+			sent = i.sender.SendBack(ctx, m, 0)
 		}
 		if !sent {
 			return false

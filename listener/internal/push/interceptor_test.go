@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -127,6 +128,76 @@ func TestABatchIsRetriedIfAnInterceptorMayHaveLostAMessage(t *testing.T) {
 			wantEqual(t, "the result", reply.ConsumeResult, c.result)
 			log.wantLog(t, c.log...)
 		})
+	}
+}
+
+func TestTheAnswerToABatchBehindMiddleware(t *testing.T) {
+	type batch = []messageState
+	var (
+		done     = messageState{callback: succeeded, listener: succeeded}
+		retried  = messageState{callback: failed, listener: failed}
+		moved    = messageState{callback: failed, listener: succeeded, moves: 1}
+		running  = messageState{callback: unanswered, listener: unanswered}
+		filtered = messageState{callback: succeeded} // by a framework's middleware
+		skipped  = messageState{}                    // by an interceptor
+		panicked = &dedup.PanicError{Value: "broken"}
+	)
+	for name, c := range map[string]struct {
+		end  interceptionEnd
+		want answerPlan
+	}{
+		"a batch that has succeeded is acknowledged": {
+			interceptionEnd{messages: batch{done, filtered}}, answerPlan{outcome: allSucceeded},
+		},
+		"an error after all messages have succeeded changes nothing": {
+			interceptionEnd{messages: batch{done}, err: errBroken}, answerPlan{outcome: allSucceeded},
+		},
+		"a panic after all messages have succeeded is the middleware's failure": {
+			interceptionEnd{messages: batch{done}, err: panicked}, answerPlan{outcome: middlewareFailed},
+		},
+		"middleware may reject a success": {
+			interceptionEnd{messages: batch{done}, failed: true}, answerPlan{outcome: middlewareFailed},
+		},
+		"a message that is skipped without an error is acknowledged with a warning": {
+			interceptionEnd{messages: batch{done, skipped}}, answerPlan{outcome: someSkipped},
+		},
+		"a message that is skipped with an error is retried": {
+			interceptionEnd{messages: batch{done, skipped}, err: errBroken}, answerPlan{outcome: middlewareFailed},
+		},
+		"the listener's failure is not blamed on the middleware": {
+			interceptionEnd{messages: batch{retried, skipped}, failed: true, err: errBroken},
+			answerPlan{outcome: listenerFailed},
+		},
+		"a panic counts more than the listener's failure": {
+			interceptionEnd{messages: batch{retried}, failed: true, err: panicked}, answerPlan{outcome: middlewareFailed},
+		},
+		"a moved message is not sent again, and neither is a done one": {
+			interceptionEnd{messages: batch{moved, done}, failed: true}, answerPlan{split: true, outcome: middlewareFailed},
+		},
+		"a message that was moved while its call still runs is not sent again": {
+			interceptionEnd{messages: batch{{callback: unanswered, listener: unanswered, moves: 1}}, failed: true},
+			answerPlan{split: true, outcome: middlewareFailed},
+		},
+		"beside a moved message, one that still runs uses a retry": {
+			interceptionEnd{messages: batch{moved, running}, failed: true},
+			answerPlan{split: true, rest: []singleRetry{{index: 1}}, outcome: middlewareFailed},
+		},
+		"beside a moved message, those that a failure has kept from the listener keep their counts": {
+			interceptionEnd{messages: batch{skipped, moved, filtered}, failed: true},
+			answerPlan{split: true, rest: []singleRetry{{0, true}, {2, true}}, outcome: middlewareFailed},
+		},
+		"beside a moved message, one that an error has kept from the listener keeps its count": {
+			interceptionEnd{messages: batch{moved, skipped}, err: errBroken},
+			answerPlan{split: true, rest: []singleRetry{{1, true}}, outcome: middlewareFailed},
+		},
+		"beside a moved message, one that is skipped without a failure is acknowledged": {
+			interceptionEnd{messages: batch{moved, skipped}}, answerPlan{split: true, outcome: someSkipped},
+		},
+		"the whole batch is retried if the listener could move only a part": {
+			interceptionEnd{messages: batch{moved, retried, skipped}, failed: true}, answerPlan{outcome: listenerFailed},
+		},
+	} {
+		t.Run(name, func(t *testing.T) { wantEqual(t, "the plan", planAnswer(c.end), c.want) })
 	}
 }
 
