@@ -84,12 +84,7 @@ func (l *DedupConcurrentListener) consume(
 	if allFinished(items) {
 		return consumer.ConsumeSuccess, false
 	}
-	if r.err == nil { // Another group's messages must not reach this group's retry topic or records.
-		l.rescueLastDeliveries(ctx, r, items)
-		sent := l.split(ctx, r, items)
-		l.markDead(ctx, append(sent, l.deadWithBatch(ctx, r, items)...))
-	}
-	result := l.answer(ctx, r, items)
+	result := l.retryUnfinished(ctx, r, items)
 	return result, result != consumer.ConsumeSuccess && l.draining(items)
 }
 

@@ -1,0 +1,125 @@
+package listener
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// retryUnfinished makes sure that each unfinished message of a batch comes again or becomes a dead letter, and returns
+// the result for the client. The functions in retryplan.go make the decisions.
+func (l *DedupConcurrentListener) retryUnfinished(ctx context.Context, r route, items []*item) consumer.ConsumeResult {
+	if r.err == nil { // Another group's messages must not reach this group's retry topic.
+		l.rescue(ctx, r, items)
+	}
+	plan := l.sendBackAlone(ctx, r, items)
+	l.markDead(ctx, items, plan.dead)
+	return l.answer(ctx, r, items, plan.level)
+}
+
+// rescue does for each message what planRescue says.
+func (l *DedupConcurrentListener) rescue(ctx context.Context, r route, items []*item) {
+	b := l.stateOf(ctx, r, items)
+	var waiting []*item
+	for i, it := range items {
+		m := b.messages[i]
+		m.failedInOutage = b.isLast(m) && l.core.FailedInOutage(l.handlerContext, it) // This may ask the store.
+		b.timedOut = isExpired(ctx) && !r.expired
+		plan := planRescue(b, m)
+		switch plan.action {
+		case resend:
+			it.Moved = l.sender.SendRetry(ctx, it.Source, plan.level, m.retries)
+		case republish:
+			it.Moved = l.sender.Republish(ctx, it.Source, plan.level)
+		case sendNothing:
+		}
+		if plan.runHere && !it.Moved {
+			it.Delivery.MaxWait = l.options.lastWait(it.Delivery.Policy.Lease)
+			waiting = append(waiting, it)
+		}
+	}
+	if slices.ContainsFunc(waiting, func(it *item) bool { return it.Result.Attempt > 0 }) {
+		sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
+	}
+	if len(waiting) > 0 {
+		l.core.Process(ctx, waiting, l.options.BatchParallel)
+	}
+}
+
+// sendBackAlone sends the messages back that planRetry takes out of their batch, and returns the final plan.
+func (l *DedupConcurrentListener) sendBackAlone(ctx context.Context, r route, items []*item) retryPlan {
+	b := l.stateOf(ctx, r, items)
+	for plan := planRetry(b); len(plan.alone) > 0; plan = planRetry(b) {
+		for _, request := range plan.alone {
+			it := items[request.index]
+			it.Moved = l.sender.SendBack(ctx, it.Source, request.level)
+			b.messages[request.index].moved = it.Moved
+			b.messages[request.index].triedAlone = true
+		}
+	}
+	b.draining = l.draining(items) // Shutdown may have cancelled the handlers during the sends.
+	return planRetry(b)
+}
+
+// stateOf collects the input of planRescue and planRetry.
+func (l *DedupConcurrentListener) stateOf(ctx context.Context, r route, items []*item) batchState {
+	messages := make([]messageState, len(items))
+	for i, it := range items {
+		messages[i] = messageState{
+			result: it.Result, deliveryErr: it.Delivery.Err, retries: it.Source.ReconsumeTimes,
+			republished: push.TimesRepublished(it.Source), direct: isDirect(it.Source), moved: it.Moved,
+		}
+	}
+	_, fromClient := primitive.GetConcurrentlyCtx(ctx)
+	return batchState{
+		messages: messages, delays: l.options.DelayLevels, maxRetries: l.options.MaxReconsumeTimes,
+		handlerLevel: push.HandlersLevel(ctx), mayMove: fromClient, regrouped: r.regrouped, otherGroup: r.err != nil,
+		draining: l.draining(items),
+	}
+}
+
+// markDead reports and records the messages with the given indexes as dead letters.
+func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item, dead []int) {
+	var marking backport.WaitGroup
+	defer marking.Wait()
+	for _, i := range dead {
+		it := items[i]
+		it.Report(true)
+		d := l.core.Rules.DeadDelivery(it)
+		d.Message = storedNumber(it.Source)
+		marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
+	}
+}
+
+// answer returns the single ConsumeResult that the client takes for a whole batch. If any message is still unfinished,
+// all are redelivered with the given delay level, and the done ones are then skipped.
+func (l *DedupConcurrentListener) answer(
+	ctx context.Context, r route, items []*item, level int,
+) consumer.ConsumeResult {
+	if allFinished(items) {
+		return consumer.ConsumeSuccess
+	}
+	if orderly, ok := primitive.GetOrderlyCtx(ctx); ok && orderly != nil {
+		l.core.Log.Error("dedup: "+push.ErrOrderlyConsumer.Error(), "consumerGroup", l.group)
+		var msgs []*primitive.MessageExt
+		for _, it := range items {
+			msgs = append(msgs, it.Source)
+		}
+		return push.Suspend(orderly, msgs, firstPause)
+	}
+	for _, it := range items {
+		rmq.SetOrigin(it.Source)
+	}
+	if c, ok := primitive.GetConcurrentlyCtx(ctx); ok && c != nil && !r.regrouped {
+		c.DelayLevelWhenNextConsume = level
+	}
+	return consumer.ConsumeRetryLater
+}
