@@ -88,10 +88,10 @@ func (s *Sender) PrepareSendBack(
 	return consumer.ConsumeRetryLater
 }
 
-// SendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left, as the
-// broker would.
+// SendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left or the level
+// is negative, as the broker would.
 func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	if level == DeadLetterLevel || s.noRetryLeft(m) {
+	if level < 0 || s.noRetryLeft(m) {
 		return s.SendDeadLetter(ctx, m, m.ReconsumeTimes+1)
 	}
 	if level == 0 {

@@ -69,6 +69,12 @@ func TestASenderCountsRetriesAsTheBrokerDoes(t *testing.T) {
 	}
 }
 
+func TestEveryNegativeLevelMakesADeadLetter(t *testing.T) {
+	s, sent := recordingSender(0)
+	s.SendBack(t.Context(), retryOf("orders", 0), -2)
+	wantEqual(t, "sent", *sent, []string{"%DLQ%billing retries=1 level= republished="})
+}
+
 func TestARefusedRetryKeepsItsLevelAndItsCount(t *testing.T) {
 	s, sent := recordingSender(0)
 	m := retryOf("orders", 0)
