@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"reflect" //nolint:depguard // It only compares functions of this package.
 	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -122,49 +121,6 @@ func (l *base) register(h *handler, consume Callback) Callback {
 	l.core.Handlers.Add(h)
 	c := &callback{listener: l, handler: h, consume: consume}
 	return c.call
-}
-
-// callback is the receiver behind each Callback that a listener returns.
-type callback struct {
-	listener *base
-	handler  *handler
-	consume  Callback
-}
-
-// callbackQuery is the context with which callbackOf asks a Callback for its receiver.
-type callbackQuery struct {
-	context.Context
-	receiver *callback
-}
-
-// insideHandlerKey is a context key that only the contexts of a listener's handlers have.
-type insideHandlerKey struct{ listener *base }
-
-// errNested fails a handler that calls a callback of its own listener. That callback would find the key taken, and
-// could move the message to the retry topic and answer success. The key would then be recorded as done without a run.
-var errNested = errors.New("listener: a handler has called another callback of its listener: remove the outer Wrap, " +
-	"and put your middleware inside the other one, as in l.Each(middleware(handler))")
-
-func (c *callback) call(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-	if query, ok := ctx.(*callbackQuery); ok {
-		query.receiver = c
-		return consumer.ConsumeRetryLater, nil
-	}
-	if ctx.Value(insideHandlerKey{c.listener}) != nil {
-		return consumer.ConsumeRetryLater, errNested
-	}
-	return c.consume(ctx, msgs...)
-}
-
-// callbackOf returns the receiver of a Callback that a listener has made, and nil for any other function. Functions
-// cannot be compared, but all values of one method share a code pointer, so a function of the user is never called.
-func callbackOf(cb Callback) *callback {
-	if reflect.ValueOf(cb).Pointer() != reflect.ValueOf(new(callback).call).Pointer() {
-		return nil
-	}
-	query := &callbackQuery{Context: context.Background()}
-	_, _ = cb(query) // The answer is in the query.
-	return query.receiver
 }
 
 // route has the topic and the handler that the RocketMQ client has chosen for a batch.
