@@ -128,7 +128,8 @@ type route struct {
 	core.Route[*primitive.MessageExt]
 	err error // wraps ErrGroup if the caller is a consumer of another group
 
-	queue primitive.MessageQueue // only for the orderly listener
+	queue      primitive.MessageQueue // only for the orderly listener
+	simulation *rmq.Simulation        // nil unless package listenertest delivers the batch
 
 	// regrouped says that middleware has split or filtered the client's batch. The client's answer and delay level
 	// then also apply to messages that this call does not have.
@@ -139,15 +140,18 @@ type route struct {
 
 // routeOf returns the route of a call with at least one message. The client chooses the callback by the first
 // message, so routeOf also notes that its topic belongs to h.
-func (l *base) routeOf(ctx context.Context, msgs []*primitive.MessageExt, h *handler) (r route) {
+func (l *base) routeOf(
+	ctx context.Context, msgs []*primitive.MessageExt, h *handler, simulation *rmq.Simulation,
+) (r route) {
 	l.fixLimits()
 	r.Topic = rmq.OriginalTopic(msgs[0], l.options.Namespace)
 	r.Handler = h
+	r.simulation = simulation
 	r.expired = isExpired(ctx)
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		r.err = l.checkGroup(c.ConsumerGroup)
 		r.regrouped = len(c.Msgs) > len(msgs)
-		if rmq.SimulationOf(ctx) == nil {
+		if simulation == nil {
 			l.warnOfMissingProtection()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // ErrGroup is wrapped when the consumer has another group or namespace than the listener. Give both the same.
@@ -26,7 +27,7 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 		if len(msgs) == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
-		r := l.routeOf(ctx, msgs, h)
+		r := l.routeOf(ctx, msgs, h, rmq.SimulationOf(ctx))
 		managed := l.consumers.Current()
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
 		if managed == nil || c == nil || r.err != nil {

@@ -88,11 +88,12 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			}
 		}()
 		concurrent, _ := primitive.GetConcurrentlyCtx(ctx)
-		if s := rmq.SimulationOf(ctx); s != nil {
-			s.Orderly = true
+		simulation := rmq.SimulationOf(ctx)
+		if simulation != nil {
+			simulation.Orderly = true
 			concurrent = nil
 			c = primitive.NewConsumeOrderlyContext()
-			c.MQ = s.Queue
+			c.MQ = simulation.Queue
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
 		switch {
@@ -104,7 +105,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			l.core.Log.Error("dedup: no message runs: "+push.ErrConcurrentConsumer.Error(), "consumerGroup", l.group)
 			return consumer.SuspendCurrentQueueAMoment, nil
 		}
-		r := l.routeOf(ctx, msgs, h)
+		r := l.routeOf(ctx, msgs, h, simulation)
 		if r.err != nil { // Another group may read the same queue, so it must not touch the queue's state.
 			l.core.Log.Error("dedup: a queue is blocked", "consumerGroup", l.group, "topic", r.Topic, "error", r.err)
 			return push.Suspend(c, msgs, maxQueueWait), nil
@@ -113,15 +114,15 @@ func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
 			c = primitive.NewConsumeOrderlyContext()
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
-		r.queue = queueOf(ctx, msgs[0])
+		r.queue = queueOf(msgs[0], simulation)
 		return l.consume(ctx, c, r, msgs), nil
 	}
 }
 
 // queueOf returns the queue of a message. It does not rely on the client's context, which middleware may have replaced.
-func queueOf(ctx context.Context, m *primitive.MessageExt) primitive.MessageQueue {
-	if s := rmq.SimulationOf(ctx); s != nil {
-		return s.Queue
+func queueOf(m *primitive.MessageExt, simulation *rmq.Simulation) primitive.MessageQueue {
+	if simulation != nil {
+		return simulation.Queue
 	}
 	if m.Queue == nil { // A test has made the message.
 		return primitive.MessageQueue{}
@@ -165,7 +166,7 @@ func (l *DedupOrderlyListener) consumeNext(
 	if q.head.batch == nil {
 		l.beginHead(ctx, r, q, msgs[q.finished:])
 	}
-	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && rmq.SimulationOf(ctx) == nil
+	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && r.simulation == nil
 	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		l.queues.noteFailures(q, msgs[q.finished])
 		return false, max(time.Until(q.head.due), time.Millisecond)
@@ -227,7 +228,7 @@ func (l *DedupOrderlyListener) advance(
 	}
 	if h.action == core.DeadLetter {
 		h.Publishing()
-		return l.waitAfter(l.deadLetter(ctx, h), h)
+		return l.waitAfter(l.deadLetter(ctx, r, h), h)
 	}
 	return h.action == core.Acknowledge
 }
@@ -280,10 +281,10 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 
 // deadLetter publishes a message to the dead-letter queue, and then records that, so that a rewind does not publish it
 // again. After an error, call it again.
-func (l *DedupOrderlyListener) deadLetter(ctx context.Context, h *head) error {
+func (l *DedupOrderlyListener) deadLetter(ctx context.Context, r route, h *head) error {
 	it := h.batch.Items[0]
-	if s := rmq.SimulationOf(ctx); s != nil {
-		s.Dead = true
+	if r.simulation != nil {
+		r.simulation.Dead = true
 		h.published = true
 	}
 	if !h.published {
