@@ -35,11 +35,6 @@ func newActivity() *activity {
 	return &activity{received: map[primitive.MessageQueue]time.Time{}, pulled: map[primitive.MessageQueue]time.Time{}}
 }
 
-// processQueuesOf returns the table of a push consumer's queues, or nil for other types.
-func processQueuesOf(c any) *sync.Map {
-	return pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
-}
-
 func (a *activity) noteMessage(q primitive.MessageQueue) {
 	now := time.Now()
 	a.mu.Lock()

@@ -2,9 +2,14 @@ package push
 
 import (
 	"reflect"
+	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/hooks"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
+
+// Only this file names the unexported fields of the client. Add an accessor here for each new one.
 
 // GroupOf returns the group of a push consumer with its namespace, or "" for other types.
 func GroupOf(c any) string {
@@ -32,6 +37,60 @@ func Subscriptions(c any) map[string]consumer.MessageSelector {
 		}
 	}
 	return selectors
+}
+
+// isShutDown reports whether the Shutdown of a push consumer has been called.
+func isShutDown(c any) bool {
+	done := pointerTo[chan struct{}](privateField(c, "done"))
+	if done == nil {
+		return false
+	}
+	select {
+	case <-*done:
+		return true
+	default:
+		return false
+	}
+}
+
+// processQueuesOf returns the table of a push consumer's queues, or nil for other types.
+func processQueuesOf(c any) *sync.Map {
+	return pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
+}
+
+// cachedOffsetsOf returns the offsets that a started push consumer will commit, and the mutex that guards them. Both
+// are nil for other types.
+func cachedOffsetsOf(c any) (*map[primitive.MessageQueue]int64, *sync.RWMutex) {
+	offsets := pointerTo[map[primitive.MessageQueue]int64](privateField(c, "defaultConsumer", "storage", "OffsetTable"))
+	mu := pointerTo[sync.RWMutex](privateField(c, "defaultConsumer", "storage", "mutex"))
+	return offsets, mu
+}
+
+// optionsOf returns the struct with the options of a push consumer, or the zero Value for other types.
+func optionsOf(c any) reflect.Value { return privateField(c, "defaultConsumer", "option") }
+
+// filterHooksOf returns the filter hooks in a struct of options. It panics if this version of the client has no such
+// field.
+func filterHooksOf(options reflect.Value) []hooks.FilterMessageHook {
+	return *pointerTo[[]hooks.FilterMessageHook](privateField(options.Addr().Interface(), "filterMessageHooks"))
+}
+
+// sharedClientOf returns the client with the connections of a push consumer, or the zero Value for other types. All
+// consumers and producers with one instance name share it.
+func sharedClientOf(c any) reflect.Value { return privateField(c, "defaultConsumer", "client") }
+
+// routes is the client's cache of the answers of the name servers.
+type routes interface{ FindBrokerAddrByName(name string) string }
+
+// routesOf returns the routes of a shared client. It panics if this version of the client has other methods.
+func routesOf(client reflect.Value) routes {
+	return client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(routes)
+}
+
+// brokersOf returns a table whose keys are the names of the brokers that a shared client knows. It returns nil if this
+// version of the client has no such field.
+func brokersOf(client reflect.Value) *sync.Map {
+	return pointerTo[sync.Map](privateField(routesOf(client), "brokerAddressesMap"))
 }
 
 // privateField follows a path of field names, and returns the last field as if it were exported. It returns the zero

@@ -145,7 +145,7 @@ func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
 			to.FieldByIndex(field.Index).Set(options.FieldByName(field.Name))
 		}
 	}
-	s.filterHooks = *pointerTo[[]hooks.FilterMessageHook](privateField(options.Addr().Interface(), "filterMessageHooks"))
+	s.filterHooks = filterHooksOf(options)
 	s.useTLS = !IsOldClient() && options.FieldByName("RemotingClientConfig").Elem().FieldByName("UseTls").Bool()
 	return nil
 }
@@ -189,7 +189,7 @@ func (s *clientSettings) validate(l rmq.Settings) error {
 // CheckPlain returns an error if a push consumer that was made without a [Factory] does not suit the listener.
 // The caller compares the group. For other types it returns nil.
 func CheckPlain(c any, l rmq.Settings, want Limits) error {
-	options := privateField(c, "defaultConsumer", "option")
+	options := optionsOf(c)
 	if !options.IsValid() {
 		return nil
 	}

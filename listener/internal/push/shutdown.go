@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -84,7 +83,7 @@ type heartbeatSender interface {
 // (TestClientDoesNotWaitForAHeartbeatInShutdown). A broker that handles that heartbeat afterwards takes the consumer
 // back into the group, and nobody reads its share of the queues for two minutes.
 func endHeartbeats(c any) {
-	field := privateField(c, "defaultConsumer", "client")
+	field := sharedClientOf(c)
 	if !field.IsValid() || isShutDown(c) { // After a shutdown, a new consumer may have the same group and instance.
 		return
 	}
@@ -111,14 +110,13 @@ func endHeartbeats(c any) {
 // Client bug: Shutdown closes the connections without waiting for its last commits, so a busy broker misses some, and
 // acknowledged messages come again (TestClientDoesNotWaitForItsLastCommit).
 func commitOffsets(c any) (err error) {
-	offsets := pointerTo[map[primitive.MessageQueue]int64](privateField(c, "defaultConsumer", "storage", "OffsetTable"))
+	offsets, mu := cachedOffsetsOf(c)
 	if offsets == nil || isShutDown(c) {
 		return nil
 	}
 	defer recoverUnsupported("commit the offsets", &err)
-	client := privateField(c, "defaultConsumer", "client")
+	client := sharedClientOf(c)
 	assigned := processQueuesOf(c)
-	mu := pointerTo[sync.RWMutex](privateField(c, "defaultConsumer", "storage", "mutex"))
 	mu.Lock()
 	defer mu.Unlock()
 
@@ -146,33 +144,19 @@ func commitOffsets(c any) (err error) {
 	return nil
 }
 
-// isShutDown reports whether the Shutdown of a push consumer has been called.
-func isShutDown(c any) bool {
-	done := pointerTo[chan struct{}](privateField(c, "done"))
-	if done == nil {
-		return false
-	}
-	select {
-	case <-*done:
-		return true
-	default:
-		return false
-	}
-}
-
 // leaveGroup tells the masters that a stopped push consumer has left its group. For other types it does nothing.
 //
 // Client bug: the client only closes its connections, and not even that while another consumer or producer has the same
 // instance name (TestClientStaysInItsGroupAfterShutdown). A broker identifies a member by its connection, so the
 // request must go through the client's unexported API.
 func leaveGroup(c any) (err error) {
-	client := privateField(c, "defaultConsumer", "client")
+	client := sharedClientOf(c)
 	if !client.IsValid() {
 		return nil
 	}
 	defer recoverUnsupported("leave the group", &err)
 	id := client.Interface().(interface{ ClientID() string }).ClientID()
-	for broker := range pointerTo[sync.Map](privateField(routesOf(client), "brokerAddressesMap")).Range {
+	for broker := range brokersOf(client).Range {
 		// The result does not matter. The request fails at once if the client has closed its connections, and a broker
 		// that cannot be reached removes the member after two minutes.
 		fields := map[string]string{"clientID": id, "consumerGroup": GroupOf(c)}
@@ -187,13 +171,6 @@ func recoverUnsupported(action string, err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("%s: this version of rocketmq-client-go is not supported: %v", action, v)
 	}
-}
-
-// routes is the client's cache of the answers of the name servers.
-type routes interface{ FindBrokerAddrByName(name string) string }
-
-func routesOf(client reflect.Value) routes {
-	return client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(routes)
 }
 
 // newRequest prepares a request to the master of a broker. The returned function sends it over the client's own
