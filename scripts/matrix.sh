@@ -92,8 +92,8 @@ test_mysql() {
 test_rocketmq() {
   local names code=0
   go_test ./test/rocketmq || code=1
-  names=$(awk -F '[ (]' '/^func /{name=$2} /\tonEveryBroker\(/{print name}' cmd/dedupctl/*_test.go | paste -s -d '|')
-  go_test -run "^($names)\$" ./cmd/dedupctl || code=1
+  names=$(awk -F '[ (]' '/^func /{name=$2} /\tonEveryBroker\(/{print name}' test/dedupctl/*_test.go | paste -s -d '|')
+  go_test -run "^($names)\$" ./test/dedupctl || code=1
   return $code
 }
 

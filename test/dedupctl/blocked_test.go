@@ -1,0 +1,36 @@
+//go:build unix
+
+package dedupctl
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestDeadLetterFreesTheQueueThatStuckShows(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		s = s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  orderly: true")
+		s.consume(t, "sleep 600")
+		hint := regexp.MustCompile(`dedupctl dead-letter -c \S+ (.*)`)
+		for body, why := range map[string]string{`{}`: "it has no business key", `{"no":"A1"}`: "is still running"} {
+			s.produce(t, "K", "--body", body)
+			listed := shows(t, func() string {
+				out, _ := exec.Command(binary, "stuck", "--older-than", "1s", "-c", s.file).CombinedOutput()
+				return string(out)
+			}, "queue "+s.topic+`\S+ is blocked since`, why)
+			if body == `{}` {
+				s.answers(t, "doctor", "problem +stuck: messages that block a queue: 1")
+			}
+			line := "dead-letter " + strings.ReplaceAll(hint.FindStringSubmatch(listed)[1], "'", "")
+			s.says(t, 2, line, "add --yes")
+			s.says(t, 0, line+" --dry-run", why)
+			s.says(t, 1, line+" -y --queue other", "nothing was changed")
+			s.says(t, 0, line+" -y --wait 2m", "is a dead letter")
+			s.says(t, 1, line+" -y", "nothing was changed")
+		}
+		s.answers(t, "get --timeout 0 A1", "status: +dead", "moved by an operator")
+	}, "key: keys", "key: json:no, missing_key: retry", "max_consume_time: 1m", "max_consume_time: 10m")
+}

@@ -1,0 +1,112 @@
+//go:build unix
+
+package dedupctl
+
+import (
+	"errors"
+	"net/http"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// reportFirstStart saves what a new consumer group g of the topic t would, so that no record can be missing.
+func reportFirstStart(t *testing.T, s store.Store) {
+	entries := []store.Metadata{status.FirstStart("g", "t", nil), status.Scope{Application: "g", Topic: "t"}.Metadata(0)}
+	w := status.NewWriter(s, "g", store.NewOwner())
+	if err := errors.Join(s.PutMetadata(t.Context(), entries), w.SaveCoverage(t.Context(), time.Time{}, nil)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// chargeOne starts a consumer, and returns it when it has reported the order A42 with the tag paid, or on Kafka none.
+func (s fixture) chargeOne(t *testing.T) (consumer *process, key string) {
+	consumer = s.consume(t, "true")
+	key = s.topic + ":" + s.topic + ":paid:A42"
+	if s.broker == "Kafka" {
+		key = s.topic + ":" + s.topic + "::A42"
+		s.produce(t, "A42")
+	} else {
+		s.produce(t, "A42", "--tag", "paid")
+	}
+	s.answers(t, "stats --since 2h", s.topic+` +1 `)
+	return consumer, key
+}
+
+func TestTheTimeOfALossOutlastsTheConsumer(t *testing.T) {
+	t.Parallel()
+	for name, watched := range map[string]bool{"under a consumer": true, "while none runs": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onEveryBroker(t, func(t *testing.T, s fixture) {
+				redis := testserver.Redis(t)
+				s = s.variant(t, "consumer.yaml", testserver.Shared(t, "DEDUP_TEST_REDIS"), redis.Addr())
+				consumer, key := s.chargeOne(t)
+				s.answers(t, "doctor --verbose", `ok +lost records: none seen since`)
+				s.says(t, 1, "get B7 --timeout 0", "no record: a message with this key would run")
+				finding := "unknown +earlier runs: the store cannot tell about runs "
+				if watched {
+					finding = "problem +lost records: records "
+					redis.Kill()
+					redis.Restart()
+					s.answers(t, "get A42 --timeout 0", "the store was restarted")
+				}
+				consumer.signal(t, syscall.SIGTERM)
+				consumer.exits(t, 0)
+				if !watched {
+					redis.Kill()
+					s.ctl(t, 4, "get", "A42")
+					redis.Restart()
+					s.says(t, 4, "get A42 --timeout 0", "the store was emptied")
+				}
+				s.consume(t, "true")
+
+				const loss = `from before \S+ \S+`
+				s.answers(t, "doctor", finding+loss)
+				answer := s.ctl(t, 4, "get", "A42", "--timeout", "0")
+				matches(t, answer, loss)
+				when := regexp.MustCompile(loss).FindString(answer)
+				for line, code := range map[string]int{"ls": 4, "stats": 4, "stuck": 4, "replay --dry-run --force " + key: 0} {
+					s.says(t, code, line, when)
+				}
+				v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+				for _, page := range []string{"", "find?q=A42", "keys"} {
+					matches(t, v.text(http.Get(v.site+page)), when)
+				}
+			})
+		})
+	}
+}
+
+func TestAWrongNameIsNotTakenForAnEmptyResult(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.chargeOne(t)
+	wrongPrefix := s.variant(t, "wrong.yaml", `prefix: "`, `prefix: "wrong`)
+	for _, line := range []string{"get A42 --timeout 0", "ls", "stuck", "stats"} {
+		s.says(t, 0, line, "")
+		s.says(t, 4, line+" --application wrong", "no consumer of this application")
+		wrongPrefix.says(t, 4, line, "no consumer of this application")
+	}
+	for _, line := range []string{"get A42 --timeout 0", "ls", "stuck"} {
+		s.says(t, 4, line+" --topic wrong", `"wrong" is not configured`)
+	}
+	wrongPrefix.answers(t, "doctor", `unknown +lost records: no consumer`)
+	s.says(t, 0, "stats --since 1d", "prevented since")
+	s.says(t, 4, "stats --since 2d", "kept for a day")
+}
+
+func TestShadowModeIsNotTakenForProtection(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, "key: keys", "key: keys, mode: shadow")
+	s.chargeOne(t)
+	s.says(t, 0, "get A42 --timeout 0", "will run as long as consumers are in shadow mode")
+	s.says(t, 0, "ls -o json", "shadow mode")
+	s.says(t, 0, "stats --since 2h", "1 deliveries were in shadow mode")
+	s.answers(t, "doctor", `warning +mode`)
+}

@@ -1,0 +1,249 @@
+//go:build unix
+
+package dedupctl
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+func matches(t *testing.T, text string, patterns ...string) {
+	t.Helper()
+	for _, p := range patterns {
+		if !regexp.MustCompile(p).MatchString(text) {
+			t.Errorf("got\n%.3000s\nwant %q", text, p)
+		}
+	}
+}
+
+// No index of a broker knows a key from the body. The body is long enough for RocketMQ's client to compress it.
+func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		const body = `{"no":"订单1","card":"<b>4111`
+		s.produce(t, "K", "--body", body+"\u009b2J\xff\"}"+strings.Repeat(" ", 70_000))
+		s.produce(t, "K", "--count", "4", "--body", `{"no":"{key}"}`)
+		s.says(t, 4, "get 订单1 --verbose", "expired: a done key is kept for 24h0m0s in "+s.topic) // no consumer has reported yet
+		s.answers(t, "get 订单1", `^no record, but the order may have run`, ` UTC\S* +0 +no +\S+::订单1\n$`)
+		s.says(t, 4, "get 订单2", "has no message")
+		s.says(t, 4, "get 订单2 --depth 1", "only the latest 1 ")
+
+		s.consume(t, `test $DEDUP_KEY != 订单1 || test -e fixed`)
+		s.answers(t, "get 订单1", `status: +dead since`, `open dead letters: 1\.`, ` 1 +yes +\S+::订单1\n$`)
+		s.write(t, "fixed", "")
+		s.produce(t, "K", "--body", body+"\u009b\x7f\u202e\U000e0041"+`"}`)
+		s.answers(t, "get 订单1", `status: +done since`, `need no replay`, ` 1 +yes .*\n.* 0 +no .*\n$`)
+		matches(t, s.ctl(t, 0, "get", "订单1", "--body"), `65536 of 70038 bytes:\n`+body+`\\u009b2J\\xff"\}`)
+		matches(t, s.ctl(t, 0, "get", "订单1", "--body", "-o", "json"), `"status":"done".*\n\{"messages":`,
+			`"retries":1,"dead_letter":true,"body_bytes":70038,"body_base64":"eyJ`,
+			`"body":"\{.*4111\\u009b\\u007f\\u202e\\udb40\\udc41.*"complete":true`)
+
+		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
+			"--password-file", s.write(t, "password", "a-long-password"))
+		v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
+		find := "find?q=" + url.QueryEscape("订单1")
+		page := v.text(http.Get(v.site + find))
+		matches(t, page, `(?s)will be skipped.*retries<dd>1.*in the dead-letter queue.*retries<dd>0`)
+		matches(t, v.click(page, "body="), `&lt;b&gt;4111\\u009b2J\\xff`)
+		for _, text := range []string{
+			page, server.stderr.String(), s.ctl(t, 0, "get", "订单1"), s.ctl(t, 0, "get", "订单1", "-o", "json"),
+		} {
+			if regexp.MustCompile(`(>|&gt;|u003e)4111|base64`).MatchString(text) {
+				t.Errorf("got a body without a request in\n%.3000s", text)
+			}
+		}
+		matches(t, v.text(http.Get(v.site+"find?lang=zh&q="+s.topic+":other::1")), "属于其他消费者")
+		s.says(t, 4, "get other:"+s.topic+"::1", "not listed: the key has another")
+
+		s.produce(t, "K", "--body", `{"no":"订单3`)
+		s.answers(t, "get 订单3", `incomplete.*no readable key.*: 1;`)
+	}, "key: keys", "key: json:no")
+}
+
+func TestGetAndThePageShowAConflict(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		s.consume(t, "true")
+		s.produce(t, "K", "--body", `{"amount":10}`)
+		s.answers(t, "get K", `status: +done`)
+		s.produce(t, "K", "--body", `{"amount":99}`)
+		s.answers(t, "get K", `status: +done`, `conflict: +another message`, ` yes +\S+::K\n\nConflict: \S+ has another fingerprint`)
+		matches(t, s.ctl(t, 0, "get", "K", "-o", "json"), `"dead_letter":false,"body_bytes".*"dead_letter":true,"conflict":true`)
+		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)in the dead-letter queue.*its fingerprint differs`)
+	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
+}
+
+// This follows "Correct an amount" in docs/keys.md. The bank charges each idempotency key once.
+func TestACorrectedAmountNeedsANewKeyIfTheBankGetsStepKey(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		bank := t.TempDir()
+		call(t, nil, "consume", "-c", s.file, "--step", "charge=touch '"+bank+"'/$DEDUP_STEP_KEY").says(t, consuming)
+		charges := func() int {
+			files, _ := os.ReadDir(bank)
+			return len(files)
+		}
+		s.produce(t, "K", "--body", `{"amount":10}`)
+		s.answers(t, "get K", `status: +done`)
+		s.produce(t, "K", "--body", `{"amount":99}`)
+		s.answers(t, "get K", `Conflict: `)
+		id := regexp.MustCompile(`Conflict: (\S+)`).FindStringSubmatch(s.ctl(t, 0, "get", "K"))[1]
+		replay := "replay -y --reason=r --message-id " + id + " " + s.topic + ":" + s.topic + "::K"
+		s.says(t, 1, replay, "send a message with a new business key")
+		s.says(t, 0, forgetK, "1 of 1")
+		s.says(t, 0, replay, "warning: The business key and StepKey stay the same")
+		afterReplay := charges()
+		s.produce(t, "K-2", "--body", `{"amount":99}`)
+		s.answers(t, "get K-2", `status: +done`)
+		if afterReplay != 1 || charges() != 2 {
+			t.Errorf("got %d charges after the replay and %d after the new key, want 1 and 2", afterReplay, charges())
+		}
+	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
+}
+
+func TestGetAnswersWhileTheBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
+	_, records := inUse(t, section)
+	markAsDone(t, records, "A42")
+	for _, broker := range []string{"rocketmq: {name_servers", "kafka: {brokers"} {
+		silent := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+		silent.BlackHole(true)
+		f := file(t, broker+": ['"+silent.Addr()+"'], group: g}\ntopics: [{name: t, key: keys}]\nstore: {"+section+"}")
+		waiting := call(t, nil, "get", "A42", "-c", f, "--timeout", "1h")
+		shows(t, waiting.stdout.String, "will be skipped")
+		fixture{file: f}.says(t, 0, "get A42 --timeout 200ms", "incomplete")
+	}
+}
+
+func markAsDone(t *testing.T, s store.Store, ids ...string) {
+	for _, id := range ids {
+		k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: id}
+		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAMessageTellsTheTagIfTheStoreCannotBeListed(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, `prefix: "OWN:"`, "java_compatible: true")
+	s.consume(t, "true")
+	s.produce(t, "K", "--tag", "paid")
+	s.answers(t, "get K", `key: +\S+:paid:K\n`, "will be skipped")
+	s.produce(t, "K", "--tag", "paid", "--count", "9") // more than one for each queue
+	s.says(t, 4, "get K --depth 1", "may have more records")
+	s.says(t, 1, "replay K --depth 1 --dry-run", "give the whole key")
+	s.says(t, 0, "forget --force -y --reason=r K", "1 of 1")
+}
+
+func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	section := "type: sqlite, sqlite: {file: '" + t.TempDir() + "/records.db'}"
+	_, records := inUse(t, section)
+	reportFirstStart(t, records)
+	for _, head := range []string{"application: g\ndefaults: {retention: 72h}", "kafka: {group: g}\ntopics: [{name: t, retention: 1h}]"} {
+		s := fixture{file: file(t, head+"\nstore: {"+section+"}")}
+		for id, args := range map[string][]string{
+			"订单 1": {"订单 1"}, "a:b": {"a:b", "--topic", "t"}, "-42": {"--", "-42"}, "a:b:c:d": {"--topic", "t", "a:b:c:d"},
+		} {
+			markAsDone(t, records, id)
+			stdout, stderr := once(t, 0, append([]string{"get", "-c", s.file}, args...)...)
+			matches(t, stdout+stderr, "will be skipped", "not listed: the address of the broker is missing")
+			once(t, 0, append([]string{"forget", "--force", "-y", "--reason=r", "-c", s.file}, args...)...)
+			once(t, 1, append([]string{"get", "-c", s.file}, args...)...)
+		}
+		claim := store.Claim{
+			Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Owner: store.NewOwner(),
+			Lease: time.Hour, AttemptRetention: time.Hour,
+		}
+		if _, err := single.Of(records).Claim(t.Context(), claim); err != nil {
+			t.Fatal(err)
+		}
+		s.says(t, 4, "stuck --older-than 0s", "no consumer has reported its running")
+		s.says(t, 0, "ls --status running", claim.Key.ID)
+		s.says(t, 0, "get "+claim.Key.ID, "running for at least") // no consumer reports when it began
+		s.says(t, 0, "release -y --reason=r "+claim.Key.ID, "1 of 1")
+		s.says(t, 2, "replay -y --reason=r "+claim.Key.ID, "publish the message again")
+		s.says(t, 0, "mark-done -y --reason=r "+claim.Key.ID, "1 of 1")
+		s.says(t, 0, "ls", claim.Key.ID)
+		s.says(t, 0, "stats", "consumers: 0")
+		s.says(t, 4, "doctor", "the address of the broker is missing")
+		guard, err := dedup.New(records, dedup.Options{CallTimeout: wait.Limit})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dead := dedup.Delivery{Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Message: 1}
+		tracker.New(guard, records, tracker.Options{Application: "g"})
+		guard.MarkDead(t.Context(), dead, dedup.Result{Outcome: dedup.Failed, Attempt: 1, Err: dedup.ErrExhausted})
+		s.says(t, 1, "stuck", "move the message back into its queue")
+		s.says(t, 0, "mark-done -y --reason=r "+dead.Key.ID, "1 of 1")
+		s.says(t, 2, "get -42", "after --")
+		s.ctl(t, 2, "forget", "", "--topic", "t", "-y", "--reason=r")
+		v := visitor{t, "http://ann:a-long-password@" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
+			"--allow-changes", "--password-file", file(t, "a-long-password")).address(t)}
+		page := v.text(http.Get(v.site + "find?q=" + claim.Key.ID))
+		matches(t, page, "cannot list or replay messages")
+		v.confirm(v.click(page, "action=forget")+byForce, "1 of 1 changed")
+		matches(t, v.text(http.Get(v.site+"find?q=A1")), `(?s)may have expired.*(72 h by default|t <b[^>]*>60 min)`)
+		matches(t, v.text(http.Get(v.site+"find?q=g:t::A1&lang=zh")), `(?s)可能已经过期.*(默认 72 小时|t <b[^>]*>60 分钟)`)
+	}
+}
+
+func TestAllTimesAreInOneLabelledZone(t *testing.T) {
+	t.Parallel()
+	s := fixture{file: withDeadKeys(t, 2)}
+	nepal := []string{"TZ=Asia/Kathmandu"}
+	call(t, []string{"TZ=America/Chicago"}, "mark-done", "g:t::0", "-y", "--reason=r", "-c", s.file).exits(t, 0)
+	inNepal := func(args ...string) string {
+		p := call(t, nepal, append(args, "-c", s.file)...)
+		p.exits(t, map[string]int{"get": 0, "stuck": 1, "ls": 4, "stats": 4}[args[0]]) // no consumer has reported
+		return p.stdout.String()
+	}
+	v := visitor{t, "http://" + call(t, nepal, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+	for _, text := range []string{
+		inNepal("get", "0"), inNepal("get", "0", "-o", "json"), inNepal("ls"), inNepal("stuck"), inNepal("stats"),
+		v.text(http.Get(v.site + "find?q=0")), v.overview(),
+	} {
+		text = strings.ReplaceAll(text, "&#43;", "+")
+		clocks := regexp.MustCompile(`\d\d:\d\d:\d\d`).FindAllString(text, -1)
+		labelled := regexp.MustCompile(`\d{4}-\d\d-\d\d.\d\d:\d\d:\d\d( UTC)?\+05:45`).FindAllString(text, -1)
+		if len(clocks) == 0 || len(labelled) != len(clocks) {
+			t.Errorf("got %d times, %d of them with a date and the zone, in\n%s", len(clocks), len(labelled), text)
+		}
+	}
+	var record struct{ Since, Expires time.Time }
+	if err := json.Unmarshal([]byte(inNepal("get", "0", "-o", "json")), &record); err != nil ||
+		record.Since.After(time.Now()) || record.Expires.Sub(record.Since).Round(time.Minute) != 24*time.Hour {
+		t.Errorf("got %+v, %v; want a record that has begun and is kept for a day", record, err)
+	}
+}
+
+func TestAHealthyConsumerGetsShortAnswers(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		s.consume(t, "true")
+		s.answers(t, "get B7", `\Ano record: .* would run\n  next: ask the producer.*\n.*unless it is delayed.*\n\z`)
+		s.says(t, 1, "get B7 --verbose", "may have expired")
+		s.answers(t, "stuck", `\ANothing is stuck\..*\n.*dedupctl audit.*\n\z`)
+		s.answers(t, "doctor", `\ANo problem found.*\n((warning|unknown| ) .*\n)*\z`)
+		s.produce(t, "A42")
+		s.answers(t, "audit --since 1d", `\AMessages since .*: all are accounted for\.\ndone: +1\n\z`)
+	})
+}

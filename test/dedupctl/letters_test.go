@@ -1,0 +1,177 @@
+//go:build unix
+
+package dedupctl
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// openLetters returns the message IDs that stuck lists, by business ID.
+func (s fixture) openLetters(t *testing.T) map[string][]string {
+	t.Helper()
+	var listed struct {
+		DeadLetters []struct {
+			Key     string
+			Message struct{ ID string }
+		} `json:"dead_letters"`
+	}
+	if err := json.Unmarshal([]byte(s.ctl(t, 1, "stuck", "-o", "json")), &listed); err != nil {
+		t.Fatal(err)
+	}
+	ids := map[string][]string{}
+	for _, l := range listed.DeadLetters {
+		id := l.Key[strings.LastIndex(l.Key, ":")+1:]
+		ids[id] = append(ids[id], l.Message.ID)
+	}
+	return ids
+}
+
+// awaitLetters waits until stuck lists n dead letters with their place in the dead-letter queue.
+func (s fixture) awaitLetters(t *testing.T, n int) {
+	t.Helper()
+	s.answers(t, "stuck -o json", fmt.Sprintf(`("topic":"%%DLQ%%".*){%d}`, n))
+}
+
+func TestEveryKindOfDeadLetterIsListedAndCanBeReplayedOrDismissed(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		s = s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  max_reconsume_times: 1", "kafka: {", "kafka: {retries: [1s], ")
+		const handler = `case $DEDUP_KEY in F-*) test -e fixed || exit 3;; esac; echo $DEDUP_KEY >>charged`
+		consumer := s.consume(t, handler)
+		s.produce(t, "C", "--body", `{"no":"C","sum":1}`)
+		s.answers(t, "get C --timeout 0", "will be skipped")
+		s.produce(t, "C", "--body", `{"no":"C","sum":2}`)
+		s.produce(t, "F", "--count", "5", "--body", `{"no":"{key}","sum":1}`)
+		s.produce(t, "N", "--count", "7", "--body", `{"number":"{key}","sum":1}`)
+		s.awaitLetters(t, 13)
+		s.says(t, 1, "stuck", "open dead letters: 13")
+		s.write(t, "fixed", "")
+		s.says(t, 1, "replay --status dead -y --reason=r", "5 of 13 done")
+
+		open := s.openLetters(t)
+		keyless := open[""]
+		if len(open) != 2 || len(keyless) != 7 || len(open["C"]) != 1 {
+			t.Fatalf("got %v, want seven without a key and the conflict", open)
+		}
+		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		shows(t, func() string { return v.text(http.Get(v.site + "letters")) }, append(open["C"], keyless...)...)
+		s.says(t, 1, "stuck", "it cannot run without a key")
+		s.says(t, 0, "get --timeout 2m --body "+keyless[0], `{"number":"N-`)
+		s.says(t, 0, "get --timeout 2m "+open["C"][0], "this is a message ID")
+		shows(t, func() string { return v.text(http.Get(v.site + "find?q=" + keyless[0])) }, "has no readable key")
+		s.says(t, 1, "replay -y --reason=r --message-id "+open["C"][0], "another fingerprint")
+		s.says(t, 0, "dismiss -y --reason=r "+open["C"][0], "1 of 1 changed")
+		s.says(t, 1, "dismiss -y --reason=r "+open["C"][0], "no open dead letter")
+
+		consumer.signal(t, syscall.SIGTERM)
+		consumer.exits(t, 0)
+		s = s.variant(t, "consumer.yaml", "'json:no'", "'json:number', same_key_as: ['json:no']")
+		s.consume(t, handler)
+		s.says(t, 0, "replay -y --reason=r "+keyless[0], "1 of 1 done")
+		s.says(t, 0, "replay --status dead -y --reason=r", "6 of 6 done")
+		s.says(t, 0, "stuck", "No dead letter is open")
+		if charged := sortedLines(s.read("charged")); len(charged) != 13 || len(slices.Compact(charged)) != 13 {
+			t.Errorf("got the charges %q, want 13 orders once each", s.read("charged"))
+		}
+	}, "key: keys", "key: 'json:no', fingerprint: 'json:sum', missing_key: dead_letter")
+}
+
+func TestADismissedKeyIsNoLongerTakenForDead(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.consume(t, "exit 65")
+	s.produce(t, "K", "--count", "2")
+	s.awaitLetters(t, 2)
+	o := s.withoutFile(t)
+	o.says("dismiss K-1 -y --reason r", 0)
+	o.says("get K-1 --timeout 0", 0, "next delivery: .* was dismissed")
+	o.says("mark-done --status dead -y --reason r", 0, "1 of 1 changed")
+}
+
+func TestAReplayKeepsTheOrderOfAnOrderedConsumer(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		s = s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  orderly: true")
+		events := []string{"created", "paid", "shipped", "closed"}
+		for _, event := range events { // Each call sends the events of an order to the same queue.
+			s.produce(t, "O", "--count", "5", "--body", `{"no":"{key}-`+event+`"}`)
+		}
+		s.consume(t, `case $DEDUP_KEY in *created) test -e fixed;; *) test -e half;; esac || exit 65; echo $DEDUP_KEY >>ran`)
+		s.awaitLetters(t, 20)
+		s.write(t, "half", "")
+		s.says(t, 1, "replay -y --reason=r O-3-closed", "the earlier dead letter")
+		s.says(t, 1, "replay --status dead -y --reason=r", "an earlier message is not done")
+		s.write(t, "fixed", "")
+		s.says(t, 0, "replay --status dead -y --reason=r", "20 of 20 done")
+		for order := 1; order <= 5; order++ {
+			var got []string
+			for _, match := range regexp.MustCompile(fmt.Sprintf(`O-%d-(\w+)`, order)).FindAllStringSubmatch(s.read("ran"), -1) {
+				got = append(got, match[1])
+			}
+			if !slices.Equal(got, events) {
+				t.Errorf("order %d: got %v, want %v", order, got, events)
+			}
+		}
+	}, "key: keys", "key: 'json:no'")
+}
+
+func TestADeadLetterWithoutItsStepsIsReplayedOnlyByForce(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		call(t, nil, "consume", "-c", s.file,
+			"--step", "pay=echo >>'"+s.dir+"/paid'", "--step", "ship=test -e '"+s.dir+"/fixed' || exit 65").says(t, consuming)
+		s.produce(t, "K")
+		s.awaitLetters(t, 1)
+		s.says(t, 0, forgetK, "1 of 1")
+		s.write(t, "fixed", "")
+		for _, selection := range []string{"K", "--status dead", s.topic + ":" + s.topic + "::K"} {
+			s.says(t, 1, "replay -y --reason=r "+selection, "its saved steps are gone")
+		}
+		s.says(t, 0, replayK, "forced=true")
+		if got := len(s.read("paid")); got != 2 {
+			t.Errorf("got %d payments, want the first and the forced one", got)
+		}
+	})
+}
+
+func TestADeadLetterCannotBeDismissedWhileItsReplayIsRetried(t *testing.T) {
+	t.Parallel()
+	for name, ordered := range map[string]bool{"concurrent": false, "ordered": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onEveryBroker(t, func(t *testing.T, s fixture) {
+				w := &world{fixture: s, t: t}
+				w.edit("kafka: {", "kafka: {order: none, ")
+				if ordered {
+					w.keepOrder()
+				}
+				s.consume(t, `test -e replayed || exit 65; test $DEDUP_KEY != K && echo $DEDUP_KEY >>charged`)
+				s.produce(t, "K")
+				s.produce(t, "L")
+				s.awaitLetters(t, 2)
+				s.write(t, "replayed", "")
+				s.says(t, 1, replayK, "will be retried")
+				s.says(t, 1, "dismiss K -y --reason=r", "may still run")
+				if ordered {
+					id := w.await("stuck --older-than 1ms", `\n  message (\S+) `)[1]
+					s.says(t, 0, "dead-letter -y --reason=r "+id, "is a dead letter")
+					s.says(t, 0, "dismiss K -y --reason=r", "1 of 1 changed")
+				} else {
+					w.await("mark-done K -y --reason=r", "1 of 1 changed") // It is refused during an attempt.
+				}
+				s.says(t, 0, "replay --status dead -y --reason=r", "1 of 1 done")
+				s.says(t, 0, "stuck", "No dead letter is open")
+				if got := s.read("charged"); got != "L\n" {
+					t.Errorf("got the charges %q, want only L", got)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,130 @@
+//go:build unix
+
+package dedupctl
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// paste waits until the output of a command line suggests a command after the pattern. It runs that command in a shell
+// with more flags, and wants the pattern want in its output, which ends with the exit code.
+func (w *world) paste(line, after, more, want string) {
+	w.t.Helper()
+	suggested := w.await(line, after+`.*?(dedupctl .*)`)[1]
+	p := prepare(nil)
+	p.Path = "/bin/sh"
+	p.Args = []string{"sh", "-c", suggested + " " + more}
+	_, account := w.addresses(w.t)
+	p.Env = append(append(os.Environ(), account...), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
+	p.Dir = w.dir
+	p.Stderr = &p.stdout
+	_ = p.Run() // The exit code is read from the state.
+	got := fmt.Sprintf("%sexit code %d", &p.stdout, p.ProcessState.ExitCode())
+	if !regexp.MustCompile("(?s)" + want).MatchString(got) {
+		w.t.Fatalf("%s: got\n%s\nwant %q", suggested, got, want)
+	}
+}
+
+func TestSuggestedCommandsWorkWhenPasted(t *testing.T) {
+	t.Parallel()
+	const stuck = "stuck --older-than 0s"
+	for name, solve := range map[string]func(*world){
+		"dead letters": func(w *world) {
+			w.produce(w.t, "K", "--count=3", "--body", `{"no":"-it's $a {key}","do":"reject"}`)
+			w.awaitLetters(w.t, 3)
+			w.paste("doctor", `not handled\n`, "", "3 dead.*code 1$")
+			w.paste("audit", "the dead ones", "", "3 dead.*code 1$")
+			w.paste(stuck, "need not run", "-y", "1 of 1 changed.*code 0$")
+			w.write(w.t, "fixed", "")
+			w.paste(stuck, "to run all", "--dry-run", "2 of 2 would.*code 0$")
+			w.paste(stuck, "to run it", "-y", "1 of 1 done.*code 0$")
+			key := w.await("ls --status dead", `\n(\S+) +dead`)[1]
+			w.paste("get "+key, "to run it", "-y", "1 of 1 done.*code 0$")
+			w.await(stuck, "Nothing is stuck")
+		},
+		"a conflict and a message without a key": func(w *world) {
+			w.reach("done", "pay 10")
+			w.send("pay 25")
+			w.produce(w.t, "N")
+			w.awaitLetters(w.t, 2)
+			w.paste(stuck, "to compare", "", "pay 10.*pay 25.*code 0$")
+			w.paste(stuck, "to read it", "", `{"key":"N"}.*code 0$`)
+			id := w.await("ls --status dead", `conflict +\(message (\S+)\)`)[1]
+			w.paste("get "+id, "this is a message ID", "", "status: +done.*code 0$")
+		},
+		"a handler that hangs": func(w *world) {
+			w.reach("running", "hang")
+			w.paste(stuck, "if it hangs", "-y", "1 of 1 changed.*code 0$")
+		},
+		"a key that keeps failing": func(w *world) {
+			w.reach("retrying", "fail")
+			w.paste(stuck, "to see the error", "", "exit status 3.*code 0$")
+			// The next retry can begin while the command runs, which then leaves the key alone.
+			w.paste(stuck, "if no retry comes", "--dry-run",
+				"1 of 1 would.*code 0$|a consumer is running it|::K retrying its record has changed meanwhile")
+		},
+		"a message without a record": func(w *world) {
+			w.reach("done", "pay")
+			w.removeRecord(w.t, "K")
+			w.audits(w.t, "unaccounted: +1")
+			w.paste("get K", "to find out", "--recheck 1ms", "1 unaccounted.*code 1$")
+			w.paste("audit --recheck 1ms", "to save", "", "code 1$")
+			w.paste("audit --recheck 1ms", "they never ran", "-y", "1 of 1 done.*code 0$")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onEveryBroker(t, func(t *testing.T, s fixture) {
+				w := &world{fixture: s, t: t}
+				w.edit("kafka: {", "kafka: {order: none, ")
+				w.start()
+				solve(w)
+			}, "key: keys", "key: 'json:no', fingerprint: 'json:do', missing_key: dead_letter")
+		})
+	}
+}
+
+func TestForgetRefusesAnIDWithSeveralKeys(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	for _, tag := range []string{"paid", "sent"} {
+		k := store.Key{Application: "g", Topic: "t", Tag: tag, ID: "A42"}
+		if _, err := single.Of(records).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w := &world{fixture: fixture{file: f}, t: t}
+	const forget = "forget A42 --application g --force -y --reason=r"
+	w.says(t, 2, forget, "g:t:paid:A42")
+	w.paste(forget, "(?s:paid.*)done", "-y", "1 of 1 changed.*code 0$")
+	if got := w.run("ls --application g"); !strings.Contains(got, ":paid:") || strings.Contains(got, ":sent:") {
+		t.Errorf("got\n%s\nwant only the key with the tag paid", got)
+	}
+}
+
+func TestADeadLetterWithoutAClassSaysWhereItsTextIs(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	letter := status.Failure{Key: store.Key{Application: "g", Topic: "t", ID: "A42"}, Error: "error"}
+	if err := status.SaveDeadLetters(t.Context(), records, letter); err != nil {
+		t.Fatal(err)
+	}
+	got := (&world{fixture: fixture{file: f}, t: t}).run("stuck")
+	matches(t, got, "consumer's log.*SaveErrorText")
+	if strings.Contains(got, "dedupctl replay") {
+		t.Errorf("got\n%s\nwant no replay without a broker", got)
+	}
+}
