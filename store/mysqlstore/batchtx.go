@@ -95,7 +95,7 @@ func (tr *transactor) newKeys(calls []*call) (absent []*call) {
 
 // run calls do for the keys of the open transaction, and commits.
 func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sql.Tx, []int) error) error {
-	defer x.rollback(ctx) // This does nothing after the commit.
+	defer x.rollback(ctx) // This acts only if the transaction is still open, as after a panic.
 	var granted []int
 	for i := range x.calls {
 		if x.calls[i].claim.Result.State == store.Claimed {
@@ -108,10 +108,5 @@ func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sq
 	x.tx.SetLockWait(txwatch.ShortestLockWait)
 	x.tx.GuardShared()
 	failure := do(ctx, x.tx.SQL, granted)
-	if err := x.checkHandler(ctx, failure); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
-	defer cancel()
-	return x.commit(ctx)
+	return x.finish(ctx, failure)
 }

@@ -158,9 +158,6 @@ func (p *pool) storeError(op string, err error) error {
 // NotRetryable if the error is known to be permanent.
 func (p *pool) transactFailed(err error, class store.ErrorClass) error {
 	p.closeIdleConns(err)
-	if errors.Is(err, sql.ErrTxDone) {
-		err = txwatch.ErrEnded
-	}
 	if known, _ := classify(err); known == store.NotRetryable && class == store.NotApplied {
 		class = known
 	}

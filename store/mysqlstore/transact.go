@@ -52,15 +52,10 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	if v.State != store.Claimed {
 		return v, nil
 	}
-	defer x.rollback(ctx) // This does nothing after the commit.
+	defer x.rollback(ctx) // This acts only if the transaction is still open, as after a panic.
 	x.tx.Guard()
-	err = do(ctx, x.tx.SQL, v.Attempt)
-	if err := x.checkHandler(ctx, err); err != nil {
-		return v, err
-	}
-	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
-	defer cancel()
-	return v, x.commit(ending)
+	failure := do(ctx, x.tx.SQL, v.Attempt)
+	return v, x.finish(ctx, failure)
 }
 
 func (tr *transactor) initTxCall(c *call, r store.TxRequest) {
@@ -153,43 +148,14 @@ func (tr *transactor) transactStep(ctx context.Context, k store.Key, t store.Own
 		return tr.pool.transactFailed(err, store.NotApplied)
 	}
 	defer release()
-	x := &transaction{pool: tr.pool, table: tr.table}
+	x := &transaction{pool: tr.pool, table: tr.table, steps: tr.steps}
 	tr.table.initCall(&x.record, opSaveSteps, k, t)
 	if err := x.begin(ctx, x.setSavepoint); err != nil {
 		return tr.pool.transactFailed(err, store.NotApplied)
 	}
-	defer x.rollback(ctx) // This does nothing after the commit.
+	defer x.rollback(ctx) // This acts only if the transaction is still open, as after a panic.
 	x.tx.Guard()
-	x.record.steps, err = do(ctx, x.tx.SQL)
-	if err := x.checkHandler(ctx, err); err != nil {
-		return err
-	}
-	ending, cancel := context.WithTimeout(ctx, tr.pool.endTimeout)
-	defer cancel()
-	err = tr.saveSteps(ending, x)
-	if err == nil {
-		return x.commit(ending)
-	}
-	x.rollback(ctx)
-	err = tr.pool.checkTableLock(ctx, err)
-	return tr.pool.transactFailed(withoutKeys(err, &x.record), store.NotApplied)
-}
-
-// saveSteps saves the steps in the open transaction.
-func (tr *transactor) saveSteps(ctx context.Context, x *transaction) error {
-	if x.record.steps == "" {
-		return nil
-	}
-	if err := x.record.steps.Validate(); err != nil {
-		return err
-	}
-	calls := []*call{&x.record}
-	x.tx.SetLockWait(txwatch.ShortLockWait)
-	if err := x.write(ctx, tr.steps.saveStatement(calls), nil); err != errContention {
-		return err
-	}
-	if err := tr.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
-		return err
-	}
-	return x.record.err
+	steps, failure := do(ctx, x.tx.SQL)
+	x.record.steps = steps
+	return x.finish(ctx, failure)
 }

@@ -1,0 +1,317 @@
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// txResult is what a transaction has committed, and what its caller was told.
+type txResult struct {
+	// committed lists the handler's write "before" its action, its write "after" it, and the "record" or the steps.
+	committed string
+	told      string // see describeError
+}
+
+// txAction is what a handler does between its two writes.
+type txAction func(ctx context.Context, tx *sql.Tx, r *txRun)
+
+// The rows are those of the tables in finish.go. Each handler writes, acts, writes again, and ignores all errors.
+func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
+	const (
+		nothing = ""
+		all     = "before after record"
+	)
+	var (
+		success    = txResult{all, "nil"}
+		failed     = txResult{nothing, "failure"}
+		panicked   = txResult{nothing, "panic: out"}
+		notApplied = txResult{nothing, "NotApplied"}
+		rolledBack = txResult{nothing, "NotApplied ErrRolledBack"}
+		failedToo  = txResult{nothing, "failure ErrRolledBack"}
+		unsure     = txResult{all, "MaybeApplied"}
+	)
+	commit := func(_ context.Context, tx *sql.Tx, _ *txRun) { _ = tx.Commit() }
+	rollback := func(_ context.Context, tx *sql.Tx, _ *txRun) { _ = tx.Rollback() }
+	panics := func(context.Context, *sql.Tx, *txRun) { panic("out") }
+	cancel := func(_ context.Context, _ *sql.Tx, r *txRun) { r.cancel() }
+	cut := func(_ context.Context, _ *sql.Tx, r *txRun) { r.proxy.Cut() }
+	deadlock := func(ctx context.Context, tx *sql.Tx, r *txRun) { r.deadlock(ctx, tx, lastOnes["a text"]) }
+	cutReply := func(r *txRun) { r.proxy.CutReplies(1) }
+	cases := []struct {
+		name                string
+		actions             []txAction
+		returns             error
+		single, batch, step txResult
+	}{
+		{"it returns nil", nil, nil, success, success, success},
+		{"it ignores a harmless error", []txAction{sends("SELECT missing")}, nil, success, success, success},
+		{"it returns an error", nil, errHandler, failed, failed, failed},
+		{"it panics", []txAction{panics}, nil, panicked, panicked, panicked},
+
+		{"it calls Commit", []txAction{commit}, nil, rolledBack, rolledBack, rolledBack},
+		{"it calls Commit and fails", []txAction{commit}, errHandler, failedToo, failedToo, failedToo},
+		{"it calls Rollback", []txAction{rollback}, nil, rolledBack, rolledBack, rolledBack},
+		{"it calls Rollback and fails", []txAction{rollback}, errHandler, failedToo, failedToo, failedToo},
+		{"it sends COMMIT", []txAction{sends("COMMIT")}, nil, rolledBack, notApplied, rolledBack},
+		{"it sends COMMIT and fails", []txAction{sends("COMMIT")}, errHandler, failedToo, failed, failedToo},
+		{"it sends ROLLBACK", []txAction{sends("ROLLBACK")}, nil, rolledBack, notApplied, rolledBack},
+		{"it sends BEGIN", []txAction{sends("BEGIN")}, nil, rolledBack, notApplied, rolledBack},
+		{"it sends DDL", []txAction{sends("DROP TABLE IF EXISTS missing")}, nil, rolledBack, notApplied, rolledBack},
+
+		{"it ignores a deadlock", []txAction{deadlock}, nil, notApplied, notApplied, notApplied},
+		{"it fails after a deadlock", []txAction{deadlock}, errHandler, failed, failed, failed},
+		{"it ignores a lock wait timeout", []txAction{waitsForLock}, nil, notApplied, notApplied, notApplied},
+		{"its connection is lost", []txAction{cut}, nil, notApplied, notApplied, notApplied},
+		{"its context ends", []txAction{cancel}, nil, notApplied, notApplied, notApplied},
+		{"it has lost its claim", []txAction{losesClaim}, nil, success, success, txResult{nothing, "ErrNotOwner"}},
+
+		{"a procedure does no harm", []txAction{calls("DO 0")}, nil, success, notApplied, success},
+		{"a procedure does no harm, and it fails", []txAction{calls("DO 0")}, errHandler, failed, failed, failed},
+		{
+			"a procedure commits", []txAction{calls("COMMIT")}, nil,
+			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a second statement commits", []txAction{sends("DO 0; COMMIT")}, nil,
+			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure commits, and it fails", []txAction{calls("COMMIT")}, errHandler,
+			txResult{all, "failure ErrCommitted"}, failed, txResult{"before after", "failure ErrUnknown"},
+		},
+		{
+			"a procedure begins a transaction", []txAction{calls("START TRANSACTION")}, nil,
+			txResult{all, "ErrCommitted"}, notApplied, txResult{"before", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure begins a transaction, and it fails", []txAction{calls("START TRANSACTION")}, errHandler,
+			txResult{"before record", "failure ErrCommitted"}, failed, txResult{"before", "failure ErrUnknown"},
+		},
+		{
+			"a procedure rolls back", []txAction{calls("ROLLBACK")}, nil,
+			txResult{"after", "NotApplied ErrUnknown"}, notApplied, txResult{"after", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure rolls back, and it fails", []txAction{calls("ROLLBACK")}, errHandler,
+			txResult{"after", "failure ErrUnknown"}, failed, txResult{"after", "failure ErrUnknown"},
+		},
+
+		// The store cannot check the savepoint in these cases.
+		{
+			"a procedure does no harm, and it calls Commit", []txAction{calls("DO 0"), commit}, nil,
+			rolledBack, rolledBack, txResult{nothing, "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure rolls back, and it writes and calls Commit", []txAction{calls("ROLLBACK"), writesAfter, commit}, nil,
+			txResult{"after", "NotApplied ErrRolledBack"}, rolledBack, txResult{"after", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure commits, and the connection is lost", []txAction{calls("COMMIT"), cut}, nil,
+			txResult{"before record", "ErrCommitted"}, notApplied, txResult{"before", "NotApplied"},
+		},
+
+		{"the reply to our COMMIT is lost", []txAction{atCommit(cutReply)}, nil, success, success, success},
+		{
+			"our COMMIT is lost", []txAction{atCommit(func(r *txRun) { r.proxy.Cut() })}, nil,
+			notApplied, notApplied, txResult{nothing, "MaybeApplied"},
+		},
+		{
+			"the reply to our COMMIT is lost, and the record cannot be read",
+			[]txAction{atCommit(cutReply), failsReads}, nil, unsure, unsure, unsure,
+		},
+	}
+	onSQL(t, func(t *testing.T, address string) {
+		for i, kind := range []struct {
+			name     string
+			transact func(*txRun, context.Context, func(context.Context, *sql.Tx) error) error
+		}{{"single", (*txRun).single}, {"batch", (*txRun).batch}, {"step", (*txRun).step}} {
+			t.Run(kind.name, func(t *testing.T) {
+				t.Parallel()
+				r := newTxRun(t, address)
+				for _, c := range cases {
+					t.Run(c.name, func(t *testing.T) {
+						ctx := r.reset(t)
+						told := describeError(func() error { return kind.transact(r, ctx, r.handler(c.actions, c.returns)) })
+						got := txResult{r.committed(), told}
+						if want := [...]txResult{c.single, c.batch, c.step}[i]; got != want {
+							t.Errorf("got %q, want %q", got, want)
+						}
+					})
+				}
+			})
+		}
+	})
+}
+
+func sends(statement string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, _ *txRun) { _, _ = tx.ExecContext(ctx, statement) }
+}
+
+// calls calls a stored procedure with this body.
+func calls(body string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
+		name := "p" + r.key.ID
+		executes(r.t, r.db, "CREATE PROCEDURE %s() BEGIN %s; END", name, body)
+		r.t.Cleanup(func() { drop(r.t, r.db, "PROCEDURE "+name) })
+		_, _ = tx.ExecContext(ctx, "CALL "+name+"()")
+	}
+}
+
+func writesAfter(ctx context.Context, tx *sql.Tx, r *txRun) {
+	_ = r.sell(store.Key{ID: "after " + r.key.ID})(ctx, tx, 1) // The table says whether it must work.
+}
+
+func waitsForLock(ctx context.Context, tx *sql.Tx, r *txRun) {
+	unlock := holding(r.t, r.db, "BEGIN", "UPDATE "+r.stock+" SET n = n + 1 WHERE id = 2")
+	defer unlock()
+	if err := lastOnes["a text"](ctx, tx, r.stock); serverError(err) != 1205 {
+		r.t.Errorf("got %v, want a lock wait timeout", err)
+	}
+}
+
+// losesClaim gives the claim of a step to another owner. The other kinds of transaction have no claim.
+func losesClaim(_ context.Context, _ *sql.Tx, r *txRun) {
+	if r.claimed {
+		executes(r.t, r.db, "UPDATE %s SET owner = 'other' WHERE %s", r.s.Table(), r.s.Where(r.key))
+	}
+}
+
+// atCommit calls disturb just before the store sends COMMIT.
+func atCommit(disturb func(*txRun)) txAction {
+	return func(_ context.Context, _ *sql.Tx, r *txRun) { r.atCommit.Store(&disturb) }
+}
+
+func failsReads(_ context.Context, _ *sql.Tx, r *txRun) {
+	r.readsFail.Store(true)
+	r.s.SetTimeouts(ample, 50*time.Millisecond)
+}
+
+// txRun is a shop that runs one transaction after the other, and can disturb them.
+type txRun struct {
+	*shop
+	proxy *testserver.Proxy
+
+	key       store.Key
+	claimed   bool   // key was claimed before the transaction
+	cancel    func() // ends the context of the transaction
+	atCommit  atomic.Pointer[func(*txRun)]
+	readsFail atomic.Bool
+}
+
+func newTxRun(t *testing.T, address string) *txRun {
+	r := &txRun{proxy: testserver.NewProxy(t, address)}
+	before := func(_ context.Context, statement string) error {
+		if disturb := r.atCommit.Load(); disturb != nil && statement == "COMMIT" {
+			(*disturb)(r)
+		}
+		if r.readsFail.Load() && strings.HasPrefix(statement, "START TRANSACTION") {
+			return errors.New("the server is away")
+		}
+		return nil
+	}
+	r.shop = newShop(t, address, hookedConnector{connectorTo(t, r.proxy.Addr(), "multiStatements=true"), before})
+	r.through.SetMaxOpenConns(1) // A cut then leaves no dead connection in the pool.
+	r.stock = r.newStock()
+	return r
+}
+
+// reset prepares the next transaction, and returns its context.
+func (r *txRun) reset(t *testing.T) (ctx context.Context) {
+	r.t = t
+	r.key = newKey()
+	r.claimed = false
+	r.atCommit.Store(nil)
+	r.readsFail.Store(false)
+	r.s.SetTimeouts(ample, ample)
+	ctx, r.cancel = context.WithCancel(within(t, ample))
+	return ctx
+}
+
+func (r *txRun) handler(actions []txAction, result error) func(context.Context, *sql.Tx) error {
+	return func(ctx context.Context, tx *sql.Tx) error {
+		if err := r.sell(store.Key{ID: "before " + r.key.ID})(ctx, tx, 1); err != nil {
+			r.t.Errorf("the first write: %v", err)
+		}
+		for _, act := range actions {
+			act(ctx, tx, r)
+		}
+		writesAfter(ctx, tx, r)
+		return result
+	}
+}
+
+func (r *txRun) single(ctx context.Context, handler func(context.Context, *sql.Tx) error) error {
+	request := store.TxRequest{Key: r.key, Owner: store.NewOwner(), Retention: time.Hour}
+	_, err := r.s.Transact(ctx, request, func(ctx context.Context, tx *sql.Tx, _ int) error { return handler(ctx, tx) })
+	return err
+}
+
+func (r *txRun) batch(ctx context.Context, handler func(context.Context, *sql.Tx) error) error {
+	do := func(ctx context.Context, tx *sql.Tx, _ []int) error { return handler(ctx, tx) }
+	_, err := r.s.TransactBatch(ctx, txRequests([]store.Key{newKey(), r.key}), do)
+	return err
+}
+
+func (r *txRun) step(ctx context.Context, handler func(context.Context, *sql.Tx) error) error {
+	owner := store.NewOwner()
+	claims(r.t, r.s, request(r.key, owner), 1)
+	r.claimed = true
+	return r.s.TransactStep(ctx, r.key, owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+		return store.NewSteps(1, "sold"), handler(ctx, tx)
+	})
+}
+
+// committed returns the value for txResult.committed.
+func (r *txRun) committed() string {
+	r.awaitEnd(r.key)
+	var parts []string
+	for _, part := range []string{"before", "after"} {
+		if number(r.t, r.db, "SELECT COUNT(*) FROM %s WHERE what = '%s %s'", r.sales, part, r.key.ID) > 0 {
+			parts = append(parts, part)
+		}
+	}
+	const written = "SELECT COUNT(*) FROM %s WHERE %s AND (status = 'CONSUMED' OR data IS NOT NULL)"
+	if number(r.t, r.db, written, r.s.Table(), r.s.Where(r.key)) > 0 {
+		parts = append(parts, "record")
+	}
+	return strings.Join(parts, " ")
+}
+
+// describeError calls transact, and names all that package dedup looks for in its error.
+func describeError(transact func() error) (told string) {
+	defer func() {
+		if v := recover(); v != nil {
+			told = fmt.Sprint("panic: ", v)
+		}
+	}()
+	err := transact()
+	if err == nil {
+		return "nil"
+	}
+	ofStore := errors.As(err, new(*store.Error))
+	var names []string
+	add := func(name string, found bool) {
+		if found {
+			names = append(names, name)
+		}
+	}
+	add("failure", errors.Is(err, errHandler))
+	add("NotApplied", ofStore && store.ErrorClassOf(err) == store.NotApplied)
+	add("MaybeApplied", ofStore && store.ErrorClassOf(err) == store.MaybeApplied)
+	add("ErrInvalid", errors.Is(err, store.ErrInvalid))
+	add("ErrNotOwner", errors.Is(err, store.ErrNotOwner))
+	add("ErrRolledBack", errors.Is(err, txend.ErrRolledBack))
+	add("ErrCommitted", errors.Is(err, txend.ErrCommitted))
+	add("ErrUnknown", errors.Is(err, txend.ErrUnknown))
+	return strings.Join(names, " ")
+}
