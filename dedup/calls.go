@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
@@ -91,49 +92,62 @@ func (g *Guard) claim(ctx context.Context, attempts []*attempt) {
 	sent := g.now()
 	g.store.Claim(call, *claims)
 	for i, a := range attempts {
-		c := &(*claims)[i]
-		config := &a.machine.Config
-		if c.Err == nil && c.Result.State == store.Busy && g.earlyClaims.retryRelease(call, &c.Key) {
-			c.Result = store.ClaimResult{}
-			c.Err = protocol.ErrNoResult
-			g.store.Claim(call, (*claims)[i:i+1])
-		}
-		if c.Err == nil && c.Result.OtherMessage {
-			g.conflicts.readOtherRecord(call, a, c)
-		}
-		if a.ordered && grantedAgain(c) {
-			g.deadLetters.refuse(call, a, c)
-		}
-		if config.Fingerprint != 0 && !config.Shadow && grantedAgain(c) {
-			g.conflicts.addStepsFingerprint(call, c)
-		}
+		g.completeAnswer(call, a, (*claims)[i:i+1])
 	}
 	now := g.now()
 	takeOvers := 0
 	for i, a := range attempts {
-		c := &(*claims)[i]
-		in := protocol.Input{
-			Kind: protocol.Claimed, Now: now, Sent: sent, ClaimResult: c.Result, Err: c.Err, Aborted: ctx.Err(),
-			LossSuspected: a.verifier != nil && g.mayHaveLost(&a.machine.Config),
-		}
-		if c.Err != nil {
-			in.Jitter = rand.Float64()
-			in.StoreDown = g.breaker.IsOpen()
-		}
-		if g.grace > 0 {
-			g.reachability.ObserveClaim(&in, c.Lease)
-		}
-		a.claimTime = now - a.machine.Began
-		a.action = a.machine.Step(in)
-		replacesOther := c.SameMessageOnly && !a.machine.SameMessageOnly()
-		if replacesOther || (c.NoTakeOver && !a.machine.NoTakeOver()) {
-			attempts[takeOvers] = attempts[i]
+		takesOver := g.passAnswer(ctx, a, &(*claims)[i], sent, now)
+		if takesOver {
+			attempts[takeOvers] = attempts[i] // With append, the attempts would escape to the heap.
 			takeOvers++
 		}
 	}
 	if takeOvers > 0 {
 		g.claim(ctx, attempts[:takeOvers])
 	}
+}
+
+// completeAnswer makes the further store calls that the answer to a claim needs, and writes their results into the
+// claim. It gets the claim as a slice of one, so that sending it again allocates nothing.
+func (g *Guard) completeAnswer(ctx context.Context, a *attempt, one []store.Claim) {
+	c := &one[0]
+	config := &a.machine.Config
+	if c.Err == nil && c.Result.State == store.Busy && g.earlyClaims.retryRelease(ctx, &c.Key) {
+		c.Result = store.ClaimResult{}
+		c.Err = protocol.ErrNoResult
+		g.store.Claim(ctx, one)
+	}
+	if c.Err == nil && c.Result.OtherMessage {
+		g.conflicts.readOtherRecord(ctx, a, c)
+	}
+	if a.ordered && grantedAgain(c) {
+		g.deadLetters.refuse(ctx, a, c)
+	}
+	if config.Fingerprint != 0 && !config.Shadow && grantedAgain(c) {
+		g.conflicts.addStepsFingerprint(ctx, c)
+	}
+}
+
+// passAnswer passes the answer to a claim to the attempt's state machine. It reports whether the machine now wants to
+// take over an expired lease or another message's record, which needs a second claim.
+func (g *Guard) passAnswer(ctx context.Context, a *attempt, c *store.Claim, sent, now time.Duration) (takesOver bool) {
+	in := protocol.Input{
+		Kind: protocol.Claimed, Now: now, Sent: sent, ClaimResult: c.Result, Err: c.Err, Aborted: ctx.Err(),
+		LossSuspected: a.verifier != nil && g.mayHaveLost(&a.machine.Config),
+	}
+	if c.Err != nil {
+		in.Jitter = rand.Float64()
+		in.StoreDown = g.breaker.IsOpen()
+	}
+	if g.grace > 0 {
+		g.reachability.ObserveClaim(&in, c.Lease)
+	}
+	a.claimTime = now - a.machine.Began
+	a.action = a.machine.Step(in)
+	replacesOther := c.SameMessageOnly && !a.machine.SameMessageOnly()
+	replacesExpired := c.NoTakeOver && !a.machine.NoTakeOver()
+	return replacesOther || replacesExpired
 }
 
 // grantedAgain reports whether a claim was granted on a key that has had an earlier attempt.
