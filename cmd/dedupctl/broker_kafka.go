@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -57,23 +58,21 @@ func kafkaClient(c config.Config) (*kgo.Client, error) {
 	return kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
 }
 
-// openKafka creates the Kafka admin client for dedupctl replay and dedupctl doctor. The store may be nil.
-func (op *operator) openKafka(records store.Store) error {
+// kafkaBroker returns the brokers of c for package admin, and a function that closes its client. The store may be nil.
+func kafkaBroker(c config.Config, records store.Store) (_ inspect.Broker, closeClient func(), _ error) {
 	if records == nil {
 		records, _ = memstore.New(memstore.Options{}) // The listener only computes keys. These options cannot fail.
 	}
 	silent := slog.New(slog.DiscardHandler)
-	l, _, err := openkafka.Listener(op.listenerConfig(), records, openkafka.Options{Logger: silent})
+	l, _, err := openkafka.Listener(c, records, openkafka.Options{Logger: silent})
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	client, err := kafkaClient(op.config)
+	client, err := kafkaClient(c)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	op.broker = l.Broker(client)
-	op.closers = append(op.closers, func() error { client.Close(); return nil })
-	return nil
+	return l.Broker(client), client.Close, nil
 }
 
 // kafkaSender connects to Kafka for "dedupctl produce".

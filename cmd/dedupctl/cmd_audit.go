@@ -63,38 +63,35 @@ func (o *auditFlags) validate(op *operator) error {
 		return usageError("--rate wants 0 or more messages a second")
 	case slices.ContainsFunc(o.list, func(status string) bool { return !slices.Contains(auditStatuses, status) }):
 		return usageError("--list wants some of " + strings.Join(auditStatuses, ", "))
-	case op.doubt() != nil:
-		return op.doubt()
-	case op.whyNoBroker() != nil:
-		return op.whyNoBroker()
-	case op.application != op.config.KeyApplication():
+	case op.session.doubt() != nil:
+		return op.session.doubt()
+	case op.session.whyNoBroker() != nil:
+		return op.session.whyNoBroker()
+	case op.session.application != op.session.config.KeyApplication():
 		return usageError("audit checks one consumer group: give --group, and leave --application out")
-	case o.Topic != "" && !slices.Contains(topicNames(op.config), o.Topic):
-		return usageError("--topic wants a topic of the group: " + strings.Join(topicNames(op.config), ", "))
+	case o.Topic != "" && !slices.Contains(topicNames(op.session.config), o.Topic):
+		return usageError("--topic wants a topic of the group: " + strings.Join(topicNames(op.session.config), ", "))
 	}
-	return op.whyNoAudit(o.Topic)
+	return whyNoAudit(op, o.Topic)
 }
 
 // whyNoAudit returns an error if the tool cannot compute the keys or the fingerprints of a topic; "" means all.
-func (op *operator) whyNoAudit(topic string) error {
-	names := slices.Sorted(maps.Keys(op.functions))
-	if topic != "" {
-		names = slices.DeleteFunc(names, func(name string) bool { return name != topic })
-	}
+func whyNoAudit(op *operator, topic string) error {
+	names := op.session.topicsWithFunctions(topic)
 	if len(names) == 0 {
 		return nil
 	}
 	broker := "rmqadmin.NewBroker(l, nameServers, rmqadmin.Options{})"
-	if op.config.UsesKafka() {
+	if op.session.config.UsesKafka() {
 		broker = "l.Broker(kafkaClient)"
 	}
 	text := fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function.
 With its store and its listener l:
   a, err := admin.New(records, admin.Options{Application: %q, Broker: %s})
   report, err := a.Audit(ctx, admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
-See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.application, broker)
-	for _, name := range topicNames(op.config) {
-		if _, hasFunction := op.functions[name]; !hasFunction && topic == "" {
+See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.application, broker)
+	for _, name := range topicNames(op.session.config) {
+		if _, hasFunction := op.session.functions[name]; !hasFunction && topic == "" {
 			text += "\nThis works here: " + op.suggest("audit", "--topic", name)
 		}
 	}
@@ -105,11 +102,11 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err := o.validate(op); err != nil {
 		return err
 	}
-	if err := op.openBroker(ctx); err != nil {
+	if err := op.session.openBroker(ctx); err != nil {
 		return err
 	}
 	bar := newProgress(op.stderr)
-	op.broker = progressBroker{op.broker, bar}
+	op.session.broker = progressBroker{op.session.broker, bar}
 	a, err := op.admin(ctx)
 	if err != nil {
 		return err
@@ -135,8 +132,8 @@ func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if err != nil {
 		found.Unseen = append(found.Unseen, "the audit has stopped early: "+err.Error())
 	}
-	if op.unusedStore != nil && found.Done == 0 { // A done record proves that this is the right store.
-		found.Unseen = append(found.Unseen, op.unusedStore.Error())
+	if op.session.unusedStore != nil && found.Done == 0 { // A done record proves that this is the right store.
+		found.Unseen = append(found.Unseen, op.session.unusedStore.Error())
 	}
 	errSummary := o.printSummary(op, found, first)
 	if found.Unaccounted > 0 {
@@ -226,7 +223,7 @@ func auditHeadline(found admin.AuditReport) string {
 }
 
 func (o *auditFlags) printSteps(w io.Writer, op *operator, found admin.AuditReport) {
-	topic := op.scope(op.config.KeyApplication(), o.Topic)
+	topic := op.scope(op.session.config.KeyApplication(), o.Topic)
 	again := func(flags ...string) string {
 		same := append([]string{"--since", localtime.Of(o.Since).Format(time.RFC3339)}, topic...)
 		if o.Rate > 0 {
@@ -240,12 +237,12 @@ func (o *auditFlags) printSteps(w io.Writer, op *operator, found admin.AuditRepo
 	if found.Dead > 0 {
 		printStep(w, "to replay or dismiss the dead ones", op.suggest("stuck", topic...))
 	}
-	if found.Unaccounted > 0 && op.canReplay() {
+	if found.Unaccounted > 0 && op.session.canReplay() {
 		printStep(w, "to save the unaccounted ones", again("-o", "json")+" >audit.json")
 		printStep(w, "then, if your own database shows that they never ran",
 			op.suggest("replay", "--from", "audit.json", "--never-ran", "--reason", "WHY"))
 	}
-	if o.anyLost && op.records.Traits().HasTransactions && op.canReplay() {
+	if o.anyLost && op.session.records.Traits().HasTransactions && op.session.canReplay() {
 		printStep(w, "to save those whose records may be lost", again("--list", mayBeLost, "-o", "json")+" >lost.json")
 		printStep(w, "then, only for a transaction handler with no effect outside this database",
 			op.suggest("replay", "--from", "lost.json", "--lost", "--reason", "WHY"))

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -12,11 +11,15 @@ import (
 	"os/user"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // changeFlags are the flags of replay, dismiss, release, mark-done and forget.
@@ -89,7 +92,7 @@ func (o *changeFlags) errSeveralKeys(op *operator, entries []admin.Entry) error 
 
 func (o *changeFlags) run(ctx context.Context, op *operator, args []string) error {
 	o.Who = operatorName()
-	o.Retention = cmp.Or(o.Retention, op.longestRetention())
+	o.Retention = cmp.Or(o.Retention, longestRetention(op.session))
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
 	args, err := o.keys.takeID(op, args)
 	if err != nil {
@@ -104,6 +107,7 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	if a != nil {
 		op.warnOfCoverage(ctx, a, entries, o.keys.Topic)
 	}
+	c := op.session.config
 	switch {
 	case err != nil:
 		return err
@@ -111,12 +115,12 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 		return errors.New("no record matches; to name a key without a record, give it as application:topic:tag:id")
 	case o.takesOneKey() && len(entries) > 1:
 		return o.errSeveralKeys(op, entries)
-	case o.from == "" && entries[0].Status == admin.Absent && len(op.config.Topics) > 0 && !op.consumes(entries[0].Key):
+	case o.from == "" && entries[0].Status == admin.Absent && len(c.Topics) > 0 && !consumes(c, entries[0].Key):
 		return usageError("KEY has no record, and its application, topic or tag is not the consumer's: check its spelling")
-	case o.Action == admin.MarkDone && entries[0].Status == admin.Absent && op.unusedStore != nil && !o.Force:
+	case o.Action == admin.MarkDone && entries[0].Status == admin.Absent && op.session.unusedStore != nil && !o.Force:
 		// In the wrong store the record would stop nothing, and an order that was handled by hand would run again.
 		return usageError(fmt.Sprintf("nothing was changed, because %v. If the store is new or was emptied, add --force",
-			op.unusedStore))
+			op.session.unusedStore))
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, entries):
 		return usageError("nothing was changed: answer y at a terminal, or add --yes")
 	case o.DryRun:
@@ -162,44 +166,25 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the change log")
-	case o.Action == admin.MarkDone && o.Retention == 0 && op.unread != nil:
+	case o.Action == admin.MarkDone && o.Retention == 0 && op.session.unread != nil:
 		return usageError("--retention is missing, and the consumer's is unknown: see " + op.suggest("doctor"))
 	case o.EffectsLost && o.from == "":
 		return usageError("--lost needs --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
 		return errNoKeyGiven
-	case len(args) == 0 && o.keys != keySelector{} && op.application == "":
+	case len(args) == 0 && o.keys != keySelector{} && op.session.application == "":
 		return errNoApplication
 	}
 	if err := o.Validate(); err != nil || o.Action != admin.Replay {
 		return err
 	}
-	return cmp.Or(op.whyNoReplay(), op.openBroker(ctx))
+	return cmp.Or(op.session.whyNoReplay(), op.session.openBroker(ctx))
 }
 
 func (o *changeFlags) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
 	printSome(op.stderr, entries[:min(len(entries), 3)], len(entries))
 	fmt.Fprintln(op.stderr, o.Action.Effect())
 	return op.ask(ctx, fmt.Sprint(o.Action, " ", len(entries)))
-}
-
-// ask reports whether a person at a terminal answers the question with yes.
-func (op *operator) ask(ctx context.Context, question string) bool {
-	if !isTerminal(op.stdin) {
-		return false
-	}
-	fmt.Fprintf(op.stderr, "%s? [y/N] ", question)
-	answer := make(chan string, 1)
-	go func() { // reading cannot be cancelled, so this goroutine may last until the program exits
-		line, _ := bufio.NewReader(op.stdin).ReadString('\n') // a read error counts as "no"
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case line := <-answer:
-		return line == "y" || line == "yes"
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func (o *changeFlags) printResult(op *operator, r admin.Result) {
@@ -236,13 +221,6 @@ func (o *changeFlags) printResult(op *operator, r admin.Result) {
 		}
 		printSteps(w, r.Entry)
 	})
-}
-
-// printSteps prints the saved steps of a key below its line in a list.
-func printSteps(w io.Writer, e admin.Entry) {
-	for _, s := range e.Steps() {
-		fmt.Fprintln(w, "    step", describeStep(s))
-	}
 }
 
 // outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
@@ -310,4 +288,30 @@ func operatorName() string {
 	}
 	host, _ := os.Hostname() // the user name is useful without the host
 	return cmp.Or(os.Getenv("SUDO_USER"), name) + "@" + host
+}
+
+// longestRetention returns the longest retention of all topics. By default, mark-done keeps its record that long.
+func longestRetention(s *session) (longest time.Duration) {
+	for _, retention := range s.retentions() {
+		longest = max(longest, retention)
+	}
+	return cmp.Or(max(longest, saved.LongestRetention(s.affected)), s.config.Defaults.Retention)
+}
+
+// consumes reports whether the key's application, topic and tag match the consumer that c describes.
+func consumes(c config.Config, k store.Key) bool {
+	k = k.Bounded()
+	for _, t := range c.Topics {
+		for tag := range strings.SplitSeq(cmp.Or(t.Tags, "*"), "||") {
+			tag = strings.TrimSpace(tag)
+			if t.KeyWithoutTag || c.UsesKafka() {
+				tag = ""
+			}
+			own := store.Key{Application: c.KeyApplication(), Topic: t.Name, Tag: tag}.Bounded()
+			if own.Application == k.Application && own.Topic == k.Topic && (tag == "*" || own.Tag == k.Tag) {
+				return true
+			}
+		}
+	}
+	return false
 }

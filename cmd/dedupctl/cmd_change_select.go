@@ -15,7 +15,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -37,7 +36,7 @@ func (o *changeFlags) selectTargets(
 	case o.Action == admin.Dismiss, replays && o.MessageID == "" && o.keys.Status == admin.Dead:
 		return o.selectDeadLetters(ctx, op)
 	}
-	a, entries, err := op.selectEntries(ctx, &o.keys, args, o.searchLimits())
+	a, entries, err := o.keys.selectEntries(ctx, op, args, o.searchLimits())
 	noRecord := len(entries) == 0 && (err == nil || errors.Is(err, errors.ErrUnsupported))
 	if !noRecord || !replays || o.MessageID != "" || !o.keys.byID() {
 		return a, entries, err
@@ -66,7 +65,7 @@ func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*adm
 		o.unseen = letters.Unseen
 	}
 	if o.Action == admin.Dismiss { // A dead letter from the broker does not prove that this is the right store.
-		o.unseen = errors.Join(o.unseen, op.unusedStore)
+		o.unseen = errors.Join(o.unseen, op.session.unusedStore)
 	}
 	var names []string
 	for _, e := range letters.Open {
@@ -78,30 +77,6 @@ func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*adm
 		return nil, nil, usageError("several messages have this ID, so give one of these: " + strings.Join(names, ", "))
 	}
 	return a, letters.Open, nil
-}
-
-// deadLetters lists the open dead letters. It reads the dead-letter queue too, if it can reach the broker.
-func (op *operator) deadLetters(ctx context.Context, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
-	errBroker := op.whyNoBroker()
-	if errBroker == nil && op.application != everyApplication && op.application != op.config.KeyApplication() {
-		errBroker = errors.New("--application is not that of the group")
-	}
-	if errBroker == nil {
-		errBroker = op.openBroker(ctx)
-	}
-	a, err := op.admin(ctx)
-	if err != nil {
-		return nil, admin.DeadLetters{}, err
-	}
-	letters, err := a.DeadLetters(ctx, s)
-	for _, group := range letters.OtherGroups {
-		op.warn(fmt.Errorf("another group shares the application and also has open dead letters: to see them, use "+
-			"--group %s", shell.Quote(group)))
-	}
-	if errBroker != nil { // Only the text is kept, because a mistake in the file would change the exit code.
-		letters.Unseen = errors.Join(letters.Unseen, errors.New(errBroker.Error()))
-	}
-	return a, letters, err
 }
 
 // selectFromFile returns the messages that the file of --from lists.
@@ -124,7 +99,8 @@ func (o *changeFlags) selectFromFile(
 	if err != nil {
 		return nil, nil, usageError("--from wants the JSON output of an audit: " + err.Error())
 	}
-	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key.ID != "" && !op.consumes(e.Key) }) {
+	ofOtherConsumer := func(e admin.Entry) bool { return e.Key.ID != "" && !consumes(op.session.config, e.Key) }
+	if slices.ContainsFunc(entries, ofOtherConsumer) {
 		return nil, nil, usageError("--from lists a key whose application, topic or tag is not the consumer's")
 	}
 	switch {

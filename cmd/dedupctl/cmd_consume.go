@@ -65,7 +65,7 @@ func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
 	if err != nil {
 		return err
 	}
-	c, err := t.load(s.file)
+	c, err := t.loadConfig(s.file)
 	if err != nil {
 		return err
 	}

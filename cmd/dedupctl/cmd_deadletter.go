@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 )
@@ -46,7 +45,7 @@ func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) 
 		return usageError("MESSAGE-ID is missing: see " + op.suggest("stuck"))
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the change log")
-	case op.application == "":
+	case op.session.application == "":
 		return errNoApplication
 	}
 	o.Who = operatorName()
@@ -74,7 +73,7 @@ func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) 
 	if err != nil {
 		return err
 	}
-	return op.printMoved(q, status)
+	return printMoved(op, q, status)
 }
 
 // find returns the one queue that the message blocks.
@@ -101,7 +100,7 @@ func (o *deadLetterFlags) find(ctx context.Context, a *admin.Admin, id string) (
 	return first, nil
 }
 
-func (op *operator) printMoved(q admin.BlockedQueue, status admin.Status) error {
+func printMoved(op *operator, q admin.BlockedQueue, status admin.Status) error {
 	line := struct {
 		MessageID string       `json:"message_id"`
 		Queue     string       `json:"queue"`
@@ -114,34 +113,4 @@ func (op *operator) printMoved(q admin.BlockedQueue, status admin.Status) error 
 	return op.print(line, func(w io.Writer) {
 		fmt.Fprintf(w, "dead-letter: %s has moved; message %s %s\n", q.Queue, q.MessageID, outcome)
 	})
-}
-
-// printBlocked prints the part of stuck that lists blocked queues.
-func (op *operator) printBlocked(w io.Writer, b admin.Blocked) {
-	for _, q := range b.Queues {
-		fmt.Fprintln(w)
-		printBlockedQueue(w, q)
-		flags := append(op.scope(q.Application, ""), "--queue", q.Queue, "--reason", "WHY")
-		printStep(w, "to move it aside", op.suggestFor("dead-letter", q.MessageID, flags...))
-	}
-}
-
-// unlistedQueues returns an error if consumers have more blocking messages than they list.
-func unlistedQueues(b admin.Blocked) error {
-	if b.More == 0 {
-		return nil
-	}
-	return fmt.Errorf("%d newer messages also block a queue or a Kafka key, and are not listed", b.More)
-}
-
-func printBlockedQueue(w io.Writer, q admin.BlockedQueue) {
-	fmt.Fprintf(w, "queue %s is blocked since %s in %s\n", q.Queue, localtime.Format(q.Since), q.Process)
-	fmt.Fprintf(w, "  message %s  %s\n  %s", q.MessageID, cmp.Or(q.Key, "(no key)"), q.Why)
-	if q.Error != "" {
-		fmt.Fprint(w, "; last error: ", q.Error)
-	}
-	if !q.NextTry.IsZero() {
-		fmt.Fprint(w, "; next try at ", localtime.Format(q.NextTry))
-	}
-	fmt.Fprintln(w)
 }

@@ -19,27 +19,30 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 )
 
+// doctorCommand is "dedupctl doctor".
+type doctorCommand struct{ stuckFlags }
+
 func (t *tool) doctor() *cobra.Command {
-	var o stuckFlags
-	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers",
-		func(ctx context.Context, op *operator, _ []string) error {
-			var all []diag.Finding
-			checks := []func(context.Context) []diag.Finding{op.checkSettings, op.checkFile, op.checkStore, op.checkBroker}
-			for _, check := range checks {
-				ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-				all = append(all, check(ctx)...)
-				cancel()
-			}
-			return op.printDiagnosis(append(all, o.findings(ctx, op)...))
-		})
+	var o doctorCommand
+	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers", o.run)
 	o.olderThanFlag(c)
 	c.Long = c.Short + ".\nIt exits with 1 if there is a problem, else with 4 if something is unknown, else with 0.\n" +
 		"All that the command stuck lists is a problem. It writes test records, so it needs the account of a consumer."
 	return c
 }
 
+func (o *doctorCommand) run(ctx context.Context, op *operator, _ []string) error {
+	all := append(checkSettings(op.session), checkFile(op.session)...)
+	for _, check := range []func(context.Context, *operator) []diag.Finding{checkStore, checkBroker} {
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		all = append(all, check(ctx, op)...)
+		cancel()
+	}
+	return printDiagnosis(op, append(all, o.checkStuck(ctx, op)...))
+}
+
 // printDiagnosis prints a verdict and then the findings, the worst first. It returns the result of doctor.
-func (op *operator) printDiagnosis(all []diag.Finding) error {
+func printDiagnosis(op *operator, all []diag.Finding) error {
 	byLevel := map[string][]diag.Finding{}
 	for _, f := range all {
 		byLevel[f.Level] = append(byLevel[f.Level], f)
@@ -76,19 +79,8 @@ func (op *operator) printDiagnosis(all []diag.Finding) error {
 	return printedError{result}
 }
 
-func (op *operator) printFinding(w io.Writer, f diag.Finding) {
-	oneLine := func(text string) string { return op.completeCommands(strings.ReplaceAll(text, "\n", "; ")) }
-	f.What = oneLine(f.What) // It may quote a server or another client.
-	f.Why = oneLine(f.Why)
-	f.Fix = oneLine(f.Fix)
-	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
-	if f.Level != diag.Fine {
-		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
-	}
-}
-
 // checkSettings reports what the tool lacks of the consumers' settings, and where the file differs from them.
-func (op *operator) checkSettings(context.Context) (all []diag.Finding) {
+func checkSettings(s *session) (all []diag.Finding) {
 	const check = "settings"
 	add := func(err error, level, why, fix string) {
 		if err != nil {
@@ -97,43 +89,43 @@ func (op *operator) checkSettings(context.Context) (all []diag.Finding) {
 	}
 	const refuses = "commands that change records refuse"
 	const asItSays = "follow the advice above"
-	add(op.contradiction, diag.Problem, refuses, asItSays)
-	add(op.doubt(), diag.Unknown, "answers may be incomplete, and "+refuses, asItSays)
-	add(cmp.Or(op.missingCache, op.otherCache), diag.Unknown, "the cache is not checked, and "+refuses, asItSays)
-	for _, text := range op.differences {
+	add(s.contradiction, diag.Problem, refuses, asItSays)
+	add(s.doubt(), diag.Unknown, "answers may be incomplete, and "+refuses, asItSays)
+	add(cmp.Or(s.missingCache, s.otherCache), diag.Unknown, "the cache is not checked, and "+refuses, asItSays)
+	for _, text := range s.differences {
 		add(errors.New(text), diag.Warning, "dedupctl uses the consumers' value",
 			"restart the consumers if they are to use the new value; otherwise leave it out")
 	}
-	switch err := op.whyNoBroker(); {
+	switch err := s.whyNoBroker(); {
 	case errors.Is(err, errNoBroker):
 		add(err, diag.Unknown, "the broker is not checked, and replay does not work",
 			"nothing, if your consumer uses another client; otherwise "+addBroker)
 	case errors.Is(err, errOtherClient):
 		add(err, diag.Unknown, "the broker is not checked", "use the broker's own tools")
-	case op.learned && op.unread == nil && op.doubt() == nil:
+	case s.learned && s.unread == nil && s.doubt() == nil:
 		add(err, diag.Unknown, "the broker is not checked", "use package admin inside your service")
 	}
-	if op.learned && len(all) == 0 {
-		all = append(all, diag.Passed(check, "taken from the consumers of %s", op.config.Group()))
+	if s.learned && len(all) == 0 {
+		all = append(all, diag.Passed(check, "taken from the consumers of %s", s.config.Group()))
 	}
 	return all
 }
 
 // checkFile checks a file as a consumer would. One without topics only says where the servers are.
-func (op *operator) checkFile(context.Context) (all []diag.Finding) {
+func checkFile(s *session) (all []diag.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
 		fix := "change that"
-		if file := op.connection.file; file != "" {
+		if file := s.connection.file; file != "" {
 			fix += ", then run dedupctl config validate " + shell.Quote(file)
 		}
 		for _, p := range problems {
 			all = append(all, diag.Found(check, "%v", p).If(true, level, why, fix))
 		}
 	}
-	c := op.given
-	list(slices.Concat(op.unread, storeadmin.Validate(c)), diag.Problem, "consumers refuse to start")
-	if op.unread != nil || op.connection.file == "" || (len(c.Topics) == 0 && op.learned) {
+	c := s.given
+	list(slices.Concat(s.unread, storeadmin.Validate(c)), diag.Problem, "consumers refuse to start")
+	if s.unread != nil || s.connection.file == "" || (len(c.Topics) == 0 && s.learned) {
 		return all
 	}
 	if !namesBroker(c) || len(c.Topics) == 0 {
@@ -155,28 +147,28 @@ func (op *operator) checkFile(context.Context) (all []diag.Finding) {
 	return all
 }
 
-func (op *operator) checkStore(ctx context.Context) []diag.Finding {
-	all := storeadmin.Examine(ctx, op.config.Store)
+func checkStore(ctx context.Context, op *operator) []diag.Finding {
+	all := storeadmin.Examine(ctx, op.session.config.Store)
 	a, err := op.admin(ctx)
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.config.Store),
-		doctor.Examine(ctx, a, op.records, op.config.ShortestLease()))
+	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.session.config.Store),
+		doctor.Examine(ctx, a, op.session.records, op.session.config.ShortestLease()))
 }
 
-func (op *operator) checkBroker(ctx context.Context) []diag.Finding {
-	if op.whyNoBroker() != nil {
+func checkBroker(ctx context.Context, op *operator) []diag.Finding {
+	if op.session.whyNoBroker() != nil {
 		return nil // The checks before this one have reported why.
 	}
-	if err := op.openBroker(ctx); err != nil {
+	if err := op.session.openBroker(ctx); err != nil {
 		return []diag.Finding{diag.Unchecked("broker", err)}
 	}
-	return op.broker.(diag.Examiner).Examine(ctx)
+	return op.session.broker.(diag.Examiner).Examine(ctx)
 }
 
-// findings turns the report of "dedupctl stuck" into findings of doctor.
-func (o *stuckFlags) findings(ctx context.Context, op *operator) (all []diag.Finding) {
+// checkStuck turns the report of "dedupctl stuck" into findings of doctor.
+func (o *doctorCommand) checkStuck(ctx context.Context, op *operator) (all []diag.Finding) {
 	const check = "stuck"
 	if _, err := op.admin(ctx); err != nil {
 		return nil // checkStore has reported why

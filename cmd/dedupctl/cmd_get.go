@@ -54,7 +54,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	case g.timeout < 0 || g.depth < 1:
 		return usageError("--timeout must not be below 0, and --depth not below 1")
 	}
-	a, entries, err := op.selectEntries(ctx, &g.keys, args, g.searchLimits)
+	a, entries, err := g.keys.selectEntries(ctx, op, args, g.searchLimits)
 	var result error
 	switch {
 	case len(entries) > 0 && errors.Is(err, inspect.ErrIncomplete):
@@ -68,8 +68,8 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	switch {
 	case len(args) > 0:
 		k = entries[0].Key
-	case op.application != everyApplication:
-		k.Application = op.application
+	case op.session.application != everyApplication:
+		k.Application = op.session.application
 	}
 	if g.bodies {
 		for i, e := range entries {
@@ -79,7 +79,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 	if !slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent || e.Cached != "" }) {
 		return g.showWithoutRecord(ctx, op, a, k)
 	}
-	if err := op.printRecords(entries); err != nil {
+	if err := printRecords(op, entries); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent }) {
@@ -96,7 +96,7 @@ func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin
 	list := g.findMessages(ctx, op, k, false)
 	hasKey := func(m inspect.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }
 	if len(list.found) > 0 && !slices.ContainsFunc(list.found, hasKey) {
-		op.sayMessageID(list.found[0])
+		sayMessageID(op, list.found[0])
 		return g.printMessages(op, list)
 	}
 	var result error = errNoRecord
@@ -107,7 +107,8 @@ func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin
 	} else {
 		op.say("%v", errNoRecord)
 	}
-	if len(list.found) > 0 && !slices.ContainsFunc(list.found, isDeadLetter) && op.canAudit(list.found[0].Key.Topic) {
+	mayBeWaiting := len(list.found) > 0 && !slices.ContainsFunc(list.found, isDeadLetter)
+	if mayBeWaiting && op.session.canAudit(list.found[0].Key.Topic) {
 		since := localtime.Of(list.found[0].Sent.Add(-time.Minute)).Format(time.RFC3339)
 		op.say("  its message may be waiting, in an open transaction, or skipped; to find out: %s",
 			op.suggest("audit", "--since", since, "--topic", list.found[0].Key.Topic))
@@ -118,14 +119,14 @@ func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin
 	if len(list.found) == 0 && (op.verbose() || brokerMessageID.MatchString(k.ID)) {
 		op.say("The ID is taken as a business key. If it is a message ID, this says nothing about that message.")
 	}
-	op.explainMissingRecord(a, coverage, k.Topic)
+	explainMissingRecord(op, a, coverage, k.Topic)
 	return cmp.Or[error](g.printMessages(op, list), printedError{result})
 }
 
 // brokerMessageID matches the message IDs that RocketMQ's clients make, and those of Kafka.
 var brokerMessageID = regexp.MustCompile(`^([0-9A-Fa-f]{32,}|\d+@\d+)$`)
 
-func (op *operator) sayMessageID(m inspect.Message) {
+func sayMessageID(op *operator, m inspect.Message) {
 	if m.Key.ID == "" {
 		op.say("this is a message ID, and the message has no readable key")
 		return
@@ -136,7 +137,7 @@ func (op *operator) sayMessageID(m inspect.Message) {
 // explainMissingRecord prints why an order may have run although its key has no record and the store has lost no data.
 // The record may have expired, its transaction may still be open, or the handler may have run while the store was down.
 // Without --verbose, it prints a reason only if the age of the store or the topic's settings make it likely.
-func (op *operator) explainMissingRecord(a *admin.Admin, coverage admin.Coverage, topic string) {
+func explainMissingRecord(op *operator, a *admin.Admin, coverage admin.Coverage, topic string) {
 	retentions := a.Retentions(topic)
 	shortest := slices.Min(slices.Collect(maps.Values(retentions)))
 	oldEnough := !coverage.Since.IsZero() && time.Since(coverage.Since) > shortest
@@ -144,16 +145,16 @@ func (op *operator) explainMissingRecord(a *admin.Admin, coverage admin.Coverage
 		op.say("A record may have expired: a done key is kept for %s.", describeRetentions(retentions))
 	}
 	runsUnprotected := func(t config.Topic) bool {
-		policy := op.config.PolicyOf(t)
+		policy := op.session.config.PolicyOf(t)
 		return cmp.Or(topic, t.Name) == t.Name && (policy.OnStoreDown == dedup.RunUnprotected || policy.Mode == dedup.Shadow)
 	}
-	if slices.ContainsFunc(op.config.Topics, runsUnprotected) || op.verbose() {
+	if slices.ContainsFunc(op.session.config.Topics, runsUnprotected) || op.verbose() {
 		op.say("A run may have no record while its transaction is open, or if it ran while the store was down.")
 	}
 }
 
 // printRecords prints the entries of a business ID.
-func (op *operator) printRecords(entries []admin.Entry) error {
+func printRecords(op *operator, entries []admin.Entry) error {
 	for i, e := range entries {
 		err := op.print(e, func(w io.Writer) {
 			if i > 0 {
@@ -183,18 +184,6 @@ func describeRetentions(byTopic map[string]time.Duration) string {
 	return strings.Join(parts, ", ")
 }
 
-// statusSince formats the status and the time when it began. For a running key whose start time is unknown, it shows
-// how long the key has been running at least.
-func statusSince(e admin.Entry) string {
-	switch {
-	case !e.Since.IsZero():
-		return fmt.Sprintf("%s since %s", e.Status, localtime.Format(e.Since))
-	case e.Status == admin.Running:
-		return fmt.Sprintf("%s for at least %v", e.Status, e.Age.Truncate(time.Second))
-	}
-	return string(e.Status)
-}
-
 // describe prints an entry for "dedupctl get", with one line for each field that has a value.
 func describe(w io.Writer, e admin.Entry) {
 	line := func(known bool, name, format string, args ...any) {
@@ -222,18 +211,6 @@ func describe(w io.Writer, e admin.Entry) {
 	line(e.Operator != "", "operator", "%s (%s)", e.Operator, localtime.Format(e.OperatorAt))
 	line(r.ExpiresIn > 0, "expires", "%s (in %v)", localtime.Format(e.Expires), rounded(r.ExpiresIn))
 	line(true, "next delivery", "%s", e.NextDelivery())
-}
-
-// describeStep formats a step as its name, its status in parentheses and its result, if that was asked for.
-func describeStep(s admin.Step) string {
-	return strings.TrimSpace(fmt.Sprintf("%s (%s) %s", s.Name, s.Status, s.Result))
-}
-
-func owner(e admin.Entry) string {
-	if e.OwnerGone {
-		return e.Owner + "(gone)"
-	}
-	return cmp.Or(e.Owner, "-")
 }
 
 // rounded rounds a duration to whole seconds, and to at least one.

@@ -51,8 +51,9 @@ func (g *getFlags) findMessages(ctx context.Context, op *operator, k store.Key, 
 	if g.timeout == 0 {
 		return list
 	}
-	list.notSearched = op.cannotSearch()
-	if list.notSearched == "" {
+	if err := op.session.whyNoBroker(); err != nil {
+		list.notSearched = err.Error()
+	} else {
 		found, err := g.search(ctx, op, k)
 		if errors.Is(err, admin.ErrOtherConsumer) {
 			list.notSearched = err.Error()
@@ -92,7 +93,7 @@ func (g *getFlags) addOpenLetters(ctx context.Context, op *operator, k store.Key
 // printMessages prints what to do about the key's dead letters, then its messages, and with --body their bodies.
 func (g *getFlags) printMessages(op *operator, list messageList) error {
 	if op.format == "table" {
-		op.printOpenLetters(list)
+		printOpenLetters(op, list)
 	}
 	if list.notSearched != "" {
 		fmt.Fprintln(op.stderr, "dedupctl: messages are not listed:", list.notSearched)
@@ -113,7 +114,7 @@ func (g *getFlags) printMessages(op *operator, list messageList) error {
 	return nil
 }
 
-func (op *operator) printOpenLetters(list messageList) {
+func printOpenLetters(op *operator, list messageList) {
 	switch {
 	case len(list.letters) > 0:
 		op.say("\nThis order has open dead letters: %d. They get no more retries, whatever the status of the key is.",
@@ -125,21 +126,14 @@ func (op *operator) printOpenLetters(list messageList) {
 	}
 }
 
-// cannotSearch returns why the broker cannot be searched, or "" if it can.
-func (op *operator) cannotSearch() string {
-	if err := op.whyNoBroker(); err != nil {
-		return err.Error()
-	}
-	return ""
-}
-
 func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]inspect.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	if err := op.openBroker(ctx); err != nil {
+	if err := op.session.openBroker(ctx); err != nil {
 		return nil, err
 	}
-	op.application = op.config.KeyApplication() // the broker knows the topics and retries of this consumer only
+	// The broker knows the topics and retries of this consumer only.
+	op.session.application = op.session.config.KeyApplication()
 	a, err := op.admin(ctx)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func (t *tool) ls() *cobra.Command {
 			if err := cmp.Or(err, ks.Validate()); err != nil {
 				return err
 			}
-			return op.list(ctx, ks.Selection)
+			return listKeys(ctx, op, ks.Selection)
 		})
 	c.Long = c.Short + ".\nThe dead ones are the open dead letters, as in the command stuck: one line for each message."
 	ks.selectionFlags(c)
@@ -35,9 +35,9 @@ func (t *tool) ls() *cobra.Command {
 // listRow has fixed widths, because a row is printed before the later ones are known.
 const listRow = "%-40v  %-10v  %-29v  %-24v  %v\n"
 
-// list prints the selected keys while the store is scanned.
-func (op *operator) list(ctx context.Context, selection admin.Selection) (err error) {
-	a, letters, err := op.lettersToList(ctx, selection)
+// listKeys prints the selected keys while the store is scanned.
+func listKeys(ctx context.Context, op *operator, selection admin.Selection) (err error) {
+	a, letters, err := lettersToList(ctx, op, selection)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	}
 	for e, err := range a.ListWith(ctx, selection, letters) {
 		if err == nil {
-			err = op.printRow(w, e)
+			err = printRow(w, op, e)
 		}
 		if err == nil && watched {
 			err = buffer.Flush()
@@ -63,14 +63,14 @@ func (op *operator) list(ctx context.Context, selection admin.Selection) (err er
 	switch {
 	case selection.Status == admin.Dead:
 		unseen = errors.Join(unseen, letters.Unseen)
-	case op.whyNoBroker() == nil || op.verbose(): // All keys with a record are listed, but some may be dead letters.
-		op.warn(letters.Unseen)
+	case op.session.whyNoBroker() == nil || op.verbose():
+		op.warn(letters.Unseen) // All keys with a record are listed, but some may be dead letters.
 	}
 	return verdict("", unseen)
 }
 
 // lettersToList reads the dead letters, unless they cannot change the list of the selection.
-func (op *operator) lettersToList(ctx context.Context, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
+func lettersToList(ctx context.Context, op *operator, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
 	if s.Status == "" || s.Status == admin.Dead || s.Status == admin.Retrying {
 		return op.deadLetters(ctx, s)
 	}
@@ -78,7 +78,7 @@ func (op *operator) lettersToList(ctx context.Context, s admin.Selection) (*admi
 	return a, admin.DeadLetters{}, err
 }
 
-func (op *operator) printRow(w io.Writer, e admin.Entry) error {
+func printRow(w io.Writer, op *operator, e admin.Entry) error {
 	if op.format == "json" {
 		return writeJSON(w, e)
 	}

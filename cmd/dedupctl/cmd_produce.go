@@ -72,7 +72,7 @@ func (t *tool) runProduce(ctx context.Context, file string, fl produceFlags) err
 // producerConfig loads the configuration file, or makes a configuration from --name-server and --topic.
 func (t *tool) producerConfig(file string, fl produceFlags) (config.Config, error) {
 	if file != "" {
-		return t.load(file)
+		return t.loadConfig(file)
 	}
 	c := config.Default()
 	c.RocketMQ.NameServers = splitAddresses(fl.nameServers)
@@ -258,11 +258,4 @@ func unknownTopicWarning(c config.Config, topic string) string {
 	}
 	return fmt.Sprintf("topic %s is not in the configuration: its consumers take %s only",
 		topic, strings.Join(names, ", "))
-}
-
-func topicNames(c config.Config) (names []string) {
-	for _, t := range c.Topics {
-		names = append(names, t.Name)
-	}
-	return names
 }

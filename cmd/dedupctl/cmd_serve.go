@@ -44,10 +44,10 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 	if p.writes {
 		o.Authorize = func(r *http.Request) string { name, _, _ := r.BasicAuth(); return name }
 	}
-	if p.writes && op.unread != nil {
-		return op.unread
+	if p.writes && op.session.unread != nil {
+		return op.session.unread
 	}
-	if p.writes && op.application == "" {
+	if p.writes && op.session.application == "" {
 		return errNoApplication
 	}
 	page, err := newSite(ctx, op, o)
@@ -55,7 +55,7 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 		return err
 	}
 	defer page.close()
-	log := logger(op.stderr, op.config.Log.Format, slog.LevelWarn)
+	log := logger(op.stderr, op.session.config.Log.Format, slog.LevelWarn)
 	probes := consumer.Probes(func() bool { return ctx.Err() == nil })
 	address, stop, err := listen(ctx, p.address, withProbes(probes, newLogin(password, log, page)))
 	if err != nil {

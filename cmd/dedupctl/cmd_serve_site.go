@@ -44,7 +44,7 @@ func newSite(ctx context.Context, op *operator, o console.Options) (_ *site, err
 }
 
 func (s *site) newGeneration(ctx context.Context, from *operator) (*generation, error) {
-	op := &operator{tool: from.tool, operatorFlags: from.operatorFlags, given: from.given, unread: from.unread}
+	op := &operator{tool: from.tool, operatorFlags: from.operatorFlags, session: from.session.renewed()}
 	g := &generation{op: op}
 	if err := g.open(ctx, s.options); err != nil {
 		_ = op.close() // Nothing was written.
@@ -56,22 +56,22 @@ func (s *site) newGeneration(ctx context.Context, from *operator) (*generation, 
 
 func (g *generation) open(ctx context.Context, o console.Options) error {
 	op := g.op
-	if err := op.learn(ctx, ""); err != nil {
+	if err := op.session.learn(ctx, ""); err != nil {
 		return err
 	}
-	if op.whyNoBroker() == nil && !op.otherClient {
-		if err := op.openBroker(ctx); err != nil {
+	if op.session.whyNoBroker() == nil && !op.session.otherClient {
+		if err := op.session.openBroker(ctx); err != nil {
 			return err
 		}
 		if o.Authorize != nil { // A page that allows changes also offers replays.
-			op.contradiction = cmp.Or(op.contradiction, op.unconfirmed)
+			op.session.contradiction = cmp.Or(op.session.contradiction, op.session.unconfirmed)
 		}
 	}
 	a, err := op.admin(ctx)
 	if err != nil {
 		return err
 	}
-	g.state = settingsState(op.groups, op.scopeTopics)
+	g.state = settingsState(op.session.groups, op.session.scopeTopics)
 	g.handler = console.New(a, o)
 	return nil
 }
@@ -110,12 +110,12 @@ func (s *site) refresh(ctx context.Context) error {
 	s.refreshing.Lock()
 	defer s.refreshing.Unlock()
 	old := s.current // Only a holder of refreshing changes it.
-	groups, err := old.op.readGroups(ctx)
+	groups, err := old.op.session.readGroups(ctx)
 	if err != nil {
 		return fmt.Errorf("the consumers' settings cannot be read: %w", err)
 	}
-	topics, err := old.op.readScopeTopics(ctx, old.op.config.KeyApplication())
-	sameCache := (old.op.checkCache(ctx) == nil) == (old.op.otherCache == nil)
+	topics, err := old.op.session.readScopeTopics(ctx, old.op.session.config.KeyApplication())
+	sameCache := (old.op.session.checkCache(ctx) == nil) == (old.op.session.otherCache == nil)
 	if err != nil || (sameCache && settingsState(groups, topics) == old.state) {
 		return err
 	}

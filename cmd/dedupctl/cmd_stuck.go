@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
@@ -27,8 +26,11 @@ type stuckFlags struct {
 	given     func(flag string) bool
 }
 
+// stuckCommand is "dedupctl stuck".
+type stuckCommand struct{ stuckFlags }
+
 func (t *tool) stuck() *cobra.Command {
-	var o stuckFlags
+	var o stuckCommand
 	c, _ := t.inspect("stuck", "Show the messages that need a person, and the commands that help", o.run)
 	c.Flags().StringVar(&o.topic, "topic", "", "only messages of this `TOPIC`")
 	o.olderThanFlag(c)
@@ -118,8 +120,7 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*admin.Admin, *stu
 
 // readLag adds the lag of the topics to the report, and returns why more messages may wait.
 func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *admin.Admin, r *stuckReport) error {
-	ownGroup := op.application == everyApplication || op.application == op.config.KeyApplication()
-	if !a.HasBroker() || !ownGroup {
+	if !a.HasBroker() || !op.session.selectsOwnKeys() {
 		return nil // the list of dead letters says that the broker was not read
 	}
 	lags, err := a.Lag(ctx)
@@ -135,7 +136,7 @@ func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *admin.Admin, 
 	return err
 }
 
-func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
+func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error {
 	a, r, err := o.read(ctx, op)
 	if err != nil {
 		return err
@@ -144,19 +145,19 @@ func (o *stuckFlags) run(ctx context.Context, op *operator, _ []string) error {
 	r.Complete = unseen == nil
 	err = op.print(r, func(w io.Writer) {
 		o.printVerdict(w, op, r)
-		op.printBlocked(w, r.Blocked)
+		printBlocked(w, op, r.Blocked)
 		for _, l := range r.Lag {
 			if f := doctor.Lag(l); f.Level != diag.Fine || op.verbose() {
 				op.printFinding(w, f)
 			}
 		}
-		op.printSurvey(w, r.Survey, len(r.Blocked.Queues) > 0)
+		printSurvey(w, op, r.Survey, len(r.Blocked.Queues) > 0)
 		o.printDeadLetters(w, op, r.letters)
 	})
 	return op.verdictAfterTable(r.problems(), unseen, err)
 }
 
-func (o *stuckFlags) printVerdict(w io.Writer, op *operator, r *stuckReport) {
+func (o *stuckCommand) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 	switch {
 	case r.problems() != "":
 		fmt.Fprintln(w, "Stuck:", r.problems())
@@ -167,7 +168,7 @@ func (o *stuckFlags) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 	}
 	fmt.Fprintf(w, "Nothing is stuck. No dead letter is open, and no key has been running or retrying for %v.\n",
 		o.olderThan)
-	if op.canAudit("") {
+	if op.session.canAudit("") {
 		printStep(w, "to find messages that no consumer has received", op.suggest("audit"))
 	}
 	if op.verbose() {
@@ -175,8 +176,26 @@ func (o *stuckFlags) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 	}
 }
 
+// printBlocked prints the blocked queues, each with the command that moves its first message aside.
+func printBlocked(w io.Writer, op *operator, b admin.Blocked) {
+	for _, q := range b.Queues {
+		fmt.Fprintln(w)
+		printBlockedQueue(w, q)
+		flags := append(op.scope(q.Application, ""), "--queue", q.Queue, "--reason", "WHY")
+		printStep(w, "to move it aside", op.suggestFor("dead-letter", q.MessageID, flags...))
+	}
+}
+
+// unlistedQueues returns an error if consumers have more blocking messages than they list.
+func unlistedQueues(b admin.Blocked) error {
+	if b.More == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d newer messages also block a queue or a Kafka key, and are not listed", b.More)
+}
+
 // printSurvey prints the running and the retrying keys, with the command for the oldest of each.
-func (op *operator) printSurvey(w io.Writer, survey admin.Survey, anyBlocked bool) {
+func printSurvey(w io.Writer, op *operator, survey admin.Survey, anyBlocked bool) {
 	var unlessBlocking string
 	if anyBlocked {
 		unlessBlocking = ", and it blocks no queue"
@@ -197,19 +216,16 @@ func (op *operator) printSurvey(w io.Writer, survey admin.Survey, anyBlocked boo
 		printSome(w, g.Oldest, g.Count)
 		key := g.Oldest[0].Key.String()
 		printStep(w, "fix the cause before the next retry; to see the error", op.suggestFor("get", key))
-		if op.canReplay() {
+		if op.session.canReplay() {
 			printStep(w, "if no retry comes, your own database shows no run"+unlessBlocking,
 				op.suggestFor("replay", key, "--never-ran", "--reason", "WHY"))
 		}
 	}
 }
 
-// examplesShown is how many messages of one kind stuck and audit print without --verbose.
-const examplesShown = 10
-
-func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.DeadLetters) {
+func (o *stuckCommand) printDeadLetters(w io.Writer, op *operator, letters admin.DeadLetters) {
 	replayAll := func(example admin.Entry, flags ...string) string {
-		scope := op.scope(cmp.Or(op.application, example.Key.Application), o.topic)
+		scope := op.scope(cmp.Or(op.session.application, example.Key.Application), o.topic)
 		return op.suggest("replay", slices.Concat([]string{"--status", "dead"}, flags, scope, []string{"--reason", "WHY"})...)
 	}
 	for _, g := range letters.Groups() {
@@ -226,7 +242,7 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 		if hint := errorTextHint(oldest); hint != "" {
 			fmt.Fprintln(w, "  error text:", hint)
 		}
-		if g.Count > 1 && op.canReplay() && !letters.ReplayTogether && slices.ContainsFunc(g.Oldest, canRun) {
+		if g.Count > 1 && op.session.canReplay() && !letters.ReplayTogether && slices.ContainsFunc(g.Oldest, canRun) {
 			printStep(w, "to run all when the cause is fixed", replayAll(oldest, "--error", g.Error))
 		}
 		if g.Count > 1 {
@@ -234,35 +250,8 @@ func (o *stuckFlags) printDeadLetters(w io.Writer, op *operator, letters admin.D
 		}
 		op.printLetterSteps(w, oldest, letters.Open, o.topic)
 	}
-	if letters.ReplayTogether && op.canReplay() {
+	if letters.ReplayTogether && op.session.canReplay() {
 		fmt.Fprintln(w, "\nThese dead letters must run in their order.")
 		printStep(w, "to replay them together", replayAll(letters.Open[0]))
 	}
-}
-
-// printSome prints the entries, and how many of the total are left out.
-func printSome(w io.Writer, entries []admin.Entry, of int) {
-	for _, e := range entries {
-		fmt.Fprintf(w, "  %s  %s  %s", nameOf(e), statusSince(e), owner(e))
-		if e.Message != nil && e.Message.Note != "" {
-			fmt.Fprintf(w, "  (%s)", e.Message.Note)
-		}
-		fmt.Fprintln(w)
-		if e.ErrorText != "" {
-			fmt.Fprintln(w, "    error text:", e.ErrorText)
-		}
-		printSteps(w, e)
-	}
-	if of > len(entries) {
-		fmt.Fprintf(w, "  and %d more\n", of-len(entries))
-	}
-}
-
-// nameOf returns the key of an entry, after its message ID if it stands for a message. The ID may come from a file, so
-// its control characters are escaped.
-func nameOf(e admin.Entry) string {
-	if e.Message == nil {
-		return e.Key.String()
-	}
-	return printable.Line(e.Message.ID) + "  " + e.Key.String()
 }

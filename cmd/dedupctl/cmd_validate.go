@@ -3,11 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	_ "github.com/jackc/pgx/v5/stdlib" // Package open uses the PostgreSQL driver that the program has registered.
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
@@ -73,38 +71,6 @@ func checkClient(c config.Config) error {
 		return usageError(err.Error())
 	}
 	return nil
-}
-
-// load reads the configuration and sets up logging from its log section.
-func (t *tool) load(file string) (config.Config, error) {
-	c, err := config.Load(file)
-	if err != nil {
-		return c, err
-	}
-	t.setUpLog(c.Log)
-	return c, nil
-}
-
-// setUpLog sends the log of the tool and of the clients to standard error.
-func (t *tool) setUpLog(o config.Log) {
-	var level slog.Level
-	_ = level.UnmarshalText([]byte(o.Level)) // the configuration has been validated
-	t.log = logger(t.stderr, o.Format, level)
-	slog.SetDefault(t.log)
-	// The clients write routine lines at level info every few seconds, so show only their warnings.
-	clients := level
-	if level == slog.LevelInfo {
-		clients = slog.LevelWarn
-	}
-	open.LogTo(logger(t.stderr, o.Format, clients))
-}
-
-func logger(w io.Writer, format string, level slog.Level) *slog.Logger {
-	o := &slog.HandlerOptions{Level: level}
-	if format == "json" {
-		return slog.New(slog.NewJSONHandler(w, o))
-	}
-	return slog.New(slog.NewTextHandler(w, o))
 }
 
 // checkPushConsumer builds the RocketMQ listener and client, without connecting, to see if they accept the settings.

@@ -15,6 +15,16 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
+// loadConfig reads the configuration and sets up logging from its log section.
+func (t *tool) loadConfig(file string) (config.Config, error) {
+	c, err := config.Load(file)
+	if err != nil {
+		return c, err
+	}
+	t.setUpLog(c.Log)
+	return c, nil
+}
+
 // loadPartly reads a file of which a command needs only a part. It returns the problems that kept a value from being
 // read, such as a misspelt key.
 func loadPartly(file string) (c config.Config, unread config.Problems) {
@@ -109,4 +119,11 @@ func withAnyBroker(c config.Config) config.Config {
 		c.Topics = []config.Topic{{Name: name, Key: "keys"}}
 	}
 	return c
+}
+
+func topicNames(c config.Config) (names []string) {
+	for _, t := range c.Topics {
+		names = append(names, t.Name)
+	}
+	return names
 }

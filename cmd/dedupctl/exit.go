@@ -1,13 +1,8 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-
-	"github.com/spf13/cobra"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // The exit codes of dedupctl.
@@ -59,16 +54,4 @@ func (op *operator) verdictAfterTable(problem string, unseen ...error) error {
 
 func isProblem(err error) bool {
 	return errors.As(err, new(problemError))
-}
-
-// inspect is operate for a command that only reads. If it fails, it exits with code 4, so that a script does not take
-// a server that is down for a finding such as "no record".
-func (t *tool) inspect(use, short string, run operation) (*cobra.Command, *operator) {
-	return t.operate(use, short, func(ctx context.Context, op *operator, args []string) error {
-		err := run(ctx, op, args)
-		if isProblem(err) || errors.Is(err, errIncomplete) || errors.Is(err, store.ErrInvalid) {
-			return err
-		}
-		return verdict("", err)
-	})
 }

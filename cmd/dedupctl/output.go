@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -38,6 +40,32 @@ func (op *operator) say(format string, args ...any) {
 		out = op.stderr
 	}
 	fmt.Fprintf(out, format+"\n", args...)
+}
+
+// warn prints err as a warning, unless it is nil.
+func (t *tool) warn(err error) {
+	if err != nil {
+		fmt.Fprintln(t.stderr, "dedupctl: warning:", t.completeCommands(err.Error()))
+	}
+}
+
+// ask reports whether a person at a terminal answers the question with yes.
+func (t *tool) ask(ctx context.Context, question string) bool {
+	if !isTerminal(t.stdin) {
+		return false
+	}
+	fmt.Fprintf(t.stderr, "%s? [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // reading cannot be cancelled, so this goroutine may last until the program exits
+		line, _ := bufio.NewReader(t.stdin).ReadString('\n') // a read error counts as "no"
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case line := <-answer:
+		return line == "y" || line == "yes"
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // writeJSON writes a value as one line. It also escapes the invisible characters that JSON allows, such as U+009B and

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
@@ -25,8 +24,8 @@ func (op *operator) readCoverage(
 ) (admin.Coverage, error) {
 	c, err := a.Coverage(ctx, application, topic)
 	switch {
-	case op.doubt() != nil:
-		return c, op.doubt()
+	case op.session.doubt() != nil:
+		return c, op.session.doubt()
 	case err != nil:
 		return c, err
 	case !c.Complete:
@@ -41,7 +40,7 @@ func (op *operator) readCoverage(
 // merely because consumers have begun to use the store recently.
 func (op *operator) warnOfCoverage(ctx context.Context, a *admin.Admin, entries []admin.Entry, topic string) {
 	c, err := op.readCoverage(ctx, a, applicationOf(entries), topic)
-	onlyNew := op.doubt() == nil && !c.Since.IsZero() && c.Loss.IsZero() && c.UnknownTopic == ""
+	onlyNew := op.session.doubt() == nil && !c.Since.IsZero() && c.Loss.IsZero() && c.UnknownTopic == ""
 	absent := func(e admin.Entry) bool { return e.Status == admin.Absent }
 	if !onlyNew || op.verbose() || len(entries) == 0 || slices.ContainsFunc(entries, absent) {
 		op.warn(err)
@@ -65,11 +64,4 @@ func checkOmitted(ctx context.Context, a *admin.Admin, selection admin.Selection
 		return errCompact
 	}
 	return nil
-}
-
-// warn prints err as a warning, unless it is nil.
-func (op *operator) warn(err error) {
-	if err != nil {
-		fmt.Fprintln(op.stderr, "dedupctl: warning:", op.completeCommands(err.Error()))
-	}
 }

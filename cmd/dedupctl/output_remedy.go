@@ -6,7 +6,6 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -14,30 +13,6 @@ import (
 
 // printStep prints a line that says when a command helps, and then the command.
 func printStep(w io.Writer, when, command string) { fmt.Fprintf(w, "  %s: %s\n", when, command) }
-
-// suggestFor is suggest for a command whose argument is a key or an ID, which may begin with a dash.
-func (op *operator) suggestFor(verb, id string, flags ...string) string {
-	if strings.HasPrefix(id, "-") {
-		return op.suggest(verb, slices.Concat(flags, []string{"--", id})...)
-	}
-	return op.suggest(verb, slices.Concat([]string{id}, flags)...)
-}
-
-// canAudit reports whether "dedupctl audit" can check a topic, or all for "". Where it cannot, it is not suggested.
-func (op *operator) canAudit(topic string) bool {
-	return op.doubt() == nil && op.whyNoBroker() == nil && op.whyNoAudit(topic) == nil
-}
-
-// scope returns the flags that make another command select within an application, and within a topic unless that is "".
-func (op *operator) scope(application, topic string) (flags []string) {
-	if application != cmp.Or(op.operatorFlags.application, op.config.KeyApplication()) {
-		flags = append(flags, "--application", application)
-	}
-	if topic != "" {
-		flags = append(flags, "--topic", topic)
-	}
-	return flags
-}
 
 // errorTextHint says where the text of an error is, if its class tells nothing and the text is not saved.
 func errorTextHint(e admin.Entry) string {
@@ -59,14 +34,14 @@ func (op *operator) printLetterSteps(w io.Writer, e admin.Entry, open []admin.En
 	withReason := slices.Concat(scope, []string{"--reason", "WHY"})
 	id := letterArgument(e, open)
 	switch {
-	case canRun(e) && op.canReplay():
+	case canRun(e) && op.session.canReplay():
 		printStep(w, "to run it when the cause is fixed",
 			op.suggest("replay", slices.Concat([]string{"--message-id", id}, withReason)...))
-	case canRun(e) && !op.otherClient && (op.learned || op.refusal() != nil):
-		fmt.Fprintln(w, "  it cannot be replayed yet:", cmp.Or(op.refusal(), op.whyNoReplay()))
+	case canRun(e) && !op.session.otherClient && (op.session.learned || op.session.refusal() != nil):
+		fmt.Fprintln(w, "  it cannot be replayed yet:", cmp.Or(op.session.refusal(), op.session.whyNoReplay()))
 	case canRun(e):
 		fmt.Fprintln(w, "  to run it when the cause is fixed, move the message back into its queue, or publish it again")
-	case op.whyNoBroker() != nil: // The commands below read the message from the broker.
+	case op.session.whyNoBroker() != nil: // The commands below read the message from the broker.
 	case e.Key.ID == "":
 		printStep(w, "it cannot run without a key; to read it",
 			op.suggestFor("get", e.Message.ID, slices.Concat(scope, []string{"--body"})...))

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +13,25 @@ import (
 // run. Each argument is one word, and is quoted if a shell needs that.
 func (t *tool) suggest(verb string, arguments ...string) string {
 	return shell.Join(slices.Concat([]string{"dedupctl", verb}, t.commonArguments, arguments)...)
+}
+
+// suggestFor is suggest for a command whose argument is a key or an ID, which may begin with a dash.
+func (t *tool) suggestFor(verb, id string, flags ...string) string {
+	if strings.HasPrefix(id, "-") {
+		return t.suggest(verb, slices.Concat(flags, []string{"--", id})...)
+	}
+	return t.suggest(verb, slices.Concat([]string{id}, flags)...)
+}
+
+// scope returns the flags that make another command select within an application, and within a topic unless that is "".
+func (op *operator) scope(application, topic string) (flags []string) {
+	if application != cmp.Or(op.session.applicationFlag, op.session.config.KeyApplication()) {
+		flags = append(flags, "--application", application)
+	}
+	if topic != "" {
+		flags = append(flags, "--topic", topic)
+	}
+	return flags
 }
 
 // onCallCommand matches the beginning of a command that needs the connection flags.
@@ -35,23 +54,4 @@ func (t *tool) completeCommands(text string) string {
 		}
 		text = rest
 	}
-}
-
-// canReplay reports whether "dedupctl replay" can reach the consumers. Where it cannot, it is not suggested.
-func (op *operator) canReplay() bool { return op.refusal() == nil && op.whyNoReplay() == nil }
-
-// whyNoReplay returns why "dedupctl replay" cannot reach the consumers, or nil.
-func (op *operator) whyNoReplay() error {
-	const instead = "publish the message again, or move it back into its queue; a done key is then skipped, unless you " +
-		"first use forget --force"
-	err := op.whyNoBroker()
-	switch {
-	case op.otherClient:
-		return errOtherClient + ": " + instead
-	case errors.Is(err, errNoBroker) && !op.learned:
-		return errNoBroker + ". If the consumers use another client, " + instead
-	case err == nil && op.unconfirmed != nil:
-		return usageError(op.unconfirmed.Error())
-	}
-	return err
 }

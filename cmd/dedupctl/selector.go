@@ -40,7 +40,7 @@ func (ks *keySelector) takeID(op *operator, args []string) ([]string, error) {
 		return nil, usageError("the ID is empty")
 	}
 	k, _ := store.ParseKey(args[0]) // The method key reports a wrong key.
-	meantAsKey := ks.Topic == "" || ks.Topic == k.Topic || (k.Application != "" && k.Application == op.application)
+	meantAsKey := ks.Topic == "" || ks.Topic == k.Topic || (k.Application != "" && k.Application == op.session.application)
 	if strings.Count(args[0], ":") == 3 && meantAsKey {
 		return args, nil
 	}
@@ -54,7 +54,7 @@ func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 	case len(args) > 0 && ks.Selection != admin.Selection{Topic: ks.Topic}:
 		return store.Key{}, usageError("give a KEY or flags that select keys, not both")
 	case len(args) > 0:
-		op.application = everyApplication
+		op.session.application = everyApplication
 		k, err := store.ParseKey(args[0])
 		if err != nil {
 			return k, fmt.Errorf("%w; if this is a business ID with three colons, add --topic", err)
@@ -80,8 +80,8 @@ type searchLimits struct {
 }
 
 // selectEntries connects to the store and reads the entries of the selected keys.
-func (op *operator) selectEntries(
-	ctx context.Context, ks *keySelector, args []string, limits searchLimits,
+func (ks *keySelector) selectEntries(
+	ctx context.Context, op *operator, args []string, limits searchLimits,
 ) (*admin.Admin, []admin.Entry, error) {
 	k, err := ks.key(op, args)
 	if err != nil {
@@ -96,8 +96,8 @@ func (op *operator) selectEntries(
 		return a, []admin.Entry{e}, err
 	case ks.byID():
 		entries, err := a.Find(ctx, ks.Topic, ks.ID)
-		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.openBroker(ctx) == nil {
-			return op.findByMessages(ctx, store.Key{Topic: ks.Topic, ID: ks.ID}, limits)
+		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.session.openBroker(ctx) == nil {
+			return findByMessages(ctx, op, store.Key{Topic: ks.Topic, ID: ks.ID}, limits)
 		}
 		return a, entries, err
 	}
@@ -110,8 +110,8 @@ func (op *operator) selectEntries(
 }
 
 // findByMessages takes the tags of a business ID from its messages, for a store that cannot be listed.
-func (op *operator) findByMessages(
-	ctx context.Context, k store.Key, limits searchLimits,
+func findByMessages(
+	ctx context.Context, op *operator, k store.Key, limits searchLimits,
 ) (*admin.Admin, []admin.Entry, error) {
 	a, err := op.admin(ctx)
 	if err != nil {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -61,64 +60,64 @@ func (c *consumers) refusal() error {
 // doubt returns why the answer of a command that only reads may be incomplete, or nil.
 func (c *consumers) doubt() error { return cmp.Or(c.unknownGroup, c.missingShards, c.undecided) }
 
-// learn opens the store and completes op.config with the settings that consumers have saved there. keyApplication is
-// the application of a whole key on the command line, or "". A store that fails is no error here, because op.admin
+// learn opens the store and completes s.config with the settings that consumers have saved there. keyApplication is
+// the application of a whole key on the command line, or "". A store that fails is no error here, because s.admin
 // reports it.
-func (op *operator) learn(ctx context.Context, keyApplication string) error {
-	op.config = op.given
-	op.application = op.operatorFlags.application
-	application := cmp.Or(op.application, op.given.KeyApplication(), keyApplication)
-	op.groups = op.findGroups(ctx, application)
-	wanted := cmp.Or(keyApplication, op.application, op.given.KeyApplication())
-	group, err := op.selectGroup(application)
+func (s *session) learn(ctx context.Context, keyApplication string) error {
+	s.config = s.given
+	s.application = s.applicationFlag
+	application := cmp.Or(s.application, s.given.KeyApplication(), keyApplication)
+	s.groups = s.findGroups(ctx, application)
+	wanted := cmp.Or(keyApplication, s.application, s.given.KeyApplication())
+	group, err := s.selectGroup(application)
 	if err != nil {
 		return err
 	}
-	for _, g := range op.groups {
+	for _, g := range s.groups {
 		for _, v := range g.Versions {
 			own := group != nil && g.Name == group.Name && g.Namespace == group.Namespace
 			if own || wanted == "" || wanted == everyApplication || wanted == v.Application {
-				op.affected = append(op.affected, v)
+				s.affected = append(s.affected, v)
 			}
 		}
 	}
-	if err := op.learnStore(ctx); err != nil {
+	if err := s.learnStore(ctx); err != nil {
 		return err
 	}
 	if group != nil {
-		err = op.learnGroup(ctx, *group)
-		op.unconfirmed = cmp.Or(op.checkNamed(*group, application), saved.UnconfirmedTopics(op.given, op.config))
+		err = s.learnGroup(ctx, *group)
+		s.unconfirmed = cmp.Or(s.checkNamed(*group, application), saved.UnconfirmedTopics(s.given, s.config))
 	}
-	op.application = cmp.Or(op.application, op.config.KeyApplication())
+	s.application = cmp.Or(s.application, s.config.KeyApplication())
 	return err
 }
 
 // findGroups opens the store, and returns the groups that have used it. The address does not say whether Redis is a
 // cluster, nor whether the records have the Java library's format, so it tries both.
-func (op *operator) findGroups(ctx context.Context, application string) []status.Group {
-	groups, err := op.readGroups(ctx)
-	if r := &op.config.Store.Redis; err != nil && strings.Contains(err.Error(), "MOVED ") && !r.Cluster {
+func (s *session) findGroups(ctx context.Context, application string) []status.Group {
+	groups, err := s.readGroups(ctx)
+	if r := &s.config.Store.Redis; err != nil && strings.Contains(err.Error(), "MOVED ") && !r.Cluster {
 		r.Cluster = true
-		op.closeStore()
-		groups, err = op.readGroups(ctx)
+		s.closeStore()
+		groups, err = s.readGroups(ctx)
 	}
-	if java, possible := op.asJavaStore(); possible && op.records != nil && len(op.matching(groups, application)) == 0 {
-		other := &operator{tool: op.tool, config: op.config}
+	if java, possible := s.asJavaStore(); possible && s.records != nil && len(s.matching(groups, application)) == 0 {
+		other := &session{config: s.config}
 		other.config.Store = java
 		defer other.closeStore()
 		found, _ := other.readGroups(ctx) // An error only means that the format is not used.
-		if len(op.matching(found, application)) > 0 {
-			op.config.Store = java
-			op.closeStore()
-			groups, err = op.readGroups(ctx)
+		if len(s.matching(found, application)) > 0 {
+			s.config.Store = java
+			s.closeStore()
+			groups, err = s.readGroups(ctx)
 		}
 	}
-	if err != nil && op.storeErr == nil {
-		op.storeErr = fmt.Errorf("the consumers' settings cannot be read from %s: %w", op.describeStore(), err)
+	if err != nil && s.storeErr == nil {
+		s.storeErr = fmt.Errorf("the consumers' settings cannot be read from %s: %w", s.describeStore(), err)
 	}
-	if err != nil && op.config.Store.Redis.Sentinel.MasterName == "" && sentinelRefusal.MatchString(err.Error()) {
-		op.storeErr = fmt.Errorf("%w; if the address is that of a sentinel, put the name of its master into "+
-			"DEDUP_STORE_REDIS_SENTINEL_MASTER_NAME", op.storeErr)
+	if err != nil && s.config.Store.Redis.Sentinel.MasterName == "" && sentinelRefusal.MatchString(err.Error()) {
+		s.storeErr = fmt.Errorf("%w; if the address is that of a sentinel, put the name of its master into "+
+			"DEDUP_STORE_REDIS_SENTINEL_MASTER_NAME", s.storeErr)
 	}
 	return groups
 }
@@ -126,8 +125,8 @@ func (op *operator) findGroups(ctx context.Context, application string) []status
 // sentinelRefusal matches the answer of a Redis sentinel that was taken for a server or for a node of a cluster.
 var sentinelRefusal = regexp.MustCompile(`(?i)unknown command .(eval|cluster)`)
 
-func (op *operator) readGroups(ctx context.Context) ([]status.Group, error) {
-	records, err := op.openStore(ctx)
+func (s *session) readGroups(ctx context.Context) ([]status.Group, error) {
+	records, err := s.openStore(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -138,15 +137,15 @@ func (op *operator) readGroups(ctx context.Context) ([]status.Group, error) {
 
 // matching returns the groups that the operator may mean: the given one, or else those with the application. If only a
 // broker is given, it may be any of them.
-func (op *operator) matching(groups []status.Group, application string) []status.Group {
+func (s *session) matching(groups []status.Group, application string) []status.Group {
 	return slices.DeleteFunc(slices.Clone(groups), func(g status.Group) bool {
 		switch {
-		case op.given.Group() != "":
-			return g.Name != op.given.Group() || g.Namespace != op.given.RocketMQ.Namespace
+		case s.given.Group() != "":
+			return g.Name != s.given.Group() || g.Namespace != s.given.RocketMQ.Namespace
 		case application != "":
 			return !hasApplication(g, application)
 		}
-		return !namesBroker(op.given)
+		return !namesBroker(s.given)
 	})
 }
 
@@ -155,66 +154,66 @@ func hasApplication(g status.Group, application string) bool {
 }
 
 // asJavaStore returns the store with the format of the Java library, unless the operator has ruled that out.
-func (op *operator) asJavaStore() (_ config.Store, possible bool) {
-	s := op.config.Store
+func (s *session) asJavaStore() (_ config.Store, possible bool) {
+	java := s.config.Store
 	switch {
-	case s.SharesWithJava() || op.given.IsSet("store."+s.Type+".java_compatible"):
-		return s, false
-	case s.Type == "redis":
-		possible = s.Redis.Prefix == settings.RedisPrefix
-		s.Redis.JavaCompatible = true
-		s.Redis.Prefix = ""
-		return s, possible
-	case s.MySQL.Table == settings.Table:
-		s.MySQL.Table = settings.JavaTable
+	case java.SharesWithJava() || s.given.IsSet("store."+java.Type+".java_compatible"):
+		return java, false
+	case java.Type == "redis":
+		possible = java.Redis.Prefix == settings.RedisPrefix
+		java.Redis.JavaCompatible = true
+		java.Redis.Prefix = ""
+		return java, possible
+	case java.MySQL.Table == settings.Table:
+		java.MySQL.Table = settings.JavaTable
 	}
-	s.MySQL.JavaCompatible = true
-	return s, s.Type == "mysql"
+	java.MySQL.JavaCompatible = true
+	return java, java.Type == "mysql"
 }
 
 // selectGroup returns the consumer group that the command is about. It returns nil unless exactly one matches, and the
 // command then works with what the operator has given.
-func (op *operator) selectGroup(application string) (*status.Group, error) {
-	name := op.given.Group()
-	found := op.matching(op.groups, application)
-	supplied := len(op.given.Topics) > 0 || op.given.IsSet("application") || op.application != ""
-	used := slices.ContainsFunc(op.groups, func(g status.Group) bool { return hasApplication(g, application) })
+func (s *session) selectGroup(application string) (*status.Group, error) {
+	name := s.given.Group()
+	found := s.matching(s.groups, application)
+	supplied := len(s.given.Topics) > 0 || s.given.IsSet("application") || s.application != ""
+	used := slices.ContainsFunc(s.groups, func(g status.Group) bool { return hasApplication(g, application) })
 	unknown := len(found) == 0 && cmp.Or(name, application) != ""
 	switch {
 	case len(found) == 1:
 		return &found[0], nil
-	case op.storeErr != nil:
+	case s.storeErr != nil:
 	case unknown && used: // The store was not emptied, so a file cannot replace the group's settings.
-		op.unknownGroup = op.unknownGroupError(name)
-	case unknown && !supplied && (name != "" || op.connection.file == ""):
-		op.unknownGroup = fmt.Errorf("%w. If the store was emptied, start a consumer, or give a configuration "+
-			"file with the topics", op.unknownGroupError(cmp.Or(name, application)))
-	case !supplied && namesBroker(op.given):
-		return nil, usageError("--group is missing. " + op.describeGroups())
+		s.unknownGroup = s.unknownGroupError(name)
+	case unknown && !supplied && (name != "" || s.connection.file == ""):
+		s.unknownGroup = fmt.Errorf("%w. If the store was emptied, start a consumer, or give a configuration "+
+			"file with the topics", s.unknownGroupError(cmp.Or(name, application)))
+	case !supplied && namesBroker(s.given):
+		return nil, usageError("--group is missing. " + s.describeGroups())
 	case unknown && application != everyApplication:
-		op.unusedStore = op.unknownGroupError(cmp.Or(name, application))
+		s.unusedStore = s.unknownGroupError(cmp.Or(name, application))
 	}
 	return nil, nil
 }
 
-func (op *operator) unknownGroupError(name string) error {
-	if namespace := op.given.RocketMQ.Namespace; namespace != "" {
+func (s *session) unknownGroupError(name string) error {
+	if namespace := s.given.RocketMQ.Namespace; namespace != "" {
 		name += " in the namespace " + namespace
 	}
 	advice := "Check the group, the store's address, and --prefix or --table"
-	if op.config.Store.Type == "redis" {
+	if s.config.Store.Type == "redis" {
 		advice = "Check the group, the store's address and --prefix; if this Redis is only a cache, add the database"
 	}
 	return fmt.Errorf("no consumer of the group %s has used this store (%s). %s %s",
-		name, op.describeStore(), op.describeGroups(), advice)
+		name, s.describeStore(), s.describeGroups(), advice)
 }
 
 // describeStore says where the records are looked for, without an address.
-func (op *operator) describeStore() string {
-	if op.records == nil {
-		return op.config.Store.Type
+func (s *session) describeStore() string {
+	if s.records == nil {
+		return s.config.Store.Type
 	}
-	switch l := op.records.Traits().Layout; {
+	switch l := s.records.Traits().Layout; {
 	case l.Table != "":
 		return l.Database + ", table " + l.Table
 	case l.Prefix != "":
@@ -225,18 +224,18 @@ func (op *operator) describeStore() string {
 }
 
 // describeGroups returns a sentence that lists the groups of the store as flags.
-func (op *operator) describeGroups() string {
+func (s *session) describeGroups() string {
 	const most = 20
 	var flags []string
-	for _, g := range op.groups[:min(len(op.groups), most)] {
+	for _, g := range s.groups[:min(len(s.groups), most)] {
 		flag := "--group " + shell.Quote(g.Name)
 		if g.Namespace != "" {
 			flag += " --namespace " + shell.Quote(g.Namespace)
 		}
 		flags = append(flags, flag)
 	}
-	if len(op.groups) > most {
-		flags = append(flags, fmt.Sprint("and ", len(op.groups)-most, " more"))
+	if len(s.groups) > most {
+		flags = append(flags, fmt.Sprint("and ", len(s.groups)-most, " more"))
 	}
 	if len(flags) == 0 {
 		return "It knows no group at all."
@@ -245,32 +244,32 @@ func (op *operator) describeGroups() string {
 }
 
 // learnStore opens the store again if the consumers use another format or other layers.
-func (op *operator) learnStore(ctx context.Context) error {
-	c, err := saved.ApplyToStore(op.config, op.affected)
+func (s *session) learnStore(ctx context.Context) error {
+	c, err := saved.ApplyToStore(s.config, s.affected)
 	if err != nil {
 		return err
 	}
-	if !reflect.DeepEqual(c.Store, op.config.Store) {
-		op.config = c
-		op.closeStore()
-		_, _ = op.openStore(ctx) // op.admin reports the error.
+	if !reflect.DeepEqual(c.Store, s.config.Store) {
+		s.config = c
+		s.closeStore()
+		_, _ = s.openStore(ctx) // s.admin reports the error.
 	}
-	op.missingShards = saved.MissingShards(op.affected)
-	op.missingCache = saved.MissingCache(c.Store, op.affected)
-	op.otherCache = op.checkCache(ctx)
+	s.missingShards = saved.MissingShards(s.affected)
+	s.missingCache = saved.MissingCache(c.Store, s.affected)
+	s.otherCache = s.checkCache(ctx)
 	return nil
 }
 
 // checkCache returns an error if the consumers cache their keys in another Redis than the given one. It returns nil if
 // the cache is down, because the commands "forget" and "replay" then refuse each key anyway.
-func (op *operator) checkCache(ctx context.Context) error {
-	if op.records == nil {
+func (s *session) checkCache(ctx context.Context) error {
+	if s.records == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, cacheTimeout)
 	defer cancel()
-	for _, v := range op.affected {
-		if other, _ := status.IsOtherCache(ctx, op.records, v.Application); other {
+	for _, v := range s.affected {
+		if other, _ := status.IsOtherCache(ctx, s.records, v.Application); other {
 			return fmt.Errorf("this Redis is not the cache of the consumers of %s: check its address and its database "+
 				"number. If the cache was just emptied or restarted, let a consumer run for 15 seconds", v.Group)
 		}
@@ -278,73 +277,73 @@ func (op *operator) checkCache(ctx context.Context) error {
 	return nil
 }
 
-// learnGroup puts the settings of a group into op.config, and notes what speaks against using them.
-func (op *operator) learnGroup(ctx context.Context, g status.Group) (err error) {
-	if (len(g.Versions) == 0 || len(g.Unsaved) > 0) && len(op.given.Topics) == 0 {
-		op.undecided = fmt.Errorf("the store lacks the settings of some consumers of %s, as it does after it was "+
+// learnGroup puts the settings of a group into s.config, and notes what speaks against using them.
+func (s *session) learnGroup(ctx context.Context, g status.Group) (err error) {
+	if (len(g.Versions) == 0 || len(g.Unsaved) > 0) && len(s.given.Topics) == 0 {
+		s.undecided = fmt.Errorf("the store lacks the settings of some consumers of %s, as it does after it was "+
 			"emptied: wait until they have saved them again, or give a configuration file with the topics", g.Name)
 	}
 	if len(g.Versions) == 0 {
 		return nil
 	}
-	given := op.given
-	if op.unread != nil {
+	given := s.given
+	if s.unread != nil {
 		given = config.Default()
 	}
 	choice := saved.Choose(g.Versions, given)
 	if len(choice.Undecided) > 0 {
-		op.undecided = fmt.Errorf("the running consumers of %s have different settings: %s. Wait until the deploy is "+
+		s.undecided = fmt.Errorf("the running consumers of %s have different settings: %s. Wait until the deploy is "+
 			"over, or give a configuration file that sets the right value", g.Name, strings.Join(choice.Undecided, "; "))
 	}
-	op.noteDifferences(choice.Differences)
-	op.learned = true
-	op.otherClient = choice.Broker == ""
-	op.scopeTopics, op.storeErr = op.readScopeTopics(ctx, choice.Application)
-	topics := slices.Concat(topicNames(op.given), op.scopeTopics)
-	op.config, op.functions, err = saved.Apply(op.config, choice.Settings, topics)
-	onKafka := len(op.config.Kafka.Brokers) > 0 || (!namesBroker(op.config) && choice.Broker == status.Kafka)
-	setGroup(&op.config, g.Name, onKafka)
+	s.noteDifferences(choice.Differences)
+	s.learned = true
+	s.otherClient = choice.Broker == ""
+	s.scopeTopics, s.storeErr = s.readScopeTopics(ctx, choice.Application)
+	topics := slices.Concat(topicNames(s.given), s.scopeTopics)
+	s.config, s.functions, err = saved.Apply(s.config, choice.Settings, topics)
+	onKafka := len(s.config.Kafka.Brokers) > 0 || (!namesBroker(s.config) && choice.Broker == status.Kafka)
+	setGroup(&s.config, g.Name, onKafka)
 	return err
 }
 
 // checkNamed returns an error if only the store says which group gets a replay. The operator must name the group, or
 // an application that has the same name as the group.
-func (op *operator) checkNamed(g status.Group, application string) error {
-	if op.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
+func (s *session) checkNamed(g status.Group, application string) error {
+	if s.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
 		return nil
 	}
 	return fmt.Errorf("--group is missing, and the store alone must not decide which group gets a replay. %s",
-		op.describeGroups())
+		s.describeGroups())
 }
 
-func (op *operator) noteDifferences(differences []saved.Difference) {
-	source := cmp.Or(op.connection.file, "your flags or variables")
+func (s *session) noteDifferences(differences []saved.Difference) {
+	source := cmp.Or(s.connection.file, "your flags or variables")
 	var contradictions []string
 	for _, d := range differences {
 		if text := d.Describe(source, "the consumers"); d.Essential() {
 			contradictions = append(contradictions, text)
 		} else {
-			op.differences = append(op.differences, text)
+			s.differences = append(s.differences, text)
 		}
 	}
 	if len(contradictions) > 0 {
-		op.contradiction = fmt.Errorf("the consumers contradict %s: %s. Correct that, or leave it out: the consumers "+
+		s.contradiction = fmt.Errorf("the consumers contradict %s: %s. Correct that, or leave it out: the consumers "+
 			"have saved their settings", source, strings.Join(contradictions, "; "))
 	}
 }
 
 // readScopeTopics returns the sorted topics of the messages that the consumers have had. A consumer whose client hides
 // its subscriptions can name its topics in no other way. It reads nothing if no group is selected.
-func (op *operator) readScopeTopics(ctx context.Context, application string) (topics []string, _ error) {
-	if !op.learned || op.storeErr != nil {
-		return nil, op.storeErr
+func (s *session) readScopeTopics(ctx context.Context, application string) (topics []string, _ error) {
+	if !s.learned || s.storeErr != nil {
+		return nil, s.storeErr
 	}
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
-	scopes, err := status.ReadScopes(ctx, op.records, application)
-	for _, s := range scopes {
-		if printable.Is(s.Topic) {
-			topics = append(topics, s.Topic)
+	scopes, err := status.ReadScopes(ctx, s.records, application)
+	for _, scope := range scopes {
+		if printable.Is(scope.Topic) {
+			topics = append(topics, scope.Topic)
 		}
 	}
 	slices.Sort(topics)
@@ -364,51 +363,3 @@ func settingsState(groups []status.Group, scopeTopics []string) string {
 }
 
 func namesBroker(c config.Config) bool { return len(c.RocketMQ.NameServers)+len(c.Kafka.Brokers) > 0 }
-
-// listenerConfig returns the configuration of the listener that computes keys for the tool. Some values that consumers
-// may have are refused in a file, so it leaves out those that make no difference to a key.
-func (op *operator) listenerConfig() config.Config {
-	c := op.config
-	if !op.learned {
-		return c
-	}
-	c.Store.Type = "memory" // The listener gets the store that is open.
-	c.Topics = slices.Clone(c.Topics)
-	for i := range c.Topics {
-		c.Topics[i].Tags = ""
-	}
-	return c
-}
-
-const (
-	errNoBroker    usageError = "the address of the broker is missing: " + addBroker
-	errOtherClient usageError = "the consumers use another client through package anylistener, whose retries and " +
-		"dead letters dedupctl cannot reach"
-)
-
-// whyNoBroker returns why the tool cannot read the consumers' messages, or nil if it can.
-func (op *operator) whyNoBroker() error {
-	switch {
-	case op.unread != nil:
-		return op.unread
-	case !namesBroker(op.config) && op.otherClient:
-		return errOtherClient
-	case !namesBroker(op.config):
-		return errNoBroker
-	case !op.learned && len(op.config.Topics) == 0 && op.storeErr != nil:
-		return fmt.Errorf("the topics are unknown: %v", op.storeErr)
-	case op.unknownGroup != nil, op.undecided != nil:
-		return op.doubt()
-	case len(op.config.Topics) == 0:
-		return errors.New("the topics are unknown: no consumer has named one in this store")
-	}
-	c := op.listenerConfig()
-	problems := op.connection.asSource(problemsOf(c.Validate()))
-	if problems == nil {
-		problems, _ = checkListener(c)
-	}
-	if problems != nil {
-		return problems
-	}
-	return nil
-}

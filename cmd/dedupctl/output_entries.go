@@ -1,0 +1,98 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+)
+
+// examplesShown is how many messages of one kind stuck and audit print without --verbose.
+const examplesShown = 10
+
+// printSome prints the entries, and how many of the total are left out.
+func printSome(w io.Writer, entries []admin.Entry, of int) {
+	for _, e := range entries {
+		fmt.Fprintf(w, "  %s  %s  %s", nameOf(e), statusSince(e), owner(e))
+		if e.Message != nil && e.Message.Note != "" {
+			fmt.Fprintf(w, "  (%s)", e.Message.Note)
+		}
+		fmt.Fprintln(w)
+		if e.ErrorText != "" {
+			fmt.Fprintln(w, "    error text:", e.ErrorText)
+		}
+		printSteps(w, e)
+	}
+	if of > len(entries) {
+		fmt.Fprintf(w, "  and %d more\n", of-len(entries))
+	}
+}
+
+// nameOf returns the key of an entry, after its message ID if it stands for a message. The ID may come from a file, so
+// its control characters are escaped.
+func nameOf(e admin.Entry) string {
+	if e.Message == nil {
+		return e.Key.String()
+	}
+	return printable.Line(e.Message.ID) + "  " + e.Key.String()
+}
+
+// printSteps prints the saved steps of a key below its line in a list.
+func printSteps(w io.Writer, e admin.Entry) {
+	for _, s := range e.Steps() {
+		fmt.Fprintln(w, "    step", describeStep(s))
+	}
+}
+
+// statusSince formats the status and the time when it began. For a running key whose start time is unknown, it shows
+// how long the key has been running at least.
+func statusSince(e admin.Entry) string {
+	switch {
+	case !e.Since.IsZero():
+		return fmt.Sprintf("%s since %s", e.Status, localtime.Format(e.Since))
+	case e.Status == admin.Running:
+		return fmt.Sprintf("%s for at least %v", e.Status, e.Age.Truncate(time.Second))
+	}
+	return string(e.Status)
+}
+
+// describeStep formats a step as its name, its status in parentheses and its result, if that was asked for.
+func describeStep(s admin.Step) string {
+	return strings.TrimSpace(fmt.Sprintf("%s (%s) %s", s.Name, s.Status, s.Result))
+}
+
+func owner(e admin.Entry) string {
+	if e.OwnerGone {
+		return e.Owner + "(gone)"
+	}
+	return cmp.Or(e.Owner, "-")
+}
+
+func printBlockedQueue(w io.Writer, q admin.BlockedQueue) {
+	fmt.Fprintf(w, "queue %s is blocked since %s in %s\n", q.Queue, localtime.Format(q.Since), q.Process)
+	fmt.Fprintf(w, "  message %s  %s\n  %s", q.MessageID, cmp.Or(q.Key, "(no key)"), q.Why)
+	if q.Error != "" {
+		fmt.Fprint(w, "; last error: ", q.Error)
+	}
+	if !q.NextTry.IsZero() {
+		fmt.Fprint(w, "; next try at ", localtime.Format(q.NextTry))
+	}
+	fmt.Fprintln(w)
+}
+
+func (op *operator) printFinding(w io.Writer, f diag.Finding) {
+	oneLine := func(text string) string { return op.completeCommands(strings.ReplaceAll(text, "\n", "; ")) }
+	f.What = oneLine(f.What) // It may quote a server or another client.
+	f.Why = oneLine(f.Why)
+	f.Fix = oneLine(f.Fix)
+	fmt.Fprintf(w, "%-8s %s: %s\n", f.Level, f.Check, f.What)
+	if f.Level != diag.Fine {
+		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
+	}
+}

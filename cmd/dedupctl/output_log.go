@@ -1,0 +1,31 @@
+package main
+
+import (
+	"io"
+	"log/slog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+)
+
+// setUpLog sends the log of the tool and of the clients to standard error.
+func (t *tool) setUpLog(o config.Log) {
+	var level slog.Level
+	_ = level.UnmarshalText([]byte(o.Level)) // the configuration has been validated
+	t.log = logger(t.stderr, o.Format, level)
+	slog.SetDefault(t.log)
+	// The clients write routine lines at level info every few seconds, so show only their warnings.
+	clients := level
+	if level == slog.LevelInfo {
+		clients = slog.LevelWarn
+	}
+	open.LogTo(logger(t.stderr, o.Format, clients))
+}
+
+func logger(w io.Writer, format string, level slog.Level) *slog.Logger {
+	o := &slog.HandlerOptions{Level: level}
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}

@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// session finds the consumer group that a command is about, and connects to its store and its broker. It never prints.
+type session struct {
+	sessionFlags
+
+	given  config.Config   // what the flags, the environment and the file say
+	unread config.Problems // the mistakes for which only the store of the file is used
+	config config.Config   // given, completed with the settings that consumers have saved
+	consumers
+
+	application string // whose keys the command selects: that of the flag or of the group, everyApplication or ""
+
+	records      store.Store // nil until openStore
+	closeRecords func() error
+	storeErr     error          // why the store cannot be used
+	broker       inspect.Broker // nil until openBroker
+	closeBroker  func()         // nil if the broker keeps no connection
+}
+
+// sessionFlags are the flags that say what a session connects to.
+type sessionFlags struct {
+	connection      connectionFlags
+	applicationFlag string
+}
+
+// everyApplication is the value of --application that selects the keys of all applications.
+const everyApplication = "*"
+
+// load reads the file and the environment, and applies the flags to them.
+func (s *session) load() (err error) {
+	s.given, s.unread, err = s.connection.load()
+	return err
+}
+
+// renewed returns a session with the same flags and the same file, which has not learned or connected yet.
+func (s *session) renewed() *session {
+	return &session{sessionFlags: s.sessionFlags, given: s.given, unread: s.unread}
+}
+
+func (s *session) close() error {
+	if s.closeBroker != nil {
+		s.closeBroker()
+	}
+	if s.closeRecords == nil {
+		return nil
+	}
+	return s.closeRecords()
+}
+
+// admin connects to the store and returns an Admin for it. The Admin can replay only if openBroker ran before.
+func (s *session) admin(ctx context.Context, changeLog *slog.Logger) (*admin.Admin, error) {
+	o := admin.Options{Broker: s.broker, ChangeLog: changeLog}
+	if s.application != everyApplication {
+		o.Application = s.application
+	}
+	if s.selectsOwnKeys() {
+		o.Group = s.config.Group()
+	}
+	o.ReadOnly = s.refusal()
+	o.Topics = topicNames(s.config)
+	o.Retentions = s.retentions()
+	o.Retentions[""] = s.config.PolicyOf(config.Topic{}).Retention
+	records, err := s.openStore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return admin.New(records, o)
+}
+
+// openStore connects to the store once. Later calls get the same result.
+func (s *session) openStore(ctx context.Context) (store.Store, error) {
+	if s.records == nil && s.storeErr == nil {
+		s.records, s.closeRecords, s.storeErr = storeadmin.Open(ctx, s.config.Store)
+		s.storeErr = s.config.Explain(s.storeErr)
+	}
+	return s.records, s.storeErr
+}
+
+// closeStore lets the next openStore connect again, with the current configuration.
+func (s *session) closeStore() {
+	if s.closeRecords != nil {
+		_ = s.closeRecords() // It was only read.
+	}
+	s.records = nil
+	s.closeRecords = nil
+	s.storeErr = nil
+}
+
+// openBroker sets s.broker, or returns why the tool cannot read the consumers' messages.
+func (s *session) openBroker(ctx context.Context) error {
+	if s.broker != nil {
+		return nil
+	}
+	if err := s.whyNoBroker(); err != nil {
+		return err
+	}
+	records, _ := s.openStore(ctx) // the broker works without it, and admin reports the error
+	if err := s.newBroker(records); err != nil || len(s.functions) == 0 {
+		return err
+	}
+	s.broker = &listedBroker{
+		Broker: s.broker, records: records, application: s.config.KeyApplication(), functions: s.functions,
+	}
+	return nil
+}
+
+// newBroker sets s.broker. The store may be nil.
+func (s *session) newBroker(records store.Store) (err error) {
+	if s.config.UsesKafka() {
+		s.broker, s.closeBroker, err = kafkaBroker(s.listenerConfig(), records)
+	} else {
+		s.broker, err = rocketMQBroker(s.listenerConfig(), records)
+	}
+	return err
+}
+
+// listenerConfig returns the configuration of the listener that computes keys for the tool. Some values that consumers
+// may have are refused in a file, so it leaves out those that make no difference to a key.
+func (s *session) listenerConfig() config.Config {
+	c := s.config
+	if !s.learned {
+		return c
+	}
+	c.Store.Type = "memory" // The listener gets the store that is open.
+	c.Topics = slices.Clone(c.Topics)
+	for i := range c.Topics {
+		c.Topics[i].Tags = ""
+	}
+	return c
+}
+
+const (
+	errNoBroker    usageError = "the address of the broker is missing: " + addBroker
+	errOtherClient usageError = "the consumers use another client through package anylistener, whose retries and " +
+		"dead letters dedupctl cannot reach"
+)
+
+// whyNoBroker returns why the tool cannot read the consumers' messages, or nil if it can.
+func (s *session) whyNoBroker() error {
+	switch {
+	case s.unread != nil:
+		return s.unread
+	case !namesBroker(s.config) && s.otherClient:
+		return errOtherClient
+	case !namesBroker(s.config):
+		return errNoBroker
+	case !s.learned && len(s.config.Topics) == 0 && s.storeErr != nil:
+		return fmt.Errorf("the topics are unknown: %v", s.storeErr)
+	case s.unknownGroup != nil, s.undecided != nil:
+		return s.doubt()
+	case len(s.config.Topics) == 0:
+		return errors.New("the topics are unknown: no consumer has named one in this store")
+	}
+	c := s.listenerConfig()
+	problems := s.connection.asSource(problemsOf(c.Validate()))
+	if problems == nil {
+		problems, _ = checkListener(c)
+	}
+	if problems != nil {
+		return problems
+	}
+	return nil
+}
+
+// selectsOwnKeys reports whether the command selects the keys of the session's group, alone or among all others.
+func (s *session) selectsOwnKeys() bool {
+	return s.application == everyApplication || s.application == s.config.KeyApplication()
+}
+
+// canReplay reports whether "dedupctl replay" can reach the consumers. Where it cannot, it is not suggested.
+func (s *session) canReplay() bool { return s.refusal() == nil && s.whyNoReplay() == nil }
+
+// whyNoReplay returns why "dedupctl replay" cannot reach the consumers, or nil.
+func (s *session) whyNoReplay() error {
+	const instead = "publish the message again, or move it back into its queue; a done key is then skipped, unless you " +
+		"first use forget --force"
+	err := s.whyNoBroker()
+	switch {
+	case s.otherClient:
+		return errOtherClient + ": " + instead
+	case errors.Is(err, errNoBroker) && !s.learned:
+		return errNoBroker + ". If the consumers use another client, " + instead
+	case err == nil && s.unconfirmed != nil:
+		return usageError(s.unconfirmed.Error())
+	}
+	return err
+}
+
+// canAudit reports whether "dedupctl audit" can check a topic, or all for "". Where it cannot, it is not suggested.
+func (s *session) canAudit(topic string) bool {
+	return s.doubt() == nil && s.whyNoBroker() == nil && len(s.topicsWithFunctions(topic)) == 0
+}
+
+// topicsWithFunctions returns the sorted topics whose key or fingerprint is a Go function, which the tool cannot
+// compute. It looks only at the given topic, or at all for "".
+func (s *session) topicsWithFunctions(topic string) []string {
+	names := slices.Sorted(maps.Keys(s.functions))
+	if topic != "" {
+		names = slices.DeleteFunc(names, func(name string) bool { return name != topic })
+	}
+	return names
+}
+
+// retentions returns the retention of each topic.
+func (s *session) retentions() map[string]time.Duration {
+	byTopic := map[string]time.Duration{}
+	for _, t := range s.config.Topics {
+		byTopic[t.Name] = s.config.PolicyOf(t).Retention
+	}
+	return byTopic
+}
