@@ -19,19 +19,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// serveKafka consumes from Kafka until ctx ends, then waits for the running commands.
-func (t *tool) serveKafka(ctx context.Context, c config.Config, records store.Store, cmd *command) error {
-	counts := newCounter()
-	l, kafka, err := kafkaConsumer(c, records, t.guardOptions(counts), func(ctx context.Context, r *kgo.Record) error {
-		counts.begin()
-		return cmd.handle(ctx, message{id: fmt.Sprintf("%d@%d", r.Partition, r.Offset), body: r.Value})
-	})
-	if err != nil {
-		return err
-	}
-	return t.runListener(ctx, c, l, counts, cmd.runner.Grace, func() error { return l.Run(ctx, kafka...) })
-}
-
 // kafkaConsumer returns a listener that is subscribed to the configured topics, and the client options for its Run.
 // It contacts no server.
 func kafkaConsumer(

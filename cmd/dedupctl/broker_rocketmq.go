@@ -118,3 +118,21 @@ func rocketMQMessage(c config.Config, topic string, body []byte) *primitive.Mess
 	}
 	return primitive.NewMessage(topic, body)
 }
+
+// rocketMQSender connects to RocketMQ for "dedupctl produce".
+func rocketMQSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
+	if err := checkNameServers(ctx, c); err != nil {
+		return nil, nil, err
+	}
+	p, err := rocketMQProducer(c)
+	if err == nil {
+		err = p.Start()
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("producer: %w", err)
+	}
+	return func(m testMessage) error {
+		_, err := p.SendSync(ctx, m.forRocketMQ(c))
+		return err
+	}, p.Shutdown, nil
+}

@@ -32,8 +32,8 @@ const unaccountedDoubt = "unaccounted messages may have run without leaving a re
 // mayBeLost is the value of --list that includes all messages whose records a failover may have lost.
 const mayBeLost = "cannot_tell,retrying"
 
-// auditFlags holds the flags of dedupctl audit.
-type auditFlags struct {
+// auditCommand is "dedupctl audit".
+type auditCommand struct {
 	admin.AuditOptions
 	recheck time.Duration
 	list    []string
@@ -41,8 +41,8 @@ type auditFlags struct {
 	anyLost bool // see admin.AuditedMessage.Lost
 }
 
-func (t *tool) audit() *cobra.Command {
-	var o auditFlags
+func newAuditCommand(t *tool) *cobra.Command {
+	var o auditCommand
 	c, _ := t.inspect("audit", "Check that every message of the last hours was handled", o.run)
 	f := c.Flags()
 	sinceFlag(f, &o.Since, "1h", "check the messages since then")
@@ -55,7 +55,7 @@ func (t *tool) audit() *cobra.Command {
 	return c
 }
 
-func (o *auditFlags) validate(op *operator) error {
+func (o *auditCommand) validate(op *operator) error {
 	switch {
 	case o.recheck <= 0:
 		return usageError("--recheck wants a duration above 0, such as 1m")
@@ -98,7 +98,7 @@ See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session
 	return errors.New(text)
 }
 
-func (o *auditFlags) run(ctx context.Context, op *operator, _ []string) error {
+func (o *auditCommand) run(ctx context.Context, op *operator, _ []string) error {
 	if err := o.validate(op); err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ type auditedRange struct {
 	To    int64  `json:"to"`
 }
 
-func (o *auditFlags) printSummary(op *operator, found admin.AuditReport, first []admin.AuditedMessage) error {
+func (o *auditCommand) printSummary(op *operator, found admin.AuditReport, first []admin.AuditedMessage) error {
 	summary := struct {
 		admin.AuditReport
 		Since  time.Time      `json:"since"`
@@ -222,7 +222,7 @@ func auditHeadline(found admin.AuditReport) string {
 	return "all are accounted for"
 }
 
-func (o *auditFlags) printSteps(w io.Writer, op *operator, found admin.AuditReport) {
+func (o *auditCommand) printSteps(w io.Writer, op *operator, found admin.AuditReport) {
 	topic := op.scope(op.session.config.KeyApplication(), o.Topic)
 	again := func(flags ...string) string {
 		same := append([]string{"--since", localtime.Of(o.Since).Format(time.RFC3339)}, topic...)

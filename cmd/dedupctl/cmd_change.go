@@ -22,8 +22,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// changeFlags are the flags of replay, dismiss, release, mark-done and forget.
-type changeFlags struct {
+// changeCommand is one of replay, dismiss, release, mark-done and forget.
+type changeCommand struct {
 	admin.Change
 	keys keySelector
 	yes  bool
@@ -32,8 +32,8 @@ type changeFlags struct {
 	unseen error // why the selection may lack dead letters
 }
 
-func (t *tool) change(action admin.Action, short string) *cobra.Command {
-	o := &changeFlags{Change: admin.Change{Action: action}}
+func newChangeCommand(t *tool, action admin.Action, short string) *cobra.Command {
+	o := &changeCommand{Change: admin.Change{Action: action}}
 	c, op := t.operate(string(action)+" [ID|KEY]", short, o.run)
 	if o.takesOneKey() {
 		c.Use = string(action) + " ID|KEY"
@@ -73,12 +73,12 @@ func (t *tool) change(action admin.Action, short string) *cobra.Command {
 }
 
 // takesOneKey reports whether the action can repeat work, and is therefore never applied to a selection of keys.
-func (o *changeFlags) takesOneKey() bool {
+func (o *changeCommand) takesOneKey() bool {
 	return o.Action == admin.Forget || o.Action == admin.Release
 }
 
 // errSeveralKeys refuses a business ID that has several keys, and gives the command for each.
-func (o *changeFlags) errSeveralKeys(op *operator, entries []admin.Entry) error {
+func (o *changeCommand) errSeveralKeys(op *operator, entries []admin.Entry) error {
 	text := fmt.Sprintf("nothing was changed: %s takes one key, and this ID has %d", o.Action, len(entries))
 	for _, e := range entries {
 		flags := []string{"--reason", cmp.Or(o.Reason, "WHY")}
@@ -90,7 +90,7 @@ func (o *changeFlags) errSeveralKeys(op *operator, entries []admin.Entry) error 
 	return usageError(text)
 }
 
-func (o *changeFlags) run(ctx context.Context, op *operator, args []string) error {
+func (o *changeCommand) run(ctx context.Context, op *operator, args []string) error {
 	o.Who = operatorName()
 	o.Retention = cmp.Or(o.Retention, longestRetention(op.session))
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
@@ -148,7 +148,7 @@ func (o *changeFlags) run(ctx context.Context, op *operator, args []string) erro
 	return cmp.Or(o.summarize(op, sum, err), verdict("", o.unseen))
 }
 
-func (o *changeFlags) searchLimits() searchLimits {
+func (o *changeCommand) searchLimits() searchLimits {
 	return searchLimits{settings.SearchTimeout, o.Depth}
 }
 
@@ -162,7 +162,7 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
-func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) error {
+func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string) error {
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is missing: say why, for the change log")
@@ -181,13 +181,13 @@ func (o *changeFlags) prepare(ctx context.Context, op *operator, args []string) 
 	return cmp.Or(op.session.whyNoReplay(), op.session.openBroker(ctx))
 }
 
-func (o *changeFlags) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
+func (o *changeCommand) confirmed(ctx context.Context, op *operator, entries []admin.Entry) bool {
 	printSome(op.stderr, entries[:min(len(entries), 3)], len(entries))
 	fmt.Fprintln(op.stderr, o.Action.Effect())
 	return op.ask(ctx, fmt.Sprint(o.Action, " ", len(entries)))
 }
 
-func (o *changeFlags) printResult(op *operator, r admin.Result) {
+func (o *changeCommand) printResult(op *operator, r admin.Result) {
 	line := struct {
 		Key       string       `json:"key"`
 		Was       admin.Status `json:"was"`
@@ -245,7 +245,7 @@ func (n *outcomes) count(r admin.Result) {
 	}
 }
 
-func (o *changeFlags) summarize(op *operator, n outcomes, err error) error {
+func (o *changeCommand) summarize(op *operator, n outcomes, err error) error {
 	verb := "changed"
 	switch {
 	case o.DryRun:

@@ -19,7 +19,7 @@ import (
 )
 
 // selectTargets returns the keys or the messages that a command changes.
-func (o *changeFlags) selectTargets(
+func (o *changeCommand) selectTargets(
 	ctx context.Context, op *operator, args []string,
 ) (*admin.Admin, []admin.Entry, error) {
 	replays := o.Action == admin.Replay && len(args) == 0
@@ -52,7 +52,7 @@ func (o *changeFlags) selectTargets(
 var errNoDeadLetter = errors.New("no open dead letter that matches was found")
 
 // selectDeadLetters returns the open dead letters that the flags select.
-func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*admin.Admin, []admin.Entry, error) {
+func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*admin.Admin, []admin.Entry, error) {
 	a, letters, err := op.deadLetters(ctx, o.keys.Selection)
 	if err != nil {
 		return nil, nil, err
@@ -80,7 +80,7 @@ func (o *changeFlags) selectDeadLetters(ctx context.Context, op *operator) (*adm
 }
 
 // selectFromFile returns the messages that the file of --from lists.
-func (o *changeFlags) selectFromFile(
+func (o *changeCommand) selectFromFile(
 	ctx context.Context, op *operator, args []string,
 ) (*admin.Admin, []admin.Entry, error) {
 	if len(args) > 0 || o.keys != (keySelector{}) || o.MessageID != "" {

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,76 +25,79 @@ const recordTime = 5 * time.Second
 
 const defaultGrace = 5 * time.Second
 
-// consumeFlags are the flags of "dedupctl consume".
-type consumeFlags struct {
-	file, line      string
-	steps           []string
-	metrics, probes string // addresses
-	grace           time.Duration
+// consumeCommand is "dedupctl consume".
+type consumeCommand struct {
+	*tool
+	file, line                    string
+	steps                         []string
+	metricsAddress, probesAddress string
+	grace                         time.Duration
+
+	metrics *prommetrics.Observer        // nil without --metrics
+	probes  atomic.Pointer[http.Handler] // nil until the listener is made
 }
 
-func (t *tool) consume() *cobra.Command {
-	var s consumeFlags
-	c := newVerb("consume", "Run a command once for each business key",
-		func(ctx context.Context, _ []string) error { return t.runConsume(ctx, s) }, "config")
+func newConsumeCommand(t *tool) *cobra.Command {
+	o := &consumeCommand{tool: t}
+	c := newVerb("consume", "Run a command once for each business key", o.run, "config")
 	f := c.Flags()
-	f.StringVarP(&s.file, "config", "c", "", "configuration `FILE`")
-	f.StringVar(&s.metrics, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`, and the probes too")
-	f.StringVar(&s.probes, "probes", "", "offer only /healthz and /readyz at `HOST:PORT`")
-	f.StringVar(&s.line, "exec", "", "`COMMAND` for sh -c, run once per message; body on its standard input,\n"+
+	f.StringVarP(&o.file, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&o.metricsAddress, "metrics", "", "offer metrics for Prometheus at `HOST:PORT`, and the probes too")
+	f.StringVar(&o.probesAddress, "probes", "", "offer only /healthz and /readyz at `HOST:PORT`")
+	f.StringVar(&o.line, "exec", "", "`COMMAND` for sh -c, run once per message; body on its standard input,\n"+
 		"DEDUP_TOPIC, _TAG, _KEY, _MESSAGE_ID, _RECONSUME_TIMES and _ATTEMPT in its environment;\n"+
 		"exit code 0: done, 65: dead-letter queue, any other: run again later; after SIGTERM only 199 means done:\n"+
 		"  trap \"\" TERM         # a charge that has begun is not interrupted\n"+
 		"  charge && exit 199")
-	f.StringArrayVar(&s.steps, "step", nil, "`NAME=COMMAND`, repeated, instead of --exec: the commands run in order,\n"+
+	f.StringArrayVar(&o.steps, "step", nil, "`NAME=COMMAND`, repeated, instead of --exec: the commands run in order,\n"+
 		"and a retry skips those that have finished; each also gets DEDUP_STEP_KEY, may write a result\n"+
 		"to the file $DEDUP_RESULT, and finds earlier results in $DEDUP_RESULTS/NAME")
-	f.DurationVar(&s.grace, "kill-after", 0, "how long after SIGTERM a command is killed, at most lease;\n"+
+	f.DurationVar(&o.grace, "kill-after", 0, "how long after SIGTERM a command is killed, at most lease;\n"+
 		"0: after 5s, or after lease if that is shorter")
 	return c
 }
 
-func (t *tool) runConsume(ctx context.Context, s consumeFlags) error {
+func (o *consumeCommand) run(ctx context.Context, _ []string) error {
 	// The output of the user's commands passes unchanged, and the logger quotes its values itself.
-	t.stdout = unescaped(t.stdout)
-	t.stderr = unescaped(t.stderr)
-	if s.grace < 0 {
+	o.stdout = unescaped(o.stdout)
+	o.stderr = unescaped(o.stderr)
+	if o.grace < 0 {
 		return usageError("consume: --kill-after is below zero, want a duration such as 5s")
 	}
-	if (s.line == "") == (len(s.steps) == 0) {
+	if (o.line == "") == (len(o.steps) == 0) {
 		return usageError("consume: want either --exec COMMAND or --step NAME=COMMAND")
 	}
-	steps, err := parseSteps(s.steps)
+	steps, err := parseSteps(o.steps)
 	if err != nil {
 		return err
 	}
-	c, err := t.loadConfig(s.file)
+	c, err := o.loadConfig(o.file)
 	if err != nil {
 		return err
 	}
-	if s.grace, err = graceFor(c, s.grace); err != nil {
+	if o.grace, err = graceFor(c, o.grace); err != nil {
 		return err
 	}
 	if _, err := checkConsumer(c); err != nil {
 		return err
 	}
-	cmd, err := newCommand(s.line, s.grace, t)
+	h, err := newExecHandler(o.line, o.grace, o.tool)
 	if err != nil {
 		return err
 	}
-	cmd.steps = steps
-	stopMetrics, err := t.serveMetrics(ctx, c, s.metrics)
+	h.steps = steps
+	stopMetrics, err := o.serveMetrics(ctx, c)
 	if err != nil {
 		return err
 	}
-	if s.probes == s.metrics {
-		s.probes = "" // the server of the metrics answers them
+	if o.probesAddress == o.metricsAddress {
+		o.probesAddress = "" // the server of the metrics answers them
 	}
-	stopProbes, err := t.serveProbes(ctx, s.probes)
+	stopProbes, err := o.serveProbes(ctx)
 	if err != nil {
 		return errors.Join(err, stopMetrics())
 	}
-	err = errors.Join(t.serve(ctx, c, cmd), stopMetrics(), stopProbes())
+	err = errors.Join(o.serve(ctx, c, h), stopMetrics(), stopProbes())
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		return nil // a signal during the start is not a failure
 	}
@@ -122,26 +128,39 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 }
 
 // serve opens the store and consumes until ctx ends, then waits for the running commands.
-func (t *tool) serve(ctx context.Context, c config.Config, cmd *command) (err error) {
+func (o *consumeCommand) serve(ctx context.Context, c config.Config, h *execHandler) (err error) {
 	records, closeRecords, err := open.Store(ctx, c)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, closeRecords()) }()
 	if c.UsesKafka() {
-		return t.serveKafka(ctx, c, records, cmd)
+		return o.serveKafka(ctx, c, records, h)
 	}
 	counts := newCounter()
-	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: t.guardOptions(counts)})
+	l, err := open.Listener(c, records, open.Options{Decompress: decompress, Guard: o.guardOptions(counts)})
 	if err != nil {
 		return err
 	}
-	return t.runListener(ctx, c, l, counts, cmd.runner.Grace, func() error {
+	return o.runListener(ctx, c, l, counts, func() error {
 		return open.Run(ctx, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
 			counts.begin()
-			return cmd.handle(ctx, message{m.MsgId, int(m.ReconsumeTimes), m.Body})
+			return h.handle(ctx, message{m.MsgId, int(m.ReconsumeTimes), m.Body})
 		})
 	})
+}
+
+// serveKafka consumes from Kafka until ctx ends, then waits for the running commands.
+func (o *consumeCommand) serveKafka(ctx context.Context, c config.Config, records store.Store, h *execHandler) error {
+	counts := newCounter()
+	l, kafka, err := kafkaConsumer(c, records, o.guardOptions(counts), func(ctx context.Context, r *kgo.Record) error {
+		counts.begin()
+		return h.handle(ctx, message{id: fmt.Sprintf("%d@%d", r.Partition, r.Offset), body: r.Value})
+	})
+	if err != nil {
+		return err
+	}
+	return o.runListener(ctx, c, l, counts, func() error { return l.Run(ctx, kafka...) })
 }
 
 // anyListener is what the listeners of RocketMQ and Kafka have in common.
@@ -154,15 +173,15 @@ type anyListener interface {
 
 // runListener calls run, and logs when consuming stops. If commands had to be killed at shutdown, it
 // waits until their claims are released, so that other consumers can take over at once.
-func (t *tool) runListener(
-	ctx context.Context, c config.Config, l anyListener, counts *counter, grace time.Duration, run func() error,
+func (o *consumeCommand) runListener(
+	ctx context.Context, c config.Config, l anyListener, counts *counter, run func() error,
 ) error {
-	if t.metrics != nil {
-		if err := t.metrics.Gauges(l); err != nil {
-			t.log.Error("dedupctl: " + err.Error())
+	if o.metrics != nil {
+		if err := o.metrics.Gauges(l); err != nil {
+			o.log.Error("dedupctl: " + err.Error())
 		}
 	}
-	t.probes.Store(new(l.Probes()))
+	o.probes.Store(new(l.Probes()))
 	counts.began = time.Now()
 	ended := make(chan error, 1)
 	go func() { ended <- run() }()
@@ -174,16 +193,16 @@ func (t *tool) runListener(
 	var err error
 	select {
 	case <-ctx.Done():
-		t.log.Info("dedupctl: draining", "limit", c.DrainTimeout)
+		o.log.Info("dedupctl: draining", "limit", c.DrainTimeout)
 		err = <-ended
 	case err = <-ended:
 	}
 	if errors.Is(err, dedup.ErrDraining) {
-		ending, cancel := context.WithTimeout(context.Background(), grace+recordTime)
+		ending, cancel := context.WithTimeout(context.Background(), o.grace+recordTime)
 		defer cancel()
 		counts.wait(ending)
 	}
 	summary := append(counts.summary(), "duplicates", l.Stats().Duplicates)
-	logger(t.stderr, c.Log.Format, slog.LevelInfo).Info("dedupctl: stopped", summary...) // at any log.level
+	logger(o.stderr, c.Log.Format, slog.LevelInfo).Info("dedupctl: stopped", summary...) // at any log.level
 	return err
 }

@@ -24,34 +24,34 @@ type message struct {
 	body  []byte
 }
 
-// command is the handler of "dedupctl consume". It is safe for concurrent use.
-type command struct {
+// execHandler is the handler of "dedupctl consume", which runs the user's commands. It is safe for concurrent use.
+type execHandler struct {
 	runner *runner.Runner
 	line   string
 	steps  []step // the values of --step; if there are any, line is not used
 	env    []string
 }
 
-func newCommand(line string, grace time.Duration, t *tool) (*command, error) {
+func newExecHandler(line string, grace time.Duration, t *tool) (*execHandler, error) {
 	r, err := runner.New(grace, t.stdout, t.stderr)
 	if err != nil {
 		return nil, fmt.Errorf("consume: %w", err)
 	}
-	return &command{runner: r, line: line, env: inheritedEnv(t.env)}, nil
+	return &execHandler{runner: r, line: line, env: inheritedEnv(t.env)}, nil
 }
 
 // handle runs the command of --exec, or those of --step, for one message.
-func (c *command) handle(ctx context.Context, m message) error {
-	if len(c.steps) > 0 {
-		return c.runSteps(ctx, m)
+func (h *execHandler) handle(ctx context.Context, m message) error {
+	if len(h.steps) > 0 {
+		return h.runSteps(ctx, m)
 	}
-	return c.execute(ctx, c.line, m)
+	return h.execute(ctx, h.line, m)
 }
 
 // execute runs a command line with additional variables, and turns its exit code into a handler's result.
-func (c *command) execute(ctx context.Context, line string, m message, env ...string) error {
+func (h *execHandler) execute(ctx context.Context, line string, m message, env ...string) error {
 	claim, _ := dedup.FromContext(ctx)
-	result, err := c.runner.Run(ctx, line, slices.Concat(c.env, messageEnv(claim, m), env), m.body)
+	result, err := h.runner.Run(ctx, line, slices.Concat(h.env, messageEnv(claim, m), env), m.body)
 	if err != nil {
 		return fmt.Errorf("command: %w", dedup.NotStarted(err))
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func BenchmarkACommand(b *testing.B) {
-	c, err := newCommand("true", time.Second, &tool{stdout: io.Discard, stderr: io.Discard})
+	c, err := newExecHandler("true", time.Second, &tool{stdout: io.Discard, stderr: io.Discard})
 	if err != nil {
 		b.Fatal(err)
 	}

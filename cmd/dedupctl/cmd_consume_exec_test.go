@@ -15,9 +15,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 )
 
-func commandOf(t *testing.T, line string) *command {
+func commandOf(t *testing.T, line string) *execHandler {
 	t.Helper()
-	c, err := newCommand(line, time.Second, &tool{stdout: io.Discard, stderr: io.Discard})
+	c, err := newExecHandler(line, time.Second, &tool{stdout: io.Discard, stderr: io.Discard})
 	if err != nil {
 		t.Fatal(err)
 	}

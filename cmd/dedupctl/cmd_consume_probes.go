@@ -19,23 +19,23 @@ func withProbes(probes, next http.Handler) http.Handler {
 	})
 }
 
-// serveProbes serves the consumer's /healthz and /readyz at the address until stop is called.
-func (t *tool) serveProbes(ctx context.Context, address string) (stop func() error, err error) {
-	if address == "" {
+// serveProbes serves the consumer's /healthz and /readyz at the address of --probes until stop is called.
+func (o *consumeCommand) serveProbes(ctx context.Context) (stop func() error, err error) {
+	if o.probesAddress == "" {
 		return func() error { return nil }, nil
 	}
-	at, stop, err := listen(ctx, address, http.HandlerFunc(t.probe))
+	at, stop, err := listen(ctx, o.probesAddress, http.HandlerFunc(o.probe))
 	if err != nil {
 		return nil, fmt.Errorf("--probes: %w", err)
 	}
-	t.log.Info(fmt.Sprintf("dedupctl: the probes are at http://%s/healthz and /readyz", at))
+	o.log.Info(fmt.Sprintf("dedupctl: the probes are at http://%s/healthz and /readyz", at))
 	return stop, nil
 }
 
 // probe passes a request to the listener's probes. While the store is being opened there is no listener yet, and
 // the process is alive but not ready.
-func (t *tool) probe(w http.ResponseWriter, r *http.Request) {
-	if probes := t.probes.Load(); probes != nil {
+func (o *consumeCommand) probe(w http.ResponseWriter, r *http.Request) {
+	if probes := o.probes.Load(); probes != nil {
 		(*probes).ServeHTTP(w, r)
 		return
 	}

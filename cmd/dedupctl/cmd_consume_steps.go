@@ -56,11 +56,11 @@ func checkStepDir() error {
 }
 
 // runSteps runs the commands of --step for one message, except those that have finished in an earlier attempt.
-func (c *command) runSteps(ctx context.Context, m message) error {
+func (h *execHandler) runSteps(ctx context.Context, m message) error {
 	results := map[string][]byte{}
-	for _, s := range c.steps {
+	for _, s := range h.steps {
 		r, err := dedup.Step(ctx, s.name, func(ctx context.Context) (stepResult, error) {
-			return c.runStep(ctx, s, m, results)
+			return h.runStep(ctx, s, m, results)
 		})
 		if r.err != nil { // Only shadow mode returns such a result. The next command must not run without it.
 			err = dedup.Permanent(fmt.Errorf("step %q: %w: %w", s.name, dedup.ErrStepResultLost, r.err))
@@ -75,14 +75,14 @@ func (c *command) runSteps(ctx context.Context, m message) error {
 
 // runStep runs the command of one step. Each command gets a new directory, so that a first attempt and a later one see
 // the same results, whatever earlier commands have done to their files.
-func (c *command) runStep(ctx context.Context, s step, m message, results map[string][]byte) (stepResult, error) {
+func (h *execHandler) runStep(ctx context.Context, s step, m message, results map[string][]byte) (stepResult, error) {
 	dir, err := newStepDir(results)
 	if err != nil {
 		return stepResult{}, dedup.NotStarted(err)
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "result")
-	err = c.execute(ctx, s.line, m,
+	err = h.execute(ctx, s.line, m,
 		"DEDUP_STEP_KEY="+dedup.StepKey(ctx, s.name), "DEDUP_RESULT="+file, "DEDUP_RESULTS="+filepath.Join(dir, "results"))
 	if err != nil {
 		return stepResult{}, err

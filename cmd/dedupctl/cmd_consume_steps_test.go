@@ -20,7 +20,7 @@ import (
 
 // stepConsumer delivers messages of one key to the commands of --step. They append to the file $LOG.
 type stepConsumer struct {
-	*command
+	*execHandler
 	guard    *dedup.Guard
 	log      string
 	messages uint64
@@ -29,7 +29,7 @@ type stepConsumer struct {
 
 func newStepConsumer(t *testing.T, values ...string) *stepConsumer {
 	t.Helper()
-	s := &stepConsumer{command: commandOf(t, ""), log: filepath.Join(t.TempDir(), "log")}
+	s := &stepConsumer{execHandler: commandOf(t, ""), log: filepath.Join(t.TempDir(), "log")}
 	s.env = []string{"LOG=" + s.log, "PATH=" + os.Getenv("PATH")}
 	s.policy.Lease = wait.Limit
 	records, _ := memstore.New(memstore.Options{})

@@ -18,15 +18,15 @@ import (
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. Its finished steps are " +
 	"kept for a replay. A running handler is cancelled, and the queue waits until it has returned."
 
-// deadLetterFlags are the flags of dead-letter.
-type deadLetterFlags struct {
+// deadLetterCommand is "dedupctl dead-letter".
+type deadLetterCommand struct {
 	admin.Change
 	queue string
 	yes   bool
 }
 
-func (t *tool) deadLetter() *cobra.Command {
-	o := new(deadLetterFlags)
+func newDeadLetterCommand(t *tool) *cobra.Command {
+	o := new(deadLetterCommand)
 	c, op := t.operate("dead-letter MESSAGE-ID", "Move aside the message that blocks an ordered queue", o.run)
 	c.Long = c.Short + ". The command stuck shows its ID.\n" + deadLetterEffect
 	op.changeLogFlag(c)
@@ -39,7 +39,7 @@ func (t *tool) deadLetter() *cobra.Command {
 	return c
 }
 
-func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) error {
+func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string) error {
 	switch {
 	case len(args) == 0:
 		return usageError("MESSAGE-ID is missing: see " + op.suggest("stuck"))
@@ -77,7 +77,7 @@ func (o *deadLetterFlags) run(ctx context.Context, op *operator, args []string) 
 }
 
 // find returns the one queue that the message blocks.
-func (o *deadLetterFlags) find(ctx context.Context, a *admin.Admin, id string) (admin.BlockedQueue, error) {
+func (o *deadLetterCommand) find(ctx context.Context, a *admin.Admin, id string) (admin.BlockedQueue, error) {
 	b, err := a.Blocked(ctx, "", 0)
 	if err != nil {
 		return admin.BlockedQueue{}, err

@@ -13,17 +13,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-func (t *tool) devBroker() *cobra.Command {
+func newDevBrokerCommand(t *tool) *cobra.Command {
 	var port int
 	c := newVerb("dev-broker", "Run a stand-in for RocketMQ on this machine, to try the library out",
-		func(ctx context.Context, _ []string) error { return t.runDevBroker(ctx, port) })
+		func(ctx context.Context, _ []string) error { return runDevBroker(ctx, t, port) })
 	c.Long = c.Short + ".\nIt is a name server and a broker with RocketMQ's default retry delays. " +
 		"It listens on 127.0.0.1 only,\nchecks no credentials, and forgets all topics and messages when it stops."
 	c.Flags().IntVar(&port, "port", 9876, "`PORT` on 127.0.0.1; 0 takes a free one")
 	return c
 }
 
-func (t *tool) runDevBroker(ctx context.Context, port int) error {
+func runDevBroker(ctx context.Context, t *tool, port int) error {
 	if port < 0 || port > math.MaxUint16 {
 		return usageError(fmt.Sprintf("dev-broker: --port is %d, want 0 to %d", port, math.MaxUint16))
 	}

@@ -22,7 +22,7 @@ import (
 // doctorCommand is "dedupctl doctor".
 type doctorCommand struct{ stuckFlags }
 
-func (t *tool) doctor() *cobra.Command {
+func newDoctorCommand(t *tool) *cobra.Command {
 	var o doctorCommand
 	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers", o.run)
 	o.olderThanFlag(c)

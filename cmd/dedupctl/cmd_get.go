@@ -25,15 +25,15 @@ import (
 
 const errNoRecord problemError = "no record: a message with this key would run"
 
-// getFlags are the flags of "dedupctl get".
-type getFlags struct {
+// getCommand is "dedupctl get".
+type getCommand struct {
 	keys   keySelector
 	bodies bool
 	searchLimits
 }
 
-func (t *tool) get() *cobra.Command {
-	var g getFlags
+func newGetCommand(t *tool) *cobra.Command {
+	var g getCommand
 	c, _ := t.inspect("get ID|KEY|MESSAGE-ID", "Show what happened to an order: its record and its messages", g.run)
 	g.keys.topicFlag(c)
 	f := c.Flags()
@@ -44,7 +44,7 @@ func (t *tool) get() *cobra.Command {
 }
 
 // run prints an existing record before it contacts the broker, which may be slow or down.
-func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
+func (g *getCommand) run(ctx context.Context, op *operator, args []string) error {
 	args, err := g.keys.takeID(op, args)
 	switch {
 	case err != nil:
@@ -91,7 +91,7 @@ func (g *getFlags) run(ctx context.Context, op *operator, args []string) error {
 
 // showWithoutRecord says that k has no record, unless k.ID turns out to be a message ID, and then lists its messages.
 // The exit code is 1 only if the missing record proves that the key has not run within the retention.
-func (g *getFlags) showWithoutRecord(ctx context.Context, op *operator, a *admin.Admin, k store.Key) error {
+func (g *getCommand) showWithoutRecord(ctx context.Context, op *operator, a *admin.Admin, k store.Key) error {
 	coverage, doubt := op.readCoverage(ctx, a, k.Application, k.Topic)
 	list := g.findMessages(ctx, op, k, false)
 	hasKey := func(m inspect.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }

@@ -46,7 +46,7 @@ type listedMessage struct {
 
 // findMessages searches the broker for the messages with a key, and looks up its open dead letters if it finds one or
 // if its record is dead. A failure is only noted in the list, because the exit code of get tells about the record.
-func (g *getFlags) findMessages(ctx context.Context, op *operator, k store.Key, recordIsDead bool) messageList {
+func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key, recordIsDead bool) messageList {
 	list := messageList{Messages: []listedMessage{}}
 	if g.timeout == 0 {
 		return list
@@ -77,7 +77,7 @@ func (g *getFlags) findMessages(ctx context.Context, op *operator, k store.Key, 
 
 func isDeadLetter(m inspect.Message) bool { return m.Dead }
 
-func (g *getFlags) addOpenLetters(ctx context.Context, op *operator, k store.Key, list *messageList) {
+func (g *getCommand) addOpenLetters(ctx context.Context, op *operator, k store.Key, list *messageList) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	_, letters, err := op.deadLetters(ctx, admin.Selection{Topic: k.Topic, ID: k.ID})
@@ -91,7 +91,7 @@ func (g *getFlags) addOpenLetters(ctx context.Context, op *operator, k store.Key
 }
 
 // printMessages prints what to do about the key's dead letters, then its messages, and with --body their bodies.
-func (g *getFlags) printMessages(op *operator, list messageList) error {
+func (g *getCommand) printMessages(op *operator, list messageList) error {
 	if op.format == "table" {
 		printOpenLetters(op, list)
 	}
@@ -126,7 +126,7 @@ func printOpenLetters(op *operator, list messageList) {
 	}
 }
 
-func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]inspect.Message, error) {
+func (g *getCommand) search(ctx context.Context, op *operator, k store.Key) ([]inspect.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	if err := op.session.openBroker(ctx); err != nil {
@@ -141,7 +141,7 @@ func (g *getFlags) search(ctx context.Context, op *operator, k store.Key) ([]ins
 	return a.Messages(ctx, k, g.depth)
 }
 
-func (g *getFlags) listed(m inspect.Message) listedMessage {
+func (g *getCommand) listed(m inspect.Message) listedMessage {
 	l := listedMessage{
 		ID: m.ID, Key: m.Key.String(), Sent: localtime.Of(m.Sent), Retries: m.Retries, DeadLetter: m.Dead, Size: m.Size,
 		Conflict: m.Conflict, Truncated: g.bodies && len(m.Body) < m.Size,

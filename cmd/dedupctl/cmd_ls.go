@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 )
 
-func (t *tool) ls() *cobra.Command {
+func newLsCommand(t *tool) *cobra.Command {
 	var ks keySelector
 	c, _ := t.inspect("ls [ID]", "List keys by status, topic, error or age",
 		func(ctx context.Context, op *operator, args []string) error {

@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,8 +17,10 @@ import (
 // placeholder is the text in --body that is replaced by each message's business key.
 const placeholder = "{key}"
 
-// produceFlags are the flags of "dedupctl produce".
-type produceFlags struct {
+// produceCommand is "dedupctl produce".
+type produceCommand struct {
+	*tool
+	configFile      string
 	topic, key, tag string
 	body, file      string
 	lines           string
@@ -29,149 +29,122 @@ type produceFlags struct {
 	count, resend   int
 }
 
-func (t *tool) produce() *cobra.Command {
-	var fl produceFlags
-	var file string
-	c := newVerb("produce", "Send test messages",
-		func(ctx context.Context, _ []string) error { return t.runProduce(ctx, file, fl) }, "topic")
+func newProduceCommand(t *tool) *cobra.Command {
+	o := &produceCommand{tool: t}
+	c := newVerb("produce", "Send test messages", o.run, "topic")
 	f := c.Flags()
-	f.StringVarP(&file, "config", "c", "", "configuration `FILE`")
-	f.StringVar(&fl.nameServers, "name-server", "", "`HOST:PORT` of RocketMQ's name servers, in place of --config")
-	f.StringVar(&fl.topic, "topic", "", "`TOPIC`, without namespace")
-	f.StringVar(&fl.key, "key", "", "`KEY` of the message: set as KEYS and as the property that the configuration names")
-	f.StringVar(&fl.tag, "tag", "", "`TAG` of the message")
-	f.StringVar(&fl.body, "body", "", "body as `TEXT`; "+placeholder+" in it is replaced by the message's key\n"+
+	f.StringVarP(&o.configFile, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&o.nameServers, "name-server", "", "`HOST:PORT` of RocketMQ's name servers, in place of --config")
+	f.StringVar(&o.topic, "topic", "", "`TOPIC`, without namespace")
+	f.StringVar(&o.key, "key", "", "`KEY` of the message: set as KEYS and as the property that the configuration names")
+	f.StringVar(&o.tag, "tag", "", "`TAG` of the message")
+	f.StringVar(&o.body, "body", "", "body as `TEXT`; "+placeholder+" in it is replaced by the message's key\n"+
 		`(default {"key":"{key}"})`)
-	f.StringVar(&fl.file, "file", "", "`FILE` that holds the body, - for the standard input")
-	f.StringVar(&fl.lines, "lines", "", "`FILE` with one body on each line, in place of --key; - for the standard input")
-	f.IntVar(&fl.count, "count", 0, "send `N` messages with the keys KEY-1 to KEY-N instead of one with KEY")
-	f.IntVar(&fl.resend, "resend", 0, "`PERCENT` of the messages to send once more, each right after itself,\n"+
+	f.StringVar(&o.file, "file", "", "`FILE` that holds the body, - for the standard input")
+	f.StringVar(&o.lines, "lines", "", "`FILE` with one body on each line, in place of --key; - for the standard input")
+	f.IntVar(&o.count, "count", 0, "send `N` messages with the keys KEY-1 to KEY-N instead of one with KEY")
+	f.IntVar(&o.resend, "resend", 0, "`PERCENT` of the messages to send once more, each right after itself,\n"+
 		"as a new message with the same key")
 	return c
 }
 
-func (t *tool) runProduce(ctx context.Context, file string, fl produceFlags) error {
-	if err := fl.check(file); err != nil {
+func (o *produceCommand) run(ctx context.Context, _ []string) error {
+	if err := o.check(); err != nil {
 		return err
 	}
-	c, err := t.producerConfig(file, fl)
+	c, err := o.producerConfig()
 	if err != nil {
 		return err
 	}
-	if fl.lines != "" {
-		return t.sendLines(ctx, c, fl)
+	if o.lines != "" {
+		return o.sendLines(ctx, c)
 	}
-	if fl.file != "" {
-		if fl.content, err = t.read(fl.file); err != nil {
+	if o.file != "" {
+		if o.content, err = o.read(o.file); err != nil {
 			return fmt.Errorf("--file: %w", err)
 		}
 	}
-	return t.send(ctx, c, fl)
+	return o.send(ctx, c)
 }
 
 // producerConfig loads the configuration file, or makes a configuration from --name-server and --topic.
-func (t *tool) producerConfig(file string, fl produceFlags) (config.Config, error) {
-	if file != "" {
-		return t.loadConfig(file)
+func (o *produceCommand) producerConfig() (config.Config, error) {
+	if o.configFile != "" {
+		return o.loadConfig(o.configFile)
 	}
 	c := config.Default()
-	c.RocketMQ.NameServers = splitAddresses(fl.nameServers)
+	c.RocketMQ.NameServers = splitAddresses(o.nameServers)
 	c.RocketMQ.Group = "dedupctl-produce"
 	c.Application = c.RocketMQ.Group
 	c.Store.Type = "memory" // it is never opened
-	c.Topics = []config.Topic{{Name: fl.topic}}
+	c.Topics = []config.Topic{{Name: o.topic}}
 	if problems := problemsOf(c.Validate()); problems != nil {
 		inFlags := strings.NewReplacer("config: ", "produce: ", "topics[0].name", "--topic",
 			"rocketmq.name_servers", "--name-server")
 		return c, usageError(inFlags.Replace(problems.Error()))
 	}
-	t.setUpLog(c.Log)
+	o.setUpLog(c.Log)
 	return c, nil
 }
 
-func (fl produceFlags) check(configFile string) error {
+func (o *produceCommand) check() error {
 	var wrong []string
 	refuse := func(when bool, text string) {
 		if when {
 			wrong = append(wrong, text)
 		}
 	}
-	refuse((configFile == "") == (fl.nameServers == ""), "give either --config FILE or --name-server HOST:PORT")
-	refuse((fl.key == "") == (fl.lines == ""), "give either --key KEY or --lines FILE")
-	shapesMessages := fl.body != "" || fl.file != "" || fl.count != 0 || fl.resend != 0
-	refuse(fl.lines != "" && shapesMessages, "with --lines, leave out --body, --file, --count and --resend")
-	refuse(strings.ContainsAny(fl.key, " \x01\x02"), "--key holds a blank or a control character; KEYS allows neither")
-	refuse(fl.body != "" && fl.file != "", "--body and --file are both set, want one of the two")
-	refuse(fl.count < 0, "--count is below zero")
-	refuse(fl.resend < 0 || fl.resend > 100, "--resend wants a percentage from 0 to 100")
+	refuse((o.configFile == "") == (o.nameServers == ""), "give either --config FILE or --name-server HOST:PORT")
+	refuse((o.key == "") == (o.lines == ""), "give either --key KEY or --lines FILE")
+	shapesMessages := o.body != "" || o.file != "" || o.count != 0 || o.resend != 0
+	refuse(o.lines != "" && shapesMessages, "with --lines, leave out --body, --file, --count and --resend")
+	refuse(strings.ContainsAny(o.key, " \x01\x02"), "--key holds a blank or a control character; KEYS allows neither")
+	refuse(o.body != "" && o.file != "", "--body and --file are both set, want one of the two")
+	refuse(o.count < 0, "--count is below zero")
+	refuse(o.resend < 0 || o.resend > 100, "--resend wants a percentage from 0 to 100")
 	if len(wrong) > 0 {
 		return usageError("produce: " + strings.Join(wrong, ", "))
 	}
 	return nil
 }
 
-func (t *tool) read(file string) ([]byte, error) {
-	if file == "-" {
-		return io.ReadAll(t.stdin)
-	}
-	return os.ReadFile(file)
-}
-
 // sender sends one test message to a broker.
 type sender func(testMessage) error
 
-// rocketMQSender connects to RocketMQ for "dedupctl produce".
-func rocketMQSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
-	if err := checkNameServers(ctx, c); err != nil {
-		return nil, nil, err
-	}
-	p, err := rocketMQProducer(c)
-	if err == nil {
-		err = p.Start()
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("producer: %w", err)
-	}
-	return func(m testMessage) error {
-		_, err := p.SendSync(ctx, m.forRocketMQ(c))
-		return err
-	}, p.Shutdown, nil
-}
-
 // newSender connects to the broker of c.
-func (fl produceFlags) newSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
+func (o *produceCommand) newSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
 	if !c.UsesKafka() {
 		return rocketMQSender(ctx, c)
 	}
-	if fl.tag != "" {
+	if o.tag != "" {
 		return nil, nil, usageError("produce: Kafka has no tags: leave --tag out")
 	}
 	return kafkaSender(ctx, c)
 }
 
 // sendLines sends each line of --lines that is not blank. It prints how many were sent, also after an error.
-func (t *tool) sendLines(ctx context.Context, c config.Config, fl produceFlags) (err error) {
-	text, err := t.readText(fl.lines)
+func (o *produceCommand) sendLines(ctx context.Context, c config.Config) (err error) {
+	text, err := o.readText(o.lines)
 	if err != nil {
 		return fmt.Errorf("--lines: %w", err)
 	}
-	if warning := unknownTopicWarning(c, fl.topic); warning != "" {
-		t.log.Warn("dedupctl: " + warning)
+	if warning := unknownTopicWarning(c, o.topic); warning != "" {
+		o.log.Warn("dedupctl: " + warning)
 	}
-	send, stop, err := fl.newSender(ctx, c)
+	send, stop, err := o.newSender(ctx, c)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 	sent := 0
-	defer func() { fmt.Fprintf(t.stdout, "sent=%d\n", sent) }()
+	defer func() { fmt.Fprintf(o.stdout, "sent=%d\n", sent) }()
 	for i, line := range strings.Split(text, "\n") {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		body := []byte(strings.TrimSuffix(line, "\r"))
-		if err := send(testMessage{topic: fl.topic, tag: fl.tag, body: body}); err != nil {
-			return fmt.Errorf("send line %d to %s: %w", i+1, fl.topic, err)
+		if err := send(testMessage{topic: o.topic, tag: o.tag, body: body}); err != nil {
+			return fmt.Errorf("send line %d to %s: %w", i+1, o.topic, err)
 		}
 		sent++
 	}
@@ -179,8 +152,8 @@ func (t *tool) sendLines(ctx context.Context, c config.Config, fl produceFlags) 
 }
 
 // readText reads a text file. Editors and shells on Windows may begin one with a byte order mark, or write UTF-16.
-func (t *tool) readText(file string) (string, error) {
-	content, err := t.read(file)
+func (o *produceCommand) readText(file string) (string, error) {
+	content, err := o.read(file)
 	if bytes.HasPrefix(content, []byte("\xff\xfe")) {
 		return "", errors.New("the text is in UTF-16: save it as UTF-8")
 	}
@@ -188,31 +161,31 @@ func (t *tool) readText(file string) (string, error) {
 }
 
 // send sends the test messages and their duplicates. It prints how many were sent, also after an error.
-func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err error) {
-	if text := unknownTopicWarning(c, fl.topic); text != "" {
-		t.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
+func (o *produceCommand) send(ctx context.Context, c config.Config) (err error) {
+	if text := unknownTopicWarning(c, o.topic); text != "" {
+		o.log.Warn("dedupctl: " + text + ", so the key is set only as KEYS")
 	}
-	send, stop, err := fl.newSender(ctx, c)
+	send, stop, err := o.newSender(ctx, c)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	if _, err := fl.message(c, 1).key(c); err != nil && isBusinessKey(keyExpression(c, fl.topic)) {
-		t.log.Warn("dedupctl: " + err.Error() + "; see --body")
+	if _, err := o.message(c, 1).key(c); err != nil && isBusinessKey(keyExpression(c, o.topic)) {
+		o.log.Warn("dedupctl: " + err.Error() + "; see --body")
 	}
 	distinct := 0
 	resent := 0
-	defer func() { fmt.Fprintf(t.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
-	for distinct < max(fl.count, 1) || resent < distinct*fl.resend/100 {
+	defer func() { fmt.Fprintf(o.stdout, "sent=%d distinct=%d resent=%d\n", distinct+resent, distinct, resent) }()
+	for distinct < max(o.count, 1) || resent < distinct*o.resend/100 {
 		number := distinct + 1
 		sent := &distinct
-		if resent < distinct*fl.resend/100 { // a duplicate of the last message is due
+		if resent < distinct*o.resend/100 { // a duplicate of the last message is due
 			number = distinct
 			sent = &resent
 		}
-		m := fl.message(c, number)
+		m := o.message(c, number)
 		if err := send(m); err != nil {
-			return fmt.Errorf("send %s to %s: %w", m.keys, fl.topic, err)
+			return fmt.Errorf("send %s to %s: %w", m.keys, o.topic, err)
 		}
 		*sent++
 	}
@@ -221,19 +194,19 @@ func (t *tool) send(ctx context.Context, c config.Config, fl produceFlags) (err 
 
 // message builds the test message with the given number, from 1. The business key goes into KEYS or the key of the
 // Kafka record, and also into the property NAME if the topic is configured with "key: property:NAME".
-func (fl produceFlags) message(c config.Config, number int) testMessage {
-	m := testMessage{topic: fl.topic, tag: fl.tag, keys: fl.key}
-	if fl.count > 0 {
-		m.keys = fmt.Sprintf("%s-%d", fl.key, number)
+func (o *produceCommand) message(c config.Config, number int) testMessage {
+	m := testMessage{topic: o.topic, tag: o.tag, keys: o.key}
+	if o.count > 0 {
+		m.keys = fmt.Sprintf("%s-%d", o.key, number)
 	}
-	if name, ok := strings.CutPrefix(keyExpression(c, fl.topic), "property:"); ok {
+	if name, ok := strings.CutPrefix(keyExpression(c, o.topic), "property:"); ok {
 		m.properties = map[string]string{name: m.keys}
 	}
 	switch {
-	case fl.file != "":
-		m.body = fl.content
-	case fl.body != "":
-		m.body = []byte(strings.ReplaceAll(fl.body, placeholder, m.keys))
+	case o.file != "":
+		m.body = o.content
+	case o.body != "":
+		m.body = []byte(strings.ReplaceAll(o.body, placeholder, m.keys))
 	default:
 		m.body, _ = json.Marshal(map[string]string{"key": m.keys}) // strings always encode
 	}

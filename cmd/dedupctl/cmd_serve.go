@@ -17,14 +17,14 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// serveFlags are the flags of "dedupctl serve".
-type serveFlags struct {
+// serveCommand is "dedupctl serve".
+type serveCommand struct {
 	address, passwordFile string
 	writes                bool
 }
 
-func (t *tool) page() *cobra.Command {
-	var p serveFlags
+func newServeCommand(t *tool) *cobra.Command {
+	var p serveCommand
 	c, op := t.operate("serve", "Show the web page in a browser", p.run)
 	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; there is no TLS: use a tunnel or a proxy")
 	c.Flags().StringVar(&p.passwordFile, "password-file", "",
@@ -35,7 +35,7 @@ func (t *tool) page() *cobra.Command {
 	return c
 }
 
-func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
+func (p *serveCommand) run(ctx context.Context, op *operator, _ []string) error {
 	password, err := p.password()
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (p *serveFlags) run(ctx context.Context, op *operator, _ []string) error {
 const minPassword = 12
 
 // password returns the password in the file, or a random one if no file is given.
-func (p *serveFlags) password() (string, error) {
+func (p *serveCommand) password() (string, error) {
 	if p.passwordFile == "" {
 		return rand.Text(), nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 )
 
-func (t *tool) stats() *cobra.Command {
+func newStatsCommand(t *tool) *cobra.Command {
 	since := localtime.Today()
 	c, _ := t.inspect("stats", "Count duplicates and deliveries",
 		func(ctx context.Context, op *operator, _ []string) error {

@@ -29,7 +29,7 @@ type stuckFlags struct {
 // stuckCommand is "dedupctl stuck".
 type stuckCommand struct{ stuckFlags }
 
-func (t *tool) stuck() *cobra.Command {
+func newStuckCommand(t *tool) *cobra.Command {
 	var o stuckCommand
 	c, _ := t.inspect("stuck", "Show the messages that need a person, and the commands that help", o.run)
 	c.Flags().StringVar(&o.topic, "topic", "", "only messages of this `TOPIC`")

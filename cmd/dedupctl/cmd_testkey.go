@@ -13,57 +13,57 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// testKeyFlags are the flags of "dedupctl config test-key".
-type testKeyFlags struct {
+// testKeyCommand is "dedupctl config test-key".
+type testKeyCommand struct {
+	*tool
 	testMessage
 	file, bodyFile string
 }
 
-func (t *tool) testKey() *cobra.Command {
-	fl := testKeyFlags{testMessage: testMessage{properties: map[string]string{}}}
-	c := newVerb("test-key", "Print the key that a message would get",
-		func(context.Context, []string) error { return t.printKey(fl) }, "config", "topic")
+func newTestKeyCommand(t *tool) *cobra.Command {
+	o := &testKeyCommand{tool: t, testMessage: testMessage{properties: map[string]string{}}}
+	c := newVerb("test-key", "Print the key that a message would get", o.run, "config", "topic")
 	f := c.Flags()
-	f.StringVarP(&fl.file, "config", "c", "", "configuration `FILE`")
-	f.StringVar(&fl.topic, "topic", "", "`TOPIC`, without namespace")
-	f.StringVar(&fl.bodyFile, "body", "", "`FILE` that holds the message's body, - for the standard input")
-	f.StringVar(&fl.keys, "keys", "", "KEYS of the message: one `KEY`")
-	f.StringVar(&fl.tag, "tag", "", "`TAG` of the message")
+	f.StringVarP(&o.file, "config", "c", "", "configuration `FILE`")
+	f.StringVar(&o.topic, "topic", "", "`TOPIC`, without namespace")
+	f.StringVar(&o.bodyFile, "body", "", "`FILE` that holds the message's body, - for the standard input")
+	f.StringVar(&o.keys, "keys", "", "KEYS of the message: one `KEY`")
+	f.StringVar(&o.tag, "tag", "", "`TAG` of the message")
 	f.Func("property", "`NAME=VALUE` of a property of the message; may be repeated", func(text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
 			return errors.New("want NAME=VALUE")
 		}
-		fl.properties[name] = value
+		o.properties[name] = value
 		return nil
 	})
 	return c
 }
 
-func (t *tool) printKey(fl testKeyFlags) error {
-	c, err := config.Load(fl.file)
+func (o *testKeyCommand) run(context.Context, []string) error {
+	c, err := config.Load(o.file)
 	if err != nil {
 		return err
 	}
-	if text := unknownTopicWarning(c, fl.topic); text != "" {
+	if text := unknownTopicWarning(c, o.topic); text != "" {
 		return usageError("config test-key: " + text)
 	}
-	if c.UsesKafka() && fl.tag != "" {
+	if c.UsesKafka() && o.tag != "" {
 		return usageError("config test-key: Kafka has no tags: leave --tag out")
 	}
-	if fl.bodyFile != "" {
-		if fl.body, err = t.read(fl.bodyFile); err != nil {
+	if o.bodyFile != "" {
+		if o.body, err = o.read(o.bodyFile); err != nil {
 			return fmt.Errorf("--body: %w", err)
 		}
 	}
-	k, err := fl.key(c)
+	k, err := o.key(c)
 	if err != nil {
 		return err
 	}
-	if err := checkFingerprint(c, fl.testMessage); err != nil {
-		return fmt.Errorf("correct the fingerprint of topic %s, or the message: %w", fl.topic, err)
+	if err := checkFingerprint(c, o.testMessage); err != nil {
+		return fmt.Errorf("correct the fingerprint of topic %s, or the message: %w", o.topic, err)
 	}
-	_, err = fmt.Fprintln(t.stdout, k)
+	_, err = fmt.Fprintln(o.stdout, k)
 	return err
 }
 

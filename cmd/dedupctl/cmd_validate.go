@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
@@ -17,8 +18,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
-// validate implements "dedupctl config validate".
-func (t *tool) validate(_ context.Context, args []string) error {
+func newValidateCommand(t *tool) *cobra.Command {
+	return newVerb("validate FILE", "List everything that is wrong with a configuration",
+		func(_ context.Context, args []string) error { return runValidate(t, args) })
+}
+
+func runValidate(t *tool, args []string) error {
 	if len(args) != 1 {
 		return usageError("config validate: want one FILE")
 	}

@@ -27,7 +27,7 @@ func validateFile(t *testing.T, sections string) string {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	if err := (&tool{stdout: io.Discard, stderr: &out}).validate(t.Context(), []string{file}); err != nil {
+	if err := runValidate(&tool{stdout: io.Discard, stderr: &out}, []string{file}); err != nil {
 		fmt.Fprintln(&out, err)
 	}
 	return strings.ReplaceAll(out.String(), file+": ", "")

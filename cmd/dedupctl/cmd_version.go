@@ -6,11 +6,20 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+
+	"github.com/spf13/cobra"
 )
 
 // version is set with -ldflags "-X main.version=v1.2.3" by builds from a clone, such as those of a release.
 // It stays empty with "go install …@VERSION", which records the version in the build information.
 var version string
+
+func newVersionCommand(t *tool) *cobra.Command {
+	return newVerb("version", "Print the version", func(context.Context, []string) error {
+		_, err := fmt.Fprintln(t.stdout, versionLine())
+		return err
+	})
+}
 
 // versionLine returns a line such as "dedupctl v0.1.0 go1.26.0 linux/amd64".
 func versionLine() string {
@@ -20,9 +29,4 @@ func versionLine() string {
 	}
 	return fmt.Sprintf("dedupctl %s %s %s/%s",
 		cmp.Or(version, recorded, "(devel)"), runtime.Version(), runtime.GOOS, runtime.GOARCH)
-}
-
-func (t *tool) printVersion(context.Context, []string) error {
-	_, err := fmt.Fprintln(t.stdout, versionLine())
-	return err
 }

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/http"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,7 +18,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -28,28 +26,25 @@ type tool struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	env            []string
-	log            *slog.Logger          // nil until a configuration says how to log
-	metrics        *prommetrics.Observer // nil without --metrics
+	log            *slog.Logger // nil until a configuration says how to log
 	verboseFlag    bool
 
 	commonArguments []string // the flags that a suggested command needs to reach the same group and servers
-
-	probes atomic.Pointer[http.Handler] // nil until consume has made its listener
 }
 
 func (t *tool) root() *cobra.Command {
 	root := newGroup("dedupctl", "Run idempotent consumers of RocketMQ or Kafka, and manage their records",
-		t.get(), t.ls(), t.stuck(), t.stats(), t.doctor(), t.audit(), t.page(),
-		t.change(admin.Replay, "Send the message of a key again, and let it run"),
-		t.change(admin.Dismiss, "Take a dead letter off the list without running it"),
-		t.change(admin.Release, "Take a running key from its consumer"),
-		t.deadLetter(),
-		t.change(admin.MarkDone, "Record a key as done without running it"),
-		t.change(admin.Forget, "Remove the record of a key"),
-		t.consume(), t.produce(), t.devBroker(),
-		newGroup("config", "Check a configuration without connecting",
-			newVerb("validate FILE", "List everything that is wrong with a configuration", t.validate), t.testKey()),
-		newVerb("version", "Print the version", t.printVersion))
+		newGetCommand(t), newLsCommand(t), newStuckCommand(t), newStatsCommand(t),
+		newDoctorCommand(t), newAuditCommand(t), newServeCommand(t),
+		newChangeCommand(t, admin.Replay, "Send the message of a key again, and let it run"),
+		newChangeCommand(t, admin.Dismiss, "Take a dead letter off the list without running it"),
+		newChangeCommand(t, admin.Release, "Take a running key from its consumer"),
+		newDeadLetterCommand(t),
+		newChangeCommand(t, admin.MarkDone, "Record a key as done without running it"),
+		newChangeCommand(t, admin.Forget, "Remove the record of a key"),
+		newConsumeCommand(t), newProduceCommand(t), newDevBrokerCommand(t),
+		newGroup("config", "Check a configuration without connecting", newValidateCommand(t), newTestKeyCommand(t)),
+		newVersionCommand(t))
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Long = root.Short +
@@ -81,6 +76,14 @@ func (t *tool) addShared(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		t.addShared(sub)
 	}
+}
+
+// read returns the content of a file, or of the standard input for "-".
+func (t *tool) read(file string) ([]byte, error) {
+	if file == "-" {
+		return io.ReadAll(t.stdin)
+	}
+	return os.ReadFile(file)
 }
 
 // flagError turns a mistake in the flags into a usageError.

@@ -10,7 +10,7 @@ import (
 )
 
 // Runner is a stub: running commands needs Unix sessions.
-type Runner struct{ Grace time.Duration }
+type Runner struct{}
 
 var errUnix = errors.New("commands run only on Unix systems")
 
