@@ -127,6 +127,29 @@ func TestClientFailsABatchThatBeginsWithAnUnknownTopic(t *testing.T) {
 	f.wantNoCall()
 }
 
+func TestClientMixesTopicsInABatchOfRetries(t *testing.T) {
+	f := newFixture(t)
+	for _, topic := range []string{"orders", "refunds"} {
+		m := primitive.NewMessage("%RETRY%billing", []byte("body"))
+		m.WithProperty(primitive.PropertyRetryTopic, topic)
+		f.must(f.broker.Produce(m.Topic, m))
+	}
+	f.must(f.broker.CreateTopic("refunds", 1))
+	c := f.newConsumer(consumer.WithConsumeMessageBatchMaxSize(2))
+	for _, topic := range []string{"orders", "refunds"} {
+		note := func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+			for _, m := range msgs {
+				f.calls <- m.Topic + " in the callback of " + topic
+			}
+			return consumer.ConsumeSuccess, nil
+		}
+		f.must(c.Subscribe(topic, consumer.MessageSelector{}, note))
+	}
+	f.must(c.Start())
+	defer f.stop(c)
+	f.wantCalls("orders in the callback of orders", "refunds in the callback of orders")
+}
+
 func TestClientCommitsByTheCallbacksMessage(t *testing.T) {
 	f := newFixture(t, "a", "b", "c")
 	c := f.start(func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

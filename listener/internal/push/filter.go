@@ -103,8 +103,11 @@ func (f *pullFilter) checkRetries(msgs []*primitive.MessageExt) (kept []*primiti
 }
 
 // separateTopics returns the retries that have the topic of the first one. It publishes the others again, without a
-// delay and with their retry counts. Middleware may differ between topics, and the client passes a whole batch to the
-// callback of its first message. Without middleware or batches, it returns all messages.
+// delay and with their retry counts, because middleware may differ between topics. Without middleware or batches, it
+// returns all messages.
+//
+// Client bug: the client passes a whole batch of retries to the callback of its first message
+// (TestClientMixesTopicsInABatchOfRetries).
 func (f *pullFilter) separateTopics(msgs []*primitive.MessageExt) (kept []*primitive.MessageExt) {
 	if !f.intercepted || !f.batches || f.orderly {
 		return msgs
