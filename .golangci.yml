@@ -69,7 +69,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/store/**"
-            - "${config-path}/{dedup/internal,internal/records,internal/status}/**"
+            - "${config-path}/{dedup/internal,internal/contract,internal/records,internal/status}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$, desc: imports point downward}
@@ -94,7 +94,7 @@ linters:
         below-the-consumer:
           list-mode: lax
           files:
-            - "${config-path}/{dedup,internal/records,internal/status,store}/**"
+            - "${config-path}/{dedup,internal/contract,internal/records,internal/status,store}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer, desc: imports point downward}

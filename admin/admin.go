@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -72,7 +72,7 @@ func New(s store.Store, o Options) (*Admin, error) {
 	if o.ChangeLog == nil {
 		o.ChangeLog = slog.Default()
 	}
-	if err := traits.Validate(s); err != nil {
+	if err := contract.Validate(s); err != nil {
 		return nil, fmt.Errorf("admin: %w", err)
 	}
 	rd := reader{application: o.Application, store: s, withJava: s.Traits().SharesWithJava}

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -212,7 +212,7 @@ func TestSelectionsAndTheSurvey(t *testing.T) {
 		s.use(crashedLater{s.records.(*memstore.Store)}) // The class of a handler's error is shown in spite of a crash.
 		s.deliver("failed", 3, errors.New("secret"))
 		s.deliver("done", 4, nil)
-		single.Of(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
+		contract.Single(s.records).Complete(s.Context(), store.Key{Application: "x", Topic: "t", ID: "done"}, store.NewOwner(), time.Hour)
 		for want, selection := range map[string]admin.Selection{
 			"done failed hangs new old ": {}, "new old ": {Error: "bug"}, "hangs old ": {OlderThan: 5 * time.Minute},
 			"new ": {Status: admin.Dead, NewerThan: time.Minute}, "done ": {ID: "done"}, "": {Topic: "refunds"},

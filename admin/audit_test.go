@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -93,12 +93,12 @@ func (g *auditedGroup) copyTo(topic string, m *inspect.Message) {
 }
 
 func (g *auditedGroup) complete(m *inspect.Message, f store.Fingerprint) {
-	g.must(single.Of(g.records).CompleteWith(g.t.Context(), m.Key, store.NewOwner(), g.settings.Retention, f))
+	g.must(contract.Single(g.records).CompleteWith(g.t.Context(), m.Key, store.NewOwner(), g.settings.Retention, f))
 }
 
 func (g *auditedGroup) claim(m *inspect.Message, owner store.Owner) {
 	c := store.Claim{Key: m.Key, Owner: owner, Lease: time.Second, AttemptRetention: 24 * time.Hour}
-	_, err := single.Of(g.records).Claim(g.t.Context(), c)
+	_, err := contract.Single(g.records).Claim(g.t.Context(), c)
 	g.must(err)
 	time.Sleep(2 * c.Lease)
 }

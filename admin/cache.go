@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -51,7 +51,7 @@ type caches struct {
 }
 
 // database returns the store without its cache.
-func (cs caches) database() store.Store { return traits.WithoutLayers(cs.store) }
+func (cs caches) database() store.Store { return contract.WithoutLayers(cs.store) }
 
 // cacheTimeout limits one lookup in the cache.
 const cacheTimeout = 3 * time.Second

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -88,7 +88,7 @@ func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 	}
 	if r := e.Record; r.Status == store.StatusRetrying && s.letter.Number != 0 && r.Owner.Message() == s.letter.Number {
 		err := w.whileClaimed(ctx, e, s.letter.Number, func(owner store.Owner) error {
-			return single.Of(w.caches.database()).DeadLetter(ctx, e.Key, owner, max(r.ExpiresIn, limits.MinDuration))
+			return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, max(r.ExpiresIn, limits.MinDuration))
 		})
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -56,7 +56,7 @@ func (f *letterFixture) watch(loss time.Time) {
 
 // complete makes the key of m done for an hour.
 func (f *letterFixture) complete(m inspect.Message, fingerprint store.Fingerprint) {
-	f.check(single.Of(f.store).CompleteWith(f.Context(), m.Key, store.NewOwner().For(m.Number), time.Hour, fingerprint))
+	f.check(contract.Single(f.store).CompleteWith(f.Context(), m.Key, store.NewOwner().For(m.Number), time.Hour, fingerprint))
 }
 
 func (f *letterFixture) get(m inspect.Message) admin.Entry {
@@ -82,7 +82,7 @@ func (f *letterFixture) add(id string, m inspect.Message, e *status.Failure) ins
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.sent = append(f.sent, m.Number)
-		return single.Of(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 0)
+		return contract.Single(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 0)
 	}
 	f.broker.Messages = append(f.broker.Messages, m)
 	if e != nil {
@@ -331,7 +331,7 @@ func TestADeadLetterStaysOpenIfAConflictingMessageOvertakesItsReplay(t *testing.
 		f := newLetterFixture(t)
 		m := f.add("A", inspect.Message{Dead: true, Fingerprint: 1}, &status.Failure{Fingerprint: 1})
 		f.broker.Messages[0].Send = func(ctx context.Context) error {
-			return single.Of(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 2)
+			return contract.Single(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 2)
 		}
 		if err := f.apply(admin.Replay, false, f.list().Open...); !errors.Is(err, admin.ErrRunFailed) || len(f.list().Open) != 1 {
 			t.Errorf("got %v and %+v, want a failed run and the letter", err, f.list())

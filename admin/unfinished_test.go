@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -94,7 +94,7 @@ func TestTheSurveySaysWhichRunsItCannotSee(t *testing.T) {
 func TestTheSurveyFindsTheClaimOfAKilledConsumer(t *testing.T) {
 	inShop(t, func(s *shop) {
 		owner := store.NewOwner()
-		single.Of(s.records).Claim(s.Context(), store.Claim{
+		contract.Single(s.records).Claim(s.Context(), store.Claim{
 			Key: key("1"), Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour,
 		})
 		state := status.ProcessState{Longest: map[string]time.Duration{key("1").String(): time.Second}}

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -162,7 +162,7 @@ const lease = callTimeout + 10*time.Second
 
 // lock stops other operators from changing a key at the same time, by claiming a separate lock record.
 func (w writer) lock(ctx context.Context, k store.Key) (unlock func(), _ error) {
-	one := single.Of(w.caches.database())
+	one := contract.Single(w.caches.database())
 	c := store.Claim{
 		Key: k.OfMessage(math.MaxUint64), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second,
 	}
@@ -174,7 +174,7 @@ func (w writer) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 }
 
 func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
-	one := single.Of(w.store)
+	one := contract.Single(w.store)
 	k := s.Entry.Key
 	owner := s.Entry.Record.Owner
 	switch c.Action {
@@ -196,7 +196,7 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 func (w writer) markDone(ctx context.Context, e Entry, retention time.Duration) error {
 	message := e.Record.Owner.Message()
 	complete := func(owner store.Owner) error {
-		return single.Of(w.store).CompleteWith(ctx, e.Key, owner.For(message), retention, fingerprintOf(e.Record))
+		return contract.Single(w.store).CompleteWith(ctx, e.Key, owner.For(message), retention, fingerprintOf(e.Record))
 	}
 	switch {
 	case refusesAllClaims(e.Record):
@@ -221,7 +221,7 @@ func (w writer) remove(ctx context.Context, e Entry) error {
 	}
 	defer sleep.For(ctx, 2*limits.MinDuration) // The record must have expired before the change is reported.
 	return w.whileClaimed(ctx, e, e.Record.Owner.Message()+1, func(owner store.Owner) error {
-		return single.Of(w.caches.database()).DeadLetter(ctx, e.Key, owner, limits.MinDuration)
+		return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, limits.MinDuration)
 	})
 }
 
@@ -236,7 +236,7 @@ func (w writer) whileClaimed(ctx context.Context, e Entry, message uint64, settl
 	case errors.Is(err, store.ErrNotOwner):
 		return ErrChanged
 	case err != nil:
-		_ = single.Of(w.caches.database()).Release(ctx, e.Key, owner, false) // If this fails too, the lease expires.
+		_ = contract.Single(w.caches.database()).Release(ctx, e.Key, owner, false) // If this fails too, the lease expires.
 		return w.restore(ctx, e, err)
 	}
 	return nil
@@ -312,7 +312,7 @@ func (w writer) restore(ctx context.Context, e Entry, cause error) error {
 	switch e.Status {
 	case Done:
 		left := cmp.Or(e.Record.ExpiresIn, settings.ChangeRetention)
-		one := single.Of(w.caches.database())
+		one := contract.Single(w.caches.database())
 		err = one.CompleteWith(ctx, e.Key, cmp.Or(owner, store.NewOwner()), left, e.Record.Fingerprint)
 	case Dead:
 		_, err = w.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
@@ -374,13 +374,13 @@ func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (ru
 	if err != nil {
 		return 0, err
 	}
-	return runs, single.Of(w.caches.database()).Release(ctx, e.Key, t, false)
+	return runs, contract.Single(w.caches.database()).Release(ctx, e.Key, t, false)
 }
 
 // claim claims the key of an entry for the owner t. It returns how many runs of the key have failed, or ErrChanged if
 // the store refuses the claim.
 func (w writer) claim(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
-	one := single.Of(w.caches.database())
+	one := contract.Single(w.caches.database())
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
 	v, err := one.Claim(ctx, store.Claim{Key: e.Key, Owner: t, Lease: lease, AttemptRetention: retention})
 	switch {

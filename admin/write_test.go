@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -25,7 +25,7 @@ const day = 24 * time.Hour
 // claim lets a consumer hold the key "1" for an hour.
 func (s *shop) claim() {
 	c := store.Claim{Key: key("1"), Owner: store.NewOwner().For(7), Lease: time.Hour, AttemptRetention: time.Hour}
-	if got, err := single.Of(s.records).Claim(s.Context(), c); got.State != store.Claimed {
+	if got, err := contract.Single(s.records).Claim(s.Context(), c); got.State != store.Claimed {
 		s.Errorf("got %v, %v, want a claim", got, err)
 	}
 }
@@ -126,7 +126,7 @@ func TestANewOwnerOrANewStatusAloneStopsAChange(t *testing.T) {
 	for name, meanwhile := range map[string]func(*shop){
 		"another run fails": func(s *shop) { s.deliver("1", 2, errBug) },
 		"the same owner succeeds late": func(s *shop) {
-			_, err := single.Of(s.records).Complete(s.Context(), key("1"), s.entry().Record.Owner, day)
+			_, err := contract.Single(s.records).Complete(s.Context(), key("1"), s.entry().Record.Owner, day)
 			s.check(err)
 		},
 	} {

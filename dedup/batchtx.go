@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -217,7 +217,7 @@ func (x *batchTx) end(ctx context.Context, err error) {
 		return
 	}
 	x.guard.runTxHooks(ctx, x.started[0], x.failure, err)
-	handlerEnd := txend.Find(err, x.failure)
+	handlerEnd := contract.FindTxEnd(err, x.failure)
 	for _, r := range x.started {
 		x.guard.reporter.logEndedTx(ctx, r.key, handlerEnd)
 		r.ctx.cancel(nil)

@@ -14,8 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -50,7 +49,7 @@ func (b *database) TransactBatch(ctx context.Context, requests []store.TxRequest
 	}
 	for _, i := range granted {
 		r := requests[i]
-		err = errors.Join(err, single.Of(b).CompleteWith(ctx, r.Key, r.Owner, r.Retention, r.Fingerprint))
+		err = errors.Join(err, contract.Single(b).CompleteWith(ctx, r.Key, r.Owner, r.Retention, r.Fingerprint))
 	}
 	return results, err
 }
@@ -165,7 +164,7 @@ func TestABatchSharesOneTransaction(t *testing.T) {
 			owners := map[store.Owner]bool{}
 			for id := range strings.SplitSeq(c.keys, "") {
 				ds = append(ds, dedup.Delivery{Key: key(id), Message: 1, Policy: policy, Tx: func(ctx context.Context, tx *sql.Tx) error {
-					owner := txkey.From(ctx).Owner
+					owner := contract.TxRecordFrom(ctx).Owner
 					err := dedup.AfterTx(ctx, func(end dedup.TxEnd) { trace += string("?+-"[end]) })
 					if at, _ := dedup.FromContext(ctx); err != nil || (tx == nil && (at.Key.ID != id || at.Attempt != 0 || owners[owner])) {
 						t.Errorf("%s: got %+v and %v, want the key %s with a new owner ID", name, at, err, id)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -95,8 +95,8 @@ func (c *runContext) Value(key any) any {
 	if key == (runKey{}) {
 		return c
 	}
-	if key == (txkey.ContextKey{}) {
-		return txkey.Record{Key: c.runs[0].key, Owner: c.runs[0].owner}
+	if key == (contract.TxRecordKey{}) {
+		return contract.TxRecord{Key: c.runs[0].key, Owner: c.runs[0].owner}
 	}
 	c.mu.Lock()
 	ctx := c.parent

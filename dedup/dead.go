@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -163,7 +163,7 @@ func (dl deadLetters) write(ctx context.Context, d *Delivery, r *Result, owner s
 	if dead, err := dl.contains(ctx, d.Key, d.Message); dead || err != nil {
 		return err
 	}
-	return single.Of(dl.store).DeadLetter(ctx, d.Key.OfDeadLetter(d.Message), deadLetterOwner, retention)
+	return contract.Single(dl.store).DeadLetter(ctx, d.Key.OfDeadLetter(d.Message), deadLetterOwner, retention)
 }
 
 // markKey claims and settles the business key, which leaves an owner ID with the dead-letter flag in the record. If
@@ -171,7 +171,7 @@ func (dl deadLetters) write(ctx context.Context, d *Delivery, r *Result, owner s
 func (dl deadLetters) markKey(
 	ctx context.Context, k store.Key, owner store.Owner, retention time.Duration, block bool,
 ) error {
-	one := single.Of(dl.store)
+	one := contract.Single(dl.store)
 	v, err := one.Claim(ctx, store.Claim{
 		Key: k, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
 	})
@@ -187,7 +187,7 @@ func (dl deadLetters) markKey(
 // contains reports whether a message has a dead-letter record. It finds out by claiming that record, because not
 // every store can read a record without a claim.
 func (dl deadLetters) contains(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
-	v, err := single.Of(dl.store).Claim(ctx, store.Claim{
+	v, err := contract.Single(dl.store).Claim(ctx, store.Claim{
 		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: limits.MinDuration, AttemptRetention: time.Minute,
 		Err: protocol.ErrNoResult,
 	})
@@ -200,7 +200,7 @@ func (dl deadLetters) refuse(ctx context.Context, a *attempt, c *store.Claim) {
 	dead, err := dl.contains(ctx, a.key, a.message)
 	if dead {
 		c.Result = store.ClaimResult{State: store.DeadLettered}
-		err = single.Of(dl.store).DeadLetter(ctx, a.key, a.owner, dl.retention(ctx, a))
+		err = contract.Single(dl.store).DeadLetter(ctx, a.key, a.owner, dl.retention(ctx, a))
 	}
 	if err != nil { // The claim was granted, so the error must be MaybeApplied.
 		c.Err = &store.Error{Driver: "dedup", Op: "claim", Class: store.MaybeApplied, Err: err}

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/writeback"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -59,7 +59,7 @@ type Guard struct {
 
 // New returns a guard on s. It reports every bad option at once and does not contact the store.
 func New(s store.Store, o Options) (*Guard, error) {
-	if err := traits.Validate(s); err != nil {
+	if err := contract.Validate(s); err != nil {
 		return nil, fmt.Errorf("dedup: %w", err)
 	}
 	if err := o.Validate(); err != nil {
@@ -81,7 +81,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 	// After an outage an owner needs the rest of a call that times out, a pause, and a second call. Two more
 	// seconds let its client reconnect.
 	g.grace = 2*o.CallTimeout + protocol.MaxRenewPause + 2*time.Second
-	if traits.IsInstant(s) { // such a store never blocks and is never down
+	if contract.IsInstant(s) { // such a store never blocks and is never down
 		g.deadlines = deadline.New(0)
 		g.grace = 0
 	}

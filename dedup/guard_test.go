@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -43,7 +43,7 @@ func fixedLease(lease time.Duration) dedup.Policy {
 type fixture struct {
 	*dedup.Guard
 	store         *memstore.Store
-	one           single.Caller // calls it for one key
+	one           contract.SingleCaller // calls it for one key
 	events        chan dedup.Event
 	pendingWrites int // successes that are to be left at the end
 }
@@ -54,7 +54,7 @@ func newFixture(t *testing.T, wrap func(store.Store) store.Store) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &fixture{store: mem, one: single.Of(mem), events: make(chan dedup.Event, 5000)}
+	b := &fixture{store: mem, one: contract.Single(mem), events: make(chan dedup.Event, 5000)}
 	var s store.Store = mem
 	if wrap != nil {
 		s = wrap(mem)

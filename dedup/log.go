@@ -9,7 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -77,8 +77,8 @@ func (l *logger) logLimited(ctx context.Context, level slog.Level, kind lineKind
 	l.log(ctx, level, text, attrs...)
 }
 
-// logEndedTx logs that a handler or a step has ended its transaction. end is an error of package txend, or nil for no
-// line. The line has no rate limit, because somebody may have to repair each of the keys.
+// logEndedTx logs that a handler or a step has ended its transaction. end is an error of package contract, or nil for
+// no line. The line has no rate limit, because somebody may have to repair each of the keys.
 func (rp *reporter) logEndedTx(ctx context.Context, k store.Key, end error) {
 	if end == nil {
 		return
@@ -87,14 +87,14 @@ func (rp *reporter) logEndedTx(ctx context.Context, k store.Key, end error) {
 	remedy := "return the error of each statement, and remove Begin, Commit, Rollback and, on MySQL, statements that" +
 		" commit, such as CREATE TABLE"
 	switch end {
-	case txend.ErrCommitted:
+	case contract.ErrCommitted:
 		text += ", so work that it had not finished by then may be lost"
 		remedy += "; if the key's data is missing, forget the key and send its message again"
-	case txend.ErrUnknown:
+	case contract.ErrUnknown:
 		text += ", so its work may be incomplete or repeated"
 		remedy += "; then check the key's data"
 	}
-	if lookUp := rp.tracker.Remedy(k); lookUp != "" && (end == txend.ErrCommitted || end == txend.ErrUnknown) {
+	if lookUp := rp.tracker.Remedy(k); lookUp != "" && (end == contract.ErrCommitted || end == contract.ErrUnknown) {
 		remedy += "; " + lookUp
 	}
 	rp.logger.log(ctx, slog.LevelError, text,

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -116,7 +116,7 @@ func (l *attemptLimiter) countRun(ctx context.Context, r *run, hasTurn bool) {
 	}
 	call, done := l.deadlines.Limit(ctx)
 	defer done()
-	result, err := single.Of(l.store).Claim(call, store.Claim{
+	result, err := contract.Single(l.store).Claim(call, store.Claim{
 		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: limits.MinDuration,
 		AttemptRetention: r.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
 	})
@@ -152,7 +152,7 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.countTimeout)
 	defer cancel()
 	// If the store does not answer, the count is 0, because the outage has then probably caused the failure.
-	count, _ := single.Of(l.store).Increment(ctx, a.key.OfMessage(a.message), a.machine.Config.AttemptRetention)
+	count, _ := contract.Single(l.store).Increment(ctx, a.key.OfMessage(a.message), a.machine.Config.AttemptRetention)
 	if count >= maxAttempts {
 		result.Outcome = protocol.Failed
 		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts is used up: %w", result.Err))

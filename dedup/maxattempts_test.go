@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -508,8 +508,8 @@ type stolenWhenCounted struct {
 
 func (y stolenWhenCounted) Claim(ctx context.Context, claims []store.Claim) {
 	if y.Store.Claim(ctx, claims); claims[0].Key.CountsRuns() {
-		_, _ = single.Of(y.Store).Complete(ctx, y.key, store.NewOwner(), time.Hour) // seen by what follows
-		time.Sleep(2 * time.Second)                                                 // a renewal finds out
+		_, _ = contract.Single(y.Store).Complete(ctx, y.key, store.NewOwner(), time.Hour) // seen by what follows
+		time.Sleep(2 * time.Second)                                                       // a renewal finds out
 	}
 }
 

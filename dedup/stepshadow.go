@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -44,10 +44,10 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 		value, failure = c.fn(ctx, tx)
 		return "", failure
 	})
-	end := txend.Find(err, failure)
+	end := contract.FindTxEnd(err, failure)
 	r.guard.reporter.logEndedTx(ctx, r.key, end)
 	invalid := value != nil && failure == nil && errors.Is(err, store.ErrInvalid)
-	if invalid || end == txend.ErrUnknown { // The function may have committed, and would do so in each retry.
+	if invalid || end == contract.ErrUnknown { // The function may have committed, and would do so in each retry.
 		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, opaque(err)))
 	}
 	return value, cmp.Or(failure, err)

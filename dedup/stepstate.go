@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -203,10 +203,10 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 		}
 		return s.nextVersion(step), stepErr
 	})
-	end := txend.Find(err, stepErr)
+	end := contract.FindTxEnd(err, stepErr)
 	r.guard.reporter.logEndedTx(ctx, r.key, end)
 	switch {
-	case end == txend.ErrUnknown:
+	case end == contract.ErrUnknown:
 		return "", s.saveLost(ctx, c.name, opaque(err))
 	case IsAlreadyDone(stepErr): // the changes are rolled back, so only the step is left to save
 		return step.Result, s.save(ctx, step)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -118,10 +118,10 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		result = store.ClaimResult{State: store.DeadLettered}
 	}
 	if granted {
-		end := txend.Find(err, failure)
+		end := contract.FindTxEnd(err, failure)
 		g.reporter.logEndedTx(ctx, r.key, end)
 		g.runTxHooks(ctx, r, failure, err)
-		if end == txend.ErrCommitted { // The key is done, so a redelivery would only be skipped.
+		if end == contract.ErrCommitted { // The key is done, so a redelivery would only be skipped.
 			err = nil
 		}
 	}
@@ -254,10 +254,10 @@ func AfterTx(ctx context.Context, f func(TxEnd)) error {
 // runTxHooks tells the functions passed to AfterTx how the transaction ended.
 func (g *Guard) runTxHooks(ctx context.Context, r *run, handlerErr, storeErr error) {
 	end := TxUnknown
-	switch own := txend.Find(storeErr, handlerErr); {
-	case own == txend.ErrCommitted:
+	switch own := contract.FindTxEnd(storeErr, handlerErr); {
+	case own == contract.ErrCommitted:
 		end = TxCommitted
-	case own == txend.ErrUnknown:
+	case own == contract.ErrUnknown:
 		end = TxUnknown
 	case handlerErr != nil:
 		end = TxRolledBack

@@ -14,8 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -34,7 +33,7 @@ type database struct {
 
 func (b *database) connect(ctx context.Context) error {
 	if b.queuedFor > 0 {
-		resume := txcall.From(ctx).Queued("raise the size")
+		resume := contract.TxInfoFrom(ctx).Queued("raise the size")
 		sleep.For(ctx, b.queuedFor)
 		resume()
 	}
@@ -58,7 +57,7 @@ func (b *database) Transact(ctx context.Context, r store.TxRequest,
 	if err := b.connect(ctx); err != nil {
 		return store.ClaimResult{}, err
 	}
-	one := single.Of(b)
+	one := contract.Single(b)
 	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -373,7 +372,7 @@ func TestALongWaitOfATransactionIsLogged(t *testing.T) {
 	policy := dedup.Policy{OnStoreDown: dedup.RetryLater}
 	busyFor := func(d time.Duration) func(*dedup.Guard, *database) {
 		return func(g *dedup.Guard, db *database) {
-			single.Of(db).Claim(context.Background(), store.Claim{Key: key("1"), Owner: store.NewOwner(), Lease: d, AttemptRetention: d})
+			contract.Single(db).Claim(context.Background(), store.Claim{Key: key("1"), Owner: store.NewOwner(), Lease: d, AttemptRetention: d})
 			for g.Deliver(context.Background(), dedup.Delivery{Key: key("1"), Tx: takes(0)}, nil).Outcome != dedup.Ran {
 				time.Sleep(time.Second)
 			}

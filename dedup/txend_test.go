@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -72,7 +72,7 @@ func TestTheOwnerIDOfATransactionIsThatOfItsRecord(t *testing.T) {
 		var token store.Owner
 		committed := false
 		l.deliver(t, short(), func(ctx context.Context) (err error) {
-			token = txkey.From(ctx).Owner
+			token = contract.TxRecordFrom(ctx).Owner
 			err = dedup.AfterTx(ctx, func(dedup.TxEnd) {
 				record, err := l.db.Get(t.Context(), key("1"))
 				committed = err == nil && record.Status == store.StatusDone
@@ -96,7 +96,7 @@ func TestTheOwnerIDOfATransactionThatIsRolledBackCompletesNothing(t *testing.T) 
 		l := newLedger(t)
 		var token store.Owner
 		r := l.deliver(t, short(), func(ctx context.Context) error {
-			token = txkey.From(ctx).Owner
+			token = contract.TxRecordFrom(ctx).Owner
 			return dedup.AlreadyDone(errBoom)
 		})
 		want(t, r, dedup.Skipped, nil)

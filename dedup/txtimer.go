@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 )
 
 // txTimer watches the time of one transaction. It limits the claim, and logs a transaction that waits for long.
@@ -27,7 +27,8 @@ type txTimer struct {
 // timeStep returns the timer for the transaction of a step. Call stop when the store has returned.
 func (g *Guard) timeStep(ctx context.Context, a *attempt) *txTimer {
 	t := &txTimer{guard: g, attempt: a}
-	t.ctx = txcall.With(ctx, txcall.Info{Lease: a.lease, MaxConsumeTime: a.machine.Config.MaxConsumeTime, Queued: t.queue})
+	info := contract.TxInfo{Lease: a.lease, MaxConsumeTime: a.machine.Config.MaxConsumeTime, Queued: t.queue}
+	t.ctx = contract.WithTxInfo(ctx, info)
 	return t
 }
 
@@ -46,7 +47,7 @@ func (g *Guard) timeClaim(ctx context.Context, a *attempt) *txTimer {
 func (t *txTimer) queue(remedy string) (resume func()) {
 	g := t.guard
 	began := g.now()
-	paused := t.claim != nil && !txcall.From(t.ctx).Nested && t.claim.Stop()
+	paused := t.claim != nil && !contract.TxInfoFrom(t.ctx).Nested && t.claim.Stop()
 	long := time.AfterFunc(g.options.claimTimeout, func() {
 		g.logger.logLimited(t.ctx, slog.LevelWarn, lineKind{subject: txQueued},
 			"dedup: transactions wait for a connection", slog.String("remedy", remedy))

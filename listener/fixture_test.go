@@ -13,7 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -139,7 +139,7 @@ func claimFor(t *testing.T, s store.Store, id string, lease time.Duration) {
 
 func claimKey(t *testing.T, s store.Store, k store.Key, lease time.Duration) {
 	t.Helper()
-	v, err := single.Of(s).Claim(t.Context(), store.Claim{
+	v, err := contract.Single(s).Claim(t.Context(), store.Claim{
 		Key:   k,
 		Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Hour,
 	})

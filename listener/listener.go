@@ -15,8 +15,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/linger"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -179,7 +179,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 		return err
 	}
 	l.handlerContext = context.WithValue(l.core.Lifecycle.HandlerContext(), insideHandlerKey{l}, true)
-	l.lingerContext = linger.Allow(l.handlerContext)
+	l.lingerContext = contract.AllowLinger(l.handlerContext)
 	l.keyed = l.core
 	l.configured = rmq.SettingsFunc(func() rmq.Settings {
 		l.namespaceFixed.Store(true)

@@ -21,7 +21,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -62,7 +62,7 @@ func (s *orderedStore) Settle(ctx context.Context, settlements []store.Settlemen
 func (s *orderedStore) Transact(
 	ctx context.Context, r store.TxRequest, fn func(context.Context, *sql.Tx, int) error,
 ) (store.ClaimResult, error) {
-	one := single.Of(s)
+	one := contract.Single(s)
 	result, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	if err != nil || result.State != store.Claimed {
 		return result, err

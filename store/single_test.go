@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -16,7 +16,7 @@ func TestSingleMakesEachCallForOneKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	one := single.Of(s)
+	one := contract.Single(s)
 	ctx := t.Context()
 	c := claim(func(*store.Claim) {})
 	wantState := func(token store.Owner, want store.State) {

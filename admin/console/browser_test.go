@@ -13,7 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -122,7 +122,7 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			s := newSite(t, "")
 			run := func(ctx context.Context) error {
-				return single.Of(s).CompleteWith(ctx, order("A1"), store.NewOwner(), time.Hour, 0)
+				return contract.Single(s).CompleteWith(ctx, order("A1"), store.NewOwner(), time.Hour, 0)
 			}
 			broker := &fakebroker.Broker{Messages: []inspect.Message{
 				{Key: order("A1"), Number: 1, ID: "m1", Dead: true, Send: run}, {Key: order(""), Number: 2, ID: "m2", Dead: true},

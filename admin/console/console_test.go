@@ -21,7 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
@@ -59,13 +59,13 @@ func newSite(t testing.TB, who string) *site {
 	ctx := context.Background()
 	owner := store.NewOwner()
 	s.Store, _ = memstore.New(memstore.Options{})
-	_, errClaim := single.Of(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
+	_, errClaim := contract.Single(s).Claim(ctx, store.Claim{Key: dead, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
 	w := status.NewWriter(s, "billing", owner)
 	w.Count(store.Key{Topic: hostile}, status.Counts{Prevented: 18204, Dead: 731}, 0)
 	w.AddMetadata(dead, status.MetaError, hostile, time.Hour)
 	gauges := map[string]float64{"filter_bytes": 4096, "filter_fill_ratio": 0.85, "queue_blocked_seconds": 77}
 	a, err := admin.New(s, admin.Options{Application: "billing", ChangeLog: slog.New(slog.DiscardHandler)})
-	if err = errors.Join(err, errClaim, single.Of(s).DeadLetter(ctx, dead, owner, time.Hour), w.SendReport(ctx, status.ProcessState{Gauges: gauges})); err != nil {
+	if err = errors.Join(err, errClaim, contract.Single(s).DeadLetter(ctx, dead, owner, time.Hour), w.SendReport(ctx, status.ProcessState{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
 	if err := status.SaveDeadLetters(ctx, s, status.Failure{Key: dead, MessageID: hostile, Error: hostile, ErrorText: hostile}); err != nil {
@@ -116,7 +116,7 @@ func order(id string) store.Key { return store.Key{Application: "billing", Topic
 // add stores keys with a status.
 func (s *site) add(t *testing.T, status store.Status, keys ...store.Key) {
 	t.Helper()
-	one := single.Of(s)
+	one := contract.Single(s)
 	ctx := t.Context()
 	owner := store.NewOwner()
 	for _, k := range keys {

@@ -22,7 +22,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -116,7 +116,7 @@ func (s *site) addTraffic(t *testing.T) {
 	r.Gauges = map[string]float64{"running": 2, "queue_blocked_seconds": 240}
 	for _, id := range []string{"A55740", "A55752"} {
 		claim := store.Claim{Key: order(id), Owner: owner, Lease: 10 * time.Minute, AttemptRetention: time.Hour}
-		if _, err := single.Of(s).Claim(t.Context(), claim); err != nil {
+		if _, err := contract.Single(s).Claim(t.Context(), claim); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,8 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,7 +85,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 // usedAttempts returns how many attempts a message has used, including the one that has just failed.
 func (t *OneTry[M]) usedAttempts(ctx context.Context, it *Item[M]) (int, error) {
 	if !it.countedByGuard() {
-		return single.Of(t.consumer.store).Increment(ctx, it.counterKey(), it.Delivery.Policy.AttemptRetention)
+		return contract.Single(t.consumer.store).Increment(ctx, it.counterKey(), it.Delivery.Policy.AttemptRetention)
 	}
 	counter, err := t.consumer.store.Get(ctx, it.counterKey())
 	if errors.Is(err, store.ErrNoRecord) {
@@ -117,7 +116,7 @@ func (t *OneTry[M]) reopen(ctx context.Context, it *Item[M]) error {
 	if err := t.forget(ctx, it.counterKey()); err != nil {
 		return err
 	}
-	one := single.Of(t.consumer.store)
+	one := contract.Single(t.consumer.store)
 	other := store.NewOwner().For(d.Message + 1) // Only a different message may claim a dead key.
 	claim, err := one.Claim(ctx, store.Claim{
 		Key: d.Key, Owner: other, Lease: limits.MinDuration, AttemptRetention: d.Policy.AttemptRetention, NoTakeOver: true,
@@ -133,7 +132,7 @@ func (t *OneTry[M]) reopen(ctx context.Context, it *Item[M]) error {
 
 // forget deletes a counter or a dead-letter record. It bypasses a cache, which never holds them and is slow to clear.
 func (t *OneTry[M]) forget(ctx context.Context, k store.Key) error {
-	if err := traits.WithoutLayers(t.consumer.store).Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
+	if err := contract.WithoutLayers(t.consumer.store).Forget(ctx, k); !errors.Is(err, store.ErrNoRecord) {
 		return err
 	}
 	return nil

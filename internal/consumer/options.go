@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
@@ -46,9 +46,9 @@ func (o Options) Validate(listener string, s store.Store) error {
 		}
 	}
 	refuse(o.Group == "", "the consumer group is empty: pass the name of the group")
-	errStore := traits.Validate(s)
+	errStore := contract.Validate(s)
 	refuse(errStore != nil, "%w", errStore)
-	withJava := traits.Of(s).SharesWithJava
+	withJava := contract.TraitsOf(s).SharesWithJava
 	drain := cmp.Or(o.DrainTimeout, settings.DrainTimeout)
 	refuse(drain < time.Millisecond || drain > store.MaxDuration, "%w",
 		settings.Invalid("Options.DrainTimeout", drain, "want 1ms to %v", store.MaxDuration))

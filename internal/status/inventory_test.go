@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -59,7 +59,7 @@ func TestAKeylessMessageIsDismissedReopenedAndResolved(t *testing.T) {
 	wantList(t, s, "map[dismissed:1] 0 0")
 	status.SaveDeadLetters(t.Context(), s, e)
 	wantList(t, s, "map[open:1] 0 0")
-	single.Of(s).Complete(t.Context(), e.Key, store.NewOwner(), time.Hour)
+	contract.Single(s).Complete(t.Context(), e.Key, store.NewOwner(), time.Hour)
 	wantList(t, s, "map[resolved:1] 0 0")
 }
 
@@ -89,7 +89,7 @@ func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {
 		}
 		w.Send(t.Context())
 		for n := range 2 {
-			single.Of(s).Complete(t.Context(), message(n).Key, store.NewOwner(), time.Hour)
+			contract.Single(s).Complete(t.Context(), message(n).Key, store.NewOwner(), time.Hour)
 		}
 		time.Sleep(time.Minute)
 		w.Send(t.Context())
@@ -118,7 +118,7 @@ func TestASuccessfulRetryLeavesNothingBehind(t *testing.T) {
 			w.AddRetrying(message(1), time.Hour)
 			w.Send(t.Context())
 			time.Sleep(10 * time.Second)
-			single.Of(s).Complete(t.Context(), message(1).Key, store.NewOwner(), doneFor)
+			contract.Single(s).Complete(t.Context(), message(1).Key, store.NewOwner(), doneFor)
 			status.NewWriter(s, "billing", store.NewOwner()).Resolve(t.Context())
 			time.Sleep(59 * time.Minute)
 			wantList(t, s, "map[resolved:1] 0 0")

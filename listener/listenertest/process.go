@@ -10,7 +10,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -53,7 +53,7 @@ func (p *process) expireClaims() {
 	p.claims = nil
 	p.run.mu.Unlock()
 	for _, c := range claims {
-		err := single.Of(p.run.Records).Release(context.Background(), c.Key, c.Owner, true)
+		err := contract.Single(p.run.Records).Release(context.Background(), c.Key, c.Owner, true)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) {
 			p.run.fail(fmt.Errorf("ending the claim of %v: %w", c.Key, err))
 		}

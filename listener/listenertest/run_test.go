@@ -13,7 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -81,7 +81,7 @@ func TestADeadProcessDoesNotReachItsStore(t *testing.T) {
 	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
 		charges := 0
 		r.Start(func(c *listenertest.Consumer, records store.Store) error {
-			one := single.Of(records)
+			one := contract.Single(records)
 			return c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context,
 				_ ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 				k := store.Key{Application: "billing", Topic: "orders", ID: "7"}

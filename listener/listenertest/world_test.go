@@ -13,7 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -76,7 +76,7 @@ func (w *world) chargeOnce(ctx context.Context) error {
 // was refused.
 func (w *world) byHand(careless bool, do func(context.Context) error) func(*listenertest.Consumer, store.Store) error {
 	return func(c *listenertest.Consumer, records store.Store) error {
-		one := single.Of(records)
+		one := contract.Single(records)
 		return c.Subscribe("orders", consumer.MessageSelector{}, func(ctx context.Context,
 			msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			k := store.Key{Application: "billing", Topic: "orders", ID: string(msgs[0].Body)}

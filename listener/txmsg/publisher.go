@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/txkey"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -166,7 +166,7 @@ func (p *Publisher) send(
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}
-	record := txkey.From(ctx)
+	record := contract.TxRecordFrom(ctx)
 	halves, err := txID{record.Key, record.Owner}.label(messages)
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)

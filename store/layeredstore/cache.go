@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
@@ -74,7 +74,7 @@ func newCache(layer store.Store, index store.Inspector, retention time.Duration)
 	}
 	if layer != nil {
 		r.layer = layer
-		r.instant = traits.IsInstant(layer)
+		r.instant = contract.IsInstant(layer)
 	}
 	return r
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -41,7 +41,7 @@ func (x *index) LookUp(ctx context.Context, queries []store.DoneQuery) {
 func (x *index) Transact(ctx context.Context, r store.TxRequest,
 	do func(context.Context, *sql.Tx, int) error) (store.ClaimResult, error) {
 	x.transactions.Add(1)
-	one := single.Of(x.Store)
+	one := contract.Single(x.Store)
 	v, err := one.Claim(ctx, store.Claim{Key: r.Key, Owner: r.Owner, Lease: leaseTime, AttemptRetention: horizonTime})
 	if err != nil || v.State != store.Claimed {
 		return v, err
@@ -163,10 +163,10 @@ func request(k store.Key) store.Claim {
 func runs(t testing.TB, s *layeredstore.Store, k store.Key) {
 	t.Helper()
 	r := request(k)
-	if v, err := single.Of(s).Claim(t.Context(), r); err != nil || v.State != store.Claimed {
+	if v, err := contract.Single(s).Claim(t.Context(), r); err != nil || v.State != store.Claimed {
 		t.Fatalf("claim: got %v, %v, want claimed", v.State, err)
 	}
-	if _, err := single.Of(s).Complete(t.Context(), k, r.Owner, keepTime); err != nil {
+	if _, err := contract.Single(s).Complete(t.Context(), k, r.Owner, keepTime); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Wait(t.Context()); err != nil {
@@ -176,7 +176,7 @@ func runs(t testing.TB, s *layeredstore.Store, k store.Key) {
 
 func answers(t testing.TB, s store.Store, k store.Key, want store.State) {
 	t.Helper()
-	if v, err := single.Of(s).Claim(t.Context(), request(k)); err != nil || v.State != want {
+	if v, err := contract.Single(s).Claim(t.Context(), request(k)); err != nil || v.State != want {
 		t.Errorf("claim: got %v, %v, want %v", v.State, err, want)
 	}
 }

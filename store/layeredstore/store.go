@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -71,7 +71,7 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 	if front == nil && o.Filter == nil {
 		errs = append(errs, errors.New("the cache is nil: only with Options.Filter can it be left out"))
 	}
-	if traits.Of(front).SharesWithJava {
+	if contract.TraitsOf(front).SharesWithJava {
 		errs = append(errs, errors.New("the cache shares its records with the Java original, which can give two keys"+
 			" the same name; make it with redisstore.New"))
 	}
@@ -87,8 +87,8 @@ func New(index Index, front store.Store, o Options) (*Store, error) {
 	s.reads.minHitRatio = readHitRatio
 	if front != nil {
 		s.description.Retention = o.Retention
-		s.cacheLayout = traits.Of(front).Layout
-		if traits.Of(front).Instant != nil { // A wrapper may block, but the keys are still in this process.
+		s.cacheLayout = contract.TraitsOf(front).Layout
+		if contract.TraitsOf(front).Instant != nil { // A wrapper may block, but the keys are still in this process.
 			s.description.Memory = store.NewOwner().String()[:16]
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -195,7 +195,7 @@ func TestAForgottenKeyRunsAgainAlthoughTheCacheIsWrittenLate(t *testing.T) {
 			consumer := layered(t, x, &front{Store: r, late: late}, layeredstore.Options{})
 			tool := layered(t, x, opaque{r}, layeredstore.Options{})
 			k := newKey()
-			if _, err := single.Of(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
+			if _, err := contract.Single(consumer).Complete(t.Context(), k, store.NewOwner(), keepTime); err != nil {
 				t.Fatal(err)
 			}
 			if err := tool.Forget(t.Context(), k); err != nil {
@@ -252,7 +252,7 @@ func TestACacheEntryDoesNotOutliveTheRecord(t *testing.T) {
 			s := layered(t, &index{Store: memory(t)}, &front{Store: memory(t), late: 100 * time.Millisecond},
 				layeredstore.Options{Retention: time.Hour})
 			k := newKey()
-			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
+			if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(retention)
@@ -297,7 +297,7 @@ func TestOnlyTheFirstDuplicateOfAForgottenKeyReachesTheIndex(t *testing.T) {
 			s := layered(t, x, recent, layeredstore.Options{})
 			k := newKey()
 			token := store.NewOwner()
-			if _, err := single.Of(x).Complete(t.Context(), k, token, keepTime); err != nil {
+			if _, err := contract.Single(x).Complete(t.Context(), k, token, keepTime); err != nil {
 				t.Fatal(err)
 			}
 			x.claims.Store(0)
@@ -393,7 +393,7 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 		other    = 2
 	)
 	complete := func(s store.Store, k store.Key, f store.Fingerprint) error {
-		return single.Of(s).CompleteWith(context.Background(), k, store.NewOwner(), keepTime, f)
+		return contract.Single(s).CompleteWith(context.Background(), k, store.NewOwner(), keepTime, f)
 	}
 	transact := func(s store.Store, k store.Key, f store.Fingerprint) (store.ClaimResult, error) {
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: keepTime, Fingerprint: f}
@@ -404,7 +404,7 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 		return err
 	}
 	claimed := func(s store.Store, k store.Key, _ store.Fingerprint) error {
-		_, err := single.Of(s).Claim(context.Background(), request(k))
+		_, err := contract.Single(s).Claim(context.Background(), request(k))
 		return err
 	}
 	for name, c := range map[string]struct {
@@ -433,7 +433,7 @@ func TestTheCacheLearnsTheFingerprintOfTheIndexOnEveryPath(t *testing.T) {
 				if err := errors.Join(err, c.learn(s, k, sent), s.Wait(t.Context())); err != nil {
 					t.Fatal(err)
 				}
-				byClaim, errClaim := single.Of(s).Claim(t.Context(), request(k))
+				byClaim, errClaim := contract.Single(s).Claim(t.Context(), request(k))
 				byTx, errTx := transact(s, k, other)
 				want := store.ClaimResult{State: store.Done, Fingerprint: recorded}
 				if err := errors.Join(errClaim, errTx); err != nil || byClaim != want || byTx != want || gauge.Value(s, "recent_known_total") != 2 {
@@ -460,7 +460,7 @@ func TestACacheThatRoundsUpEndsBeforeTheIndex(t *testing.T) {
 		s := layered(t, &index{Store: memory(t)}, rounding{memory(t)}, layeredstore.Options{})
 		for retention := time.Second; retention < 4*time.Second; retention += 100 * time.Millisecond {
 			k := newKey()
-			if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
+			if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), retention); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(retention)

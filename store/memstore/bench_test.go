@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -149,13 +149,13 @@ func heapBytes() int64 {
 }
 
 func claim(t testing.TB, s store.Store, r store.Claim, want store.State) {
-	if v, err := single.Of(s).Claim(context.Background(), r); err != nil || v.State != want {
+	if v, err := contract.Single(s).Claim(context.Background(), r); err != nil || v.State != want {
 		t.Fatalf("claim %s: got %v, %v; want %v", r.Key.ID, v.State, err, want)
 	}
 }
 
 func complete(t testing.TB, s store.Store, r store.Claim) {
-	if _, err := single.Of(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
+	if _, err := contract.Single(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 		t.Fatalf("complete %s: %v", r.Key.ID, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -31,7 +31,7 @@ func TestAFullStoreRefusesNewKeysUntilOneExpires(t *testing.T) {
 		claim(t, s, request("1"), store.Claimed)
 		claim(t, s, request("2"), store.Claimed)
 
-		v, err := single.Of(s).Claim(t.Context(), request("3"))
+		v, err := contract.Single(s).Claim(t.Context(), request("3"))
 		var failed *store.Error
 		if v.State != 0 || !errors.As(err, &failed) || failed.Class != store.NotApplied {
 			t.Errorf("claim on a new key: got %v, %v; want an error of class not applied", v.State, err)
@@ -51,7 +51,7 @@ func TestAFullStoreRefusesNewKeysUntilOneExpires(t *testing.T) {
 func TestWritesRemoveWhatExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, memstore.Options{})
-		one := single.Of(s)
+		one := contract.Single(s)
 		random := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			r := request(strconv.Itoa(random.IntN(200)))
@@ -106,7 +106,7 @@ func TestFailuresNameDriverOperationAndClass(t *testing.T) {
 	s := newStore(t, memstore.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	one := single.Of(s)
+	one := contract.Single(s)
 	r := request("1")
 	_, claimErr := one.Claim(ctx, r)
 	_, completeErr := one.Complete(ctx, r.Key, r.Owner, keepTime)

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -147,7 +147,7 @@ func (a *agreement) draw(ctx context.Context) (what string, got answer, decide d
 				return answer{text: fmt.Sprint(err)}
 			}
 	}
-	n, err := single.Of(a.s).FencingToken(ctx, a.key, token)
+	n, err := contract.Single(a.s).FencingToken(ctx, a.key, token)
 	return fmt.Sprintf("fence %d", i), drawn(n, err),
 		func(r *rule.Record, now int64) answer { return drawn(r.NextFencingToken(token, now)) }
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -48,9 +48,9 @@ func frozen(t *testing.T, server *testserver.SQLServer) {
 			var err error
 			switch i % 3 {
 			case 0:
-				_, err = single.Of(s).Claim(ctx, request(newKey(), store.NewOwner()))
+				_, err = contract.Single(s).Claim(ctx, request(newKey(), store.NewOwner()))
 			case 1:
-				_, err = single.Of(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
+				_, err = contract.Single(s).Complete(ctx, newKey(), store.NewOwner(), time.Hour)
 			default:
 				err = claimMany(ctx, s, requests(newKeys(3)))[2].Err
 			}
@@ -94,14 +94,14 @@ func killed(t *testing.T, server *testserver.SQLServer) {
 				k := store.Key{Application: "app", Topic: "t", ID: string(rune('a'+c%4)) + string(rune('0'+round))}
 				token := store.NewOwner()
 				if retryUntilAnswered(t, func(ctx context.Context) (store.State, error) {
-					v, err := single.Of(s).Claim(ctx, request(k, token))
+					v, err := contract.Single(s).Claim(ctx, request(k, token))
 					return v.State, err
 				}) != store.Claimed {
 					continue
 				}
 				owners.take(k, token)
 				retryUntilAnswered(t, func(ctx context.Context) (store.CompleteResult, error) {
-					return single.Of(s).Complete(ctx, k, token, keep)
+					return contract.Single(s).Complete(ctx, k, token, keep)
 				})
 				completed.Store(k, true)
 				count.Add(1)

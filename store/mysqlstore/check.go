@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -115,7 +115,7 @@ func (ch *checker) checkStatements(ctx context.Context) error {
 	other.ID += "+"
 	a := store.NewOwner()
 	b := store.NewOwner()
-	one := single.Of(ch.records)
+	one := contract.Single(ch.records)
 	claim := func(t store.Owner) func() (string, error) {
 		return func() (string, error) {
 			v, err := one.Claim(ctx, store.Claim{Key: k, Owner: t, Lease: time.Minute, AttemptRetention: time.Minute})

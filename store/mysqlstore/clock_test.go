@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -101,7 +101,7 @@ func TestALeaseAndAClaimEndOnTheMillisecond(t *testing.T) {
 				}
 			}
 			held = c.claimAged(want.age)
-			got, err := single.Of(c.s).Complete(ctx, held.Key, held.Owner, time.Hour)
+			got, err := contract.Single(c.s).Complete(ctx, held.Key, held.Owner, time.Hour)
 			if err != nil || (got == store.Completed) != (want.owned == nil) {
 				t.Errorf("complete after %v: got %v, %v, want Completed only for the owner", want.age, got, err)
 			}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -39,7 +39,7 @@ func (g *granted) race(t *testing.T, o original, s *mysqlstore.Store, k store.Ke
 			}
 		})
 		all.Go(func() {
-			v, err := single.Of(s).Claim(t.Context(), request(k, store.NewOwner()))
+			v, err := contract.Single(s).Claim(t.Context(), request(k, store.NewOwner()))
 			if err != nil {
 				t.Error(err)
 			}
@@ -211,7 +211,7 @@ func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 	for range fleetTurns {
 		k := goldenKey("", strconv.Itoa(random.IntN(fleetKeys)))
 		a := store.NewOwner()
-		v, err := single.Of(s).Claim(ctx, request(k, a))
+		v, err := contract.Single(s).Claim(ctx, request(k, a))
 		switch {
 		case err != nil:
 			l.t.Error(err)
@@ -223,11 +223,11 @@ func (l *ledger) ourNode(o original, s *mysqlstore.Store, random *rand.Rand) {
 			l.callback(ctx, "we", o, k, random, func(done bool) error {
 				if done {
 					l.count("our success")
-					_, err := single.Of(s).Complete(ctx, k, a, time.Hour)
+					_, err := contract.Single(s).Complete(ctx, k, a, time.Hour)
 					return err
 				}
 				l.count("our failure")
-				return single.Of(s).Release(ctx, k, a, true)
+				return contract.Single(s).Release(ctx, k, a, true)
 			})
 		default:
 			l.t.Errorf("claim: got %+v", v)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -176,7 +176,7 @@ var meetings = []struct {
 		claims(t, m.s, request(m.k, m.a), 1)
 		m.o.wantMeets(t, m.k, sendsBack)
 		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
-		if err := single.Of(m.s).Renew(within(t, ample), m.k, m.a); err != nil {
+		if err := contract.Single(m.s).Renew(within(t, ample), m.k, m.a); err != nil {
 			t.Error(err)
 		}
 		wantRow(t, m.o, m.k, "CONSUMING", time.Minute+m.skew)
@@ -191,7 +191,7 @@ var meetings = []struct {
 	}},
 	{"our parking", func(t *testing.T, m meeting) {
 		claims(t, m.s, request(m.k, m.a), 1)
-		if err := single.Of(m.s).DeadLetter(within(t, ample), m.k, m.a, time.Hour); err != nil {
+		if err := contract.Single(m.s).DeadLetter(within(t, ample), m.k, m.a, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		m.o.wantMeets(t, m.k, sendsBack)
@@ -203,7 +203,7 @@ var meetings = []struct {
 		releases(t, m.s, m.k, m.a)
 		m.o.wantMeets(t, m.k, runs)
 		answers(t, m.s, m.k, store.Busy)
-		if err := single.Of(m.s).Release(within(t, ample), m.k, m.a, true); !errors.Is(err, store.ErrNotOwner) {
+		if err := contract.Single(m.s).Release(within(t, ample), m.k, m.a, true); !errors.Is(err, store.ErrNotOwner) {
 			t.Errorf("release: got %v, want %v", err, store.ErrNotOwner)
 		}
 	}},
@@ -299,10 +299,10 @@ var meetings = []struct {
 func wantNotOwner(t *testing.T, m meeting) {
 	t.Helper()
 	ctx := within(t, ample)
-	_, fence := single.Of(m.s).FencingToken(ctx, m.k, m.a)
+	_, fence := contract.Single(m.s).FencingToken(ctx, m.k, m.a)
 	for what, err := range map[string]error{
-		"release": single.Of(m.s).Release(ctx, m.k, m.a, true), "park": single.Of(m.s).DeadLetter(ctx, m.k, m.a, time.Hour),
-		"renew": single.Of(m.s).Renew(ctx, m.k, m.a), "fence": fence,
+		"release": contract.Single(m.s).Release(ctx, m.k, m.a, true), "park": contract.Single(m.s).DeadLetter(ctx, m.k, m.a, time.Hour),
+		"renew": contract.Single(m.s).Renew(ctx, m.k, m.a), "fence": fence,
 	} {
 		if !errors.Is(err, store.ErrNotOwner) {
 			t.Errorf("%s: got %v, want %v", what, err, store.ErrNotOwner)

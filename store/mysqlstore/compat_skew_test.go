@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -37,7 +37,7 @@ func TestAClockOfTheOriginalThatIsOffByLessThanSkewHarmsNobody(t *testing.T) {
 				o.expire = 500 * time.Millisecond
 				sent = time.Now()
 				o.wantMeets(t, theirs, runs)
-				v, err := single.Of(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
+				v, err := contract.Single(s).Claim(within(t, ample), request(theirs, store.NewOwner()))
 				if (v.State != store.Busy && time.Since(sent) < o.expire/2) || err != nil {
 					t.Errorf("got %+v, %v, want busy", v, err)
 				}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -86,7 +86,7 @@ func TestSingleCallsQueueBehindASlowStatement(t *testing.T) {
 	})
 	onFake(t, "a renewal does not queue", slow, func(t *testing.T, f *fakeServer) {
 		occupy(t, f)
-		wantFailure(t, single.Of(f.s).Renew(within(t, brief), newKey(), store.NewOwner()), failure{})
+		wantFailure(t, contract.Single(f.s).Renew(within(t, brief), newKey(), store.NewOwner()), failure{})
 	})
 }
 
@@ -197,7 +197,7 @@ func TestARetryThatSucceedsForgetsTheFirstError(t *testing.T) {
 	replies := script{"UPDATE `": {errKilled, 1, errKilled, 1}}
 	onFake(t, "with and without the batcher", replies, func(t *testing.T, f *fakeServer) {
 		completes(t, f.s, newKey(), store.NewOwner(), time.Hour, store.Completed)
-		wantFailure(t, single.Of(f.s).Renew(t.Context(), newKey(), store.NewOwner()), failure{})
+		wantFailure(t, contract.Single(f.s).Renew(t.Context(), newKey(), store.NewOwner()), failure{})
 	})
 }
 

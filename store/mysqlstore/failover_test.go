@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -23,7 +23,7 @@ import (
 // eachCall has every kind of call. Each returns nil only if a server answers that has the
 // claims of held, which are two, and the done record of done.
 func eachCall(s *mysqlstore.Store, held []store.Claim, done store.Key) map[string]func(context.Context) error {
-	one := single.Of(s)
+	one := contract.Single(s)
 	k := held[0].Key
 	token := held[0].Owner
 	note := store.Metadata{Group: "board", Name: k.ID, Text: "text", Retention: time.Hour}

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -19,7 +19,7 @@ import (
 // before the user's code runs. A step writes its record just before our COMMIT.
 //
 // The tables say what is committed, and what Transact, TransactBatch and TransactStep return. NotApplied and
-// MaybeApplied are classes of store.Error. ErrRolledBack, ErrCommitted and ErrUnknown are from package txend.
+// MaybeApplied are classes of store.Error. ErrRolledBack, ErrCommitted and ErrUnknown are from package contract.
 // TestWhatIsCommittedForEachWayATransactionEnds runs each row.
 //
 // The Connector refuses a handler's Commit and each statement that is known to end a transaction. After such a refusal,
@@ -51,7 +51,8 @@ import (
 //	commits a step        earlier and later writes, but no record   store.ErrInvalid, ErrUnknown
 //	rolls a step back     later writes, but no record               store.ErrInvalid, ErrUnknown
 //
-// If the handler returns an error, the result in both tables is that error, joined with the row's error of txend.
+// If the handler returns an error, the result in both tables is that error, joined with the row's error of that
+// package.
 //
 // We notice the second table's cases by a savepoint. We cannot check it if the query is followed by a failure of the
 // first table, such as a deadlock or a call of Commit. The result is then that of the first table, even if writes are
@@ -165,7 +166,7 @@ func (x *transaction) errorAfterRollback(state txState, failure, cause error) er
 	end := state.endError()
 	switch {
 	case failure != nil, state == txCommitted:
-		return txend.Join(failure, end)
+		return contract.JoinTxEnd(failure, end)
 	case state == txUnknown && x.isStep(): // A retry could commit the step's writes a second time.
 		return fmt.Errorf("mysqlstore: transact: %w: %w", store.ErrInvalid, end)
 	}
@@ -176,11 +177,11 @@ func (x *transaction) errorAfterRollback(state txState, failure, cause error) er
 func (s txState) endError() error {
 	switch s {
 	case txRolledBack:
-		return txend.ErrRolledBack
+		return contract.ErrRolledBack
 	case txCommitted:
-		return txend.ErrCommitted
+		return contract.ErrCommitted
 	case txUnknown:
-		return txend.ErrUnknown
+		return contract.ErrUnknown
 	case txOpen, txFailed:
 	}
 	return nil
@@ -215,7 +216,7 @@ func (x *transaction) commit(ctx context.Context) error {
 func (x *transaction) commitLaterWrites(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
-	return txend.Join(x.tx.Commit(ctx), txend.ErrCommitted)
+	return contract.JoinTxEnd(x.tx.Commit(ctx), contract.ErrCommitted)
 }
 
 // readBackCommit reads the record after our COMMIT has failed. It returns nil if the commit has happened.

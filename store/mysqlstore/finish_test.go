@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -310,8 +310,8 @@ func describeError(transact func() error) (told string) {
 	add("MaybeApplied", ofStore && store.ErrorClassOf(err) == store.MaybeApplied)
 	add("ErrInvalid", errors.Is(err, store.ErrInvalid))
 	add("ErrNotOwner", errors.Is(err, store.ErrNotOwner))
-	add("ErrRolledBack", errors.Is(err, txend.ErrRolledBack))
-	add("ErrCommitted", errors.Is(err, txend.ErrCommitted))
-	add("ErrUnknown", errors.Is(err, txend.ErrUnknown))
+	add("ErrRolledBack", errors.Is(err, contract.ErrRolledBack))
+	add("ErrCommitted", errors.Is(err, contract.ErrCommitted))
+	add("ErrUnknown", errors.Is(err, contract.ErrUnknown))
 	return strings.Join(names, " ")
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -60,7 +60,7 @@ func settleMany(ctx context.Context, s store.Store, settlements []store.Settleme
 // claims wants a claim to be granted as the given attempt.
 func claims(t testing.TB, s store.Store, r store.Claim, attempt int) {
 	t.Helper()
-	v, err := single.Of(s).Claim(within(t, ample), r)
+	v, err := contract.Single(s).Claim(within(t, ample), r)
 	if err != nil || v.State != store.Claimed || v.Attempt != attempt {
 		t.Fatalf("claim: got %+v, %v, want claimed attempt %d", v, err, attempt)
 	}
@@ -79,7 +79,7 @@ func claimsAll(t testing.TB, s *mysqlstore.Store, all []store.Claim) {
 // answers wants a claim to be answered with a state other than Claimed.
 func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.ClaimResult {
 	t.Helper()
-	v, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
+	v, err := contract.Single(s).Claim(within(t, ample), request(k, store.NewOwner()))
 	if err != nil || v.State != want {
 		t.Fatalf("claim: got %+v, %v, want %v", v, err, want)
 	}
@@ -89,7 +89,7 @@ func answers(t testing.TB, s store.Store, k store.Key, want store.State) store.C
 // completes wants a complete to be answered with want.
 func completes(t testing.TB, s store.Store, k store.Key, token store.Owner, keep time.Duration, want store.CompleteResult) {
 	t.Helper()
-	got, err := single.Of(s).Complete(within(t, ample), k, token, keep)
+	got, err := contract.Single(s).Complete(within(t, ample), k, token, keep)
 	if err != nil || got != want {
 		t.Fatalf("complete: got %v, %v, want %v", got, err, want)
 	}
@@ -98,7 +98,7 @@ func completes(t testing.TB, s store.Store, k store.Key, token store.Owner, keep
 // releases wants a release to be granted.
 func releases(t testing.TB, s store.Store, k store.Key, token store.Owner) {
 	t.Helper()
-	if err := single.Of(s).Release(within(t, ample), k, token, true); err != nil {
+	if err := contract.Single(s).Release(within(t, ample), k, token, true); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -45,7 +45,7 @@ func longest(t *testing.T, s *mysqlstore.Store) {
 	claims(t, s, forever, 1)
 	other := forever
 	other.Owner = store.NewOwner()
-	v, err := single.Of(s).Claim(within(t, ample), other)
+	v, err := contract.Single(s).Claim(within(t, ample), other)
 	if err != nil || v.State != store.Busy || v.LeaseLeft < store.MaxDuration-time.Minute || v.LeaseLeft > store.MaxDuration {
 		t.Errorf("claim of a lease of 100 years: got %+v, %v, want busy for about that", v, err)
 	}
@@ -53,10 +53,10 @@ func longest(t *testing.T, s *mysqlstore.Store) {
 		v[0].Result.State != store.Busy || v[0].Result.LeaseLeft < store.MaxDuration-time.Minute {
 		t.Errorf("the same in a batch: got %+v, want busy for about that", v[0])
 	}
-	if err := single.Of(s).Renew(within(t, ample), forever.Key, forever.Owner); err != nil {
+	if err := contract.Single(s).Renew(within(t, ample), forever.Key, forever.Owner); err != nil {
 		t.Errorf("renew: %v", err)
 	}
-	if c, err := single.Of(s).Complete(within(t, ample), forever.Key, forever.Owner, store.MaxDuration); err != nil || c != store.Completed {
+	if c, err := contract.Single(s).Complete(within(t, ample), forever.Key, forever.Owner, store.MaxDuration); err != nil || c != store.Completed {
 		t.Errorf("complete: got %v, %v, want completed", c, err)
 	}
 	r, err := s.Get(within(t, ample), forever.Key)
@@ -72,7 +72,7 @@ func shortest(t *testing.T, s *mysqlstore.Store) {
 	brief := store.Claim{Key: newKey(), Owner: store.NewOwner(), Lease: time.Millisecond, AttemptRetention: store.MaxDuration}
 	claims(t, s, brief, 1)
 	for attempt, began := 0, time.Now(); attempt < 2; { // the lease of a millisecond ends soon, and by itself
-		v, err := single.Of(s).Claim(within(t, ample), request(brief.Key, store.NewOwner()))
+		v, err := contract.Single(s).Claim(within(t, ample), request(brief.Key, store.NewOwner()))
 		if attempt = v.Attempt; err != nil || time.Since(began) > ample {
 			t.Fatalf("claim after a lease of 1 ms: got %+v, %v, want attempt 2", v, err)
 		}
@@ -147,7 +147,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 				executes(t, db, "ALTER TABLE %s %s", s.Table(), change)
 				for i, bad := range []string{"\xff", "'", ""} {
 					k := store.Key{Application: secret, Topic: secret, Tag: secret, ID: secret + bad}
-					if _, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner())); err != nil {
+					if _, err := contract.Single(s).Claim(within(t, ample), request(k, store.NewOwner())); err != nil {
 						wantNoSecret(t, err, secret)
 					} else if i == 2 && name != "another unique key" && name != "a text" {
 						t.Errorf("claim: got no error")
@@ -157,7 +157,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 					for _, a := range claimMany(within(t, ample), s, all) {
 						wantNoSecret(t, a.Err, secret)
 					}
-					_, err := single.Of(s).Complete(within(t, ample), k, store.NewOwner(), time.Hour)
+					_, err := contract.Single(s).Complete(within(t, ample), k, store.NewOwner(), time.Hour)
 					wantNoSecret(t, err, secret)
 				}
 				wantNoSecret(t, s.Check(within(t, ample)), secret)
@@ -170,7 +170,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 				" CONCAT('can''t take ', NEW.id, ' of ''', NEW.tag, ''' today');"+
 				" SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = m; END", store.NewOwner(), s.Table())
 			k := store.Key{Application: "a", Topic: "t", Tag: "it's " + secret[:9], ID: secret}
-			_, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
+			_, err := contract.Single(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			wantMentions(t, err, "1644", "can't take … of '…' today")
 			wantNoSecret(t, err, secret)
 		})
@@ -191,7 +191,7 @@ func TestErrorsRepeatNoKeyAndNoPassword(t *testing.T) {
 		ctx, cancel := context.WithCancel(within(t, ample))
 		cancel()
 		for _, ctx := range []context.Context{within(t, ample), ctx} {
-			_, err := single.Of(gone).Claim(ctx, request(store.Key{Application: secret, Topic: "t", ID: secret}, store.NewOwner()))
+			_, err := contract.Single(gone).Claim(ctx, request(store.Key{Application: secret, Topic: "t", ID: secret}, store.NewOwner()))
 			wantNoSecret(t, err, secret)
 			wantNoSecret(t, gone.Check(ctx), secret)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -132,15 +132,15 @@ func (l *load) request(random *rand.Rand) store.Claim {
 
 func (l *load) single(s *mysqlstore.Store, random *rand.Rand) {
 	r := l.request(random)
-	v, err := single.Of(s).Claim(within(l.t, ample), r)
+	v, err := contract.Single(s).Claim(within(l.t, ample), r)
 	if !l.grants(r, v, err) {
 		return
 	}
 	l.give(r.Key)
 	if random.IntN(2) == 0 {
-		err = single.Of(s).Release(within(l.t, ample), r.Key, r.Owner, true)
+		err = contract.Single(s).Release(within(l.t, ample), r.Key, r.Owner, true)
 	} else {
-		_, err = single.Of(s).Complete(within(l.t, ample), r.Key, r.Owner, time.Millisecond)
+		_, err = contract.Single(s).Complete(within(l.t, ample), r.Key, r.Owner, time.Millisecond)
 	}
 	if err != nil {
 		l.t.Errorf("settle: %v", err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -170,7 +170,7 @@ func overtaken(t *testing.T, s *mysqlstore.Store, k store.Key) {
 	for range 10 {
 		waiting := make(chan error, 1)
 		go func() {
-			_, err := single.Of(s).Claim(within(t, ample), request(k, store.NewOwner()))
+			_, err := contract.Single(s).Claim(within(t, ample), request(k, store.NewOwner()))
 			waiting <- err
 		}()
 		n := 0
@@ -203,10 +203,10 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		claims(t, s, request(k, token), 1)
 		unlock := locked(t, db, s, k)
 
-		_, err := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
+		_, err := contract.Single(s).Complete(within(t, ample), k, token, time.Hour)
 		fails(t, "complete", err, store.NotApplied)
-		fails(t, "release", single.Of(s).Release(within(t, ample), k, token, true), store.NotApplied)
-		fails(t, "renew", single.Of(s).Renew(within(t, ample), k, token), store.NotApplied)
+		fails(t, "release", contract.Single(s).Release(within(t, ample), k, token, true), store.NotApplied)
+		fails(t, "renew", contract.Single(s).Renew(within(t, ample), k, token), store.NotApplied)
 		other := newKey()
 		mine := store.NewOwner()
 		claims(t, s, request(other, mine), 1)
@@ -218,7 +218,7 @@ func TestASettlementOfALockedRowIsNotApplied(t *testing.T) {
 		if settled[1].Err != nil || settled[1].Result != store.Completed {
 			t.Errorf("complete beside it: got %v, %v, want completed", settled[1].Result, settled[1].Err)
 		}
-		_, err = single.Of(s).Complete(deadline.after(t, k.ID, 0), k, token, time.Hour)
+		_, err = contract.Single(s).Complete(deadline.after(t, k.ID, 0), k, token, time.Hour)
 		fails(t, "complete with little time", err, store.MaybeApplied)
 		unlock()
 		completes(t, s, k, token, time.Hour, store.Completed)

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -42,21 +42,21 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		claims(t, s, request(k, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := single.Of(s).Renew(within(t, ample), k, token); err != nil {
+		if err := contract.Single(s).Renew(within(t, ample), k, token); err != nil {
 			t.Fatalf("renew: %v", err)
 		}
 		knows(t, s)
 		proxy.CutReplies(1)
-		first, err := single.Of(s).FencingToken(within(t, ample), k, token)
+		first, err := contract.Single(s).FencingToken(within(t, ample), k, token)
 		if err != nil {
 			t.Fatalf("fence: %v", err)
 		}
-		if next, err := single.Of(s).FencingToken(within(t, ample), k, token); err != nil || next <= first {
+		if next, err := contract.Single(s).FencingToken(within(t, ample), k, token); err != nil || next <= first {
 			t.Fatalf("fence after %d: got %d, %v, want more", first, next, err)
 		}
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := single.Of(s).Release(within(t, ample), k, token, false); err != nil {
+		if err := contract.Single(s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatalf("release: %v", err)
 		}
 		token = store.NewOwner()
@@ -70,7 +70,7 @@ func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
 		claims(t, s, request(parked, token), 1)
 		knows(t, s)
 		proxy.CutReplies(1)
-		if err := single.Of(s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := contract.Single(s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatalf("park: %v", err)
 		}
 		answers(t, s, parked, store.DeadLettered)
@@ -143,14 +143,14 @@ func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 				token := store.NewOwner()
 				knows(t, s)
 				lose(proxy)
-				_, err := single.Of(s).Claim(deadline.after(t, k.ID, patience), request(k, token))
+				_, err := contract.Single(s).Claim(deadline.after(t, k.ID, patience), request(k, token))
 				fails(t, "claim", err, store.MaybeApplied)
 				proxy.Heal()
 				claims(t, s, request(k, token), 1)
 
 				knows(t, s)
 				lose(proxy)
-				_, err = single.Of(s).Complete(deadline.after(t, k.ID, patience), k, token, time.Hour)
+				_, err = contract.Single(s).Complete(deadline.after(t, k.ID, patience), k, token, time.Hour)
 				fails(t, "complete", err, store.MaybeApplied)
 				proxy.Heal()
 				completes(t, s, k, token, time.Hour, store.Completed)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -67,7 +67,7 @@ func TestAMissingStepIsReportedWithItsRemedy(t *testing.T) {
 	testserver.OnSQL(t, func(t *testing.T, address string) {
 		db := pool(t, address, "")
 		missing := over(t, db, table(t, db))
-		_, err := single.Of(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		_, err := contract.Single(missing).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 		fails(t, "claim without a table", err, store.NotRetryable)
 		wantErrorText(t, err, "call Migrate, or run the statement of Schema")
 		wrong := over(t, opened(t, "root@tcp("+address+")/dedup?innodb_lock_wait_time=1"), "any")

@@ -18,7 +18,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -121,7 +121,7 @@ func TestOnlyAFullPoolIsBlamedForAMissingConnection(t *testing.T) {
 
 // operations returns calls of a store that concern the claim c. Each name begins with the Op of the call's errors.
 func operations(ctx context.Context, s *mysqlstore.Store, c store.Claim) map[string]func() error {
-	one := single.Of(s)
+	one := contract.Single(s)
 	steps := store.NewSteps(1, "sold")
 	save := func() error { return s.SaveSteps(ctx, c.Key, c.Owner, steps) }
 	saveInTx := func() error { return s.TransactStep(ctx, c.Key, c.Owner, savesTx(steps)) }
@@ -256,7 +256,7 @@ func TestAResultThatCannotBeReadIsNotTakenForAMissingRow(t *testing.T) {
 	t.Parallel()
 	for text, rows := range map[string]resultSet{"error 1021": {{errDiskFull}}, "Scan": {{"too few columns"}}} {
 		onFake(t, text, script{sqlRead: {rows}}, func(t *testing.T, f *fakeServer) {
-			wantMentions(t, single.Of(f.s).Release(t.Context(), newKey(), store.NewOwner(), true), text)
+			wantMentions(t, contract.Single(f.s).Release(t.Context(), newKey(), store.NewOwner(), true), text)
 		})
 	}
 }

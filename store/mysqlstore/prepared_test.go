@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -36,7 +36,7 @@ func TestAServerThatPreparesNoStatementsExecutesThem(t *testing.T) {
 			}
 			late := store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}
 			claims(t, s, request(late.Key, late.Owner), 1)
-			if err := single.Of(s).Release(within(t, ample), late.Key, late.Owner, true); err != nil {
+			if err := contract.Single(s).Release(within(t, ample), late.Key, late.Owner, true); err != nil {
 				t.Fatal(err)
 			}
 			late.Owner = store.NewOwner()

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -105,7 +105,7 @@ func raceFor(t *testing.T, stores []*mysqlstore.Store, keys []store.Key) {
 				return
 			}
 			for i, k := range keys {
-				v, err := single.Of(s).Claim(within(t, ample), lasting(k)[0])
+				v, err := contract.Single(s).Claim(within(t, ample), lasting(k)[0])
 				count(i, v, err)
 			}
 		})

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -82,7 +82,7 @@ func TestConcurrentRenewalsOfBriefLeasesAreNotTakenForLost(t *testing.T) {
 		var all sync.WaitGroup
 		for _, c := range held {
 			all.Go(func() {
-				if err := single.Of(s).Renew(within(t, ample), c.Key, c.Owner); err != nil {
+				if err := contract.Single(s).Renew(within(t, ample), c.Key, c.Owner); err != nil {
 					t.Errorf("renew: %v", err)
 				}
 			})

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -152,7 +152,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 		_, err := tx.ExecContext(ctx, "/*! COMMIT */") // The Connector would refuse a plain COMMIT.
 		return err
 	})
-	if !errors.Is(err, txend.ErrCommitted) {
+	if !errors.Is(err, contract.ErrCommitted) {
 		t.Errorf("a handler that sends COMMIT: got %v, want its record found on the primary", err)
 	}
 

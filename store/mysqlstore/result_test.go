@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -96,7 +96,7 @@ func TestAnswersAreRightWhateverElseTheTableHas(t *testing.T) {
 // owns makes the calls that succeed only for the owner of a claim or of a heartbeat.
 func owns(t *testing.T, s *mysqlstore.Store) {
 	ctx := within(t, ample)
-	one := single.Of(s)
+	one := contract.Single(s)
 	cs := requests(newKeys(2))
 	cs[1].Owner = cs[0].Owner
 	claimsAll(t, s, cs)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -97,15 +97,15 @@ func everyStepOf(t *testing.T, s *mysqlstore.Store, held []store.Claim, class st
 	t.Helper()
 	k := held[0].Key
 	token := held[0].Owner
-	_, claim := single.Of(s).Claim(within(t, ample), request(k, token))
-	_, complete := single.Of(s).Complete(within(t, ample), k, token, time.Hour)
-	_, fence := single.Of(s).FencingToken(within(t, ample), k, token)
+	_, claim := contract.Single(s).Claim(within(t, ample), request(k, token))
+	_, complete := contract.Single(s).Complete(within(t, ample), k, token, time.Hour)
+	_, fence := contract.Single(s).FencingToken(within(t, ample), k, token)
 	for what, err := range map[string]error{
 		"claim": claim, "complete": complete, "fence": fence,
 		"save steps":          s.SaveSteps(within(t, ample), k, token, store.NewSteps(1, "")),
-		"release":             single.Of(s).Release(within(t, ample), k, token, true),
-		"park":                single.Of(s).DeadLetter(within(t, ample), k, token, time.Hour),
-		"renew":               single.Of(s).Renew(within(t, ample), k, token),
+		"release":             contract.Single(s).Release(within(t, ample), k, token, true),
+		"park":                contract.Single(s).DeadLetter(within(t, ample), k, token, time.Hour),
+		"renew":               contract.Single(s).Renew(within(t, ample), k, token),
 		"claim of a batch":    claimMany(within(t, ample), s, requests(newKeys(3)))[2].Err,
 		"release of a batch":  settleMany(within(t, ample), s, settlements(held))[3].Err,
 		"complete of a batch": settleMany(within(t, ample), s, settlements(held))[2].Err,
@@ -198,10 +198,10 @@ func claimAndComplete(s *mysqlstore.Store, k store.Key) error {
 	ctx, cancel := context.WithTimeout(context.Background(), ample)
 	defer cancel()
 	token := store.NewOwner()
-	if v, err := single.Of(s).Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
+	if v, err := contract.Single(s).Claim(ctx, request(k, token)); err != nil || v.State != store.Claimed {
 		return errors.Join(err, errors.New("claim: got "+v.State.String()+", want claimed"))
 	}
-	if c, err := single.Of(s).Complete(ctx, k, token, time.Hour); err != nil || c != store.Completed {
+	if c, err := contract.Single(s).Complete(ctx, k, token, time.Hour); err != nil || c != store.Completed {
 		return errors.Join(err, errors.New("complete: got "+c.String()+", want completed"))
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -143,7 +143,7 @@ func TestAConnectionThatWouldNotCommitIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = single.Of(s).Claim(within(t, ample), request(newKey(), store.NewOwner()))
+		_, err = contract.Single(s).Claim(within(t, ample), request(newKey(), store.NewOwner()))
 		if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(fmt.Sprint(err), "autocommit=1") {
 			t.Errorf("got %v, want an error that says to set autocommit=1", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -154,14 +154,14 @@ func TestAWrongPickIsNeverAnotherShard(t *testing.T) {
 
 // everyCall is the error of each method about one key.
 func everyCall(ctx context.Context, s *mysqlstore.Sharded, k store.Key, a store.Owner) map[string]error {
-	_, claim := single.Of(s).Claim(ctx, request(k, a))
-	_, complete := single.Of(s).Complete(ctx, k, a, time.Hour)
-	_, fence := single.Of(s).FencingToken(ctx, k, a)
+	_, claim := contract.Single(s).Claim(ctx, request(k, a))
+	_, complete := contract.Single(s).Complete(ctx, k, a, time.Hour)
+	_, fence := contract.Single(s).FencingToken(ctx, k, a)
 	_, get := s.Get(ctx, k)
 	return map[string]error{
 		"claim": claim, "complete": complete, "fence": fence, "get": get,
-		"release": single.Of(s).Release(ctx, k, a, true), "park": single.Of(s).DeadLetter(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
-		"renew":        single.Of(s).Renew(ctx, k, a),
+		"release": contract.Single(s).Release(ctx, k, a, true), "park": contract.Single(s).DeadLetter(ctx, k, a, time.Hour), "forget": s.Forget(ctx, k),
+		"renew":        contract.Single(s).Renew(ctx, k, a),
 		"claim batch":  claimMany(ctx, s, []store.Claim{request(k, a)})[0].Err,
 		"settle batch": settleMany(ctx, s, []store.Settlement{{Key: k, Owner: a, End: store.Complete, Retention: time.Hour}})[0].Err,
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -183,7 +183,7 @@ func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
 			err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
 				err := errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)), b.sell(c.Key)(ctx, tx, 0))
 				time.Sleep(2 * time.Millisecond) // so that the renewal changes the row
-				return store.NewSteps(1, ""), errors.Join(err, single.Of(b.s).Renew(ctx, c.Key, c.Owner))
+				return store.NewSteps(1, ""), errors.Join(err, contract.Single(b.s).Renew(ctx, c.Key, c.Owner))
 			})
 			if serverError(err) != want || (want == 0 && err != nil) {
 				t.Errorf("%s: got %v, want error %d", params, err, want)
@@ -392,7 +392,7 @@ func TestTransactionsLeaveConnectionsForRenewals(t *testing.T) {
 				ctx := within(t, ample)
 				errs := make(chan error)
 				for _, c := range held {
-					renew := func() error { return single.Of(s).Renew(ctx, c.Key, c.Owner) }
+					renew := func() error { return contract.Single(s).Renew(ctx, c.Key, c.Owner) }
 					go func() {
 						if kind == "steps" {
 							errs <- s.TransactStep(ctx, c.Key, c.Owner, func(context.Context, *sql.Tx) (store.Steps, error) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -140,7 +140,7 @@ func TestATransactionKeepsClearOfClaimsAndTakesExpiredOnesOver(t *testing.T) {
 			claims(t, b.s, request(k, token), 1)
 		}
 		releases(t, b.s, released, token)
-		if err := single.Of(b.s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
+		if err := contract.Single(b.s).DeadLetter(within(t, ample), parked, token, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		executes(t, b.db, "UPDATE %s SET expire_time = expire_time - 100000 WHERE %s", b.s.Table(), b.s.Where(lapsed))
@@ -359,7 +359,7 @@ func TestAPoolOfOneConnectionIsEnoughForOneTransactionAtATime(t *testing.T) {
 		b.through.SetMaxOpenConns(1)
 		token := store.NewOwner()
 		claims(t, b.s, request(k, token), 1)
-		if err := single.Of(b.s).Release(within(t, ample), k, token, false); err != nil {
+		if err := contract.Single(b.s).Release(within(t, ample), k, token, false); err != nil {
 			t.Fatal(err)
 		}
 		b.answersTx(newKey(), store.Claimed)

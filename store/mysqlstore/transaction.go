@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
@@ -39,7 +39,7 @@ func (x *transaction) begin(ctx context.Context, setUp func(context.Context) err
 		if err != nil {
 			return err
 		}
-		caller := txcall.From(ctx)
+		caller := contract.TxInfoFrom(ctx)
 		x.tx, err = txwatch.Begin(ctx, x.pool.db, caller.Lease, caller.MaxConsumeTime)
 		if errors.Is(err, txwatch.ErrNoConnector) {
 			return err

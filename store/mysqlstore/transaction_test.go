@@ -13,9 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -98,7 +96,7 @@ func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
 	} {
 		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
 			err := f.transact(t.Context(), func(tx *sql.Tx) error { return cmp.Or(call(tx), c.handler) })
-			if !errors.Is(err, c.want) || errors.Is(err, txend.ErrCommitted) {
+			if !errors.Is(err, c.want) || errors.Is(err, contract.ErrCommitted) {
 				t.Errorf("got %v, want only %v", err, c.want)
 			}
 			f.wantSent("disconnect", 3)
@@ -124,7 +122,7 @@ func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
 	})
 	onFake(t, "the server is silent", nil, func(t *testing.T, f *fakeServer) {
 		var began time.Time
-		ctx := txcall.With(t.Context(), txcall.Info{Lease: time.Hour}) // Fake time stops while a keepalive waits for a mutex.
+		ctx := contract.WithTxInfo(t.Context(), contract.TxInfo{Lease: time.Hour}) // Fake time stops while a keepalive waits for a mutex.
 		err := f.transact(ctx, func(tx *sql.Tx) error {
 			defer func() { began = time.Now() }()
 			defer f.play(script{"": {silence{}}})
@@ -225,7 +223,7 @@ func TestAHandlerDoesNotRunIfItsTransactionIsUnsafe(t *testing.T) {
 	corrupt[0][3] = "no status"
 	onFake(t, "its record is corrupt", script{sqlInsert: {0}, sqlRead: {corrupt}}, func(t *testing.T, f *fakeServer) {
 		got, err := f.s.Transact(t.Context(), r, nil)
-		want, errClaim := single.Of(f.s).Claim(t.Context(), request(r.Key, r.Owner))
+		want, errClaim := contract.Single(f.s).Claim(t.Context(), request(r.Key, r.Owner))
 		if got != want || (err == nil) != (errClaim == nil) {
 			t.Errorf("got %+v, %v, want the answer to a claim: %+v, %v", got, err, want, errClaim)
 		}
@@ -256,6 +254,6 @@ func TestAConnectorRefusesTheCommitOfAStep(t *testing.T) {
 			_ = tx.Commit() // The step hides the error.
 			return "", nil
 		}
-		wantFailure(t, s.TransactStep(within(t, ample), newKey(), store.NewOwner(), step), notApplied(txend.ErrRolledBack))
+		wantFailure(t, s.TransactStep(within(t, ample), newKey(), store.NewOwner(), step), notApplied(contract.ErrRolledBack))
 	})
 }

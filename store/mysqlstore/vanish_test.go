@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -364,7 +364,7 @@ func TestOnlyAFailoverEndsTheWaitForAStatement(t *testing.T) {
 						return errors.Join(heartbeat(ample), errorOf(tx.ExecContext(ctx, "DO 0")))
 					}
 				}
-				ctx := txcall.With(within(t, wait.Limit), txcall.Info{Lease: shortLease, MaxConsumeTime: wait.Limit})
+				ctx := contract.WithTxInfo(within(t, wait.Limit), contract.TxInfo{Lease: shortLease, MaxConsumeTime: wait.Limit})
 				_, err := s.Transact(ctx, store.TxRequest{Key: newKey(), Owner: store.NewOwner(), Retention: time.Hour}, handler)
 				if failover != (err != nil) || (failover && !strings.Contains(err.Error(), "another server has taken over")) {
 					t.Errorf("got %v, want only the statement of the old server to fail", err)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -27,7 +27,7 @@ func TestNoGoroutineIsLeftAfterWait(t *testing.T) {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 			defer cancel()
-			if _, err := single.Of(s).Claim(ctx, request(newKey(), store.NewOwner())); err == nil {
+			if _, err := contract.Single(s).Claim(ctx, request(newKey(), store.NewOwner())); err == nil {
 				t.Error("a claim that nobody answers: got no error")
 			}
 		})
@@ -76,7 +76,7 @@ func TestWaitIsForBatchesWhoseCallersHaveGone(t *testing.T) {
 			locked(t, db, s, k)
 		}
 		for _, k := range keys {
-			all.Go(func() { _, _ = single.Of(s).Complete(ctx, k, store.NewOwner(), time.Hour) })
+			all.Go(func() { _, _ = contract.Single(s).Complete(ctx, k, store.NewOwner(), time.Hour) })
 		}
 		var waited error
 		for began := time.Now(); waited == nil && time.Since(began) < ample; {

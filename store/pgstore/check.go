@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
@@ -81,7 +81,7 @@ func checkConnectTimeout(driverConn any) error {
 // checkTestRecord claims, completes and removes a record. This finds problems that the catalog does not show, such as a
 // trigger that drops rows.
 func (s *Store) checkTestRecord(ctx context.Context) error {
-	one := single.Of(s)
+	one := contract.Single(s)
 	k := store.Key{Application: "dedup-check", Topic: "check", ID: store.NewOwner().String()}
 	for _, want := range []store.State{store.Claimed, store.Done} {
 		c := store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Minute}

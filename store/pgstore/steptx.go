@@ -8,8 +8,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
@@ -75,7 +74,8 @@ func (s *stepTx) renewAfterRollback(ctx context.Context) {
 }
 
 func (s *stepTx) begin(ctx context.Context) (*transaction, error) {
-	setUp := `SELECT current_setting('transaction_isolation') NOT LIKE 'read %', ` + markTransaction(txcall.From(ctx))
+	setUp := `SELECT current_setting('transaction_isolation') NOT LIKE 'read %', ` +
+		markTransaction(contract.TxInfoFrom(ctx))
 	takeLock := `SELECT pg_try_advisory_xact_lock(` + lockID(s.lock.records, strconv.FormatInt(s.lock.hash, 10)) + `); `
 	hasClaim := true
 	for try := 0; ; try++ {
@@ -115,7 +115,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 		return err
 	})
 	if err != nil {
-		return txend.Join(err, uncommittedEnd(x.finish(ctx, nil)))
+		return contract.JoinTxEnd(err, uncommittedEnd(x.finish(ctx, nil)))
 	}
 	err = x.commit(ctx, func() error { return s.save(x, steps) })
 	switch {
@@ -125,7 +125,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 		return err
 	case hasState(err, "42P01", "42501"): // The table is not found, or may not be written.
 		err = fmt.Errorf("%w; a step that changes the role or the search_path must restore it", err)
-	case uncommittedEnd(err) == txend.ErrUnknown:
+	case uncommittedEnd(err) == contract.ErrUnknown:
 		err = fmt.Errorf("%w: %w", store.ErrInvalid, err)
 	case neterr.As[unknownOutcome](err) && steps != "":
 		// Finding our steps proves the commit. Finding anything else does not disprove it, because a new owner may have
@@ -135,7 +135,7 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 			return nil
 		}
 	}
-	return txend.Join(commitError(err), uncommittedEnd(err))
+	return contract.JoinTxEnd(commitError(err), uncommittedEnd(err))
 }
 
 // save writes a postponed renewal and the steps, and allows the commit.

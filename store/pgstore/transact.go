@@ -8,8 +8,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
@@ -67,14 +66,14 @@ func (s *Store) Transact(ctx context.Context, r store.TxRequest,
 		return result, cmp.Or(failure, s.confirm(ctx, r, err))
 	}
 	end := s.handlerEnd(ctx, r, err)
-	if end != txend.ErrCommitted {
+	if end != contract.ErrCommitted {
 		failure = cmp.Or(failure, commitError(err))
 	}
-	return result, txend.Join(failure, end)
+	return result, contract.JoinTxEnd(failure, end)
 }
 
 // handlerEnd finds out whether the handler has ended a transaction that the store could not finish, and returns an
-// error of package txend if so. It reads the record whatever the cause, because a cancelled context or a failed
+// error of package contract if so. It reads the record whatever the cause, because a cancelled context or a failed
 // statement can hide an earlier commit.
 func (s *Store) handlerEnd(ctx context.Context, r store.TxRequest, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
@@ -83,9 +82,9 @@ func (s *Store) handlerEnd(ctx context.Context, r store.TxRequest, cause error) 
 	err := s.readRows(ctx, []*row{found})
 	switch {
 	case err == nil && found.Status == rule.Consumed && found.Owner == r.Owner:
-		return txend.ErrCommitted
+		return contract.ErrCommitted
 	case err != nil && errors.Is(cause, errEnded):
-		return txend.ErrUnknown
+		return contract.ErrUnknown
 	}
 	return uncommittedEnd(cause)
 }
@@ -131,7 +130,7 @@ func claimAndComplete(record *row, r store.TxRequest) (store.ClaimResult, error)
 // writeDone writes done records and evaluates markTransaction. It takes either one existing row, or any number of new
 // rows. It returns errConflict if it has written none.
 func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
-	mark := markTransaction(txcall.From(ctx))
+	mark := markTransaction(contract.TxInfoFrom(ctx))
 	write := s.table.statements.insertDone.marked(mark)
 	if rows[0].version != 0 {
 		write = &s.table.statements.update
@@ -279,10 +278,10 @@ func (b *batchTx) transact(ctx context.Context, do func(context.Context, *sql.Tx
 	lock := s.table.lockOf(b.requests[granted[0]].Key.Bounded())
 	failure := x.run(ctx, lock, func() error { return do(ctx, x.tx, granted) })
 	if failure != nil {
-		return txend.Join(failure, uncommittedEnd(x.finish(ctx, nil)))
+		return contract.JoinTxEnd(failure, uncommittedEnd(x.finish(ctx, nil)))
 	}
 	err = x.commit(ctx, x.allowCommit)
-	return txend.Join(s.confirm(ctx, b.requests[granted[0]], err), uncommittedEnd(err))
+	return contract.JoinTxEnd(s.confirm(ctx, b.requests[granted[0]], err), uncommittedEnd(err))
 }
 
 // findDone reads the keys that were skipped, and changes the result from Busy to Done for the duplicates. It ignores a

@@ -14,8 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/internal/txconn"
@@ -47,7 +46,7 @@ const (
 //
 // The machine of a live consumer answers keepalives, however long its handler is silent. A frozen process and PgBouncer
 // answer them too, so an idle transaction also ends after the max consume time, unless the user has set that limit.
-func markTransaction(caller txcall.Info) string {
+func markTransaction(caller contract.TxInfo) string {
 	// The server's wait starts again when it sends the result of a statement that has waited for a lock. So it can take
 	// twice this time to end all transactions of a consumer.
 	silence := min(max(caller.Lease/2, 2*time.Second), time.Hour)
@@ -165,7 +164,8 @@ func (x *transaction) run(ctx context.Context, lock advisoryLock, handler func()
 	access := txconn.Grant(x.tx, x.pgx)
 	revoke := sync.OnceFunc(access.Revoke)
 	defer revoke()
-	detector := lossDetector{x: x, access: access, lock: lock, idleTime: max(txcall.From(ctx).Lease/3, minIdleTime)}
+	idleTime := max(contract.TxInfoFrom(ctx).Lease/3, minIdleTime)
+	detector := lossDetector{x: x, access: access, lock: lock, idleTime: idleTime}
 	defer detector.start()()
 	stop := context.AfterFunc(ctx, func() {
 		revoke()
@@ -225,16 +225,16 @@ func (x *transaction) checkOpen() error {
 	return errors.New("the connection is busy or closed: close all rows before the handler returns")
 }
 
-// uncommittedEnd returns the error of package txend for a result of checkOpen, or nil if the handler has not ended the
-// transaction. The caller knows that the transaction itself was not committed.
+// uncommittedEnd returns the error of package contract for a result of checkOpen, or nil if the handler has not ended
+// the transaction. The caller knows that the transaction itself was not committed.
 func uncommittedEnd(err error) error {
 	switch {
 	case !errors.Is(err, errEnded):
 		return nil
 	case errors.Is(err, sql.ErrTxDone):
-		return txend.ErrRolledBack
+		return contract.ErrRolledBack
 	}
-	return txend.ErrUnknown // A statement has ended it, so each later one was committed on its own.
+	return contract.ErrUnknown // A statement has ended it, so each later one was committed on its own.
 }
 
 // checkCursor returns errEnded, unless the cursor of forbidCommit shows that RESET ALL has only turned the marker off.

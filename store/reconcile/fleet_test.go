@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -78,19 +78,19 @@ func TestARecordIsLeftToWhoeverWasAtItSinceTheScan(t *testing.T) {
 		"a consumer that runs": func(t *testing.T, s *memstore.Store) { take(t, s, "A1", token) },
 		"a consumer that failed": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if err := single.Of(s).Release(ctx, keyOf("A1"), token, true); err != nil {
+			if err := contract.Single(s).Release(ctx, keyOf("A1"), token, true); err != nil {
 				t.Error(err)
 			}
 		},
 		"a consumer that succeeded": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if _, err := single.Of(s).Complete(ctx, keyOf("A1"), token, time.Hour); err != nil {
+			if _, err := contract.Single(s).Complete(ctx, keyOf("A1"), token, time.Hour); err != nil {
 				t.Error(err)
 			}
 		},
 		"a consumer that parked it": func(t *testing.T, s *memstore.Store) {
 			take(t, s, "A1", token)
-			if err := single.Of(s).DeadLetter(ctx, keyOf("A1"), token, time.Hour); err != nil {
+			if err := contract.Single(s).DeadLetter(ctx, keyOf("A1"), token, time.Hour); err != nil {
 				t.Error(err)
 			}
 		},
@@ -150,7 +150,7 @@ func TestTheReconcilerKeepsStepsAndTheirAttempt(t *testing.T) {
 						owner = store.NewOwner().For(7)
 						life = defaultRetention
 						take(t, s, "A1", owner)
-						_ = single.Of(s).DeadLetter(ctx, keyOf("A1"), owner, life) // A failure shows in the expiry.
+						_ = contract.Single(s).DeadLetter(ctx, keyOf("A1"), owner, life) // A failure shows in the expiry.
 					}
 				})
 				passed(t, reconciler(t, &hasty{s, meanwhile}, w, reconcile.Options{}))

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Reconciler handles the overdue claims of one store. Its methods are safe for
 // concurrent use.
 type Reconciler struct {
-	store     single.Caller
+	store     contract.SingleCaller
 	inspector store.Inspector
 	options   Options
 
@@ -60,7 +60,7 @@ func New(s store.Store, o Options) (*Reconciler, error) {
 		return nil, err
 	}
 	return &Reconciler{
-		store: single.Of(s), inspector: s, options: o, known: newMemory(generationSize),
+		store: contract.Single(s), inspector: s, options: o, known: newMemory(generationSize),
 	}, nil
 }
 

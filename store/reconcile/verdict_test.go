@@ -15,7 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -129,18 +129,18 @@ func TestOnlyWhatIsOverdueIsAskedAbout(t *testing.T) {
 		other := store.Key{Application: "shipping", Topic: "orders", ID: "other"}
 		token := store.NewOwner()
 		request := store.Claim{Key: other, Owner: token, Lease: lease, AttemptRetention: horizon}
-		if _, err := single.Of(s).Claim(t.Context(), request); err != nil {
+		if _, err := contract.Single(s).Claim(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
 		abandon(t, s, "overdue")
 		unran := store.NewOwner()
 		take(t, s, "never begun", unran)
-		if err := single.Of(s).Release(t.Context(), keyOf("never begun"), unran, false); err != nil {
+		if err := contract.Single(s).Release(t.Context(), keyOf("never begun"), unran, false); err != nil {
 			t.Fatal(err)
 		}
 		done := store.NewOwner()
 		take(t, s, "done", done)
-		if _, err := single.Of(s).Complete(t.Context(), keyOf("done"), done, time.Hour); err != nil {
+		if _, err := contract.Single(s).Complete(t.Context(), keyOf("done"), done, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(lease + time.Millisecond)
@@ -239,7 +239,7 @@ func TestALaterLifeOfAKeyIsRetriedAnew(t *testing.T) {
 		"after a consumer has completed it": func(t *testing.T, s *memstore.Store, _ *world, _ *reconcile.Reconciler) {
 			token := store.NewOwner()
 			take(t, s, "A1", token)
-			if _, err := single.Of(s).Complete(t.Context(), keyOf("A1"), token, defaultRetention); err != nil {
+			if _, err := contract.Single(s).Complete(t.Context(), keyOf("A1"), token, defaultRetention); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(defaultRetention)

@@ -16,14 +16,14 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	contract(t, shared(t), func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, nil) })
+	runContract(t, shared(t), func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, nil) })
 }
 
 func TestContractWithADefaultClient(t *testing.T) {
 	contractVariant(t, tier.Full)
 	t.Parallel()
 	join := func(t testing.TB, addr string) redis.UniversalClient { return connect(t, addr, defaults) }
-	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS")), join)
+	runContract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS")), join)
 }
 
 func TestContractWithADefaultClusterClient(t *testing.T) {
@@ -32,14 +32,14 @@ func TestContractWithADefaultClusterClient(t *testing.T) {
 	join := func(t testing.TB, addrs string) redis.UniversalClient {
 		return connectCluster(t, addrs, func(o *redis.ClusterOptions) { *o = redis.ClusterOptions{Addrs: o.Addrs} })
 	}
-	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
+	runContract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
 }
 
 func TestContractOnACluster(t *testing.T) {
 	contractVariant(t, tier.Full)
 	t.Parallel()
 	join := func(t testing.TB, addrs string) redis.UniversalClient { return connectCluster(t, addrs, nil) }
-	contract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
+	runContract(t, join(t, testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER")), join)
 }
 
 // A client of sentinels sends the same commands as a plain client, so the whole suite runs only in the long tier.
@@ -50,7 +50,7 @@ func TestContractUnderSentinels(t *testing.T) {
 	ask := func(t testing.TB, addrs string) redis.UniversalClient { return connectSentinels(t, addrs, master) }
 	client := ask(t, testserver.Shared(t, "DEDUP_TEST_REDIS_SENTINEL"))
 	if tier.Current() == tier.Long {
-		contract(t, client, ask)
+		runContract(t, client, ask)
 	} else if err := open(t, client).Check(within(t, ample)); err != nil {
 		t.Error(err)
 	}
@@ -66,9 +66,9 @@ func contractVariant(t *testing.T, lowest tier.Tier) {
 	}
 }
 
-// contract judges a store on servers that nobody breaks. connect makes such a
+// runContract judges a store on servers that nobody breaks. connect makes such a
 // client of another address.
-func contract(t *testing.T, client redis.UniversalClient, connect func(testing.TB, string) redis.UniversalClient) {
+func runContract(t *testing.T, client redis.UniversalClient, connect func(testing.TB, string) redis.UniversalClient) {
 	t.Helper()
 	s := open(t, client).Store
 	h := hooks(client)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -122,13 +122,13 @@ func shared(t testing.TB) *redis.Client {
 
 // opened is a Store whose own methods take one key each. Those of its Store take many.
 type opened struct {
-	single.Caller
+	contract.SingleCaller
 	records
 }
 
 type records struct{ *redisstore.Store }
 
-func singleOf(s *redisstore.Store) opened { return opened{single.Of(s), records{s}} }
+func singleOf(s *redisstore.Store) opened { return opened{contract.Single(s), records{s}} }
 
 // open returns a Store over client with the prefix of these tests.
 func open(t testing.TB, client redis.UniversalClient) opened {

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -74,7 +74,8 @@ func (t *userTx) run(ctx context.Context, op string, handler func() error) error
 	endedByCall := errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil // The end of ctx causes ErrTxDone, too.
 	switch {
 	case t.refused.Load(), endedByCall, failure == nil && resultCode(err) == codeError:
-		return txend.Join(cmp.Or(failure, storeError(op, store.NotApplied, txend.ErrRolledBack)), txend.ErrRolledBack)
+		failure = cmp.Or(failure, storeError(op, store.NotApplied, contract.ErrRolledBack))
+		return contract.JoinTxEnd(failure, contract.ErrRolledBack)
 	case failure == nil && err != nil:
 		return storeError(op, classify(err), err)
 	}

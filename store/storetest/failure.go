@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -125,7 +125,7 @@ func (x *tester) refusesInvalid(what string, k store.Key, t store.Owner) {
 
 // everyCallFails makes each kind of store call, and expects a retryable error without a result from each.
 func (x *tester) everyCallFails(ctx context.Context, s store.Store, k store.Key, t store.Owner) {
-	one := single.Of(s)
+	one := contract.Single(s)
 	v, err := one.Claim(ctx, x.request(k, store.NewOwner()))
 	x.wantRetryableError("claim", err)
 	c, err := one.Complete(ctx, k, t, long)

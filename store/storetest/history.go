@@ -11,7 +11,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -54,7 +54,7 @@ func (x *tester) checkHistories(f *flakystore.Faults) {
 			Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause(),
 		}
 		flaky := faults.Wrap(x.store)
-		h := &history{x: x, flaky: flaky, store: single.Of(flaky), seed: uint64(seed)}
+		h := &history{x: x, flaky: flaky, store: contract.Single(flaky), seed: uint64(seed)}
 		operations := h.record()
 		if x.failed(fmt.Sprintf("history with seed %d", seed), h.err) {
 			return
@@ -84,7 +84,7 @@ func (x *tester) maxPause() time.Duration {
 type history struct {
 	x      *tester
 	flaky  store.Store
-	store  single.Caller // single-key calls to flaky
+	store  contract.SingleCaller // single-key calls to flaky
 	seed   uint64
 	keys   [historyKeys]store.Key
 	clock  atomic.Int64 // a logical clock that orders the starts and ends of calls

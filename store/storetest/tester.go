@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,7 +21,7 @@ type tester struct {
 	t     testing.TB
 	h     Harness
 	store store.Store
-	one   single.Caller // single-key calls to the same store
+	one   contract.SingleCaller // single-key calls to the same store
 	ctx   context.Context
 	app   string
 	err   error
@@ -34,7 +34,7 @@ func newTester(t testing.TB, h Harness, s store.Store) (*tester, context.CancelF
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	app := "storetest-" + store.NewOwner().String()
-	return &tester{t: t, h: h, store: s, one: single.Of(s), ctx: ctx, app: app}, cancel
+	return &tester{t: t, h: h, store: s, one: contract.Single(s), ctx: ctx, app: app}, cancel
 }
 
 func (x *tester) failf(format string, args ...any) {

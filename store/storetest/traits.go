@@ -1,7 +1,7 @@
 package storetest
 
 import (
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -9,7 +9,7 @@ var traitCases = []testCase{{
 	Name: "the traits agree with the optional interfaces",
 	Why:  "the store would be refused at start, or a wrapper could hide its transactions or gauges without an error",
 	run: func(x *tester) {
-		x.failed("traits", traits.Validate(x.store))
+		x.failed("traits", contract.Validate(x.store))
 		if _, ok := store.As[store.Transactor](x.store); ok && !x.store.Traits().HasTransactions {
 			x.failf("the store is a store.Transactor, want Traits.HasTransactions")
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -72,7 +72,7 @@ func recordComesFirst(f *Fixture) {
 // store outage. That consumer writes its record only after the duplicate has reached the store, and the duplicate
 // must still not run.
 func ownerRecordsAfterOutage(f *Fixture) {
-	inner := single.Of(f.Store)
+	inner := contract.Single(f.Store)
 	owner := store.NewOwner()
 	records := &faultyStore{Store: f.Store}
 	var claimed sync.Once

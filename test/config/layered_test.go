@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -36,14 +36,14 @@ func inLayers(t *testing.T, redis string) config.Config {
 func finish(t *testing.T, s store.Store) store.Key {
 	t.Helper()
 	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
-	_, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour)
+	_, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour)
 	must(t, err)
 	return k
 }
 
 func claims(t *testing.T, s store.Store, k store.Key, want store.State) {
 	t.Helper()
-	v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+	v, err := contract.Single(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != want {
 		t.Errorf("got %v, %v, want %v", v.State, err, want)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -31,12 +31,12 @@ func TestRecordsInAFileSurviveTheStore(t *testing.T) {
 	must(t, err)
 	k := store.Key{Application: "app", Topic: "orders", ID: "A1"}
 	owner := store.NewOwner()
-	_, err = single.Of(s).Complete(t.Context(), k, owner, time.Hour)
+	_, err = contract.Single(s).Complete(t.Context(), k, owner, time.Hour)
 	must(t, err)
 	must(t, closeStore())
 	s, closeStore, err = open.Store(t.Context(), c)
 	must(t, err)
-	v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+	v, err := contract.Single(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Done {
 		t.Errorf("got %v, %v, want done", v.State, err)
 	}

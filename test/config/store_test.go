@@ -13,8 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -41,7 +40,7 @@ func works(t *testing.T, c config.Config) {
 	}
 	k := store.Key{Application: "app", Topic: "orders", ID: store.NewOwner().String()}
 	owner := store.NewOwner()
-	one := single.Of(s)
+	one := contract.Single(s)
 	v, err := one.Claim(ctx, store.Claim{Key: k, Owner: owner, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err != nil || v.State != store.Claimed {
 		t.Errorf("claim: got %v, %v, want claimed", v.State, err)
@@ -52,7 +51,7 @@ func works(t *testing.T, c config.Config) {
 	if err := closeStore(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if traits.IsInstant(s) {
+	if contract.IsInstant(s) {
 		return
 	}
 	if _, err := one.Complete(ctx, k, owner, time.Minute); err == nil {
@@ -290,7 +289,7 @@ func TestTheMasterIsFoundAfterTheHostOfASentinelHasVanished(t *testing.T) {
 	defer cancel()
 	k := store.Key{Application: "app", Topic: "orders", ID: "1"}
 	for {
-		_, err := single.Of(s).Complete(ctx, k, store.NewOwner(), time.Minute)
+		_, err := contract.Single(s).Complete(ctx, k, store.NewOwner(), time.Minute)
 		if err == nil {
 			return
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -134,7 +134,7 @@ func TestGetAnswersWhileTheBrokerIsDown(t *testing.T) {
 func markAsDone(t *testing.T, s store.Store, ids ...string) {
 	for _, id := range ids {
 		k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: id}
-		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,7 +173,7 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 			Key: store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}, Owner: store.NewOwner(),
 			Lease: time.Hour, AttemptRetention: time.Hour,
 		}
-		if _, err := single.Of(records).Claim(t.Context(), claim); err != nil {
+		if _, err := contract.Single(records).Claim(t.Context(), claim); err != nil {
 			t.Fatal(err)
 		}
 		s.says(t, 4, "stuck --older-than 0s", "no consumer has reported its running")

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
@@ -155,7 +155,7 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
 	reads := func(f string, s store.Store, env ...string) {
 		reportFirstStart(t, s)
-		if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		for line, code := range map[string]int{
@@ -189,9 +189,9 @@ func withDeadKeys(t *testing.T, n int) string {
 			Key:   store.Key{Application: "g", Topic: "t", ID: strconv.Itoa(i)},
 			Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
 		}
-		_, err := single.Of(s).Claim(t.Context(), c)
+		_, err := contract.Single(s).Claim(t.Context(), c)
 		err = errors.Join(err, status.SaveDeadLetters(t.Context(), s, status.Failure{Key: c.Key}))
-		if err = errors.Join(err, single.Of(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
+		if err = errors.Join(err, contract.Single(s).DeadLetter(t.Context(), c.Key, c.Owner, time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver "pgx/v5"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -123,7 +123,7 @@ func TestTheDoctorFindsWhatEndangersPostgres(t *testing.T) {
 
 	// A consumer locks a done record to wait for the standby. An account that may only read cannot do that.
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
-	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	reportFirstStart(t, s)

@@ -25,7 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -108,7 +108,7 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 	_, s := inUse(t, "redis: {addrs: ['"+address+"'], compact: 1000}")
 	f, _ := inUse(t, "redis: {addrs: ['"+address+"']}") // The tool does not need the setting.
 	k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A1"}
-	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	client := goredis.NewClient(&goredis.Options{Addr: address})
@@ -164,7 +164,7 @@ func showsDeadLetters(t *testing.T, f string, s store.Store) {
 // readAndForget follows k from a claim to its end, by the name that logs print.
 func readAndForget(t *testing.T, f string, s store.Store, k store.Key) {
 	t.Helper()
-	one := single.Of(s)
+	one := contract.Single(s)
 	says := func(code int, want string, args ...string) {
 		t.Helper()
 		stdout, stderr := once(t, code, args...)
@@ -211,7 +211,7 @@ func TestARecordThatOnlyTheCacheHasIsForgotten(t *testing.T) {
 	layers := "type: layered, layered: {index: sqlite}, redis: {addrs: ['" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "']}, " + index
 	f, s := inUse(t, layers)
 	k := store.Key{Application: "g", Topic: "t", ID: store.NewOwner().String()}
-	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.(*layeredstore.Store).Wait(t.Context()); err != nil {
@@ -219,7 +219,7 @@ func TestARecordThatOnlyTheCacheHasIsForgotten(t *testing.T) {
 	}
 	once(t, 0, "forget", "--force", "-y", "--reason=test", "-config", file(t, "store: {type: sqlite, "+index+"}\n"), k.String())
 	for _, want := range []store.State{store.Done, store.Claimed} {
-		v, err := single.Of(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
+		v, err := contract.Single(s).Claim(t.Context(), store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour})
 		if err != nil || v.State != want {
 			t.Errorf("got %v, %v, want %v", v.State, err, want)
 		}
@@ -235,7 +235,7 @@ func TestARecordBehindTheMemoryOfConsumersCannotBeForgottenAtOnce(t *testing.T) 
 	f, s := inUse(t, "type: layered, layered: {index: sqlite, recent: memory}, sqlite: {file: '"+
 		filepath.Join(t.TempDir(), "records.db")+"'}")
 	k := store.Key{Application: "g", Topic: "t", ID: "A1"}
-	if _, err := single.Of(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+	if _, err := contract.Single(s).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	once(t, 0, "get", "-config", f, k.String())

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -101,7 +101,7 @@ func TestForgetRefusesAnIDWithSeveralKeys(t *testing.T) {
 	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
 	for _, tag := range []string{"paid", "sent"} {
 		k := store.Key{Application: "g", Topic: "t", Tag: tag, ID: "A42"}
-		if _, err := single.Of(records).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		if _, err := contract.Single(records).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}

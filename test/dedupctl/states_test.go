@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
@@ -319,11 +319,11 @@ func (o *stagedOrder) happen(events string) {
 		case "start":
 			o.running = store.NewOwner().For(o.next().Number)
 			c := store.Claim{Key: o.key, Owner: o.running, Lease: time.Hour, AttemptRetention: time.Hour}
-			_, err := single.Of(o.records).Claim(o.Context(), c)
+			_, err := contract.Single(o.records).Claim(o.Context(), c)
 			o.check(err)
 		case "finish":
 			o.charges++
-			o.check(single.Of(o.records).CompleteWith(o.Context(), o.key, o.running, time.Hour, 0))
+			o.check(contract.Single(o.records).CompleteWith(o.Context(), o.key, o.running, time.Hour, 0))
 			o.running = store.Owner{}
 		case "succeed":
 			o.deliver(o.next(), nil)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
@@ -25,7 +25,7 @@ func TestTheRedisFilterOfEveryVersionKnowsItsKeys(t *testing.T) {
 		r := newRedis(t, redisstore.Options{})
 		index := newMemory(t)
 		for _, k := range keys {
-			_, err := single.Of(index).Complete(t.Context(), k, owner, time.Hour)
+			_, err := contract.Single(index).Complete(t.Context(), k, owner, time.Hour)
 			must(t, err)
 		}
 		runFilter(t, r, index)

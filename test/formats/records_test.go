@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -94,7 +94,7 @@ var recordCases = []struct {
 			expect(t, "record", []any{r.Status, r.Owner.Message(), r.Attempt, r.Runs, r.Lease, r.AttemptRetention},
 				"[running 42 1 0 1h0m0s 3h0m0s]")
 			expect(t, "has a fencing token", r.FencingToken > 0, "true")
-			must(t, single.Of(s).Renew(t.Context(), orderKey("running"), owner))
+			must(t, contract.Single(s).Renew(t.Context(), orderKey("running"), owner))
 		},
 	},
 	{
@@ -104,7 +104,7 @@ var recordCases = []struct {
 			time.Sleep(10 * time.Millisecond) // The lease ends.
 		},
 		read: func(t *testing.T, s store.Store) {
-			r, err := single.Of(s).Claim(t.Context(), store.Claim{
+			r, err := contract.Single(s).Claim(t.Context(), store.Claim{
 				Key: orderKey("crashed"), Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour,
 			})
 			expect(t, "claim", []any{r.State, r.Attempt, err}, "[claimed 2 <nil>]")
@@ -245,7 +245,7 @@ func newGuard(t *testing.T, s store.Store) *dedup.Guard {
 }
 
 func claim(t *testing.T, s store.Store, order string, lease time.Duration) {
-	_, err := single.Of(s).Claim(t.Context(), store.Claim{
+	_, err := contract.Single(s).Claim(t.Context(), store.Claim{
 		Key: orderKey(order), Owner: owner, Lease: lease, AttemptRetention: 3 * time.Hour,
 	})
 	must(t, err)

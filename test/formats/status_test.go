@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -168,7 +168,7 @@ func readFailures(t *testing.T, s store.Store) {
 
 	// The tool shows the entries about a key together with the key's record, so the test must first create that record.
 	claim(t, s, "dead", time.Hour)
-	must(t, single.Of(s).DeadLetter(ctx, orderKey("dead"), owner, time.Hour))
+	must(t, contract.Single(s).DeadLetter(ctx, orderKey("dead"), owner, time.Hour))
 	e, err := a.Get(ctx, orderKey("dead"))
 	expect(t, "last error", []any{e.Error, e.ErrorText, err}, "[bank the bank is down <nil>]")
 	e, err = a.Get(ctx, orderKey("by hand"))

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
 )
@@ -36,7 +36,7 @@ func (l *load) key() store.Key {
 func claims(b *testing.B, s store.Store, _ string, k store.Key) {
 	r := store.Claim{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour}
 	ctx := context.Background()
-	one := single.Of(s)
+	one := contract.Single(s)
 	v, err := one.Claim(ctx, r)
 	if err == nil && v.State == store.Claimed {
 		_, err = one.Complete(ctx, k, r.Owner, retention)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
@@ -101,7 +101,7 @@ func TestThreeStepsAndAReconcilerBookEachOrderOnce(t *testing.T) {
 // abandon is what remains of a process that died, after the effect or before it.
 func (m *orderDB) abandon(no string, after bool) {
 	m.t.Helper()
-	v, err := single.Of(m.records).Claim(context.Background(), store.Claim{
+	v, err := contract.Single(m.records).Claim(context.Background(), store.Claim{
 		Key: store.Key{Application: "market", Topic: "orders", ID: no}, Owner: store.NewOwner(),
 		Lease: 10 * time.Millisecond, AttemptRetention: time.Hour,
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -29,7 +29,7 @@ func TestAClaimOfAMemberThatDiedIsWaitedForByTransactions(t *testing.T) {
 		Key: store.Key{Application: "shop", Topic: "orders", ID: "a"}, Owner: store.NewOwner(),
 		Lease: lease, AttemptRetention: time.Hour,
 	}
-	if v, err := single.Of(records).Claim(t.Context(), died); err != nil || v.State != store.Claimed {
+	if v, err := contract.Single(records).Claim(t.Context(), died); err != nil || v.State != store.Claimed {
 		t.Fatalf("got %v, %v, want the claim", v, err)
 	}
 	cb := l.Tx(s.order)

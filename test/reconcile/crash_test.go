@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -100,7 +100,7 @@ func (b *business) redeliver(t *testing.T) {
 		default:
 			t.Errorf("%s: got %+v, want a message of what can be claimed", k.ID, v)
 		}
-		if _, err := single.Of(b.store).Complete(t.Context(), k, token, time.Hour); err != nil {
+		if _, err := contract.Single(b.store).Complete(t.Context(), k, token, time.Hour); err != nil {
 			t.Error(err)
 		}
 	}
@@ -187,7 +187,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify sto
 		time.Sleep(lease + time.Duration(dice.Int64N(int64(5*time.Minute))))
 	}
 	token := store.NewOwner()
-	v, err := single.Of(b.store).Claim(t.Context(), store.Claim{
+	v, err := contract.Single(b.store).Claim(t.Context(), store.Claim{
 		Key: keyOf(id), Owner: token, Lease: time.Hour, AttemptRetention: attemptRetention, // as if it were renewed
 	})
 	if err != nil || v.State != store.Claimed {
@@ -196,7 +196,7 @@ func (b *business) takeOver(t *testing.T, id string, dice *rand.Rand, verify sto
 	if found, _ := verify(t.Context(), keyOf(id)); found == store.NotHappened {
 		b.do(id)
 	}
-	if _, err := single.Of(b.store).Complete(t.Context(), keyOf(id), token, time.Hour*24); err != nil {
+	if _, err := contract.Single(b.store).Complete(t.Context(), keyOf(id), token, time.Hour*24); err != nil {
 		t.Error(err)
 	}
 }

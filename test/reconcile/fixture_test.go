@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -49,7 +49,7 @@ func abandon(t *testing.T, s store.Store, id string) {
 
 func take(t *testing.T, s store.Store, id string, token store.Owner) store.ClaimResult {
 	t.Helper()
-	v, err := single.Of(s).Claim(context.Background(), store.Claim{
+	v, err := contract.Single(s).Claim(context.Background(), store.Claim{
 		Key: keyOf(id), Owner: token, Lease: lease, AttemptRetention: attemptRetention,
 	})
 	if err != nil {

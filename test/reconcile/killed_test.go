@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"
@@ -62,7 +62,7 @@ func (b *business) consume(t *testing.T) {
 
 func (b *business) deliver(t *testing.T, k store.Key) store.State {
 	token := store.NewOwner()
-	one := single.Of(b.store)
+	one := contract.Single(b.store)
 	v, err := one.Claim(t.Context(), store.Claim{Key: k, Owner: token, Lease: time.Minute, AttemptRetention: time.Hour})
 	if err == nil && v.State == store.Claimed {
 		if v.Attempt != 2 {
@@ -93,7 +93,7 @@ func (b *business) die(t *testing.T, n int, lease time.Duration) {
 			b.hidden[id] = true
 		}
 		consumers.Go(func() {
-			v, err := single.Of(b.store).Claim(t.Context(), store.Claim{
+			v, err := contract.Single(b.store).Claim(t.Context(), store.Claim{
 				Key: keyOf(id), Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Hour,
 			})
 			if err != nil || v.State != store.Claimed {

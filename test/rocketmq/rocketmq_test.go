@@ -21,7 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -254,7 +254,7 @@ func busyOnLastTry(f *brokertest.Fixture, d *driver) {
 	d.change = func(o *listener.Options) { o.ConsumeTimeout = 20 * time.Second } // The listener waits for half of it.
 	f.Create(orders, 1)
 	f.Consume()
-	_, err := single.Of(f.Store).Claim(f.Context(), store.Claim{
+	_, err := contract.Single(f.Store).Claim(f.Context(), store.Claim{
 		Key:   store.Key{Application: d.name, Topic: d.name, ID: "busy-0"},
 		Owner: store.NewOwner(), Lease: 12 * time.Second, AttemptRetention: time.Hour,
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -32,7 +32,7 @@ func BenchmarkClaim(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
 			inParallel(b, callers, func(i int) {
-				if v, err := single.Of(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
+				if v, err := contract.Single(s).Claim(context.Background(), request(strconv.Itoa(i))); v.State != store.Claimed {
 					b.Error(v.State, err)
 				}
 			})
@@ -65,7 +65,7 @@ func benchmarkBatch(b *testing.B) {
 func BenchmarkClaimDone(b *testing.B) {
 	s := open(b, filepath.Join(b.TempDir(), "dedup.db"), sqlitestore.Options{})
 	r := request("done")
-	if _, err := single.Of(s).Complete(b.Context(), r.Key, r.Owner, keepTime); err != nil {
+	if _, err := contract.Single(s).Complete(b.Context(), r.Key, r.Owner, keepTime); err != nil {
 		b.Fatal(err)
 	}
 	claims := []store.Claim{r}
@@ -84,10 +84,10 @@ func BenchmarkClaimAndComplete(b *testing.B) {
 	s := open(b, path, sqlitestore.Options{})
 	inParallel(b, 64, func(i int) {
 		r := request("an order number of the usual kind " + strconv.Itoa(1_000_000+i))
-		if _, err := single.Of(s).Claim(context.Background(), r); err != nil {
+		if _, err := contract.Single(s).Claim(context.Background(), r); err != nil {
 			b.Error(err)
 		}
-		if _, err := single.Of(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
+		if _, err := contract.Single(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 			b.Error(err)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -26,7 +26,7 @@ func TestAFullDiskAppliesNothingAndForgetsNothing(t *testing.T) {
 	var held []store.Claim
 	for i := range 5000 {
 		r := request(strings.Repeat("x", 200) + strconv.Itoa(i))
-		v, err := single.Of(s).Claim(t.Context(), r)
+		v, err := contract.Single(s).Claim(t.Context(), r)
 		if err != nil {
 			if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "full") || strings.Contains(err.Error(), "xxx") {
 				t.Errorf("got %v, want class not applied, the cause and no key", err)
@@ -43,7 +43,7 @@ func TestAFullDiskAppliesNothingAndForgetsNothing(t *testing.T) {
 		t.Fatal("the disk was never full")
 	}
 	claim(t, s, held[0].Key.ID, store.Busy)
-	if got, err := single.Of(s).Complete(t.Context(), held[0].Key, held[0].Owner, keepTime); got != store.Completed {
+	if got, err := contract.Single(s).Complete(t.Context(), held[0].Key, held[0].Owner, keepTime); got != store.Completed {
 		t.Errorf("a complete, which adds no row: got %v, %v", got, err)
 	}
 	more := open(t, path, sqlitestore.Options{}) // a disk with more room
@@ -60,7 +60,7 @@ func TestATableThatIsGoneIsAPermanentError(t *testing.T) {
 	s := open(t, path, sqlitestore.Options{})
 	r := claim(t, s, "1", store.Claimed)
 	execute(t, connect(t, path), `ALTER TABLE dedup_record RENAME TO elsewhere`)
-	_, err := single.Of(s).Claim(t.Context(), request("2"))
+	_, err := contract.Single(s).Claim(t.Context(), request("2"))
 	if store.ErrorClassOf(err) != store.NotRetryable || !strings.Contains(err.Error(), "no such table") {
 		t.Errorf("claim: got %v, want a permanent error that says so", err)
 	}

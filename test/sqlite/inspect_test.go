@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -64,17 +64,17 @@ func TestAScanReturnsEachRecordOnce(t *testing.T) {
 		if status == store.StatusRetrying && i%3 == 0 {
 			r.Lease = time.Millisecond
 		}
-		if v, err := single.Of(s).Claim(t.Context(), r); v.State != store.Claimed {
+		if v, err := contract.Single(s).Claim(t.Context(), r); v.State != store.Claimed {
 			t.Fatal(err)
 		}
 		var err error
 		switch {
 		case status == store.StatusDone:
-			_, err = single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime)
+			_, err = contract.Single(s).Complete(t.Context(), r.Key, r.Owner, keepTime)
 		case status == store.StatusDead:
-			err = single.Of(s).DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
+			err = contract.Single(s).DeadLetter(t.Context(), r.Key, r.Owner, keepTime)
 		case status == store.StatusRetrying && i%3 != 0:
-			err = single.Of(s).Release(t.Context(), r.Key, r.Owner, true)
+			err = contract.Single(s).Release(t.Context(), r.Key, r.Owner, true)
 		}
 		if err != nil {
 			t.Fatal(err)

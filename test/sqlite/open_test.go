@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -161,7 +161,7 @@ func TestRecordsCanShareADatabaseWithTheTablesOfAnApplication(t *testing.T) {
 	if err := errors.Join(s.Close(), s.Close()); err != nil {
 		t.Errorf("close twice: %v", err)
 	}
-	if _, err := single.Of(s).Claim(t.Context(), request("2")); store.ErrorClassOf(err) != store.NotRetryable {
+	if _, err := contract.Single(s).Claim(t.Context(), request("2")); store.ErrorClassOf(err) != store.NotRetryable {
 		t.Errorf("a claim after close: got %v, want a permanent error", err)
 	}
 	execute(t, db, `INSERT INTO orders VALUES (2)`) // it is the application's, and still open
@@ -223,7 +223,7 @@ func refused(t *testing.T, path string, wants ...string) {
 func claim(t testing.TB, s store.Store, id string, want store.State) store.Claim {
 	t.Helper()
 	r := request(id)
-	if v, err := single.Of(s).Claim(t.Context(), r); v.State != want {
+	if v, err := contract.Single(s).Claim(t.Context(), r); v.State != want {
 		t.Fatalf("claim %s: got %v, %v; want %v", id, v.State, err, want)
 	}
 	return r

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -67,11 +67,11 @@ func completeForEver(s *sqlitestore.Store) error {
 		all.Go(func() {
 			for {
 				r := request(strconv.FormatInt(next.Add(1), 10))
-				v, err := single.Of(s).Claim(context.Background(), r)
+				v, err := contract.Single(s).Claim(context.Background(), r)
 				if err != nil || v.State != store.Claimed {
 					return
 				}
-				if _, err := single.Of(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
+				if _, err := contract.Single(s).Complete(context.Background(), r.Key, r.Owner, keepTime); err != nil {
 					return
 				}
 				fmt.Println(r.Key.ID)
@@ -121,7 +121,7 @@ func raceOnce(s *sqlitestore.Store) error {
 	}
 	for i := range raceKeys {
 		r := request(strconv.Itoa(i))
-		switch v, err := single.Of(s).Claim(context.Background(), r); {
+		switch v, err := contract.Single(s).Claim(context.Background(), r); {
 		case err != nil:
 			return err
 		case v.State == store.Claimed:

@@ -13,7 +13,7 @@ import (
 
 	"modernc.org/sqlite"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
@@ -28,7 +28,7 @@ func TestACallCancelledWhileTheFileIsLockedIsNeverApplied(t *testing.T) {
 	defer cancel()
 	var stays sync.WaitGroup
 	stays.Go(func() { claim(t, s, "stays", store.Claimed) })
-	_, err := single.Of(s).Claim(ctx, request("leaves"))
+	_, err := contract.Single(s).Claim(ctx, request("leaves"))
 	if store.ErrorClassOf(err) != store.NotApplied || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want the deadline and class not applied", err)
 	}
@@ -45,7 +45,7 @@ func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, withBusyTimeout(sqlitestore.Options{}, 20*time.Millisecond))
 	unlock := lock(t, path)
-	_, err := single.Of(s).Claim(t.Context(), request("1"))
+	_, err := contract.Single(s).Claim(t.Context(), request("1"))
 	if store.ErrorClassOf(err) != store.NotApplied || !strings.Contains(err.Error(), "locked") {
 		t.Errorf("got %v, want class not applied and the cause", err)
 	}
@@ -72,12 +72,12 @@ func TestACallCancelledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 		leave()
 	}()
 	r := request("slow")
-	v, err := single.Of(s).Claim(ctx, r)
+	v, err := contract.Single(s).Claim(ctx, r)
 	if store.ErrorClassOf(err) != store.MaybeApplied || !errors.Is(err, context.Canceled) || v.State != 0 {
 		t.Errorf("got %v, %v; want the end of the context and class outcome unknown", v, err)
 	}
 	close(goOn)
-	if v, err := single.Of(s).Claim(t.Context(), r); v.State != store.Claimed || v.Attempt != 1 {
+	if v, err := contract.Single(s).Claim(t.Context(), r); v.State != store.Claimed || v.Attempt != 1 {
 		t.Errorf("the repeat: got %v, %v, want attempt 1", v, err)
 	}
 	claim(t, s, "slow", store.Busy)
@@ -98,7 +98,7 @@ func TestACallThatFailsDoesNotFailItsNeighbours(t *testing.T) {
 			if i%5 == 0 {
 				r.Key.Tag = "bad"
 			}
-			v, err := single.Of(s).Claim(t.Context(), r)
+			v, err := contract.Single(s).Claim(t.Context(), r)
 			switch {
 			case i%5 != 0:
 				if v.State != store.Claimed {
@@ -129,7 +129,7 @@ func TestCloseWaitsForTheCallsBefore(t *testing.T) {
 	errs := make(chan error)
 	for i := range 4 {
 		go func() {
-			_, err := single.Of(s).Claim(context.Background(), request(strconv.Itoa(i)))
+			_, err := contract.Single(s).Claim(context.Background(), request(strconv.Itoa(i)))
 			errs <- err
 		}()
 	}
@@ -155,11 +155,11 @@ func TestNoKeyOfManyCallersIsLostOrMixedUp(t *testing.T) {
 		all.Go(func() {
 			for j := range 20 {
 				r := request(strconv.Itoa(i) + "/" + strconv.Itoa(j))
-				v, err := single.Of(s).Claim(t.Context(), r)
+				v, err := contract.Single(s).Claim(t.Context(), r)
 				if v.State != store.Claimed || v.Attempt != 1 {
 					t.Errorf("got %v, %v", v, err)
 				}
-				if got, err := single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Completed {
+				if got, err := contract.Single(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Completed {
 					t.Errorf("got %v, %v", got, err)
 				}
 			}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sqlitestore"
 )
@@ -26,17 +26,17 @@ func TestARowOfWrongValuesIsCorruptAndIsRepairedByAComplete(t *testing.T) {
 		execute(t, db, `UPDATE dedup_record SET `+set+` WHERE id = ?`, []byte(set))
 		for _, token := range []store.Owner{r.Owner, store.NewOwner()} {
 			r.Owner = token
-			if v, err := single.Of(s).Claim(t.Context(), r); v.State != store.Corrupt || err != nil {
+			if v, err := contract.Single(s).Claim(t.Context(), r); v.State != store.Corrupt || err != nil {
 				t.Errorf("%s: got %v, %v, want corrupt", set, v, err)
 			}
-			if err := single.Of(s).Release(t.Context(), r.Key, r.Owner, true); !errors.Is(err, store.ErrNotOwner) {
+			if err := contract.Single(s).Release(t.Context(), r.Key, r.Owner, true); !errors.Is(err, store.ErrNotOwner) {
 				t.Errorf("%s: release: got %v, want not owner", set, err)
 			}
 		}
 		if got, err := s.Get(t.Context(), r.Key); got.Status != store.StatusCorrupt || err != nil {
 			t.Errorf("%s: get: got %+v, %v, want corrupt", set, got, err)
 		}
-		if got, err := single.Of(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Repaired || err != nil {
+		if got, err := contract.Single(s).Complete(t.Context(), r.Key, r.Owner, keepTime); got != store.Repaired || err != nil {
 			t.Errorf("%s: complete: got %v, %v, want repaired", set, got, err)
 		}
 		claim(t, s, set, store.Done)

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -82,12 +81,12 @@ func TestAStepIsNeverSavedWithoutItsData(t *testing.T) {
 		"it fails":                        {func(*sql.Tx, func()) error { return failure }, failure, 0},
 		"it panics":                       {func(*sql.Tx, func()) error { panic(failure) }, failure, 0},
 		"its context ends":                {func(_ *sql.Tx, cancel func()) error { cancel(); return nil }, context.Canceled, 0},
-		"it calls Commit":                 {func(tx *sql.Tx, _ func()) error { return tx.Commit() }, txend.ErrRolledBack, 0},
-		"it calls Rollback":               {func(tx *sql.Tx, _ func()) error { return tx.Rollback() }, txend.ErrRolledBack, 0},
-		"it sends COMMIT":                 {ignoring(`COMMIT`), txend.ErrRolledBack, 0},
-		"it begins another transaction":   {ignoring(`ROLLBACK`, `BEGIN`, `INSERT INTO sale VALUES ('1')`), txend.ErrRolledBack, 0},
-		"it hides a rollback":             {ignoring(rollsBack), txend.ErrRolledBack, 0},
-		"it hides a rollback and goes on": {ignoring(rollsBack, `INSERT INTO sale VALUES ('1')`), txend.ErrRolledBack, 0},
+		"it calls Commit":                 {func(tx *sql.Tx, _ func()) error { return tx.Commit() }, contract.ErrRolledBack, 0},
+		"it calls Rollback":               {func(tx *sql.Tx, _ func()) error { return tx.Rollback() }, contract.ErrRolledBack, 0},
+		"it sends COMMIT":                 {ignoring(`COMMIT`), contract.ErrRolledBack, 0},
+		"it begins another transaction":   {ignoring(`ROLLBACK`, `BEGIN`, `INSERT INTO sale VALUES ('1')`), contract.ErrRolledBack, 0},
+		"it hides a rollback":             {ignoring(rollsBack), contract.ErrRolledBack, 0},
+		"it hides a rollback and goes on": {ignoring(rollsBack, `INSERT INTO sale VALUES ('1')`), contract.ErrRolledBack, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newShop(t)
@@ -161,14 +160,14 @@ func TestATakeoverWaitsForAStepThatOutlastsItsLeaseAndGetsIt(t *testing.T) {
 	first := request("1")
 	second := request("1")
 	first.Lease = time.Millisecond
-	if _, err := single.Of(b.s).Claim(t.Context(), first); err != nil {
+	if _, err := contract.Single(b.s).Claim(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
 	var takeover sync.WaitGroup
 	err := b.sellInStep(t.Context(), first, func(*sql.Tx) error {
 		time.Sleep(10 * first.Lease)
 		takeover.Go(func() {
-			if v, err := single.Of(b.s).Claim(t.Context(), second); v.Attempt != 2 || err != nil {
+			if v, err := contract.Single(b.s).Claim(t.Context(), second); v.Attempt != 2 || err != nil {
 				t.Errorf("takeover: got %+v, %v, want attempt 2", v, err)
 			}
 		})

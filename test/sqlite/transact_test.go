@@ -14,7 +14,7 @@ import (
 
 	"modernc.org/sqlite"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txend"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pooltest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -256,8 +256,8 @@ func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 		wrap wrappingDriver
 		want error
 	}{
-		"it embeds the connection":     {func(c driver.Conn) driver.Conn { return &embeddingConn{c} }, txend.ErrRolledBack},
-		"it has a method Raw":          {func(c driver.Conn) driver.Conn { return rawConn{c} }, txend.ErrRolledBack},
+		"it embeds the connection":     {func(c driver.Conn) driver.Conn { return &embeddingConn{c} }, contract.ErrRolledBack},
+		"it has a method Raw":          {func(c driver.Conn) driver.Conn { return rawConn{c} }, contract.ErrRolledBack},
 		"it hides the connection":      {func(c driver.Conn) driver.Conn { return opaqueConn{c} }, store.ErrInvalid},
 		"it has no connection to show": {func(c driver.Conn) driver.Conn { return emptyRawConn{c} }, store.ErrInvalid},
 		"it has another driver's hook": {func(c driver.Conn) driver.Conn { return otherHookConn{c} }, store.ErrInvalid},

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -29,7 +29,7 @@ func TestTheFakeStoreAnswersAsMemstoreDoes(t *testing.T) {
 type pair struct {
 	s       *sim
 	key     *simKey
-	shipped single.Caller
+	shipped contract.SingleCaller
 	tokens  [5]store.Owner
 }
 
@@ -38,7 +38,7 @@ func newPair(t *testing.T, seed uint64) *pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &pair{s: newSim(seed, simBug{}, nil), key: &simKey{}, shipped: single.Of(shipped)}
+	p := &pair{s: newSim(seed, simBug{}, nil), key: &simKey{}, shipped: contract.Single(shipped)}
 	for i := range p.tokens {
 		p.tokens[i] = store.NewOwner().For(uint64(i % 3))
 	}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/traits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -223,7 +223,7 @@ func (s *checkedStore) Unwrap() store.Store { return s.Store }
 // Traits implements [store.Store]. A checkedStore blocks only if the store inside does.
 func (s *checkedStore) Traits() store.Traits {
 	t := s.Store.Traits()
-	if traits.IsInstant(s.Store) {
+	if contract.IsInstant(s.Store) {
 		t.Instant = s
 	}
 	return t

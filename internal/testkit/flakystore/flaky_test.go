@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -24,7 +24,7 @@ func request() store.Claim {
 
 func TestACutCallNeverReachesTheStore(t *testing.T) {
 	faults := &flakystore.Faults{}
-	s := single.Of(faults.Wrap(newMemory()))
+	s := contract.Single(faults.Wrap(newMemory()))
 	faults.Next(flakystore.Claim, flakystore.CutBefore)
 	first := request()
 	second := request()
@@ -43,7 +43,7 @@ func TestACutCallNeverReachesTheStore(t *testing.T) {
 func TestALostReplyIsApplied(t *testing.T) {
 	faults := &flakystore.Faults{}
 	flaky := faults.Wrap(newMemory())
-	s := single.Of(flaky)
+	s := contract.Single(flaky)
 	r := request()
 	lost := func(op string, call func() error) {
 		t.Helper()
@@ -108,7 +108,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 	for k, want := range map[store.Key]store.State{a.Key: store.Done, b.Key: store.Claimed} {
 		r := request()
 		r.Key = k
-		if v, err := single.Of(s).Claim(t.Context(), r); v.State != want {
+		if v, err := contract.Single(s).Claim(t.Context(), r); v.State != want {
 			t.Errorf("after lost settlements: got %v, %v, want %v", v.State, err, want)
 		}
 	}
@@ -117,7 +117,7 @@ func TestAFaultHitsABatchAsAWhole(t *testing.T) {
 func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := &flakystore.Faults{Delay: time.Second}
-		s := single.Of(faults.Wrap(newMemory()))
+		s := contract.Single(faults.Wrap(newMemory()))
 		faults.Next(flakystore.Claim, flakystore.Slow, flakystore.Slow)
 
 		began := time.Now()
@@ -136,7 +136,7 @@ func TestASlowCallArrivesLateOrNotAtAll(t *testing.T) {
 
 func TestChanceIsRepeatable(t *testing.T) {
 	run := func(seed uint64) string {
-		s := single.Of((&flakystore.Faults{Seed: seed, Before: 0.3, After: 0.3}).Wrap(newMemory()))
+		s := contract.Single((&flakystore.Faults{Seed: seed, Before: 0.3, After: 0.3}).Wrap(newMemory()))
 		var b strings.Builder
 		for range 200 {
 			switch _, err := s.Claim(t.Context(), request()); {

@@ -18,7 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/gauge"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
@@ -42,7 +42,7 @@ func newFilter(t testing.TB, keys uint64, o filter.ManagerOptions) (*filter.Mana
 		t.Fatal(err)
 	}
 	return m, func(k store.Key) {
-		if _, err := single.Of(index).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
+		if _, err := contract.Single(index).Complete(t.Context(), k, store.NewOwner(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/bloom"
@@ -92,7 +92,7 @@ func (f *Filter) writeState(ctx context.Context, s state) error {
 // maintainIfLeader checks the Bloom filter and rebuilds it if needed, unless another process is doing so. The lock
 // is a claim on a special key in the database; a process that loses it stops.
 func (f *Filter) maintainIfLeader(ctx context.Context) error {
-	one := single.Of(f.index)
+	one := contract.Single(f.index)
 	owner := store.NewOwner()
 	key := store.Key{Application: "dedup-filter", Topic: "filter", ID: f.name}
 	v, err := one.Claim(ctx, store.Claim{Key: key, Owner: owner, Lease: lease, AttemptRetention: lease})

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/linger"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 )
 
 // Limits control when a Batcher sends a batch. All fields but MaxDistant and SlowAfter are required.
@@ -92,11 +92,11 @@ func (q *Batcher[K, C]) Do(ctx context.Context, c C) (pending <-chan struct{}, e
 	index := b.add(ctx, c)
 	now := time.Now()
 	q.noteCall(now, index > 0 || len(q.inFlight) > 0)
-	if b.lingering && !linger.IsAllowed(ctx) {
+	if b.lingering && !contract.MayLinger(ctx) {
 		b.yielding = false
 	}
 	if index == 0 && now.Sub(q.overlapAt) < overlapMemory && q.limits.FullSize > 1 {
-		b.lingering = !q.distance.far && q.callGap < lingerTime && linger.IsAllowed(ctx)
+		b.lingering = !q.distance.far && q.callGap < lingerTime && contract.MayLinger(ctx)
 		if b.lingering || q.ready() {
 			q.yield(b)
 			now = time.Now()

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/linger"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
@@ -255,7 +255,7 @@ func TestOnlyFrequentCallsToANearServerLinger(t *testing.T) {
 					allowed := c.allowedEvery > 0 && i%c.allowedEvery == 0
 					ctx := context.Background()
 					if allowed {
-						ctx = linger.Allow(ctx)
+						ctx = contract.AllowLinger(ctx)
 					}
 					calls.Go(func() {
 						began := time.Now()

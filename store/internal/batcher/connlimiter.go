@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
 
@@ -30,7 +30,7 @@ type ConnLimiter struct {
 // released when ctx ends, because the connection is then freed even if the handler does not return.
 func (l *ConnLimiter) AcquireTx(ctx context.Context) (release func(), _ error) {
 	size := l.DB.Stats().MaxOpenConnections
-	caller := txcall.From(ctx)
+	caller := contract.TxInfoFrom(ctx)
 	// With a context that has ended, no transaction begins. A nested transaction would wait for the one around it.
 	if ctx.Err() != nil || (size == 0 && caller.Nested) {
 		return func() {}, nil
@@ -62,7 +62,7 @@ func (l *ConnLimiter) AcquireConn(ctx context.Context) (release func(), _ error)
 }
 
 // awaitTxSlot takes a slot for a transaction, and returns the channel that it must be given back to.
-func (l *ConnLimiter) awaitTxSlot(ctx context.Context, caller txcall.Info, size int) (chan struct{}, error) {
+func (l *ConnLimiter) awaitTxSlot(ctx context.Context, caller contract.TxInfo, size int) (chan struct{}, error) {
 	most := max(cmp.Or(size, settings.MaxConns)-settings.ReservedConns, 1)
 	if l.OneWriter {
 		most = 1

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/txcall"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
 
@@ -34,10 +34,10 @@ func TestHowManyConnectionsAStoreTakes(t *testing.T) {
 			db.SetMaxOpenConns(c.size)
 			l := &batcher.ConnLimiter{DB: db, OneWriter: c.oneWriter}
 			count := func(acquire func(context.Context) (func(), error)) (n int) {
-				ctx, cancel := context.WithCancel(txcall.With(t.Context(), txcall.Info{}))
+				ctx, cancel := context.WithCancel(contract.WithTxInfo(t.Context(), contract.TxInfo{}))
 				t.Cleanup(cancel)
 				if c.nested {
-					ctx = txcall.With(ctx, txcall.Info{})
+					ctx = contract.WithTxInfo(ctx, contract.TxInfo{})
 				}
 				for ; n < plenty; n++ {
 					limited, cancel := context.WithCancel(ctx)

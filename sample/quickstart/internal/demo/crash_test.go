@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/single"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -18,7 +18,7 @@ func TestACrashedConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	var gone atomic.Bool
-	s := single.Of(crashableStore{records, &gone})
+	s := contract.Single(crashableStore{records, &gone})
 	ctx := t.Context()
 	held := store.Renewal{Key: store.Key{Application: "demo", Topic: "orders", ID: "A"}, Owner: store.NewOwner()}
 	request := func(id string, token store.Owner) store.Claim {
@@ -44,7 +44,7 @@ func TestACrashedConsumerLeavesItsClaimsAsTheyAre(t *testing.T) {
 		}
 	}
 	for id, want := range map[string]store.State{"A": store.Busy, "B": store.Claimed} {
-		if v, err := single.Of(records).Claim(ctx, request(id, store.NewOwner())); err != nil || v.State != want {
+		if v, err := contract.Single(records).Claim(ctx, request(id, store.NewOwner())); err != nil || v.State != want {
 			t.Errorf("the next consumer finds %s: %v, %v, want %v", id, v, err, want)
 		}
 	}

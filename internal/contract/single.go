@@ -1,5 +1,4 @@
-// Package single calls a store for one key at a time, for tools, tests and rare calls.
-package single
+package contract
 
 import (
 	"context"
@@ -9,47 +8,48 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Caller has the methods of a [store.Store] for a single key. Each call allocates, so hot paths do not use it.
-type Caller struct{ store store.Store }
+// SingleCaller has the methods of a [store.Store] for a single key, for tools, tests and rare calls. Each call
+// allocates, so hot paths do not use it.
+type SingleCaller struct{ store store.Store }
 
-// Of returns the single-key methods of s.
-func Of(s store.Store) Caller { return Caller{s} }
+// Single returns the single-key methods of s.
+func Single(s store.Store) SingleCaller { return SingleCaller{s} }
 
 // Claim asks for the right to run c.Key.
-func (o Caller) Claim(ctx context.Context, c store.Claim) (store.ClaimResult, error) {
+func (o SingleCaller) Claim(ctx context.Context, c store.Claim) (store.ClaimResult, error) {
 	claims := []store.Claim{c}
 	o.store.Claim(ctx, claims)
 	return claims[0].Result, claims[0].Err
 }
 
 // Complete records that k is done until the retention ends.
-func (o Caller) Complete(ctx context.Context,
+func (o SingleCaller) Complete(ctx context.Context,
 	k store.Key, t store.Owner, retention time.Duration) (store.CompleteResult, error) {
 	return o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: retention})
 }
 
 // CompleteWith is Complete for a record that gets a fingerprint.
-func (o Caller) CompleteWith(ctx context.Context,
+func (o SingleCaller) CompleteWith(ctx context.Context,
 	k store.Key, t store.Owner, retention time.Duration, f store.Fingerprint) error {
 	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Complete, Retention: retention, Fingerprint: f})
 	return err
 }
 
 // Release gives the claim back. ran tells whether its handler was started.
-func (o Caller) Release(ctx context.Context, k store.Key, t store.Owner, ran bool) error {
+func (o SingleCaller) Release(ctx context.Context, k store.Key, t store.Owner, ran bool) error {
 	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.Release, Ran: ran})
 	return err
 }
 
 // DeadLetter refuses claims for the message of t until the retention ends.
-func (o Caller) DeadLetter(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) error {
+func (o SingleCaller) DeadLetter(ctx context.Context, k store.Key, t store.Owner, retention time.Duration) error {
 	_, err := o.settle(ctx, store.Settlement{Key: k, Owner: t, End: store.DeadLetter, Retention: retention})
 	return err
 }
 
 // Increment adds a finished run to the record that counts the runs of a message, and returns the count. It returns 0 if
 // the run could not be counted.
-func (o Caller) Increment(ctx context.Context, counter store.Key, retention time.Duration) (int, error) {
+func (o SingleCaller) Increment(ctx context.Context, counter store.Key, retention time.Duration) (int, error) {
 	claim := store.Claim{Key: counter, Owner: store.NewOwner(), Lease: limits.MinDuration, AttemptRetention: retention}
 	count, err := o.Claim(ctx, claim)
 	if err != nil || count.State != store.Claimed {
@@ -59,20 +59,20 @@ func (o Caller) Increment(ctx context.Context, counter store.Key, retention time
 	return count.Attempt, nil
 }
 
-func (o Caller) settle(ctx context.Context, s store.Settlement) (store.CompleteResult, error) {
+func (o SingleCaller) settle(ctx context.Context, s store.Settlement) (store.CompleteResult, error) {
 	settlements := []store.Settlement{s}
 	o.store.Settle(ctx, settlements)
 	return settlements[0].Result, settlements[0].Err
 }
 
 // Renew restarts the lease of a claim.
-func (o Caller) Renew(ctx context.Context, k store.Key, t store.Owner) error {
+func (o SingleCaller) Renew(ctx context.Context, k store.Key, t store.Owner) error {
 	renewals := []store.Renewal{{Key: k, Owner: t}}
 	o.store.Renew(ctx, renewals)
 	return renewals[0].Err
 }
 
 // FencingToken returns a higher number than every one before for k.
-func (o Caller) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
+func (o SingleCaller) FencingToken(ctx context.Context, k store.Key, t store.Owner) (int64, error) {
 	return o.store.FencingToken(ctx, k, t)
 }

@@ -1,5 +1,4 @@
-// Package traits interprets the [store.Traits] of a store that may be inside wrappers.
-package traits
+package contract
 
 import (
 	"errors"
@@ -10,8 +9,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Of returns the traits of s, or the zero value if s is nil. Use it where s has not passed [Validate] yet.
-func Of(s store.Store) store.Traits {
+// TraitsOf returns the traits of s, or the zero value if s is nil. Use it where s has not passed [Validate] yet.
+func TraitsOf(s store.Store) store.Traits {
 	if isNil(s) {
 		return store.Traits{}
 	}
