@@ -33,7 +33,7 @@ linters:
         store-contract:
           list-mode: strict
           files: ["${config-path}/store/*.go", "!$test"]
-          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits]
+          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings]
         pure-logic-without-io:
           list-mode: strict
           files: ["${config-path}/dedup/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]
@@ -47,7 +47,7 @@ linters:
             - sync$
             - time
             - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry
-            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings
             - github.com/rocketmq-dedup/rocketmq-dedup-go/store$
         keys-know-no-broker:
           list-mode: strict
@@ -69,7 +69,7 @@ linters:
           list-mode: lax
           files:
             - "${config-path}/store/**"
-            - "${config-path}/{dedup/internal,internal/contract,internal/records,internal/status}/**"
+            - "${config-path}/{dedup/internal,internal/contract,internal/steps,internal/status}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$, desc: imports point downward}
@@ -81,11 +81,11 @@ linters:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status, desc: tell the dedup.Tracker instead}
         the-library-does-not-import-the-tool:
           list-mode: lax
-          files: [$all, "!${config-path}/{admin,cmd,internal/doctor,sample,test}/**", "!$test"]
+          files: [$all, "!${config-path}/{admin,cmd,internal/tool,sample,test}/**", "!$test"]
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/admin, desc: tools use listener/inspect instead}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/cmd, desc: the library must work without the tool}
-            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor, desc: it belongs to the tool}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool, desc: it belongs to the tool}
         released-modules-do-not-import-test: # This rule holds for their tests, too.
           list-mode: lax
           files: [$all, "!${config-path}/{sample/recipes,test}/**"]
@@ -94,7 +94,7 @@ linters:
         below-the-consumer:
           list-mode: lax
           files:
-            - "${config-path}/{dedup,internal/contract,internal/records,internal/status,store}/**"
+            - "${config-path}/{dedup,internal/contract,internal/steps,internal/status,store}/**"
             - "!$test"
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer, desc: imports point downward}

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 

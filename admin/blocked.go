@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -168,7 +168,7 @@ func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string 
 	case status.WhyCancelled:
 		return q.Why + ": wait for it, or restart the process " + q.Process
 	case status.WhyBusy:
-		return q.Why + ": wait for it; to see who holds the key: dedupctl get " + shell.Quote(q.Key)
+		return q.Why + ": wait for it; to see who holds the key: dedupctl get " + printable.ShellWord(q.Key)
 	default:
 		return q.Why + ": read the log of the process " + q.Process
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -66,7 +65,7 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 				errNoMessage, search.depth)
 		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
 			s.Err = fmt.Errorf("%w, only another one with this key: to send that, add --message-id %s",
-				errNoMessage, shell.Quote(s.MessageID))
+				errNoMessage, printable.ShellWord(s.MessageID))
 		}
 	}
 	if incomplete {

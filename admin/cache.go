@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -143,7 +143,7 @@ func (f foreignCaches) refusal(action Action, e Entry) error {
 // commands use that list to warn that the key may still be skipped.
 func (cs caches) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCaches) error {
 	text := strings.Join(f.memories, " ")
-	if len(text) > limits.MaxMetadata {
+	if len(text) > settings.MaxMetadata {
 		text = anyMemory
 	}
 	saved := store.Metadata{

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -190,7 +190,7 @@ func TestUnknownMemoryCachesHoldAKeyForTheirRetention(t *testing.T) {
 		"no consumer reports": func(s *shop) { s.use(remoteCache{s.records, inMemory}) },
 		"their IDs are too long to save": func(s *shop) {
 			half := consumer{cache: inMemory}
-			half.cache.Memory = strings.Repeat("x", limits.MaxMetadata/2)
+			half.cache.Memory = strings.Repeat("x", settings.MaxMetadata/2)
 			s.publish(half, half)
 		},
 	} {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )

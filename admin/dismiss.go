@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -88,7 +87,7 @@ func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 	}
 	if r := e.Record; r.Status == store.StatusRetrying && s.letter.Number != 0 && r.Owner.Message() == s.letter.Number {
 		err := w.whileClaimed(ctx, e, s.letter.Number, func(owner store.Owner) error {
-			return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, max(r.ExpiresIn, limits.MinDuration))
+			return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, max(r.ExpiresIn, settings.MinDuration))
 		})
 		if err != nil {
 			return err
@@ -105,7 +104,7 @@ func (w writer) checkNoTransaction(ctx context.Context, k store.Key) error {
 		return nil
 	}
 	errRollBack := errors.New("the key is free")
-	r := store.TxRequest{Key: k, Owner: store.NewOwner().For(math.MaxUint64), Retention: limits.MinDuration}
+	r := store.TxRequest{Key: k, Owner: store.NewOwner().For(math.MaxUint64), Retention: settings.MinDuration}
 	v, err := transactor.Transact(ctx, r, func(context.Context, *sql.Tx, int) error { return errRollBack })
 	switch {
 	case errors.Is(err, errRollBack), errors.Is(err, store.ErrInvalid): // A handler would be refused, too.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -48,7 +48,7 @@ func (rd reader) canRead(k store.Key) bool { return k.Validate() == nil && !rd.c
 // cannotLocate reports whether a part of k is a digest, although the store needs the whole key.
 func (rd reader) cannotLocate(k store.Key) bool {
 	_, hashed := k.Bounded().Unbounded()
-	return rd.withJava && hashed && len(k.ID) <= limits.MaxPart
+	return rd.withJava && hashed && len(k.ID) <= settings.MaxPart
 }
 
 func (rd reader) covers(application string) bool {

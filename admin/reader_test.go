@@ -12,7 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -194,7 +194,7 @@ func (withJava) Traits() store.Traits { return store.Traits{SharesWithJava: true
 
 func TestOnlyAShortenedKeyIsRefusedWithJava(t *testing.T) {
 	inShop(t, func(s *shop) {
-		long := strings.Repeat("x", limits.MaxPart+1)
+		long := strings.Repeat("x", settings.MaxPart+1)
 		s.deliver(long, 1, nil)
 		shortened := s.selected(everything)[0].Key
 		s.use(withJava{s.memory()})

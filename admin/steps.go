@@ -2,7 +2,7 @@ package admin
 
 import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 )
 
 // Step is a step that a handler has saved for an unfinished key; see dedup.Step. Its texts are safe to print.

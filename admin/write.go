@@ -9,7 +9,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -219,9 +218,9 @@ func (w writer) remove(ctx context.Context, e Entry) error {
 	case refusesAllClaims(e.Record):
 		return w.caches.database().Forget(ctx, e.Key)
 	}
-	defer sleep.For(ctx, 2*limits.MinDuration) // The record must have expired before the change is reported.
+	defer sleep.For(ctx, 2*settings.MinDuration) // The record must have expired before the change is reported.
 	return w.whileClaimed(ctx, e, e.Record.Owner.Message()+1, func(owner store.Owner) error {
-		return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, limits.MinDuration)
+		return contract.Single(w.caches.database()).DeadLetter(ctx, e.Key, owner, settings.MinDuration)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -104,7 +103,7 @@ func (g *Guard) prepare(ctx context.Context, outer *runContext, d *Delivery, a *
 		a.machine.GraceEnds = d.wait.graceEnds
 	}
 	if d.MaxWait > 0 {
-		config.StoreWait = min(config.StoreWait, max(limits.MinDuration, d.MaxWait-d.wait.elapsed(g.now())))
+		config.StoreWait = min(config.StoreWait, max(settings.MinDuration, d.MaxWait-d.wait.elapsed(g.now())))
 	}
 	if err := g.check(ctx, outer, d, &p); err != nil {
 		a.action = a.machine.Step(protocol.Input{Kind: protocol.Aborted, Err: err})
@@ -128,7 +127,7 @@ func (a *attempt) cappedDelay(err error) time.Duration {
 	if IsPermanent(err) {
 		return 0
 	}
-	return min(retry.RequestedDelay(err), max(a.maxDelay, limits.MinDuration))
+	return min(retry.RequestedDelay(err), max(a.maxDelay, settings.MinDuration))
 }
 
 // check returns an error if a delivery is invalid, cancelled, or made from inside the handler of the same key.

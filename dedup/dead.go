@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -124,7 +124,7 @@ type deadRecord struct {
 func (r deadRecord) retention(p Policy) time.Duration {
 	p = p.WithDefaults()
 	if r.hasSteps || r.unknown {
-		return max(p.Retention, p.AttemptRetention, limits.DeadLetterRetention)
+		return max(p.Retention, p.AttemptRetention, settings.DeadLetterRetention)
 	}
 	return max(p.Retention, p.AttemptRetention)
 }
@@ -144,7 +144,7 @@ func (dl deadLetters) retention(ctx context.Context, a *attempt) time.Duration {
 	if saved, err := dl.store.LoadSteps(ctx, a.key, a.owner); saved == "" && err == nil {
 		return a.machine.Config.Retention
 	}
-	return max(a.machine.Config.Retention, limits.DeadLetterRetention)
+	return max(a.machine.Config.Retention, settings.DeadLetterRetention)
 }
 
 // write marks the business key, and then gives an ordered message a dead-letter record of its own.
@@ -173,7 +173,7 @@ func (dl deadLetters) markKey(
 ) error {
 	one := contract.Single(dl.store)
 	v, err := one.Claim(ctx, store.Claim{
-		Key: k, Owner: owner, Lease: limits.MinDuration, AttemptRetention: retention, NoTakeOver: true,
+		Key: k, Owner: owner, Lease: settings.MinDuration, AttemptRetention: retention, NoTakeOver: true,
 	})
 	switch {
 	case err != nil || v.State != store.Claimed:
@@ -188,7 +188,7 @@ func (dl deadLetters) markKey(
 // every store can read a record without a claim.
 func (dl deadLetters) contains(ctx context.Context, k store.Key, message uint64) (dead bool, _ error) {
 	v, err := contract.Single(dl.store).Claim(ctx, store.Claim{
-		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: limits.MinDuration, AttemptRetention: time.Minute,
+		Key: k.OfDeadLetter(message), Owner: deadLetterOwner, Lease: settings.MinDuration, AttemptRetention: time.Minute,
 		Err: protocol.ErrNoResult,
 	})
 	return err == nil && v.State == store.DeadLettered, err

@@ -9,7 +9,7 @@ import (
 	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

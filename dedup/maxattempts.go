@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -117,7 +117,7 @@ func (l *attemptLimiter) countRun(ctx context.Context, r *run, hasTurn bool) {
 	call, done := l.deadlines.Limit(ctx)
 	defer done()
 	result, err := contract.Single(l.store).Claim(call, store.Claim{
-		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: limits.MinDuration,
+		Key: r.key.OfMessage(r.message), Owner: r.counter, Lease: settings.MinDuration,
 		AttemptRetention: r.machine.Config.AttemptRetention, Err: protocol.ErrNoResult,
 	})
 	if errors.Is(err, store.ErrNotOwner) { // an earlier undo was applied although it failed, so this owner ID is spent

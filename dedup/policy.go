@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -168,8 +167,8 @@ func (p Policy) Validate() error {
 		low  time.Duration
 	}{
 		{"Lease", p.Lease, settings.MinLease}, {"MaxConsumeTime", p.MaxConsumeTime, settings.MinLease},
-		{"Retention", p.Retention, limits.MinDuration}, {"AttemptRetention", p.AttemptRetention, limits.MinDuration},
-		{"StoreWait", p.StoreWait, limits.MinDuration}, {"BusyWait", p.BusyWait, 0},
+		{"Retention", p.Retention, settings.MinDuration}, {"AttemptRetention", p.AttemptRetention, settings.MinDuration},
+		{"StoreWait", p.StoreWait, settings.MinDuration}, {"BusyWait", p.BusyWait, 0},
 	} {
 		if f.got < f.low || f.got > store.MaxDuration {
 			bad(f.name, f.got, "want %v to %v", f.low, store.MaxDuration)
@@ -197,8 +196,8 @@ func (p Policy) Validate() error {
 func (p *Policy) valid() bool {
 	within := func(d, low time.Duration) bool { return d >= low && d <= store.MaxDuration }
 	return within(p.Lease, settings.MinLease) && within(p.MaxConsumeTime, p.Lease) && p.MaxAttempts >= 0 &&
-		within(p.Retention, limits.MinDuration) && within(p.AttemptRetention, limits.MinDuration) &&
-		within(p.StoreWait, limits.MinDuration) && within(p.BusyWait, 0) && p.OnConflict <= SkipConflict &&
+		within(p.Retention, settings.MinDuration) && within(p.AttemptRetention, settings.MinDuration) &&
+		within(p.StoreWait, settings.MinDuration) && within(p.BusyWait, 0) && p.OnConflict <= SkipConflict &&
 		p.OnStoreDown >= WaitForStore && p.OnStoreDown <= RunUnprotected && p.Mode >= Enforce && p.Mode <= Shadow
 }
 

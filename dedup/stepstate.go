@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

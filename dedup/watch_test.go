@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -135,7 +135,7 @@ func TestWhatLosesNothingIsNoLoss(t *testing.T) {
 		}},
 		"a long outage": {one(), func(_ *testing.T, p *post) {
 			p.on("", func(s *server) { s.gone = true })
-			p.after(2 * limits.HeartbeatRetention)
+			p.after(2 * settings.HeartbeatRetention)
 			p.on("", func(s *server) { s.gone = false; clear(s.numbers) }) // they have expired
 		}},
 		"replies that are lost": {one(), func(_ *testing.T, p *post) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
@@ -179,7 +178,7 @@ func (o Options) fitPolicy(p dedup.Policy) dedup.Policy {
 	}
 	spare := o.ConsumeTimeout - p.MaxConsumeTime - p.Lease - p.BusyWait
 	switch {
-	case spare >= limits.MinDuration:
+	case spare >= settings.MinDuration:
 		p.StoreWait = min(p.StoreWait, spare)
 	case p.OnStoreDown == dedup.WaitForStore:
 		p.OnStoreDown = dedup.RetryLater

@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Key names one unit of work that must take effect once. Two keys are the same
@@ -78,7 +78,7 @@ func boundPart(part string, digest bool) string {
 	switch {
 	case digest:
 		return part
-	case len(part) > limits.MaxPart:
+	case len(part) > settings.MaxPart:
 		sum := sha256.Sum256([]byte(part))
 		return "~" + hex.EncodeToString(sum[:])
 	case part != "" && part[0] == '~':

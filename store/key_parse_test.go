@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +22,7 @@ func checkParsed(t *testing.T, k store.Key) {
 	if got.String() != k.String() || got.Bounded() != k.Bounded() {
 		t.Errorf("%q: got %q, want the same record", k, got)
 	}
-	long := max(len(k.Application), len(k.Topic), len(k.Tag), len(k.ID)) > limits.MaxPart
+	long := max(len(k.Application), len(k.Topic), len(k.Tag), len(k.ID)) > settings.MaxPart
 	if !long && got != k {
 		t.Errorf("got %+v, want %+v", got, k)
 	}

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestDistinctKeysHaveDistinctNames(t *testing.T) {
-	long := strings.Repeat("x", limits.MaxPart+1)
+	long := strings.Repeat("x", settings.MaxPart+1)
 	sum := sha256.Sum256([]byte(long))
 	digest := hex.EncodeToString(sum[:])
 	parts := [][4]string{
@@ -48,8 +48,8 @@ func TestDistinctKeysHaveDistinctNames(t *testing.T) {
 func FuzzKeyString(f *testing.F) {
 	f.Add("billing", "orders", "paid", "A1001")
 	f.Add("a:b", "%", "", "~")
-	f.Add("{a}", "\x00\x7f ", "订单\xff", strings.Repeat("x", limits.MaxPart+1))
-	f.Add("~"+strings.Repeat("x", limits.MaxPart), "~"+strings.Repeat("x", limits.MaxPart-1), "~~", "%3A")
+	f.Add("{a}", "\x00\x7f ", "订单\xff", strings.Repeat("x", settings.MaxPart+1))
+	f.Add("~"+strings.Repeat("x", settings.MaxPart), "~"+strings.Repeat("x", settings.MaxPart-1), "~~", "%3A")
 	f.Fuzz(func(t *testing.T, application, topic, tag, id string) {
 		k := store.Key{Application: application, Topic: topic, Tag: tag, ID: id}
 		b := k.Bounded()
@@ -81,12 +81,12 @@ func checkBounded(t *testing.T, part, got string) {
 	sum := sha256.Sum256([]byte(part))
 	want := part
 	switch {
-	case len(part) > limits.MaxPart:
+	case len(part) > settings.MaxPart:
 		want = "~" + hex.EncodeToString(sum[:])
 	case strings.HasPrefix(part, "~"):
 		want = "~" + part
 	}
-	if got != want || len(got) > limits.MaxPart+1 {
+	if got != want || len(got) > settings.MaxPart+1 {
 		t.Errorf("the bounded form of %q is %q, want %q", part, got, want)
 	}
 }
@@ -170,8 +170,8 @@ func wantInvalid(t *testing.T, err error, prefix string, fields ...string) {
 }
 
 func TestUnboundedRestoresWhatIsNotHashed(t *testing.T) {
-	long := strings.Repeat("x", limits.MaxPart+1)
-	most := "~" + strings.Repeat("x", limits.MaxPart-1)
+	long := strings.Repeat("x", settings.MaxPart+1)
+	most := "~" + strings.Repeat("x", settings.MaxPart-1)
 	for _, k := range []store.Key{
 		{Application: "a", Topic: "t", ID: "1"}, {Application: "~", Topic: "~~", Tag: "~a", ID: "a~"},
 		{Application: most, Topic: most, Tag: most, ID: most}, {Application: "~~~", Topic: long[1:], ID: "\x00"},

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Metadata is a short text that a [Monitor] keeps for operators. Entries with the same Group are read together.
@@ -26,8 +26,8 @@ func (m Metadata) Validate() error {
 		return fmt.Errorf("%w: Metadata.Group is empty", ErrInvalid)
 	case !metadataName.MatchString(m.Name):
 		return fmt.Errorf("%w: Metadata.Name is %.70q, want 1 to 64 lower-case letters and digits", ErrInvalid, m.Name)
-	case len(m.Text) > limits.MaxMetadata:
-		return fmt.Errorf("%w: Metadata.Text has %d bytes, want up to %d", ErrInvalid, len(m.Text), limits.MaxMetadata)
+	case len(m.Text) > settings.MaxMetadata:
+		return fmt.Errorf("%w: Metadata.Text has %d bytes, want up to %d", ErrInvalid, len(m.Text), settings.MaxMetadata)
 	}
 	return checkDuration("Metadata.Retention", m.Retention)
 }

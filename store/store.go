@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // Store keeps one record per [Key]. Its methods take many keys at once and write each answer
@@ -164,8 +164,8 @@ func (k Key) ValidateOwned(t Owner) error {
 }
 
 func checkDuration(name string, d time.Duration) error {
-	if d < limits.MinDuration || d > MaxDuration {
-		return fmt.Errorf("%w: %s is %v, want %v to %v", ErrInvalid, name, d, limits.MinDuration, MaxDuration)
+	if d < settings.MinDuration || d > MaxDuration {
+		return fmt.Errorf("%w: %s is %v, want %v to %v", ErrInvalid, name, d, settings.MinDuration, MaxDuration)
 	}
 	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,7 +25,7 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 		"zero token":          {func(c *c) { c.Owner = store.Owner{} }, []string{"Owner"}},
 		"no lease":            {func(c *c) { c.Lease = 0 }, []string{"Lease"}},
 		"negative lease":      {func(c *c) { c.Lease = -time.Second }, []string{"Lease"}},
-		"lease under a ms":    {func(c *c) { c.Lease = limits.MinDuration - 1 }, []string{"Lease"}},
+		"lease under a ms":    {func(c *c) { c.Lease = settings.MinDuration - 1 }, []string{"Lease"}},
 		"lease over the most": {func(c *c) { c.Lease = store.MaxDuration + 1 }, []string{"Lease"}},
 		"no horizon":          {func(c *c) { c.AttemptRetention = 0 }, []string{"AttemptRetention"}},
 		"neither": {func(c *c) {
@@ -41,7 +41,7 @@ func TestAClaimNamesEveryFieldThatIsOutOfBounds(t *testing.T) {
 }
 
 func TestAClaimAcceptsTheBounds(t *testing.T) {
-	for _, d := range []time.Duration{limits.MinDuration, store.MaxDuration} {
+	for _, d := range []time.Duration{settings.MinDuration, store.MaxDuration} {
 		if err := claim(func(c *store.Claim) {
 			c.Lease = d
 			c.AttemptRetention = d
@@ -78,7 +78,7 @@ func TestASettlementNamesWhatIsOutOfBounds(t *testing.T) {
 			s.Retention = 0
 		}, "Retention"},
 		"negative keep":      {func(s *s) { s.Retention = -1 }, "Retention"},
-		"keep under a ms":    {func(s *s) { s.Retention = limits.MinDuration - 1 }, "Retention"},
+		"keep under a ms":    {func(s *s) { s.Retention = settings.MinDuration - 1 }, "Retention"},
 		"keep over the most": {func(s *s) { s.Retention = store.MaxDuration + 1 }, "Retention"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 )
 
 type language string

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // exitPermanent is the exit code by which a command makes its message a dead letter; EX_DATAERR in sysexits.h.
@@ -88,7 +88,7 @@ func errorAfterStop(state *os.ProcessState, stopCause error) error {
 // written as %00, because variables cannot hold NUL.
 func messageEnv(claim dedup.Running, m message) []string {
 	id := claim.Key.ID
-	if len(id) > limits.MaxPart {
+	if len(id) > settings.MaxPart {
 		id = claim.Key.Bounded().ID
 	}
 	variables := []string{

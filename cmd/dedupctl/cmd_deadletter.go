@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 )
 
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. Its finished steps are " +
@@ -93,8 +93,8 @@ func (o *deadLetterCommand) find(ctx context.Context, a *admin.Admin, id string)
 	for _, q := range found {
 		if q.Queue != first.Queue || q.Application != first.Application {
 			return admin.BlockedQueue{}, usageError(fmt.Sprintf("messages with this ID block %s of %s and %s of %s: "+
-				"choose one with --queue or --application", first.Queue, shell.Quote(first.Application), q.Queue,
-				shell.Quote(q.Application)))
+				"choose one with --queue or --application", first.Queue, printable.ShellWord(first.Application), q.Queue,
+				printable.ShellWord(q.Application)))
 		}
 	}
 	return first, nil

@@ -14,9 +14,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 )
 
 // doctorCommand is "dedupctl doctor".
@@ -117,7 +117,7 @@ func checkFile(s *session) (all []diag.Finding) {
 	list := func(problems config.Problems, level string, why string) {
 		fix := "change that"
 		if file := s.connection.file; file != "" {
-			fix += ", then run dedupctl config validate " + shell.Quote(file)
+			fix += ", then run dedupctl config validate " + printable.ShellWord(file)
 		}
 		for _, p := range problems {
 			all = append(all, diag.Found(check, "%v", p).If(true, level, why, fix))

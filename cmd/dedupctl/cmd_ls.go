@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 )
 
 func newLsCommand(t *tool) *cobra.Command {

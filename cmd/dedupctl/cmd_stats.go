@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 )
 
 func newStatsCommand(t *tool) *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -151,7 +151,7 @@ func (op *operator) deadLetters(ctx context.Context, s admin.Selection) (*admin.
 	letters, err := a.DeadLetters(ctx, s)
 	for _, group := range letters.OtherGroups {
 		op.warn(fmt.Errorf("another group shares the application and also has open dead letters: to see them, use "+
-			"--group %s", shell.Quote(group)))
+			"--group %s", printable.ShellWord(group)))
 	}
 	if errBroker != nil { // Only the text is kept, because a mistake in the file would change the exit code.
 		letters.Unseen = errors.Join(letters.Unseen, errors.New(errBroker.Error()))

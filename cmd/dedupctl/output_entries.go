@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 )
 
 // examplesShown is how many messages of one kind stuck and audit print without --verbose.

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 )
 
 // suggest returns a command line that works when it is pasted. It reaches the same servers and consumer group as this
 // run. Each argument is one word, and is quoted if a shell needs that.
 func (t *tool) suggest(verb string, arguments ...string) string {
-	return shell.Join(slices.Concat([]string{"dedupctl", verb}, t.commonArguments, arguments)...)
+	return printable.ShellCommand(slices.Concat([]string{"dedupctl", verb}, t.commonArguments, arguments)...)
 }
 
 // suggestFor is suggest for a command whose argument is a key or an ID, which may begin with a dash.

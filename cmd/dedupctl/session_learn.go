@@ -14,7 +14,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
@@ -228,9 +227,9 @@ func (s *session) describeGroups() string {
 	const most = 20
 	var flags []string
 	for _, g := range s.groups[:min(len(s.groups), most)] {
-		flag := "--group " + shell.Quote(g.Name)
+		flag := "--group " + printable.ShellWord(g.Name)
 		if g.Namespace != "" {
-			flag += " --namespace " + shell.Quote(g.Namespace)
+			flag += " --namespace " + printable.ShellWord(g.Namespace)
 		}
 		flags = append(flags, flag)
 	}

@@ -229,8 +229,8 @@ func (h *Head) describe(now time.Time) status.BlockedMessage {
 		queue += "/" + strconv.Itoa(p.Queue)
 	}
 	m := status.BlockedMessage{
-		Name: h.ensureName(), Number: h.number, Topic: printable(cmp.Or(h.key.Topic, p.Topic)), Queue: printable(queue),
-		MessageID: printable(cmp.Or(p.MessageID, fmt.Sprintf("%d@%d", p.Queue, p.Offset))),
+		Name: h.ensureName(), Number: h.number, Topic: forDisplay(cmp.Or(h.key.Topic, p.Topic)), Queue: forDisplay(queue),
+		MessageID: forDisplay(cmp.Or(p.MessageID, fmt.Sprintf("%d@%d", p.Queue, p.Offset))),
 		Why:       h.reason(now), Error: h.class, Age: now.Sub(h.since), Pause: max(h.due.Sub(now), 0),
 	}
 	if h.key.ID != "" {
@@ -239,8 +239,8 @@ func (h *Head) describe(now time.Time) status.BlockedMessage {
 	return m
 }
 
-// printable shortens a text that a producer may have chosen, and replaces its control characters.
-func printable(text string) string {
+// forDisplay shortens a text that a producer may have chosen, and replaces its control characters.
+func forDisplay(text string) string {
 	return strings.Map(func(r rune) rune {
 		if strconv.IsPrint(r) {
 			return r

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
 )
 
 // maxLogged bounds the memory for remembering logged texts, because the names of topics come from outside.
@@ -56,7 +56,7 @@ func (c *Consumer[M]) command(verb string, arguments ...string) string {
 	default:
 		addFlag("--table", l.Table, settings.Table)
 	}
-	return shell.Join(append(words, arguments...)...)
+	return printable.ShellCommand(append(words, arguments...)...)
 }
 
 // Refuse makes Process defer all items with err, and logs that once for each topic. Use it for a mistake in the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -119,7 +119,7 @@ func (t *OneTry[M]) reopen(ctx context.Context, it *Item[M]) error {
 	one := contract.Single(t.consumer.store)
 	other := store.NewOwner().For(d.Message + 1) // Only a different message may claim a dead key.
 	claim, err := one.Claim(ctx, store.Claim{
-		Key: d.Key, Owner: other, Lease: limits.MinDuration, AttemptRetention: d.Policy.AttemptRetention, NoTakeOver: true,
+		Key: d.Key, Owner: other, Lease: settings.MinDuration, AttemptRetention: d.Policy.AttemptRetention, NoTakeOver: true,
 	})
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
@@ -71,7 +70,7 @@ func RequestedDelay(r *dedup.Result) time.Duration {
 func (o Options) MaxRetryAfter(
 	candidates, pauses []time.Duration, retains func(dedup.Policy, []time.Duration) bool,
 ) time.Duration {
-	longest := limits.MinDuration
+	longest := settings.MinDuration
 	for _, candidate := range candidates {
 		raised := make([]time.Duration, len(pauses))
 		fits := true

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -50,7 +50,7 @@ func (o SingleCaller) DeadLetter(ctx context.Context, k store.Key, t store.Owner
 // Increment adds a finished run to the record that counts the runs of a message, and returns the count. It returns 0 if
 // the run could not be counted.
 func (o SingleCaller) Increment(ctx context.Context, counter store.Key, retention time.Duration) (int, error) {
-	claim := store.Claim{Key: counter, Owner: store.NewOwner(), Lease: limits.MinDuration, AttemptRetention: retention}
+	claim := store.Claim{Key: counter, Owner: store.NewOwner(), Lease: settings.MinDuration, AttemptRetention: retention}
 	count, err := o.Claim(ctx, claim)
 	if err != nil || count.State != store.Claimed {
 		return 0, err

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -61,7 +61,7 @@ func (r BlockedReport) Metadata(name string, previous int) (entries []store.Meta
 	for rest := r.Messages; len(rest) > 0 || len(entries) < previous; rest = rest[len(r.Messages):] {
 		r.Messages = rest[:min(len(rest), entryMessages)]
 		text := encodeJSON(r)
-		for len(text) > limits.MaxMetadata && len(r.Messages) > 1 {
+		for len(text) > settings.MaxMetadata && len(r.Messages) > 1 {
 			r.Messages = r.Messages[:len(r.Messages)/2]
 			text = encodeJSON(r)
 		}

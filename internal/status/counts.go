@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// Limits that keep a report below limits.MaxMetadata.
+// Limits that keep a report below settings.MaxMetadata.
 const (
 	maxTopicBytes = 5000 // for all topics together; a report lists each topic twice
 	topicBytes    = 125  // the JSON of one topic's counts, in bytes
@@ -102,7 +102,7 @@ func (co *counter) collect(now time.Time) {
 func (co *counter) encode(s ProcessState) string {
 	co.report.ProcessState = s
 	text, err := json.Marshal(&co.report)
-	if err == nil && len(text) <= limits.MaxMetadata {
+	if err == nil && len(text) <= settings.MaxMetadata {
 		return string(text)
 	}
 	co.report.Gauges = nil

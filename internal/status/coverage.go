@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -91,7 +91,7 @@ func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[s
 		loss = now
 	}
 	var entries []store.Metadata
-	left := limits.SuspectedLossRetention - now.Sub(loss)
+	left := settings.SuspectedLossRetention - now.Sub(loss)
 	if left > time.Second && isLaterLoss(loss, saved[kindLoss].Time) {
 		entries = append(entries, coverageEntry{Application: application, Kind: kindLoss, Time: loss}.metadata(left))
 	}
@@ -104,9 +104,9 @@ func (w *Writer) SaveCoverage(ctx context.Context, loss time.Time, servers map[s
 	if known := saved[kindLoss].Time; !since.Time.Before(known) && loss.After(since.Time) && loss.Sub(known) < lossDrift {
 		since.Time = loss
 	}
-	entries = append(entries, since.metadata(limits.SuspectedLossRetention))
+	entries = append(entries, since.metadata(settings.SuspectedLossRetention))
 	list := coverageEntry{Application: application, Kind: kindServers, Servers: servers}
-	if n := list.metadata(limits.SuspectedLossRetention); len(n.Text) <= limits.MaxMetadata { // about 300 servers
+	if n := list.metadata(settings.SuspectedLossRetention); len(n.Text) <= settings.MaxMetadata { // about 300 servers
 		entries = append(entries, n)
 	}
 	if err := w.store.PutMetadata(ctx, entries); err != nil {

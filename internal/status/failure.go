@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 const (
 	// DeadLetterRetention is how long the entry of a dead letter lasts, and the least time for which its steps last.
-	DeadLetterRetention = limits.DeadLetterRetention
+	DeadLetterRetention = settings.DeadLetterRetention
 	// NoteRetention is how long the store remembers that a message was resolved or dismissed.
 	NoteRetention = 31 * day
 

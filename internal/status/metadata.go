@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -35,7 +35,7 @@ func get(ctx context.Context, m store.Monitor, groups ...string) ([]store.Metada
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	entries, err := m.GetMetadata(ctx, groups)
-	forged := func(e store.Metadata) bool { return len(e.Text) > limits.MaxMetadata } // No store accepts such a text.
+	forged := func(e store.Metadata) bool { return len(e.Text) > settings.MaxMetadata } // No store accepts such a text.
 	return slices.DeleteFunc(entries, forged), err
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -46,7 +46,7 @@ func ReadScopes(ctx context.Context, s store.Monitor, application string) ([]Sco
 // Metadata returns the entry that saves the scope for a month longer than records with this retention last.
 func (s Scope) Metadata(retention time.Duration) store.Metadata {
 	text := s.Key("-").String() // unlike JSON, the name of a key keeps bytes that are not UTF-8
-	retention = min(retention+limits.SuspectedLossRetention, store.MaxDuration)
+	retention = min(retention+settings.SuspectedLossRetention, store.MaxDuration)
 	return store.Metadata{Group: scopeGroup, Name: metadataName(text), Text: text, Retention: retention}
 }
 

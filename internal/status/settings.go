@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -104,7 +104,7 @@ type savedTopic struct {
 // Metadata returns the entries that save the settings for a month longer than records with this retention last. It
 // leaves out an entry that is too long for a store; readers then take the settings as unsaved.
 func (s Settings) Metadata(retention time.Duration) []store.Metadata {
-	retention = min(retention+limits.SuspectedLossRetention, store.MaxDuration)
+	retention = min(retention+settings.SuspectedLossRetention, store.MaxDuration)
 	digest := s.Digest()
 	var entries []store.Metadata
 	for name, values := range s.Topics {
@@ -116,7 +116,7 @@ func (s Settings) Metadata(retention time.Duration) []store.Metadata {
 	s.Topics = nil
 	head := store.Metadata{Group: settingsGroup, Name: digest, Text: encodeJSON(s), Retention: retention}
 	entries = append(entries, head)
-	return slices.DeleteFunc(entries, func(e store.Metadata) bool { return len(e.Text) > limits.MaxMetadata })
+	return slices.DeleteFunc(entries, func(e store.Metadata) bool { return len(e.Text) > settings.MaxMetadata })
 }
 
 // Group is what the consumers of one consumer group have saved about their settings.

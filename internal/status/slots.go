@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -92,7 +92,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 	e.State = Open
 	e.FirstFailed = time.Now()
 	e.LastFailed = e.FirstFailed
-	retention = min(max(retention, limits.MinDuration), DeadLetterRetention)
+	retention = min(max(retention, settings.MinDuration), DeadLetterRetention)
 	id := e.ID()
 	if r := s.retrying[id]; r != nil {
 		r.Failure = merge(r.Failure, e)
@@ -167,7 +167,7 @@ func (s *slots) remove(r *retryingEntry) {
 	delete(s.retrying, r.ID())
 	r.table.free = append(r.table.free, r.slot)
 	if r.saved {
-		s.queue.add(inventorySection, r.table.item(r.slot, removed, limits.MinDuration))
+		s.queue.add(inventorySection, r.table.item(r.slot, removed, settings.MinDuration))
 	}
 }
 

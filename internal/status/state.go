@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -57,7 +57,7 @@ func noteOf(id FailureID, state State, reason string) store.Metadata {
 	text := fmt.Sprintf("%s %.1000s", state, reason)
 	note := store.Metadata{Group: noteGroup(id), Name: "state", Text: text, Retention: NoteRetention}
 	if state == Open { // A message without a note is open, so this one only has to replace an earlier one.
-		note.Retention = limits.MinDuration
+		note.Retention = settings.MinDuration
 	}
 	return note
 }
@@ -202,7 +202,7 @@ func resolvedNotes(entries []Failure) (notes []store.Metadata) {
 		case e.Dead():
 			notes = append(notes, note)
 		case e.Expires.After(e.doneUntil):
-			note.Retention = min(max(time.Until(e.Expires), limits.MinDuration), NoteRetention)
+			note.Retention = min(max(time.Until(e.Expires), settings.MinDuration), NoteRetention)
 			notes = append(notes, note)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
 // header matches the header types of kafka-go, confluent-kafka-go, franz-go and Sarama.

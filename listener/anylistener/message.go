@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
 // Message describes a message of your client. Set Topic, and the fields that your key function reads.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
 // Reasons for which a record fails without a run.

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
 // Queues implements [inspect.Broker]. A partition ends before its first open transaction.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/kafkaheader"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
 // Record is what key functions find in key.Message.Source.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,6 +43,6 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 	}
 	n := node{p.Application, p.Node}
 	b.Before = s.heartbeats[n].number
-	s.heartbeats[n] = heartbeat{p.Number, now + limits.HeartbeatRetention.Milliseconds()}
+	s.heartbeats[n] = heartbeat{p.Number, now + settings.HeartbeatRetention.Milliseconds()}
 	return []store.HeartbeatReply{b}, nil
 }

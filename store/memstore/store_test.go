@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -143,7 +143,7 @@ func TestHeartbeatsOfNodesThatHaveGoneAreForgotten(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(limits.HeartbeatRetention / 2)
+			time.Sleep(settings.HeartbeatRetention / 2)
 		}
 		if got := s.HeartbeatCount(); got != 20 {
 			t.Errorf("got the heartbeats of %d nodes, want those of the 20 that were there within HeartbeatRetention", got)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -41,7 +41,7 @@ func (h *heartbeats) sendOnce(
 	own := h.rowOf(p.Application, p.Node.String())
 	loss := h.rowOf(p.Application, "loss")
 	if p.LossSuspected {
-		if err := h.write(ctx, conn, loss, p.Number, limits.SuspectedLossRetention); err != nil {
+		if err := h.write(ctx, conn, loss, p.Number, settings.SuspectedLossRetention); err != nil {
 			return b, err
 		}
 	}
@@ -51,7 +51,7 @@ func (h *heartbeats) sendOnce(
 	if err := h.table.checkUniqueKey(ctx, conn); err != nil {
 		return b, err
 	}
-	if err := h.write(ctx, conn, own, p.Number, limits.HeartbeatRetention); err != nil {
+	if err := h.write(ctx, conn, own, p.Number, settings.HeartbeatRetention); err != nil {
 		return b, err
 	}
 	_, err = conn.ExecContext(ctx, "COMMIT AND NO CHAIN NO RELEASE")

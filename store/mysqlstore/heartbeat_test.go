@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -68,7 +68,7 @@ func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 		if b := sendHeartbeat(t, s, p); b.Before != 7 || b.SinceLossSuspected < 0 || b.SinceLossSuspected > ample {
 			t.Fatalf("got %+v, want 7 before and a doubt", b)
 		}
-		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), limits.HeartbeatRetention.Milliseconds())
+		executes(t, db, "UPDATE %s SET expire_time = expire_time - %d", s.Table(), settings.HeartbeatRetention.Milliseconds())
 		p.Number = 9
 		if b := sendHeartbeat(t, s, p); b.Before != 0 || b.SinceLossSuspected < 0 {
 			t.Errorf("after HeartbeatRetention: got %+v, want nothing before and the doubt", b)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +22,7 @@ type claim struct {
 
 // acquire claims the key. It returns false if a consumer or another reconciler has handled the key since the scan.
 func (c *claim) acquire(ctx context.Context) (bool, error) {
-	v, err := c.sendClaim(ctx, max(c.seen.AttemptRetention, limits.MinDuration))
+	v, err := c.sendClaim(ctx, max(c.seen.AttemptRetention, settings.MinDuration))
 	switch {
 	case err != nil:
 		if store.ErrorClassOf(err) == store.MaybeApplied {

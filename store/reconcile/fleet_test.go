@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/records/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/reconcile"

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -98,9 +98,9 @@ func (o Options) validate() error {
 		name           string
 		got, low, high time.Duration
 	}{
-		{"Overdue", o.Overdue, limits.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, maxEvery},
+		{"Overdue", o.Overdue, settings.MinDuration, store.MaxDuration}, {"Every", o.Every, time.Millisecond, maxEvery},
 		{"Timeout", o.Timeout, time.Millisecond, maxTimeout},
-		{"Retention", o.Retention, limits.MinDuration, store.MaxDuration},
+		{"Retention", o.Retention, settings.MinDuration, store.MaxDuration},
 	} {
 		if f.got < f.low || f.got > f.high {
 			bad("%s is %v, want %v to %v (0 takes the default)", f.name, f.got, f.low, f.high)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -195,7 +195,7 @@ func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 		s := memory(t)
 		w := newWorld()
 		r := reconciler(t, s, w, reconcile.Options{})
-		abandon(t, s, strings.Repeat("x", limits.MaxPart+1))
+		abandon(t, s, strings.Repeat("x", settings.MaxPart+1))
 		time.Sleep(lease + time.Hour)
 		got, err := r.PassWithStats(t.Context())
 		if err != nil || got.Found != 1 || got.Unknown != 1 || got.Oldest != time.Hour || len(w.asked) != 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
@@ -130,7 +130,7 @@ func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.
 	lossKey := name + "loss"
 	q := heartbeatCmds{
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
-			"px", limits.HeartbeatRetention.Milliseconds(), "get"),
+			"px", settings.HeartbeatRetention.Milliseconds(), "get"),
 		lossTTL: redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
 		clock:   redis.NewTimeCmd(ctx, "time"),
 	}
@@ -138,7 +138,7 @@ func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.
 		q.info = []*redis.StringCmd{redis.NewStringCmd(ctx, "info", "server"), redis.NewStringCmd(ctx, "info", "stats")}
 	}
 	if p.LossSuspected {
-		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", limits.SuspectedLossRetention.Milliseconds())
+		q.markLoss = redis.NewStatusCmd(ctx, "set", lossKey, p.Number, "px", settings.SuspectedLossRetention.Milliseconds())
 	}
 	return q
 }
@@ -178,7 +178,7 @@ func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 		Evicted: evicted, Time: q.clock.Val(), SinceLossSuspected: -1,
 	}
 	if left := q.lossTTL.Val(); left >= 0 {
-		b.SinceLossSuspected = max(0, limits.SuspectedLossRetention-left)
+		b.SinceLossSuspected = max(0, settings.SuspectedLossRetention-left)
 	}
 	return b, nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -45,8 +45,8 @@ func TestHeartbeatsEndByThemselvesAndAreNoRecords(t *testing.T) {
 				}
 				lives[client.PTTL(t.Context(), name).Val().Round(time.Minute)]++
 			}
-			if len(lives) != 2 || lives[limits.HeartbeatRetention] != 1 || lives[limits.SuspectedLossRetention] != 1 {
-				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, limits.HeartbeatRetention, limits.SuspectedLossRetention)
+			if len(lives) != 2 || lives[settings.HeartbeatRetention] != 1 || lives[settings.SuspectedLossRetention] != 1 {
+				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, settings.HeartbeatRetention, settings.SuspectedLossRetention)
 			}
 		})
 	}

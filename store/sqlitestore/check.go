@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
@@ -58,7 +58,7 @@ func (w *writer) writeTestRecord(now int64) error {
 		return err
 	}
 	for range 2 {
-		f.row.Settle(&store.Settlement{Owner: t, End: store.Complete, Retention: limits.MinDuration}, now)
+		f.row.Settle(&store.Settlement{Owner: t, End: store.Complete, Retention: settings.MinDuration}, now)
 		if err := w.write(f); err != nil {
 			return err
 		}

@@ -1,7 +1,7 @@
 package storetest
 
 import (
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -143,7 +143,7 @@ var batchCases = []testCase{{
 			x.wantClaimed(x.request(x.key(id), a))
 		}
 		invalid := x.completion("invalid", a)
-		invalid.Retention = limits.MinDuration - 1
+		invalid.Retention = settings.MinDuration - 1
 		got := x.settleAll(x.completion("before", a), invalid, x.completion("after", a))
 		x.wantCompletions(got, store.Completed, 0, store.Completed)
 		x.wantError("an invalid settlement", got[1].Err, store.ErrInvalid)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -93,7 +93,7 @@ var failureCases = []testCase{{
 	},
 }}
 
-var invalidDurations = []time.Duration{0, -1, -time.Hour, limits.MinDuration - 1, store.MaxDuration + 1}
+var invalidDurations = []time.Duration{0, -1, -time.Hour, settings.MinDuration - 1, store.MaxDuration + 1}
 
 func invalidClaims() map[string]func(*store.Claim) {
 	claims := map[string]func(*store.Claim){

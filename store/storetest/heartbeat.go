@@ -3,7 +3,7 @@ package storetest
 import (
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -30,7 +30,7 @@ var heartbeatCases = []testCase{{
 		node := store.NewOwner()
 		x.heartbeat(x.app, node, 1, 0)
 		if x.h.FakeTime {
-			x.wait(limits.HeartbeatRetention - x.h.Unit)
+			x.wait(settings.HeartbeatRetention - x.h.Unit)
 		}
 		x.heartbeat(x.app, node, 2, 1)
 	},

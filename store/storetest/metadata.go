@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -16,7 +16,7 @@ var metadataCases = []testCase{{
 		a := x.app + "a"
 		b := x.app + "A"
 		odd := x.app + "a\x00\xff'{}" + strings.Repeat("x", 2000)
-		longest := strings.Repeat("\x00|\n\xff'", limits.MaxMetadata/5)
+		longest := strings.Repeat("\x00|\n\xff'", settings.MaxMetadata/5)
 		x.putMetadata(a, "one", "old", long)
 		x.putMetadata(a, "two", "", long)
 		x.putMetadata(b, "one", "other", long)

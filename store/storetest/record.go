@@ -3,7 +3,7 @@ package storetest
 import (
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -16,7 +16,7 @@ var recordCases = []testCase{{
 		from := time.Now()
 		x.wantClaimed(x.request(k, store.NewOwner()))
 		to := time.Now()
-		for _, other := range []time.Duration{limits.MinDuration, x.h.Unit, 5 * long} {
+		for _, other := range []time.Duration{settings.MinDuration, x.h.Unit, 5 * long} {
 			v := x.wantState(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, store.Busy)
 			if least := long - time.Since(from) - x.tolerance(); v.LeaseLeft < least || v.LeaseLeft > long+x.tolerance() {
 				x.failf("claim with lease %v: got %v left, want the stored lease's %v to %v", other, v.LeaseLeft, least, long)
@@ -29,7 +29,7 @@ var recordCases = []testCase{{
 	Rule: 7,
 	Why:  "a consumer with a longer lease would wait for its own lease after another's crash, or forget the attempt",
 	run: func(x *tester) {
-		for _, other := range []time.Duration{limits.MinDuration, 5 * long} {
+		for _, other := range []time.Duration{settings.MinDuration, 5 * long} {
 			k, _ := x.claimAndExpire(other.String())
 			x.wantAttempt(store.Claim{Key: k, Owner: store.NewOwner(), Lease: other, AttemptRetention: other}, 2)
 		}

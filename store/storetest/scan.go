@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -91,7 +91,7 @@ var scanCases = []testCase{{
 		var all []wantRecord
 		for _, application := range []string{
 			x.app, x.app + "2", x.app + "%", x.app + "_", x.app + "*", x.app + ":", x.app + " ", x.app + "\x00",
-			strings.ToUpper(x.app), "~" + x.app, x.app + strings.Repeat("x", limits.MaxPart),
+			strings.ToUpper(x.app), "~" + x.app, x.app + strings.Repeat("x", settings.MaxPart),
 		} {
 			k := x.key("shared")
 			k.Application = application

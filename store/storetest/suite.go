@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -133,7 +133,7 @@ func (c testCase) Check(t *testing.T, h Harness) error {
 			h.Unit = time.Second
 		}
 	}
-	h.MaxPart = max(h.MaxPart, limits.MaxPart)
+	h.MaxPart = max(h.MaxPart, settings.MaxPart)
 	if !h.FakeTime {
 		return c.check(t, h)
 	}

@@ -3,7 +3,7 @@ package storetest_test
 import (
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -160,7 +160,7 @@ var wrongBatches = []wrong{{
 			longest = max(longest, t.Retention)
 		}
 		each(settlements, func(t *store.Settlement) {
-			if t.Retention >= limits.MinDuration {
+			if t.Retention >= settings.MinDuration {
 				t.Retention = longest
 			}
 			settle(t)

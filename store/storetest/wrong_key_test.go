@@ -3,7 +3,7 @@ package storetest_test
 import (
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -89,7 +89,7 @@ var wrongKeys = []wrong{{
 	},
 }, {
 	mistake: "cuts long parts",
-	change:  naming(func(part string) string { return part[:min(len(part), limits.MaxPart)] }),
+	change:  naming(func(part string) string { return part[:min(len(part), settings.MaxPart)] }),
 	caught: []string{
 		"long parts that differ only at their end stay apart",
 		"get shows every key byte for byte, and of long parts the digest",

@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )

@@ -23,7 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -89,7 +89,7 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 			k := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A 1:" + store.NewOwner().String()}
 			readAndForget(t, f, s, k)
 			showsDeadLetters(t, f, s)
-			k.ID += strings.Repeat("x", limits.MaxPart)
+			k.ID += strings.Repeat("x", settings.MaxPart)
 			if strings.Contains(name, "Java") {
 				if _, stderr := once(t, 4, "get", "-config", f, k.String()); !strings.Contains(stderr, "is a digest") {
 					t.Errorf("got %q, want why a long key cannot be found", stderr)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -90,7 +90,7 @@ func compare(prev, next *sample, migrated bool) (l Loss, lost bool) {
 // mayHaveExpired reports whether the previous heartbeat is old enough to have expired in the store, by the
 // server's clock or by ours. The two clocks differ if one was set or a machine slept.
 func mayHaveExpired(prev, next *sample) bool {
-	return max(next.answered.Sub(prev.sent), next.Time.Sub(prev.Time)) >= limits.HeartbeatRetention
+	return max(next.answered.Sub(prev.sent), next.Time.Sub(prev.Time)) >= settings.HeartbeatRetention
 }
 
 // clockJump returns how far the server's clock was set forward between two heartbeat replies. It is negative if

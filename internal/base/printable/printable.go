@@ -1,4 +1,4 @@
-// Package printable makes untrusted text safe to show in a terminal, a log or a web page.
+// Package printable makes untrusted text safe to show in a terminal, a log or a web page, and to paste into a shell.
 package printable
 
 import (

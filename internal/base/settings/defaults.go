@@ -1,6 +1,6 @@
 // Package settings has what the Go options and the configuration file must agree on: their defaults, and the
 // error that names a wrong field. Package config does not import the stores and the listeners, so both sides import
-// this package.
+// this package. It also has the limits that the stores, the engine and the tool share.
 package settings
 
 import "time"

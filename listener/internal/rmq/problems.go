@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
@@ -152,7 +152,7 @@ func (g GroupClient) CheckRetryQueues(ctx context.Context, s QueueSet) *Problem 
 			"run mqadmin updateSubGroup -q 1", "the consumer group %s has retryQueueNums=%d on %s", g.Group, n, s.Broker)
 	case known && n > s.Read && s.Topic == RetryPrefix+g.Group:
 		return newProblem(nil, "group", "retries in the other queues never come",
-			fmt.Sprintf("run mqadmin updateTopic -t %s -r %d -w %[2]d", shell.Quote(s.Topic), n),
+			fmt.Sprintf("run mqadmin updateTopic -t %s -r %d -w %[2]d", printable.ShellWord(s.Topic), n),
 			"the consumer group %s has retryQueueNums=%d on %s, but %s has only %d readable queues",
 			g.Group, n, s.Broker, s.Topic, s.Read)
 	}

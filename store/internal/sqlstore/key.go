@@ -3,7 +3,7 @@ package sqlstore
 import (
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/limits"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
@@ -13,7 +13,7 @@ const KeyColumns = `application, topic, tag, id`
 
 // AfterAllKeys returns a key that sorts after every bounded key. The zero Key sorts before them all.
 func AfterAllKeys() store.Key {
-	afterAllParts := strings.Repeat("\xff", limits.MaxPart+1)
+	afterAllParts := strings.Repeat("\xff", settings.MaxPart+1)
 	return store.Key{Application: afterAllParts, Topic: afterAllParts}
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/shell"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -131,7 +131,7 @@ func UnconfirmedTopics(given, learned config.Config) error {
 	var variables []string
 	check := func(variable, name, givenName, suffix string) {
 		if name != "" && name != givenName && name != k.Group+suffix {
-			variables = append(variables, variable+"="+shell.Quote(name))
+			variables = append(variables, variable+"="+printable.ShellWord(name))
 		}
 	}
 	check("DEDUP_KAFKA_RETRY_TOPIC", k.RetryTopic, given.Kafka.RetryTopic, "-retry")

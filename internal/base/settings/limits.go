@@ -1,9 +1,8 @@
-// Package limits holds the fixed numbers of the store contract that drivers, the engine and the tools share.
-// The comments of package store give their values to users.
-package limits
+package settings
 
 import "time"
 
+// These are the fixed numbers of the store contract. The comments of package store give their values to users.
 const (
 	// MinDuration is the shortest lease or retention that a store accepts.
 	MinDuration = time.Millisecond
