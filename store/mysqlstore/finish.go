@@ -23,7 +23,8 @@ import (
 // TestWhatIsCommittedForEachWayATransactionEnds runs each row.
 //
 // The Connector refuses a handler's Commit and each statement that is known to end a transaction. After such a refusal,
-// a deadlock or a lock wait timeout, it refuses all further statements. So all or nothing is committed:
+// a deadlock or a lock wait timeout, it refuses all further statements. An error in rows that the handler has left open
+// counts like any other. So all or nothing is committed:
 //
 //	the handler                                  committed  result if the handler returns nil
 //	-------------------------------------------  ---------  ----------------------------------------------
@@ -203,7 +204,7 @@ func (x *transaction) commit(ctx context.Context) error {
 	switch {
 	case err == nil:
 		return nil
-	case isReadOnly(err): // The server has refused the commit and rolled back.
+	case isReadOnly(err), errors.Is(err, txwatch.ErrRolledBack): // The server or the Connector has rolled back instead.
 		return x.pool.transactFailed(err, store.NotApplied)
 	case x.isStep() && x.record.steps == "": // No record shows whether the commit happened.
 		return x.pool.transactFailed(err, store.MaybeApplied)

@@ -33,6 +33,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 	)
 	var (
 		success    = txResult{all, "nil"}
+		early      = txResult{"before record", "nil"}
 		failed     = txResult{nothing, "failure"}
 		panicked   = txResult{nothing, "panic: out"}
 		notApplied = txResult{nothing, "NotApplied"}
@@ -46,6 +47,8 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 	cancel := func(_ context.Context, _ *sql.Tx, r *txRun) { r.cancel() }
 	cut := func(_ context.Context, _ *sql.Tx, r *txRun) { r.proxy.Cut() }
 	deadlock := func(ctx context.Context, tx *sql.Tx, r *txRun) { r.deadlock(ctx, tx, lastOnes["a text"]) }
+	const locksBoth = "SELECT n FROM @ WHERE id BETWEEN 1 AND 2 ORDER BY id FOR UPDATE"
+	const failsAtRow2 = "SELECT (SELECT 1 FROM @ b WHERE b.id <= a.id) FROM @ a ORDER BY id"
 	cutReply := func(r *txRun) { r.proxy.CutReplies(1) }
 	cases := []struct {
 		name                string
@@ -74,6 +77,31 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 		{"its connection is lost", []txAction{cut}, nil, notApplied, notApplied, notApplied},
 		{"its context ends", []txAction{cancel}, nil, notApplied, notApplied, notApplied},
 		{"it has lost its claim", []txAction{losesClaim}, nil, success, success, txResult{nothing, "ErrNotOwner"}},
+
+		{"it leaves rows open", []txAction{leavesOpen(unread, locksBoth)}, nil, early, early, early},
+		{"open rows hold a harmless error", []txAction{leavesOpen(unread, failsAtRow2)}, nil, early, early, early},
+		{"skipped rows hold a harmless error", []txAction{leavesOpen(skipped, failsAtRow2)}, nil, early, early, early},
+		{"open rows hold a deadlock", []txAction{hidesDeadlock(unread, locksBoth)}, nil, notApplied, notApplied, notApplied},
+		{
+			"partly read rows hold a deadlock", []txAction{hidesDeadlock(partlyRead, locksBoth)}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{
+			"the rows of a prepared statement hold a deadlock", []txAction{hidesDeadlock(preparedUnread, locksBoth)}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{
+			"a row that is not scanned holds a deadlock", []txAction{hidesDeadlock(unscanned, locksBoth)}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{
+			"an open later result holds a lock wait timeout", []txAction{hidesLockTimeout("SELECT 1; " + locksBoth)}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{
+			"an open later result rolls back and fails", []txAction{leavesOpen(unread, "SELECT 1; ROLLBACK; DO missing")}, nil,
+			txResult{nothing, "NotApplied ErrUnknown"}, notApplied, txResult{nothing, "ErrInvalid ErrUnknown"},
+		},
 
 		{"a procedure does no harm", []txAction{calls("DO 0")}, nil, success, notApplied, success},
 		{"a procedure does no harm, and it fails", []txAction{calls("DO 0")}, errHandler, failed, failed, failed},
@@ -179,6 +207,67 @@ func waitsForLock(ctx context.Context, tx *sql.Tx, r *txRun) {
 	}
 }
 
+// rowsLeaver sends a query and does not close its rows.
+type rowsLeaver func(ctx context.Context, tx *sql.Tx, query string) error
+
+func unread(ctx context.Context, tx *sql.Tx, query string) error {
+	return errorOf(tx.QueryContext(ctx, query)) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+}
+
+func partlyRead(ctx context.Context, tx *sql.Tx, query string) error {
+	rows, err := tx.QueryContext(ctx, query) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+	if err == nil && !rows.Next() {
+		return errors.New("there is no first row")
+	}
+	return err
+}
+
+func skipped(ctx context.Context, tx *sql.Tx, query string) error {
+	rows, err := tx.QueryContext(ctx, query) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+	if err == nil {
+		rows.NextResultSet()
+	}
+	return err
+}
+
+func preparedUnread(ctx context.Context, tx *sql.Tx, query string) error {
+	stmt, err := tx.PrepareContext(ctx, query) //nolint:sqlclosecheck // The transaction closes it.
+	if err != nil {
+		return err
+	}
+	return errorOf(stmt.QueryContext(ctx)) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+}
+
+func unscanned(ctx context.Context, tx *sql.Tx, query string) error {
+	return tx.QueryRowContext(ctx, query).Err()
+}
+
+// leavesOpen sends a query, in which @ is the table of the stock, and makes the handler return with its rows open.
+func leavesOpen(leave rowsLeaver, query string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
+		r.rowsOpen = true
+		_ = leave(ctx, tx, strings.ReplaceAll(query, "@", r.stock)) // A batch refuses several statements.
+	}
+}
+
+// hidesDeadlock is leavesOpen for a query that meets a deadlock, of which the handler sees nothing.
+func hidesDeadlock(leave rowsLeaver, query string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
+		r.rowsOpen = true
+		r.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, stock string) error {
+			return leave(ctx, tx, strings.ReplaceAll(query, "@", stock))
+		}, 0)
+	}
+}
+
+// hidesLockTimeout is leavesOpen for a query that needs a row which stays locked until the transaction has ended.
+func hidesLockTimeout(query string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
+		holding(r.t, r.db, "BEGIN", "UPDATE "+r.stock+" SET n = n + 1 WHERE id = 2")
+		leavesOpen(unread, query)(ctx, tx, r)
+	}
+}
+
 // losesClaim gives the claim of a step to another owner. The other kinds of transaction have no claim.
 func losesClaim(_ context.Context, _ *sql.Tx, r *txRun) {
 	if r.claimed {
@@ -203,6 +292,7 @@ type txRun struct {
 
 	key       store.Key
 	claimed   bool   // key was claimed before the transaction
+	rowsOpen  bool   // the handler must return at once, because another statement would break the connection
 	cancel    func() // ends the context of the transaction
 	atCommit  atomic.Pointer[func(*txRun)]
 	readsFail atomic.Bool
@@ -230,6 +320,7 @@ func (r *txRun) reset(t *testing.T) (ctx context.Context) {
 	r.t = t
 	r.key = newKey()
 	r.claimed = false
+	r.rowsOpen = false
 	r.atCommit.Store(nil)
 	r.readsFail.Store(false)
 	r.s.SetTimeouts(ample, ample)
@@ -245,7 +336,9 @@ func (r *txRun) handler(actions []txAction, result error) func(context.Context, 
 		for _, act := range actions {
 			act(ctx, tx, r)
 		}
-		writesAfter(ctx, tx, r)
+		if !r.rowsOpen {
+			writesAfter(ctx, tx, r)
+		}
 		return result
 	}
 }

@@ -207,6 +207,25 @@ func TestPGXWritesInTheHandlersTransaction(t *testing.T) {
 				}
 			}
 		}
+		for name, leave := range map[string]func(pgx.Tx){
+			"failing rows": func(tx pgx.Tx) { tx.Query(ctx, failsLate) },
+			"partly read failing rows": func(tx pgx.Tx) {
+				rows, _ := tx.Query(ctx, failsLate)
+				rows.Next()
+			},
+			"a failing row": func(tx pgx.Tx) { tx.QueryRow(ctx, failsLate) },
+			"a failing later result": func(tx pgx.Tx) {
+				tx.SendBatch(ctx, &pgx.Batch{QueuedQueries: []*pgx.QueuedQuery{{SQL: "SELECT"}, {SQL: failsLate}}}).Exec()
+			},
+		} {
+			for _, kind := range txKinds {
+				b.want(refused, kind, "leave "+name, func(_ context.Context, tx *sql.Tx) error {
+					err := insert(pgxstore.Tx(tx))
+					leave(pgxstore.Tx(tx))
+					return err
+				})
+			}
+		}
 		b.want(refused, "inbox", "write after ROLLBACK", func(_ context.Context, tx *sql.Tx) error {
 			pgxstore.Tx(tx).Exec(ctx, "ROLLBACK")
 			insert(pgxstore.Tx(tx))

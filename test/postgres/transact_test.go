@@ -43,6 +43,9 @@ func (b *inbox) sql(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "order!", "INSERT INTO @.orders VALUES (1)"), "@", b.schema)
 }
 
+// failsLate is a query that aborts its transaction at the third row.
+const failsLate = "SELECT 1/(3-n) FROM generate_series(1, 3) n"
+
 // script returns a handler that runs statements and ignores their errors.
 func (b *inbox) script(text string) txHandler {
 	return func(ctx context.Context, tx *sql.Tx) error {
@@ -54,6 +57,23 @@ func (b *inbox) script(text string) txHandler {
 				tx.Rollback()
 			case "leave rows":
 				tx.QueryContext(ctx, "SELECT 'on' FROM generate_series(1, 3)") //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+			case "leave failing rows":
+				tx.QueryContext(ctx, failsLate) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+			case "read one of failing rows":
+				if rows, err := tx.QueryContext(ctx, failsLate); err == nil { //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+					rows.Next()
+				}
+			case "leave a failing later result":
+				// Only lib/pq accepts several statements in a query.
+				if _, err := tx.QueryContext(ctx, "SELECT 1; "+failsLate); err != nil { //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+					tx.ExecContext(ctx, failsLate)
+				}
+			case "leave failing prepared rows":
+				if stmt, err := tx.PrepareContext(ctx, failsLate); err == nil { //nolint:sqlclosecheck // The transaction closes it.
+					stmt.QueryContext(ctx) //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+				}
+			case "leave a failing row":
+				tx.QueryRowContext(ctx, failsLate)
 			case "fail":
 				return errNoStock
 			default:
@@ -144,6 +164,12 @@ func TestNoMistakeOfAHandlerPassesForACommit(t *testing.T) {
 			"order!, Commit(), fail":     {warned, told, told},
 			"order!, COMMIT, fail":       {warned, failed, told},
 			"ROLLBACK AND CHAIN, order!": {refused, refused, invalid},
+
+			"order!, leave failing rows":           {refused, refused, refused},
+			"order!, read one of failing rows":     {refused, refused, refused},
+			"order!, leave failing prepared rows":  {refused, refused, refused},
+			"order!, leave a failing later result": {refused, refused, refused},
+			"order!, leave a failing row":          {refused, refused, refused},
 
 			"order!, SAVEPOINT a, SELECT 1/0, ROLLBACK TO a":        {committed, committed, committed},
 			"order!, SELECT pg_terminate_backend(pg_backend_pid())": {refused, refused, refused},

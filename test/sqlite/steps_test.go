@@ -69,6 +69,13 @@ func TestAStepIsNeverSavedWithoutItsData(t *testing.T) {
 			return nil
 		}
 	}
+	// leavingOpen runs a query and neither reads nor closes its rows.
+	leavingOpen := func(query string) func(*sql.Tx, func()) error {
+		return func(tx *sql.Tx, _ func()) error {
+			tx.QueryRow(query)
+			return nil
+		}
+	}
 	const rollsBack = `INSERT OR ROLLBACK INTO sale VALUES (NULL)`
 	for name, row := range map[string]struct {
 		then func(tx *sql.Tx, cancel func()) error
@@ -86,6 +93,8 @@ func TestAStepIsNeverSavedWithoutItsData(t *testing.T) {
 		"it sends COMMIT":                 {ignoring(`COMMIT`), contract.ErrRolledBack, 0},
 		"it begins another transaction":   {ignoring(`ROLLBACK`, `BEGIN`, `INSERT INTO sale VALUES ('1')`), contract.ErrRolledBack, 0},
 		"it hides a rollback":             {ignoring(rollsBack), contract.ErrRolledBack, 0},
+		"its open rows hide a rollback":   {leavingOpen(rollsBackInRows), contract.ErrRolledBack, 0},
+		"a later result hides a rollback": {leavingOpen(`SELECT 1; ` + rollsBackInRows), contract.ErrRolledBack, 0},
 		"it hides a rollback and goes on": {ignoring(rollsBack, `INSERT INTO sale VALUES ('1')`), contract.ErrRolledBack, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

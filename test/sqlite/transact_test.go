@@ -113,6 +113,21 @@ func TestATransactionThatWasUndoneMeanwhileIsNotCommitted(t *testing.T) {
 	b.sold(k, 1)
 }
 
+func TestARollbackInOpenRowsIsNotTakenForACommit(t *testing.T) {
+	t.Parallel()
+	b := newShop(t)
+	k := store.Key{Application: "a", Topic: "t", ID: "1"}
+	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
+		defer tx.QueryRowContext(ctx, rollsBackInRows)
+		return b.sell(k)(ctx, tx, attempt)
+	})
+	if !errors.Is(err, contract.ErrRolledBack) {
+		t.Fatalf("got %v, want %v", err, contract.ErrRolledBack)
+	}
+	b.sold(k, 0)
+	b.answers(k, store.Claimed)
+}
+
 func TestOfManyTransactionsOfAKeyOneIsCommitted(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)
@@ -182,18 +197,28 @@ func TestAHandlerThatCommitsAndFailsLeavesNoDoneRecord(t *testing.T) {
 	}
 }
 
+// rollsBackInRows is a query whose second row makes SQLite roll the transaction back.
+const rollsBackInRows = `INSERT OR ROLLBACK INTO sale VALUES ('x'), (NULL) RETURNING what`
+
 // The handler ignores all errors. Afterwards each key gets its own transaction, as in the engine.
 func TestAHandlerThatEndsItsBatchAfterTheFirstSaleSellsEachKeyOnce(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)
 	const slow = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n LIMIT 5000000) INSERT INTO sale SELECT i FROM n WHERE i = 0"
 	for name, end := range map[string]func(tx *sql.Tx, cancel func()){
-		"Commit":    func(tx *sql.Tx, _ func()) { tx.Commit() },
-		"Rollback":  func(tx *sql.Tx, _ func()) { tx.Rollback() },
-		"COMMIT":    func(tx *sql.Tx, _ func()) { tx.Exec("COMMIT") },
-		"ROLLBACK":  func(tx *sql.Tx, _ func()) { tx.Exec("ROLLBACK") },
-		"cancel":    func(_ *sql.Tx, cancel func()) { cancel() },
-		"open rows": func(tx *sql.Tx, _ func()) { tx.Query("SELECT * FROM sale") }, //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+		"Commit":                       func(tx *sql.Tx, _ func()) { tx.Commit() },
+		"Rollback":                     func(tx *sql.Tx, _ func()) { tx.Rollback() },
+		"COMMIT":                       func(tx *sql.Tx, _ func()) { tx.Exec("COMMIT") },
+		"ROLLBACK":                     func(tx *sql.Tx, _ func()) { tx.Exec("ROLLBACK") },
+		"cancel":                       func(_ *sql.Tx, cancel func()) { cancel() },
+		"open rows":                    func(tx *sql.Tx, _ func()) { tx.Query("SELECT * FROM sale") }, //nolint:rowserrcheck,sqlclosecheck // This is the mistake.
+		"a rollback in open rows":      func(tx *sql.Tx, _ func()) { tx.QueryRow(rollsBackInRows) },
+		"a rollback in a later result": func(tx *sql.Tx, _ func()) { tx.QueryRow("SELECT 1; " + rollsBackInRows) },
+		"a rollback in prepared rows": func(tx *sql.Tx, _ func()) {
+			if stmt, err := tx.Prepare(rollsBackInRows); err == nil { //nolint:sqlclosecheck // The transaction closes it.
+				stmt.QueryRow()
+			}
+		},
 		"timeout": func(tx *sql.Tx, _ func()) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 			defer cancel()

@@ -69,12 +69,11 @@ type watchedConn struct {
 	// mu guards the fields below and the driver's connection, which the timer of keepalive.go uses, too.
 	mu               sync.Mutex
 	session          session
-	state            *Tx          // the open transaction of Begin, or nil
-	rows             *watchedRows // the result in that transaction that is still being read, or nil
-	lastReply        time.Time    // when a statement last succeeded
-	timer            *time.Timer  // nil before the first transaction of Begin
-	broken           bool         // it is closed, or its transaction or timeouts are in an unknown state
-	hasUnwatchedStmt bool         // it has a prepared statement that bypasses this wrapper
+	state            *Tx         // the open transaction of Begin, or nil
+	lastReply        time.Time   // when a statement last succeeded
+	timer            *time.Timer // nil before the first transaction of Begin
+	broken           bool        // it is closed, or its transaction or timeouts are in an unknown state
+	hasUnwatchedStmt bool        // it has a prepared statement that bypasses this wrapper
 }
 
 // errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
@@ -282,14 +281,20 @@ type watchedTx struct {
 	state *Tx
 }
 
-// Commit commits if Tx.Commit has asked for it. If the handler calls sql.Tx.Commit, it rolls back and returns ErrEnded.
+// Commit commits if Tx.Commit has asked for it and the transaction is intact. Otherwise it rolls back. It can ignore an
+// error of the rollback, because the connection is closed then, which also rolls back.
 func (t watchedTx) Commit() error {
-	if ctx := t.state.endCtx.Load(); ctx != nil {
-		return t.end(*ctx, "COMMIT")
+	ctx := t.state.endCtx.Load()
+	switch {
+	case ctx == nil: // The handler has called sql.Tx.Commit.
+		t.state.refused.Store(true)
+		_ = t.Rollback()
+		return ErrEnded
+	case t.state.aborted.Load(): // A goroutine of the handler has met a deadlock or the like after Tx.Release.
+		_ = t.Rollback()
+		return ErrRolledBack
 	}
-	t.state.refused.Store(true)
-	_ = t.Rollback() // After an error the connection is closed, which also rolls back.
-	return ErrEnded
+	return t.end(*ctx, "COMMIT")
 }
 
 func (t watchedTx) Rollback() error {

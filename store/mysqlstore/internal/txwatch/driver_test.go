@@ -1,6 +1,7 @@
 package txwatch
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"io"
@@ -93,7 +94,7 @@ func (s fakeStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (d
 	return s.conn.QueryContext(ctx, s.query, args)
 }
 
-// fakeRows is an empty result that is followed by another one.
+// fakeRows is an empty result that announces another one.
 type fakeRows struct {
 	fullRows
 	conn *fakeConn
@@ -101,7 +102,7 @@ type fakeRows struct {
 
 func (fakeRows) Columns() []string      { return nil }
 func (fakeRows) HasNextResultSet() bool { return true }
-func (r fakeRows) NextResultSet() error { return r.conn.errs["next result"] }
+func (r fakeRows) NextResultSet() error { return cmp.Or(r.conn.errs["next result"], io.EOF) }
 func (r fakeRows) Close() error         { return r.conn.errs["close rows"] }
 
 func (r fakeRows) Next([]driver.Value) error {

@@ -64,7 +64,7 @@ func (c *watchedConn) limit(ctx context.Context) (_ context.Context, returned fu
 	return ctx, func() {
 		timer.Stop()
 		stop()
-		if c.rows == nil {
+		if t.rows.Load() == nil {
 			cancel(nil)
 			return
 		}

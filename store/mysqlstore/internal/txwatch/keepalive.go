@@ -57,10 +57,10 @@ func (c *watchedConn) onTimer() {
 // keepAlive shows the server that the client of the open transaction is alive. No statement can be sent while a result
 // is unread, so it reads that first. If the result is too large for that, the server is still busy sending it.
 func (c *watchedConn) keepAlive() {
-	if c.rows != nil {
-		c.rows.readAhead()
+	if rows := c.state.rows.Load(); rows != nil {
+		rows.readAhead()
 	}
-	if c.rows != nil {
+	if c.state.rows.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(c.state.idleTimeout)*time.Second)

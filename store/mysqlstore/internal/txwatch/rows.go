@@ -22,6 +22,7 @@ type fullRows interface {
 type watchedRows struct {
 	*columns // those of sets[0]; only the handler's calls use them
 
+	tx     *Tx
 	conn   *watchedConn // its mutex guards the fields below
 	source fullRows     // nil after it has been closed
 	sets   []*resultSet // the handler is at the first, and source is at the last
@@ -46,8 +47,9 @@ func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error
 		return nil, ErrNoConnector
 	}
 	first := &resultSet{columns: columnsOf(source)}
-	c.rows = &watchedRows{columns: first.columns, conn: c, source: source, sets: []*resultSet{first}}
-	return c.rows, nil
+	watched := &watchedRows{columns: first.columns, tx: c.state, conn: c, source: source, sets: []*resultSet{first}}
+	c.state.rows.Store(watched)
+	return watched, nil
 }
 
 func (r *watchedRows) Next(into []driver.Value) error {
@@ -102,6 +104,16 @@ func (r *watchedRows) Close() error {
 	return r.err
 }
 
+// discard skips the rest of the result, so that the Tx learns of an error in it. Unlike the driver's Close, skipping
+// ends with the context of the query.
+func (r *watchedRows) discard() {
+	r.conn.mu.Lock()
+	defer r.conn.mu.Unlock()
+	for r.source != nil {
+		r.readNextSet()
+	}
+}
+
 // readAheadSize is more than the network buffers of a connection hold. So if a result goes on after that many bytes,
 // the server was still sending it, and its wait_timeout has not been running.
 const readAheadSize = 16 << 20
@@ -138,9 +150,23 @@ func (r *watchedRows) readRow() (size int) {
 	return size + 8*len(row)
 }
 
+// skipRows discards what the driver still has of the last result set, and returns the end of that set. The driver's
+// NextResultSet would skip the rows, too, but after an error among them its Close would wait for more.
+func (r *watchedRows) skipRows() error {
+	set := r.sets[len(r.sets)-1]
+	row := make([]driver.Value, len(set.columns.names))
+	for set.end == nil {
+		set.end = r.conn.observe(r.source.Next(row))
+	}
+	return set.end
+}
+
 // readNextSet adds the next result set, or closes the source if there is none.
 func (r *watchedRows) readNextSet() {
-	err := r.conn.observe(r.source.NextResultSet())
+	err := r.skipRows()
+	if err == io.EOF {
+		err = r.conn.observe(r.source.NextResultSet())
+	}
 	if err == nil {
 		r.sets = append(r.sets, &resultSet{columns: columnsOf(r.source)})
 		return
@@ -163,7 +189,7 @@ func (r *watchedRows) closeSource() {
 		last.end = io.EOF
 	}
 	r.source = nil
-	r.conn.rows = nil
+	r.tx.rows.Store(nil)
 }
 
 // columns is a copy of the driver's description of a result set, which the driver replaces at the next set.

@@ -50,6 +50,8 @@ type Tx struct {
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
 
+	rows atomic.Pointer[watchedRows] // the result that the driver is still reading, or nil
+
 	failovers atomic.Pointer[Failovers] // see EndAfter
 	cancels   []context.CancelCauseFunc // free the contexts of queries at the end; guarded by the connection's mutex
 
@@ -100,8 +102,12 @@ func (t *Tx) Guard() { t.guarded.Store(true) }
 func (t *Tx) GuardShared() { t.shared.Store(true) }
 
 // Release ends the effect of Guard, and returns an error if the transaction is known to have ended: [ErrEnded],
-// [sql.ErrTxDone], [ErrRolledBack], or the server's error for a missing savepoint.
+// [sql.ErrTxDone], [ErrRolledBack], or the server's error for a missing savepoint. It first discards rows that the
+// handler has left open, because they may hold an error such as a deadlock.
 func (t *Tx) Release(ctx context.Context) error {
+	if rows := t.rows.Load(); rows != nil {
+		rows.discard()
+	}
 	t.guarded.Store(false)
 	switch {
 	case t.refused.Load():
@@ -129,7 +135,8 @@ func (t *Tx) MaybeRolledBack() bool { return t.failed.Load() }
 // confirm that the transaction is open.
 func (t *Tx) MaybeCommitted() bool { return t.sentUnknown.Load() }
 
-// Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context.
+// Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context. It returns
+// [ErrRolledBack] instead if an error has rolled back all or part of the transaction.
 func (t *Tx) Commit(ctx context.Context) error {
 	t.endCtx.Store(&ctx)
 	return t.SQL.Commit()

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -112,6 +113,38 @@ func TestADeadlockIsNoticedAtEveryStageOfAQuery(t *testing.T) {
 			wantState(t, tx, state{maybeRolledBack: true, aborted: true})
 		})
 	}
+}
+
+func TestAnErrorInOpenRowsIsNoticedBeforeTheCommit(t *testing.T) {
+	t.Parallel()
+	for _, stage := range []string{"next row", "next result", "close rows"} {
+		for failure, want := range map[error]error{errDeadlock: ErrRolledBack, errOther: nil} {
+			for _, readAhead := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s returns %v, read ahead %t", stage, failure, readAhead), func(t *testing.T) {
+					tx := begin(t, open(t, &fakeConn{errs: map[string]error{stage: failure}}))
+					wantError(t, tx.SQL.QueryRow("SELECT 1").Err(), nil)
+					if readAhead {
+						conn := tx.rows.Load().conn
+						conn.mu.Lock()
+						conn.keepAlive()
+						conn.mu.Unlock()
+					}
+					wantError(t, tx.Release(t.Context()), want)
+					wantState(t, tx, state{maybeRolledBack: true, aborted: want != nil})
+				})
+			}
+		}
+	}
+}
+
+func TestADeadlockAfterTheHandlerHasReturnedIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	c := &fakeConn{errs: map[string]error{"DO 1": errDeadlock}}
+	tx := begin(t, open(t, c))
+	wantError(t, tx.Release(t.Context()), nil)
+	wantError(t, errorOf(tx.SQL.Exec("DO 1")), errDeadlock)
+	wantError(t, tx.Commit(t.Context()), ErrRolledBack)
+	wantCalls(t, c, "begin", "DO 1", "ROLLBACK")
 }
 
 func TestADriverThatAsksForAPreparedStatementHasNotFailed(t *testing.T) {
