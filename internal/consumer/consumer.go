@@ -147,4 +147,5 @@ func (c *Consumer[M]) Reconfigure(b Broker[M], o Options) {
 	c.tracker.Writer.SetApplication(c.Rules.Options.Application)
 }
 
+//nolint:unused // It implements Keyed, which the linter does not see for a generic type.
 func (c *Consumer[M]) currentRules() *Rules[M] { return c.Rules }
