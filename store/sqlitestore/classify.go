@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlstore"
@@ -32,11 +33,15 @@ var classes = map[int]store.ErrorClass{
 	15:         store.NotApplied, // PROTOCOL: too many processes at once recovered the log
 }
 
-// resultCode is the primary result code of SQLite in err, or 0.
+// resultCode is the primary result code of SQLite in err, or 0. Some drivers have no method Code() int. With
+// them it recognizes only a locked database, by SQLite's own text, so that the store still waits for other writers.
 func resultCode(err error) int {
 	var coded interface{ Code() int }
 	if errors.As(err, &coded) {
 		return coded.Code() & 0xff // the higher bits are the extended result code
+	}
+	if err != nil && strings.Contains(err.Error(), "database is locked") {
+		return codeBusy
 	}
 	return 0
 }

@@ -3,6 +3,7 @@ package sqlite_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -165,6 +167,35 @@ func TestRecordsCanShareADatabaseWithTheTablesOfAnApplication(t *testing.T) {
 		t.Errorf("a claim after close: got %v, want a permanent error", err)
 	}
 	execute(t, db, `INSERT INTO orders VALUES (2)`) // it is the application's, and still open
+}
+
+// codelessConn returns errors without the method Code() int, as mattn/go-sqlite3 and ncruces/go-sqlite3 do.
+type codelessConn struct{ driver.Conn }
+
+func (c codelessConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	result, err := c.Conn.(driver.ExecerContext).ExecContext(ctx, query, args)
+	if err != nil {
+		return nil, errors.New(err.Error())
+	}
+	return result, nil
+}
+
+func TestAStoreOnAnotherDriverWaitsForTheWriteLock(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "shop.db")
+	execute(t, connect(t, path), `PRAGMA journal_mode = WAL`)
+	sql.Register(path, wrappingDriver(func(c driver.Conn) driver.Conn { return codelessConn{c} }))
+	db, _ := sql.Open(path, path) // The driver is registered.
+	t.Cleanup(func() { db.Close() })
+
+	time.AfterFunc(100*time.Millisecond, lock(t, path))
+	s, err := sqlitestore.New(t.Context(), db, withBusyTimeout(sqlitestore.Options{}, wait.Limit))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	time.AfterFunc(100*time.Millisecond, lock(t, path))
+	claim(t, s, "1", store.Claimed)
 }
 
 func TestADatabaseThatCannotHoldRecordsIsRefused(t *testing.T) {
