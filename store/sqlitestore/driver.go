@@ -33,9 +33,14 @@ func openDB(source string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t := reflect.TypeOf(db.Driver()); t.Kind() != reflect.Pointer || t.Elem().PkgPath() != driverPackage {
-		err = fmt.Errorf(`the driver "sqlite" of this program is %v, which is not supported; replace its import with %s`,
-			t, driverImport)
+	t := reflect.TypeOf(db.Driver())
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.PkgPath() != driverPackage {
+		err = fmt.Errorf(`the driver "sqlite" of this program is %s.%s, which is not supported; replace its import with`+
+			` %s (a program with both panics), or pass your *sql.DB to sqlitestore.New and do without transactions`,
+			t.PkgPath(), t.Name(), driverImport)
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil

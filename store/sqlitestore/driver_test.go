@@ -36,5 +36,6 @@ func TestOpenRefusesAMissingOrAnotherDriver(t *testing.T) {
 		wantRefusal("this program has no SQLite driver")
 		sql.Register("sqlite", otherDriver{})
 	}
-	wantRefusal("sqlitestore_test.otherDriver")
+	wantRefusal("/store/sqlitestore_test.otherDriver") // Only the package's path tells a fork from the supported driver.
+	wantRefusal("sqlitestore.New")
 }
