@@ -58,6 +58,7 @@ func (g *Guard) Transacts() bool { return g.transactor != nil }
 // recorded as done. [AfterTx] tells fn how the transaction ended.
 //
 // fn must not end the transaction. If it does, the guarantees above may not hold, and an error is logged for the key.
+// On MySQL, that error can be missing if a stored procedure ends the transaction and a second fault hides this.
 func (g *Guard) DoTx(
 	ctx context.Context, k Key, p Policy, fn func(context.Context, *sql.Tx) error,
 ) (Outcome, error) {

@@ -30,7 +30,6 @@ const (
 	erNoTable          = 1146
 	erNoVariable       = 1193
 	erCannotPrepare    = 1295
-	erNoSavepoint      = 1305
 	erManyPrepared     = 1461
 	erLockTableFull    = 1206
 	erRecordChanged    = 1020

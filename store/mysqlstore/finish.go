@@ -55,10 +55,11 @@ import (
 // If the handler returns an error, the result in both tables is that error, joined with the row's error of that
 // package.
 //
-// We notice the second table's cases by a savepoint. We cannot check it if the query is followed by a failure of the
-// first table, such as a deadlock or a call of Commit. The result is then that of the first table, even if writes are
-// committed, with two exceptions. A handler whose record we find committed gets ErrCommitted. A step that would get
-// ErrRolledBack gets the result of the second table, even if the query was harmless.
+// The second table also holds if a failure of the first table follows, because the Connector checks right after such a
+// query whether a transaction is open. If the handler calls Commit or Rollback, even a harmless query gets ErrUnknown.
+//
+// One limit remains. If the query begins a new transaction, or itself meets a deadlock, a lock wait timeout, a lost
+// connection or the end of its context, then such a failure can hide writes that are committed without the record.
 
 // txState says what has happened to a transaction while its handler ran.
 type txState uint8
@@ -74,10 +75,10 @@ const (
 // finish commits or rolls back after the handler has returned failure, which may be nil. It returns nil only if the
 // handler's writes and the record are committed together. The methods whose names begin with observe change no data.
 func (x *transaction) finish(ctx context.Context, failure error) error {
-	if isReadOnly(failure) { // The server is no longer the primary, so its answers would prove nothing.
+	if isReadOnly(failure) { // The server is no longer the primary, so a missing savepoint would prove nothing.
 		x.rollback(ctx)
 		x.pool.closeIdleConns(failure)
-		return failure
+		return x.errorAfterRollback(x.observeCommit(ctx, txFailed), failure, nil)
 	}
 	state, cause := x.observe(ctx)
 	if failure == nil {
@@ -90,10 +91,7 @@ func (x *transaction) finish(ctx context.Context, failure error) error {
 		return x.commitLaterWrites(ctx)
 	}
 	x.rollback(ctx)
-	if x.tx.MaybeCommitted() {
-		state = x.observeCommit(ctx, state)
-	}
-	return x.errorAfterRollback(state, failure, cause)
+	return x.errorAfterRollback(x.observeCommit(ctx, state), failure, cause)
 }
 
 // observe returns the state that the Connector has seen. If the transaction has a savepoint, it asks the server whether
@@ -109,7 +107,7 @@ func (x *transaction) observe(ctx context.Context) (_ txState, cause error) {
 		return txFailed, neterr.NotSent(ctx.Err()) // NotSent keeps the pool's idle connections open.
 	case errors.Is(err, sql.ErrTxDone):
 		return txRolledBack, err
-	case errorNumber(err) == erNoSavepoint:
+	case txwatch.IsNoSavepoint(err):
 		return txUnknown, err
 	case err != nil:
 		return txFailed, err
@@ -134,32 +132,28 @@ func (x *transaction) observeRecord(ctx context.Context, state txState, cause er
 	return state, cause
 }
 
-// observeCommit corrects the state if the handler has sent a statement that can commit, such as CALL. Call it after the
-// rollback: if the done record still exists, that statement has committed it.
+// observeCommit corrects the state if the handler has sent a statement that can commit, such as CALL. Otherwise it
+// sends nothing. Call it after the rollback: if the done record still exists, that statement has committed it.
 func (x *transaction) observeCommit(ctx context.Context, state txState) txState {
-	if x.isStep() { // The commit would not show in its record.
-		return withPossibleCommit(state)
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
-	defer cancel()
-	found, err := x.committed(ctx, "")
-	x.pool.closeIdleConns(err)
 	switch {
-	case err != nil:
-		return withPossibleCommit(state)
-	case found:
+	case !x.tx.MaybeCommitted():
+		return state
+	case !x.isStep() && x.recordSurvives(ctx):
 		return txCommitted
+	case x.tx.EndedByStatement(), state == txRolledBack: // The handler's own Commit or Rollback removes the savepoint.
+		return txUnknown
 	}
 	return state
 }
 
-// withPossibleCommit returns the state of a transaction that a statement such as CALL may or may not have committed.
-// txFailed stays as it is, because otherwise each deadlock after a harmless CALL would need an operator.
-func withPossibleCommit(state txState) txState {
-	if state == txRolledBack {
-		return txUnknown
-	}
-	return state
+// recordSurvives reports whether the done record is found after the rollback. It waits for the record's lock, because
+// the server may still be running a statement whose context has ended.
+func (x *transaction) recordSurvives(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.endTimeout)
+	defer cancel()
+	found, err := x.committed(ctx)
+	x.pool.closeIdleConns(err)
+	return err == nil && found
 }
 
 // errorAfterRollback returns the result of a transaction that we have not committed.
@@ -226,7 +220,7 @@ func (x *transaction) readBackCommit(ctx context.Context, errCommit error) error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.readBackTimeout)
 	defer cancel()
 	for try := 0; ; try++ {
-		found, err := x.committed(ctx, " LOCK IN SHARE MODE")
+		found, err := x.committed(ctx)
 		switch {
 		case err == nil && found:
 			return nil
@@ -261,11 +255,11 @@ func (x *transaction) checkRecord(ctx context.Context) error {
 	return err
 }
 
-// committed does the check of hasWritten outside the transaction. With the locking clause LOCK IN SHARE MODE it first
-// waits for the transaction to end on the server.
-func (x *transaction) committed(ctx context.Context, lockingClause string) (bool, error) {
+// committed does the check of hasWritten outside the transaction. Its locking read first waits for the transaction to
+// end on the server.
+func (x *transaction) committed(ctx context.Context) (bool, error) {
 	return readFromPrimary(ctx, x.pool, func(conn *sql.Conn) (bool, error) {
-		return x.hasWritten(ctx, conn, lockingClause)
+		return x.hasWritten(ctx, conn, " LOCK IN SHARE MODE")
 	})
 }
 

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -40,14 +42,25 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 		rolledBack = txResult{nothing, "NotApplied ErrRolledBack"}
 		failedToo  = txResult{nothing, "failure ErrRolledBack"}
 		unsure     = txResult{all, "MaybeApplied"}
+
+		earlierOnly       = txResult{"before record", "ErrCommitted"}
+		earlierOnlyOfStep = txResult{"before", "ErrInvalid ErrUnknown"}
+		laterOnly         = txResult{"after", "NotApplied ErrUnknown"}
+		laterOnlyOfStep   = txResult{"after", "ErrInvalid ErrUnknown"}
 	)
+	errDemoted := errors.Join(errHandler, &mysql.MySQLError{Number: 1290})
+	harmless := calls("DO 0")
+	commits := calls("COMMIT")
+	rollsBack := calls("ROLLBACK")
 	commit := func(_ context.Context, tx *sql.Tx, _ *txRun) { _ = tx.Commit() }
 	rollback := func(_ context.Context, tx *sql.Tx, _ *txRun) { _ = tx.Rollback() }
 	panics := func(context.Context, *sql.Tx, *txRun) { panic("out") }
 	cancel := func(_ context.Context, _ *sql.Tx, r *txRun) { r.cancel() }
+	returns := func(_ context.Context, _ *sql.Tx, r *txRun) { r.returnsNow = true }
 	cut := func(_ context.Context, _ *sql.Tx, r *txRun) { r.proxy.Cut() }
 	deadlock := func(ctx context.Context, tx *sql.Tx, r *txRun) { r.deadlock(ctx, tx, lastOnes["a text"]) }
 	const locksBoth = "SELECT n FROM @ WHERE id BETWEEN 1 AND 2 ORDER BY id FOR UPDATE"
+	const signalsDeadlock = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213"
 	const failsAtRow2 = "SELECT (SELECT 1 FROM @ b WHERE b.id <= a.id) FROM @ a ORDER BY id"
 	cutReply := func(r *txRun) { r.proxy.CutReplies(1) }
 	cases := []struct {
@@ -103,10 +116,14 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			txResult{nothing, "NotApplied ErrUnknown"}, notApplied, txResult{nothing, "ErrInvalid ErrUnknown"},
 		},
 
-		{"a procedure does no harm", []txAction{calls("DO 0")}, nil, success, notApplied, success},
-		{"a procedure does no harm, and it fails", []txAction{calls("DO 0")}, errHandler, failed, failed, failed},
+		{"a procedure does no harm", []txAction{harmless}, nil, success, notApplied, success},
 		{
-			"a procedure commits", []txAction{calls("COMMIT")}, nil,
+			"a procedure sets a savepoint", []txAction{calls("SAVEPOINT a"), writesAfter, sends("ROLLBACK TO a"), returns},
+			nil, early, notApplied, early,
+		},
+		{"a procedure does no harm, and it fails", []txAction{harmless}, errHandler, failed, failed, failed},
+		{
+			"a procedure commits", []txAction{commits}, nil,
 			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
 		},
 		{
@@ -114,7 +131,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
 		},
 		{
-			"a procedure commits, and it fails", []txAction{calls("COMMIT")}, errHandler,
+			"a procedure commits, and it fails", []txAction{commits}, errHandler,
 			txResult{all, "failure ErrCommitted"}, failed, txResult{"before after", "failure ErrUnknown"},
 		},
 		{
@@ -126,26 +143,75 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			txResult{"before record", "failure ErrCommitted"}, failed, txResult{"before", "failure ErrUnknown"},
 		},
 		{
-			"a procedure rolls back", []txAction{calls("ROLLBACK")}, nil,
-			txResult{"after", "NotApplied ErrUnknown"}, notApplied, txResult{"after", "ErrInvalid ErrUnknown"},
+			"a procedure rolls back", []txAction{rollsBack}, nil,
+			laterOnly, notApplied, laterOnlyOfStep,
 		},
 		{
-			"a procedure rolls back, and it fails", []txAction{calls("ROLLBACK")}, errHandler,
+			"a procedure rolls back, and it fails", []txAction{rollsBack}, errHandler,
 			txResult{"after", "failure ErrUnknown"}, failed, txResult{"after", "failure ErrUnknown"},
 		},
 
-		// The store cannot check the savepoint in these cases.
+		// A second fault follows, so that the store cannot check the savepoint.
 		{
-			"a procedure does no harm, and it calls Commit", []txAction{calls("DO 0"), commit}, nil,
-			rolledBack, rolledBack, txResult{nothing, "ErrInvalid ErrUnknown"},
+			"a procedure does no harm before a deadlock", []txAction{harmless, unlessBatch(deadlock)}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{"a procedure does no harm before a cut", []txAction{harmless, cut}, nil, notApplied, notApplied, notApplied},
+		{
+			"a procedure does no harm before the context ends", []txAction{harmless, cancel}, nil,
+			notApplied, notApplied, notApplied,
+		},
+		{"a procedure does no harm before a read-only error", []txAction{harmless}, errDemoted, failed, failed, failed},
+		{
+			"a procedure does no harm, and it calls Commit", []txAction{harmless, commit}, nil,
+			txResult{nothing, "NotApplied ErrUnknown"}, rolledBack, txResult{nothing, "ErrInvalid ErrUnknown"},
 		},
 		{
-			"a procedure rolls back, and it writes and calls Commit", []txAction{calls("ROLLBACK"), writesAfter, commit}, nil,
-			txResult{"after", "NotApplied ErrRolledBack"}, rolledBack, txResult{"after", "ErrInvalid ErrUnknown"},
+			"a procedure rolls back, and it writes and calls Commit", []txAction{rollsBack, writesAfter, commit}, nil,
+			laterOnly, rolledBack, laterOnlyOfStep,
 		},
 		{
-			"a procedure commits, and the connection is lost", []txAction{calls("COMMIT"), cut}, nil,
-			txResult{"before record", "ErrCommitted"}, notApplied, txResult{"before", "NotApplied"},
+			"a procedure rolls back, and it writes and calls Rollback", []txAction{rollsBack, writesAfter, rollback}, nil,
+			laterOnly, rolledBack, laterOnlyOfStep,
+		},
+		{
+			"a procedure rolls back before a lock wait timeout", []txAction{rollsBack, writesAfter, unlessBatch(waitsForLock)},
+			nil, laterOnly, notApplied, laterOnlyOfStep,
+		},
+		{
+			"a procedure rolls back before a cut", []txAction{rollsBack, writesAfter, cut}, nil,
+			laterOnly, notApplied, laterOnlyOfStep,
+		},
+		{
+			"a procedure rolls back before the context ends", []txAction{rollsBack, writesAfter, cancel}, nil,
+			laterOnly, notApplied, laterOnlyOfStep,
+		},
+		{"a procedure commits before a cut", []txAction{commits, cut}, nil, earlierOnly, notApplied, earlierOnlyOfStep},
+		{
+			"a procedure commits before a deadlock", []txAction{commits, sends(signalsDeadlock)},
+			nil, earlierOnly, notApplied, earlierOnlyOfStep,
+		},
+		{
+			"a procedure commits and fails before a cut", []txAction{calls("COMMIT; SIGNAL SQLSTATE '45000'"), cut}, nil,
+			earlierOnly, notApplied, earlierOnlyOfStep,
+		},
+		{
+			"a later result commits before a cut", []txAction{reads("SELECT 1; COMMIT"), cut}, nil,
+			earlierOnly, notApplied, earlierOnlyOfStep,
+		},
+		{
+			"a procedure commits before a read-only error", []txAction{commits}, errDemoted,
+			txResult{all, "failure ErrCommitted"}, failed, txResult{"before after", "failure ErrUnknown"},
+		},
+
+		// These are the limits: a step does not learn of the commit.
+		{
+			"a procedure outlives the context and commits", []txAction{commitsLate}, nil,
+			earlierOnly, notApplied, txResult{"before", "NotApplied"},
+		},
+		{
+			"a procedure begins a transaction before a cut", []txAction{calls("START TRANSACTION"), cut}, nil,
+			earlierOnly, notApplied, txResult{"before", "NotApplied"},
 		},
 
 		{"the reply to our COMMIT is lost", []txAction{atCommit(cutReply)}, nil, success, success, success},
@@ -183,6 +249,34 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 
 func sends(statement string) txAction {
 	return func(ctx context.Context, tx *sql.Tx, _ *txRun) { _, _ = tx.ExecContext(ctx, statement) }
+}
+
+// unlessBatch omits an action that needs a working transaction, which a batch no longer has after a CALL.
+func unlessBatch(act txAction) txAction {
+	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
+		if !r.inBatch {
+			act(ctx, tx, r)
+		}
+	}
+}
+
+func reads(query string) txAction {
+	return func(ctx context.Context, tx *sql.Tx, _ *txRun) { _ = drained(tx.QueryContext(ctx, query)) }
+}
+
+// commitsLate ends the context while a procedure waits for a row. The procedure then gets the row and commits.
+func commitsLate(ctx context.Context, tx *sql.Tx, r *txRun) {
+	unlock := holding(r.t, r.db, "BEGIN", "UPDATE "+r.stock+" SET n = n + 1 WHERE id = 2")
+	started := "'" + r.key.ID + "'" // The procedure takes a lock of this name.
+	go func(cancel func()) {
+		defer cancel()
+		for running := false; !running && ctx.Err() == nil; time.Sleep(time.Millisecond) {
+			_ = r.db.QueryRow("SELECT IS_USED_LOCK(" + started + ") IS NOT NULL").Scan(&running) // The loop asks again.
+		}
+	}(r.cancel)
+	sends("SET SESSION innodb_lock_wait_timeout = 50")(ctx, tx, r)
+	calls("DO GET_LOCK("+started+", 0); UPDATE "+r.stock+" SET n = n + 1 WHERE id = 2; COMMIT")(ctx, tx, r)
+	time.AfterFunc(50*time.Millisecond, unlock)
 }
 
 // calls calls a stored procedure with this body.
@@ -245,7 +339,7 @@ func unscanned(ctx context.Context, tx *sql.Tx, query string) error {
 // leavesOpen sends a query, in which @ is the table of the stock, and makes the handler return with its rows open.
 func leavesOpen(leave rowsLeaver, query string) txAction {
 	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
-		r.rowsOpen = true
+		r.returnsNow = true
 		_ = leave(ctx, tx, strings.ReplaceAll(query, "@", r.stock)) // A batch refuses several statements.
 	}
 }
@@ -253,7 +347,7 @@ func leavesOpen(leave rowsLeaver, query string) txAction {
 // hidesDeadlock is leavesOpen for a query that meets a deadlock, of which the handler sees nothing.
 func hidesDeadlock(leave rowsLeaver, query string) txAction {
 	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
-		r.rowsOpen = true
+		r.returnsNow = true
 		r.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, stock string) error {
 			return leave(ctx, tx, strings.ReplaceAll(query, "@", stock))
 		}, 0)
@@ -290,12 +384,13 @@ type txRun struct {
 	*shop
 	proxy *testserver.Proxy
 
-	key       store.Key
-	claimed   bool   // key was claimed before the transaction
-	rowsOpen  bool   // the handler must return at once, because another statement would break the connection
-	cancel    func() // ends the context of the transaction
-	atCommit  atomic.Pointer[func(*txRun)]
-	readsFail atomic.Bool
+	key        store.Key
+	claimed    bool // key was claimed before the transaction
+	inBatch    bool
+	returnsNow bool   // the handler omits its second write, which would break a connection that has open rows
+	cancel     func() // ends the context of the transaction
+	atCommit   atomic.Pointer[func(*txRun)]
+	readsFail  atomic.Bool
 }
 
 func newTxRun(t *testing.T, address string) *txRun {
@@ -320,7 +415,7 @@ func (r *txRun) reset(t *testing.T) (ctx context.Context) {
 	r.t = t
 	r.key = newKey()
 	r.claimed = false
-	r.rowsOpen = false
+	r.returnsNow = false
 	r.atCommit.Store(nil)
 	r.readsFail.Store(false)
 	r.s.SetTimeouts(ample, ample)
@@ -336,7 +431,7 @@ func (r *txRun) handler(actions []txAction, result error) func(context.Context, 
 		for _, act := range actions {
 			act(ctx, tx, r)
 		}
-		if !r.rowsOpen {
+		if !r.returnsNow {
 			writesAfter(ctx, tx, r)
 		}
 		return result
@@ -350,6 +445,7 @@ func (r *txRun) single(ctx context.Context, handler func(context.Context, *sql.T
 }
 
 func (r *txRun) batch(ctx context.Context, handler func(context.Context, *sql.Tx) error) error {
+	r.inBatch = true
 	do := func(ctx context.Context, tx *sql.Tx, _ []int) error { return handler(ctx, tx) }
 	_, err := r.s.TransactBatch(ctx, txRequests([]store.Key{newKey(), r.key}), do)
 	return err
@@ -367,9 +463,10 @@ func (r *txRun) step(ctx context.Context, handler func(context.Context, *sql.Tx)
 // committed returns the value for txResult.committed.
 func (r *txRun) committed() string {
 	r.awaitEnd(r.key)
+	const sold = "SELECT COUNT(*) FROM %s WHERE what = '%s %s' FOR UPDATE" // It waits for the transaction of a step.
 	var parts []string
 	for _, part := range []string{"before", "after"} {
-		if number(r.t, r.db, "SELECT COUNT(*) FROM %s WHERE what = '%s %s'", r.sales, part, r.key.ID) > 0 {
+		if number(r.t, r.db, sold, r.sales, part, r.key.ID) > 0 {
 			parts = append(parts, part)
 		}
 	}

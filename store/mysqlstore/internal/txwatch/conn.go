@@ -126,6 +126,9 @@ func (c *watchedConn) QueryContext(ctx context.Context, query string, args []dri
 
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	return send(ctx, c, query, func(ctx context.Context) (driver.Stmt, error) {
+		if c.state != nil {
+			c.state.probeDue = false // Preparing executes nothing.
+		}
 		stmt, err := c.fullConn.PrepareContext(ctx, query)
 		if err != nil {
 			return nil, err
@@ -204,7 +207,33 @@ func send[T any](ctx context.Context, c *watchedConn, query string,
 	if err == nil && c.state != nil {
 		c.lastReply = time.Now()
 	}
-	return result, c.observe(err)
+	err = c.observe(err)
+	if !errors.Is(err, driver.ErrSkip) {
+		c.probe()
+	}
+	return result, err
+}
+
+// probe asks the server whether a transaction is open, once a statement that may have ended it has been answered in
+// full. It cannot wait for Tx.Release, because a deadlock or a lost connection may come first.
+//
+// Outside a transaction, a new savepoint does not last until the next statement. Releasing an older savepoint would
+// prove more, but would also remove those that the handler has set since.
+func (c *watchedConn) probe() {
+	t := c.state
+	if t == nil || !t.probeDue || t.rows.Load() != nil || t.aborted.Load() {
+		return
+	}
+	t.probeDue = false
+	ctx, cancel := context.WithTimeout(context.Background(), ownTimeout)
+	defer cancel()
+	_, err := c.fullConn.ExecContext(ctx, setProbe, nil)
+	if err == nil {
+		_, err = c.fullConn.ExecContext(ctx, releaseProbe, nil)
+	}
+	if IsNoSavepoint(c.observe(err)) {
+		t.endedByStatement.Store(true)
+	}
 }
 
 // guard returns an error if a statement must not be sent. It applies the rules of [Tx.Guard] and [Tx.GuardShared].
@@ -230,6 +259,7 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 		return errEndsTx
 	case mayEnd:
 		t.sentUnknown.Store(true)
+		t.probeDue = true
 	case usesSavepoint: // Our savepoint must come first, because a rollback to an earlier one would remove it.
 	}
 	if t.hasSavepoint.Load() {
@@ -271,8 +301,9 @@ func (c *watchedConn) observe(err error) error {
 	return err
 }
 
-// rollbackTimeout limits a rollback that does not come from [Tx.Rollback], such as that after a context has ended.
-const rollbackTimeout = 5 * time.Second
+// ownTimeout limits statements for which no caller passes a context: a probe, and a rollback that does not come from
+// [Tx.Rollback], such as that after a context has ended.
+const ownTimeout = 5 * time.Second
 
 // watchedTx is a driver transaction whose COMMIT and ROLLBACK can time out. It takes their context from the Tx,
 // because Commit and Rollback of database/sql accept none.
@@ -301,7 +332,7 @@ func (t watchedTx) Rollback() error {
 	if ctx := t.state.endCtx.Load(); ctx != nil {
 		return t.end(*ctx, "ROLLBACK")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), ownTimeout)
 	defer cancel()
 	return t.end(ctx, "ROLLBACK")
 }

@@ -190,6 +190,7 @@ func (r *watchedRows) closeSource() {
 	}
 	r.source = nil
 	r.tx.rows.Store(nil)
+	r.conn.probe()
 }
 
 // columns is a copy of the driver's description of a result set, which the driver replaces at the next set.

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -49,6 +51,9 @@ type Tx struct {
 	sentUnknown  atomic.Bool // a statement whose effect on the transaction is unknown was sent
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
+
+	probeDue         bool        // the latest statement may have ended the transaction; guarded by the connection's mutex
+	endedByStatement atomic.Bool // the probe after such a statement has found no transaction
 
 	rows atomic.Pointer[watchedRows] // the result that the driver is still reading, or nil
 
@@ -86,6 +91,17 @@ const (
 	releaseSavepoint = "RELEASE SAVEPOINT dedup_handler"
 )
 
+// The savepoint of watchedConn.probe is released at once.
+const (
+	setProbe     = "SAVEPOINT dedup_probe"
+	releaseProbe = "RELEASE SAVEPOINT dedup_probe"
+)
+
+// IsNoSavepoint reports whether err is the server's error for a missing savepoint.
+func IsNoSavepoint(err error) bool { return errors.Is(err, errNoSavepoint) }
+
+var errNoSavepoint = &mysql.MySQLError{Number: 1305}
+
 // SetSavepoint makes [Tx.Release] ask the server in any case whether the transaction is still open.
 func (t *Tx) SetSavepoint(ctx context.Context) error {
 	_, err := t.SQL.ExecContext(ctx, setSavepoint)
@@ -94,7 +110,7 @@ func (t *Tx) SetSavepoint(ctx context.Context) error {
 }
 
 // Guard prepares the transaction for a handler. The connection then refuses statements that end the transaction, and
-// sets a savepoint before the first one that might end it.
+// sets a savepoint before the first one that might end it. After each of those it checks whether a transaction is open.
 func (t *Tx) Guard() { t.guarded.Store(true) }
 
 // GuardShared prepares the transaction for the handler of several messages. The connection then refuses any statement
@@ -134,6 +150,9 @@ func (t *Tx) MaybeRolledBack() bool { return t.failed.Load() }
 // MaybeCommitted reports whether the handler has sent a statement that can commit, such as CALL, and Release could not
 // confirm that the transaction is open.
 func (t *Tx) MaybeCommitted() bool { return t.sentUnknown.Load() }
+
+// EndedByStatement reports whether no transaction was open right after such a statement.
+func (t *Tx) EndedByStatement() bool { return t.endedByStatement.Load() }
 
 // Commit sends COMMIT and waits for the reply until ctx ends, although sql.Tx.Commit takes no context. It returns
 // [ErrRolledBack] instead if an error has rolled back all or part of the transaction.

@@ -189,6 +189,9 @@ func TestAGuardedTransactionRefusesOrChecksStatementsThatCouldEndIt(t *testing.T
 				tx.Guard()
 				wantError(t, send(), map[effect]error{ends: errEndsTx}[want])
 				maybeCommitted := tx.MaybeCommitted()
+				if probed := slices.Contains(c.calls, releaseProbe); probed != (want == mayEnd) {
+					t.Errorf("got the calls %q, want a probe only after a statement that may end the transaction", c.calls)
+				}
 				wantError(t, tx.Release(t.Context()), map[effect]error{ends: ErrEnded}[want])
 				checked := slices.Contains(c.calls, releaseSavepoint)
 				if checked != (want == usesSavepoint || want == mayEnd) || maybeCommitted != (want == mayEnd) {
