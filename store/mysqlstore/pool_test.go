@@ -294,6 +294,40 @@ func TestAResultDoesNotWaitForTheNextUserOfItsConnection(t *testing.T) {
 	}
 }
 
+// A slow machine can make this test pass wrongly, but cannot make it fail.
+func TestAPlainResultStillWaitsForTheNextUserOfItsConnection(t *testing.T) {
+	t.Parallel()
+	db := poolOver(t, &fakeServer{t: t})
+	db.SetMaxOpenConns(1)
+	stmt, err := db.PrepareContext(t.Context(), "DO 0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stmt.Close()
+	result, err := stmt.ExecContext(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := db.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	err = conn.Raw(func(any) error {
+		read := make(chan error, 1)
+		go func() { read <- errorOf(result.RowsAffected()) }()
+		select {
+		case <-read:
+			return errors.New("RowsAffected no longer waits: remove withoutConnLock once go.mod requires this Go")
+		case <-time.After(100 * time.Millisecond):
+			return nil
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnyCallOfABatchCanRevealAFailover(t *testing.T) {
 	t.Parallel()
 	replies := script{sqlInsert: {errTooLong, errTooLong, errReadOnly, 1}}
