@@ -10,23 +10,11 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// errCompressed is wrapped when a message does not run because its body cannot be decompressed.
-var errCompressed error = compressedError{}
-
-type compressedError struct{}
-
-func (compressedError) Error() string { return "listener: the body is compressed" }
-
-// Is matches store.ErrInvalid, so that package dedup logs this failure at the error level.
-func (compressedError) Is(target error) bool { return target == store.ErrInvalid }
 
 // codecProperty is the message property that names the compression format of a body that could not be decompressed.
 // It is needed because a republished message loses SysFlag, which normally holds the format.
@@ -73,7 +61,7 @@ func (d decoder) restore(m *primitive.MessageExt) error {
 	body, err := d.decompress(codec, m.Body)
 	if err != nil {
 		m.WithProperty(codecProperty, codec)
-		return fmt.Errorf("%w with %s: message %s: %w", errCompressed, codec, m.MsgId, err)
+		return fmt.Errorf("listener: %w with %s: message %s: %w", core.ErrCompressed, codec, m.MsgId, err)
 	}
 	m.Body = body
 	m.SysFlag &^= codecMask | primitive.FlagCompressed
@@ -103,19 +91,11 @@ func codecOf(m *primitive.MessageExt) string {
 	}
 }
 
-func (d decoder) decompress(codec string, body []byte) (_ []byte, err error) {
+func (d decoder) decompress(codec string, body []byte) ([]byte, error) {
 	if codec == "zlib" {
 		return nil, errors.New("it is damaged: have the producer send the message again")
 	}
-	if d.options.Decompress == nil {
-		return nil, errors.New("set Options.Decompress, or have the producer use rocketmq.message.compressType=ZLIB")
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = &dedup.PanicError{Value: v}
-		}
-	}()
-	return d.options.Decompress(codec, bytes.Clone(body))
+	return core.Decompress(d.options.Decompress, codec, body)
 }
 
 // cloneFields returns a deep copy of what a key function gets.

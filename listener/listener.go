@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"net/http"
-	"regexp"
 	"sync"
 	"sync/atomic"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
@@ -205,7 +205,7 @@ func (l *base) broker() core.Broker[*primitive.MessageExt] {
 	return core.Broker[*primitive.MessageExt]{
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decoder().decode, FitPolicy: o.fitPolicy,
 		MaxRetryAfter: o.shared(l.group).MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
-		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(), KeyAlias: keyAlias,
+		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(), KeyAlias: keycheck.RocketMQAlias,
 		Kind: status.RocketMQ, Settings: o.forTools(),
 	}
 }
@@ -239,11 +239,6 @@ func (l *base) initPush() {
 		Stopped:       l.gate.stopped,
 	}
 }
-
-// keyAlias normalises the name of a key function: "property:KEYS" becomes "keys", since both read the same field.
-func keyAlias(name string) string { return keysProperty.ReplaceAllString(name, "${1}keys$2") }
-
-var keysProperty = regexp.MustCompile(`(^|\{)property:KEYS($|\}| without tag$)`)
 
 // Stats returns the gauges of the engine.
 func (l *base) Stats() dedup.Stats { return l.core.Guard.Stats() }

@@ -30,7 +30,7 @@ type Broker[M any] struct {
 	Name       string   // of the listener's package; error texts begin with it
 	DefaultKey key.Func // identifies a message by its place on the broker
 
-	// Kind is status.RocketMQ or status.Kafka, or "" if the listener does not know its broker.
+	// Kind is a value of status.Settings.Broker, such as status.Kafka. It is "" if the listener does not know its broker.
 	Kind string
 
 	// Settings has the listener's own settings for tools, under their names in the configuration file.

@@ -23,7 +23,7 @@ type OneTry[M any] struct {
 }
 
 // NewOneTry returns a OneTry for a consumer whose [Broker] has set OneTry. The last of pauses is repeated until
-// Policy.MaxAttempts is reached. That limit must be set.
+// Policy.MaxAttempts is reached, which must be set. A failure also makes a dead letter if [Message].Last is set.
 func NewOneTry[M any](c *Consumer[M], pauses []time.Duration) *OneTry[M] {
 	return &OneTry[M]{consumer: c, pauses: pauses}
 }
@@ -73,7 +73,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))
 	defer cancel()
-	if r.Outcome != dedup.Dead {
+	if r.Outcome != dedup.Dead && !it.message.Last {
 		used, err := t.usedAttempts(ctx, it)
 		if err != nil || used < it.Delivery.Policy.MaxAttempts {
 			return Retry, max(pauseAfter(used, t.pauses), RequestedDelay(r)), err

@@ -17,8 +17,9 @@ import (
 
 // The values of Settings.Broker. It is "" for a consumer that uses package anylistener.
 const (
-	RocketMQ = "rocketmq"
-	Kafka    = "kafka"
+	RocketMQ     = "rocketmq"      // over the remoting protocol
+	RocketMQGRPC = "rocketmq-grpc" // over gRPC, with package grpclistener
+	Kafka        = "kafka"
 )
 
 const (
@@ -81,7 +82,7 @@ func (s Settings) plausible() bool {
 		texts = slices.AppendSeq(slices.AppendSeq(texts, maps.Keys(values)), maps.Values(values))
 	}
 	texts = slices.AppendSeq(slices.AppendSeq(texts, maps.Keys(s.Values)), maps.Values(s.Values))
-	knownBroker := s.Broker == "" || s.Broker == RocketMQ || s.Broker == Kafka
+	knownBroker := slices.Contains([]string{"", RocketMQ, RocketMQGRPC, Kafka}, s.Broker)
 	return knownBroker && len(s.Topics) <= maxTopics && printable.Is(texts...)
 }
 

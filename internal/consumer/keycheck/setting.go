@@ -162,3 +162,8 @@ func (k *topicKey) register(ctx context.Context, to store.Monitor, retention tim
 		{Group: k.metadataGroup, Name: fmt.Sprintf("%x", sum[:16]), Text: string(text), Retention: retention},
 	})
 }
+
+// RocketMQAlias replaces "property:KEYS" by "keys" in a result of [Name], because on RocketMQ both read the same field.
+func RocketMQAlias(name string) string { return keysProperty.ReplaceAllString(name, "${1}keys$2") }
+
+var keysProperty = regexp.MustCompile(`(^|\{)property:KEYS($|\}| without tag$)`)

@@ -1,0 +1,209 @@
+package grpclistener
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// suspendField is the number of the field suspend in ChangeInvisibleDurationRequest. It keeps the broker from counting
+// the next delivery. The SDK's protocol package does not have it yet, and RocketMQ 5.3 ignores it.
+const suspendField = 7
+
+// delivery is a message from its receipt until the broker has its answer. All that time it is kept invisible.
+type delivery struct {
+	*poller
+	message    Message
+	compressed bool
+	last       bool // The proxy will not deliver it again.
+
+	// overdue says that a handler ignores its context. The message is then no longer kept invisible, so that another
+	// consumer gets it.
+	overdue atomic.Bool
+
+	mu       sync.Mutex  // guards the fields below, and is held during each request that uses the handle
+	handle   string      // names the delivery in requests; each renewal gives a new one
+	expires  time.Time   // when the broker delivers the message again, at the latest
+	renewal  *time.Timer // calls renew
+	answered bool
+}
+
+func newDelivery(p *poller, m *pb.Message) *delivery {
+	properties := m.GetSystemProperties()
+	d := &delivery{
+		poller: p, message: newMessage(p.topic, m), compressed: properties.GetBodyEncoding() == pb.Encoding_GZIP,
+		last:   int(properties.GetDeliveryAttempt()) >= p.settings.deliveries,
+		handle: properties.GetReceiptHandle(), expires: time.Now().Add(p.options.Invisible),
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.renewal = time.AfterFunc(p.options.Invisible/3, d.renew)
+	return d
+}
+
+// awaitWorker takes a worker, and returns false if the listener stops first. A last delivery still runs during the
+// drain, because RocketMQ 5.3 would make it a dead letter if it were given back.
+func (d *delivery) awaitWorker() bool {
+	if d.last {
+		return acquire(d.drained, d.workers)
+	}
+	return acquire(d.stopping, d.workers)
+}
+
+// finish processes the message if it has a worker, and answers the broker.
+func (d *delivery) finish(hasWorker bool) {
+	if !hasWorker {
+		d.answer(consumer.Wait, consumer.RedeliveryPause)
+		return
+	}
+	action, pause := d.process()
+	d.answering <- struct{}{}
+	<-d.workers
+	d.answer(action, pause)
+	<-d.answering
+}
+
+// process tries the message until the broker has to act, or the listener stops. While its key is busy or the store is
+// down, the message stays here, because the proxy counts every delivery and would make it a dead letter without a run.
+func (d *delivery) process() (consumer.Action, time.Duration) {
+	pool.Stack()
+	batch := d.consumer.NewBatch([]*delivery{d})
+	defer d.consumer.Release(batch)
+	for {
+		action, pause := d.try(batch.Items[0])
+		if action != consumer.Wait || !sleep.For(d.stopping, pause) {
+			return action, pause
+		}
+	}
+}
+
+func (d *delivery) try(it *consumer.Item[*delivery]) (consumer.Action, time.Duration) {
+	watchdog := time.AfterFunc(longestTry(it.Delivery.Policy), func() { d.overdue.Store(true) })
+	defer watchdog.Stop()
+	return d.tries.Try(d.consumer.Lifecycle.HandlerContext(), it)
+}
+
+// longestTry returns how long one try can take if the handler obeys its context. It may wait for the store both before
+// and after the handler.
+func longestTry(p dedup.Policy) time.Duration {
+	return p.BusyWait + p.StoreWait + p.MaxConsumeTime + p.StoreWait + p.Lease
+}
+
+// renew keeps the message invisible for another Options.Invisible, and schedules the next renewal.
+func (d *delivery) renew() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.answered || d.overdue.Load() {
+		return
+	}
+	err := d.hide(d.options.Invisible, false)
+	switch {
+	case err == nil:
+		d.renewal.Reset(d.options.Invisible / 3)
+	case d.canRepeat(err):
+		d.renewal.Reset(failurePause)
+	default:
+		d.warn("a message could not be kept invisible, so the broker delivers it again and counts that", err)
+	}
+}
+
+// answer tells the broker what to do with the message. If that fails, the broker delivers it again, and its record then
+// leads to the same answer.
+func (d *delivery) answer(action consumer.Action, pause time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.answered = true
+	d.renewal.Stop()
+	err := d.send(action, pause)
+	for err != nil && d.canRepeat(err) && sleep.For(d.closing, failurePause) {
+		err = d.send(action, pause)
+	}
+	if err != nil {
+		d.warn("the broker has not taken the answer to a message, and delivers it again", err)
+	}
+}
+
+func (d *delivery) send(action consumer.Action, pause time.Duration) error {
+	switch action {
+	case consumer.Acknowledge:
+		return d.acknowledge()
+	case consumer.DeadLetter:
+		return d.deadLetter()
+	case consumer.Retry:
+		return d.hide(pause, false)
+	case consumer.Wait:
+	}
+	return d.hide(pause, true)
+}
+
+// canRepeat reports whether a failed request about the message may succeed if it is sent again.
+func (d *delivery) canRepeat(err error) bool {
+	return !isRefusal(err) && time.Now().Before(d.expires) && d.closing.Err() == nil
+}
+
+func (d *delivery) acknowledge() error {
+	ctx, cancel := context.WithTimeout(d.closing, callTimeout)
+	defer cancel()
+	response, err := d.session.rpc.AckMessage(ctx, &pb.AckMessageRequest{
+		Group: d.session.group(), Topic: d.session.resource(d.topic),
+		Entries: []*pb.AckMessageEntry{{MessageId: d.message.ID, ReceiptHandle: d.handle}},
+	})
+	if entries := response.GetEntries(); len(entries) == 1 { // Its status has the reason.
+		return d.session.check(entries[0].GetStatus(), err)
+	}
+	return d.session.check(response.GetStatus(), err)
+}
+
+// deadLetter moves the message to the group's dead-letter queue, which also acknowledges it.
+func (d *delivery) deadLetter() error {
+	ctx, cancel := context.WithTimeout(d.closing, callTimeout)
+	defer cancel()
+	response, err := d.session.rpc.ForwardMessageToDeadLetterQueue(ctx, &pb.ForwardMessageToDeadLetterQueueRequest{
+		Group: d.session.group(), Topic: d.session.resource(d.topic), ReceiptHandle: d.handle, MessageId: d.message.ID,
+		DeliveryAttempt: int32(d.message.DeliveryAttempt), MaxDeliveryAttempts: int32(d.settings.deliveries),
+	})
+	return d.session.check(response.GetStatus(), err)
+}
+
+// hide has the broker deliver the message again after a time, which replaces the earlier one. If uncounted is true,
+// that delivery does not use up a retry.
+func (d *delivery) hide(duration time.Duration, uncounted bool) error {
+	ctx, cancel := context.WithTimeout(d.closing, callTimeout)
+	defer cancel()
+	request := &pb.ChangeInvisibleDurationRequest{
+		Group: d.session.group(), Topic: d.session.resource(d.topic), ReceiptHandle: d.handle, MessageId: d.message.ID,
+		InvisibleDuration: durationpb.New(duration),
+	}
+	if uncounted {
+		field := protowire.AppendTag(nil, suspendField, protowire.VarintType)
+		request.ProtoReflect().SetUnknown(protowire.AppendVarint(field, protowire.EncodeBool(true)))
+	}
+	response, err := d.session.rpc.ChangeInvisibleDuration(ctx, request)
+	if err := d.session.check(response.GetStatus(), err); err != nil {
+		return err
+	}
+	d.handle = response.GetReceiptHandle()
+	d.expires = time.Now().Add(duration)
+	return nil
+}
+
+func (d *delivery) warn(text string, err error) {
+	d.consumer.Log.Warn("dedup: "+text, "consumerGroup", d.group, "topic", d.topic, "msgId", d.message.ID, "error", err)
+}
+
+// isRefusal reports whether the proxy has refused a request, so that sending it again would not help.
+func isRefusal(err error) bool {
+	var failure *callError
+	return errors.As(err, &failure) && failure.isRefusal()
+}

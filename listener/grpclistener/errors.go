@@ -1,0 +1,81 @@
+package grpclistener
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+)
+
+// missingGroup matches the texts of the proxy and of the broker, which report a missing group as an internal error.
+var missingGroup = regexp.MustCompile(`group not found|subscription group.* not exist`)
+
+// callError is the failure of a request to a proxy.
+type callError struct {
+	code pb.Code // unspecified if the proxy has not answered
+	text string  // safe to log
+}
+
+func (e *callError) Error() string { return e.text + ": " + e.remedy() }
+
+// isRefusal reports whether the proxy has refused the request, so that sending it again would not help.
+func (e *callError) isRefusal() bool {
+	switch e.code {
+	case pb.Code_REQUEST_TIMEOUT, pb.Code_TOO_MANY_REQUESTS, pb.Code_UNRECOGNIZED_CLIENT_TYPE:
+		return false
+	}
+	return e.code >= pb.Code_BAD_REQUEST && e.code < pb.Code_INTERNAL_ERROR
+}
+
+func (e *callError) remedy() string {
+	switch {
+	case e.code == pb.Code_TOPIC_NOT_FOUND:
+		return "create the topic, or correct its name or Options.Namespace"
+	case e.code == pb.Code_CONSUMER_GROUP_NOT_FOUND, missingGroup.MatchString(e.text):
+		return "create the consumer group, or correct its name"
+	case e.code == pb.Code_UNAUTHORIZED, e.code == pb.Code_FORBIDDEN:
+		return "check Server.AccessKey and Server.SecretKey, and give the account the right to consume the topic as the group"
+	case e.code == pb.Code_ILLEGAL_FILTER_EXPRESSION:
+		return "correct the filter of the subscription"
+	case e.code != pb.Code_CODE_UNSPECIFIED:
+		return "see the logs of the proxy and the broker"
+	case strings.Contains(e.text, "certificate"):
+		return "put the authority of the proxy's certificate into Server.TLS; if it has none, set Server.NoTLS"
+	}
+	return "check that the proxy is running, that Server.Endpoint is its gRPC port (8081 by default), " +
+		"and whether it needs TLS"
+}
+
+// check returns the error of a request, or nil. The proxy reports most errors in the status of a response.
+func (s Server) check(answer *pb.Status, err error) *callError {
+	if err == nil && answer.GetCode() == pb.Code_OK {
+		return nil
+	}
+	if err == nil {
+		return &callError{code: answer.GetCode(), text: s.redact(answer.GetCode().String() + ": " + answer.GetMessage())}
+	}
+	failure := status.Convert(err)
+	e := &callError{text: s.redact(failure.Message())}
+	switch failure.Code() {
+	case codes.Unauthenticated:
+		e.code = pb.Code_UNAUTHORIZED
+	case codes.PermissionDenied:
+		e.code = pb.Code_FORBIDDEN
+	case codes.InvalidArgument:
+		e.code = pb.Code_BAD_REQUEST
+	}
+	return e
+}
+
+// redact makes a text from the proxy safe to log. The proxy names the account in its refusals.
+func (s Server) redact(text string) string {
+	if s.AccessKey != "" {
+		text = strings.NewReplacer(s.AccessKey, "***", s.SecretKey, "***").Replace(text)
+	}
+	return printable.Line(fmt.Sprintf("%.500s", text))
+}

@@ -1,0 +1,94 @@
+package grpclistener
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// maxPauses bounds the list of pauses of a group that allows very many retries. The last pause is repeated.
+const maxPauses = 64
+
+var errOrderedGroup = errors.New("the consumer group is ordered, and this listener keeps no order: " +
+	"use listener.NewDedupOrderlyListener, or a group without consumeMessageOrderly")
+
+// groupSettings are the settings of a consumer group on the broker.
+type groupSettings struct {
+	// deliveries is how often the proxy delivers a message. After that it makes a dead letter, and tells nobody.
+	deliveries int
+	pauses     []time.Duration // before each retry; the last one is repeated
+}
+
+// readGroupSettings reads the proxy's answer to a registration. It refuses a group that the listener cannot serve.
+func readGroupSettings(answer *pb.Settings) (groupSettings, error) {
+	if answer.GetSubscription().GetFifo() {
+		return groupSettings{}, errOrderedGroup
+	}
+	policy := answer.GetBackoffPolicy()
+	g := groupSettings{deliveries: int(policy.GetMaxAttempts())}
+	if g.deliveries < 1 {
+		return g, fmt.Errorf("the consumer group allows %d deliveries, so every message would be a dead letter: "+
+			"set its retryMaxTimes to a number from 0 to %d", g.deliveries, math.MaxInt32-1)
+	}
+	for retry := range min(g.deliveries-1, maxPauses) {
+		pause := max(pauseBefore(retry, policy), consumer.RedeliveryPause)
+		g.pauses = append(g.pauses, min(pause, maxInvisible))
+	}
+	return g, nil
+}
+
+// pauseBefore returns the pause before a retry. Retries count from 0.
+func pauseBefore(retry int, policy *pb.RetryPolicy) time.Duration {
+	if list := policy.GetCustomizedBackoff().GetNext(); len(list) > 0 {
+		return list[min(retry, len(list)-1)].AsDuration()
+	}
+	backoff := policy.GetExponentialBackoff()
+	pause := float64(backoff.GetInitial().AsDuration()) * math.Pow(float64(backoff.GetMultiplier()), float64(retry))
+	return time.Duration(min(pause, float64(backoff.GetMax().AsDuration())))
+}
+
+// fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
+func (g groupSettings) fitPolicy(p dedup.Policy) dedup.Policy {
+	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
+	p.MaxAttempts = cmp.Or(p.MaxAttempts, g.deliveries)
+	return p.WithDefaults()
+}
+
+// maxRetryAfter returns the cap for dedup.RetryAfter.
+func (g groupSettings) maxRetryAfter(o consumer.Options) time.Duration {
+	candidates := append(settings.RocketMQDelayLevels(), g.pauses...)
+	return o.MaxRetryAfter(candidates, []time.Duration{0}, func(p dedup.Policy, raised []time.Duration) bool {
+		return len(checkRetentions(p, raised[0])) == 0
+	})
+}
+
+// validate reports each retention that can end while the broker hides a message.
+func (g groupSettings) validate(o consumer.Options, invisible time.Duration) error {
+	longest := slices.Max(append([]time.Duration{invisible}, g.pauses...))
+	var errs []error
+	for where, p := range o.Policies {
+		for _, err := range checkRetentions(p.WithDefaults(), longest) {
+			errs = append(errs, err.In(where+"."))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkRetentions returns an error for each retention of p that can end while a message is hidden for that long.
+func checkRetentions(p dedup.Policy, hidden time.Duration) []*settings.FieldError {
+	errs := consumer.CheckAttemptRetention(p, hidden)
+	if least := hidden + p.Lease; p.Retention < least {
+		errs = append(errs, settings.Invalid("Retention", p.Retention, "want %v or more: with the group's retry policy "+
+			"and Options.Invisible, a duplicate can come again after %v, and would run", least, hidden))
+	}
+	return errs
+}

@@ -1,0 +1,185 @@
+package grpclistener
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// name begins every error text.
+const name = "grpclistener"
+
+// sqlPrefix marks the result of SQL92.
+const sqlPrefix = "\x00SQL92 "
+
+// Handler runs one message. Return nil when the work is done, and an error to get the message again. An error marked by
+// [dedup.Permanent] sends it to the dead-letter queue.
+//
+// The context is cancelled when another consumer may run the key, after MaxConsumeTime, and when [Listener.Run] runs
+// out of time at its end. [dedup.FromContext] returns the key and the number of the attempt.
+type Handler func(context.Context, *Message) error
+
+// TxHandler handles one message in a transaction. Write through tx and return nil: your changes and the record of the
+// key are then committed together. After an error both are rolled back. Never commit or roll back yourself, and run no
+// statement that commits, such as CREATE TABLE.
+type TxHandler func(context.Context, *sql.Tx, *Message) error
+
+// Listener runs the handlers of one consumer group once per business key. It is safe for concurrent use.
+type Listener struct {
+	group    string
+	options  Options
+	consumer *consumer.Consumer[*delivery]
+	ready    chan struct{}
+
+	mu            sync.Mutex // guards the fields below; they do not change while running is true
+	running       bool       // Run is in progress, or has got as far as Ready
+	subscriptions []subscription
+}
+
+// subscription is a topic with the filter for its messages.
+type subscription struct {
+	topic  string
+	filter *pb.FilterExpression
+}
+
+// New returns a listener for a consumer group, which must exist on the broker. The error lists every bad option.
+// Neither the store nor RocketMQ is contacted.
+func New(group string, s store.Store, o Options) (*Listener, error) {
+	l := &Listener{group: group, options: o.withDefaults(), ready: make(chan struct{})}
+	if err := l.options.validate(group, s); err != nil {
+		return nil, err
+	}
+	var err error
+	l.consumer, err = consumer.New(l.broker(groupSettings{}), s, l.options.shared(group))
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// broker describes RocketMQ to the shared consumer.
+func (l *Listener) broker(g groupSettings) consumer.Broker[*delivery] {
+	return consumer.Broker[*delivery]{
+		Name: name, Kind: status.RocketMQGRPC, DefaultKey: defaultKey, Decode: l.options.decode, CopyFields: copyFields,
+		FitPolicy: g.fitPolicy, MaxRetryAfter: g.maxRetryAfter(l.options.shared(l.group)), OneTry: true,
+		KeyAlias: keycheck.RocketMQAlias,
+	}
+}
+
+// SQL92 returns a filter for [Listener.Subscribe] that selects messages by their properties, such as
+// SQL92("amount > 100"). The broker needs enablePropertyFilter=true.
+func SQL92(expression string) string { return sqlPrefix + expression }
+
+// Subscribe has h run the messages of a topic. The filter is "*" or "" for all of them, tags such as
+// "created || paid", or a result of [SQL92]. The group skips the other messages for good, so give all its consumers the
+// same filter. Call Subscribe before Run.
+func (l *Listener) Subscribe(topic, filter string, h Handler) error {
+	var handler consumer.Handler[*delivery]
+	if h != nil {
+		handler.One = func(ctx context.Context, d *delivery) error { return h(ctx, d.message.clone()) }
+	}
+	return l.subscribe(topic, filter, &handler)
+}
+
+// SubscribeTx is [Listener.Subscribe] with a transaction for each message. The store must be a [store.Transactor], such
+// as mysqlstore, and h must write only through tx. Anything else that h does can happen again. [dedup.Guard.DoTx] tells
+// which fields of the policy count. On MySQL, Run fails unless the pool uses mysqlstore.Connector.
+func (l *Listener) SubscribeTx(topic, filter string, h TxHandler) error {
+	var handler consumer.Handler[*delivery]
+	if h != nil {
+		handler.Tx = func(ctx context.Context, tx *sql.Tx, d *delivery) error { return h(ctx, tx, d.message.clone()) }
+	}
+	return l.subscribe(topic, filter, &handler)
+}
+
+func (l *Listener) subscribe(topic, filter string, h *consumer.Handler[*delivery]) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := subscription{topic: topic, filter: parseFilter(filter)}
+	if err := l.checkSubscription(s, h); err != nil {
+		return fmt.Errorf("%s: subscribe to %q: %w", name, topic, err)
+	}
+	l.consumer.Handlers.Set(topic, h)
+	l.subscriptions = append(l.subscriptions, s)
+	return nil
+}
+
+func (l *Listener) checkSubscription(s subscription, h *consumer.Handler[*delivery]) error {
+	selector := s.selector()
+	switch {
+	case l.running:
+		return errors.New("the listener is running: subscribe before Run or Start")
+	case !resourceName.MatchString(s.topic):
+		return errors.New(resourceNameForm)
+	case slices.Contains(l.consumer.Handlers.Topics(), s.topic):
+		return errors.New(`it has a handler already: join the tags with "||" in one subscription`)
+	case slices.Contains(selector.Tags, ""), slices.Contains(selector.Tags, "*"):
+		return errors.New(`the filter has an empty tag or a * among its tags: want "*", or tags such as "created || paid"`)
+	}
+	return l.consumer.CheckHandler(s.topic, h)
+}
+
+func parseFilter(filter string) *pb.FilterExpression {
+	if expression, isSQL := strings.CutPrefix(filter, sqlPrefix); isSQL {
+		return &pb.FilterExpression{Type: pb.FilterType_SQL, Expression: expression}
+	}
+	return &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: cmp.Or(strings.TrimSpace(filter), "*")}
+}
+
+// selector describes the filter for tools.
+func (s subscription) selector() (selector status.Selector) {
+	if s.filter.Type == pb.FilterType_SQL {
+		return status.Selector{Unknown: true}
+	}
+	if s.filter.Expression == "*" {
+		return selector
+	}
+	for tag := range strings.SplitSeq(s.filter.Expression, "||") {
+		selector.Tags = append(selector.Tags, strings.TrimSpace(tag))
+	}
+	return selector
+}
+
+// Start calls [Listener.Run] in the background. It returns nil at [Listener.Ready], or the reason why the start failed.
+// The context limits only the start; call [Listener.Close] to stop.
+func (l *Listener) Start(ctx context.Context, server Server) error {
+	return l.consumer.Lifecycle.Start(ctx, l.ready, func(ctx context.Context) error { return l.Run(ctx, server) })
+}
+
+// Close stops the listener, and waits as Run does at its end. After Start, it returns the error with which the listener
+// ended. If you have called Run, that call ends and returns the error instead. You may call Close at any time and more
+// than once, but not from a handler. The store stays open.
+func (l *Listener) Close() error { return l.consumer.Lifecycle.Close() }
+
+// Ready returns a channel that is closed when the brokers have answered the first request for each topic. A new group
+// gets every message that is sent after that. If a topic has no messages, the answer takes five seconds; messages that
+// arrive meanwhile run at once. Later problems show in the log and in the gauge broker_problems.
+func (l *Listener) Ready() <-chan struct{} { return l.ready }
+
+// Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and at /readyz. The first
+// always answers 200. The second answers 200 from [Listener.Ready] until the drain begins, and 503 otherwise.
+// It calls no server and needs no login. An outage of the store or of RocketMQ changes neither answer.
+func (l *Listener) Probes() http.Handler { return l.consumer.Lifecycle.Probes(l.ready) }
+
+// Stats returns the gauges of the engine.
+func (l *Listener) Stats() dedup.Stats { return l.consumer.Guard.Stats() }
+
+// Gauges returns the numbers of the engine and the store for metrics; see [dedup.Guard.Gauges].
+func (l *Listener) Gauges() []store.Gauge { return l.consumer.Guard.Gauges() }
+
+// Healthy returns the [dedup.Loss] that was detected within the last minute, or nil.
+func (l *Listener) Healthy() error { return l.consumer.Guard.Healthy() }

@@ -1,0 +1,149 @@
+package grpclistener
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/grpcmsg"
+)
+
+// maxBody is the largest body, in bytes, that the listener decompresses by itself.
+const maxBody = 64 << 20
+
+// Message is a message that a handler gets. Each run has its own copy.
+type Message struct {
+	Topic      string
+	Tag        string
+	Keys       []string
+	ID         string            // made by the producer's client; every delivery has the same
+	Body       []byte            // decompressed
+	Properties map[string]string // those that the producer has added
+
+	MessageGroup string    // of a message in a FIFO topic
+	BornTime     time.Time // when the producer sent it, by the producer's clock
+
+	// DeliveryAttempt counts the broker's deliveries from 1, including those that a crash has interrupted.
+	// dedup.FromContext has the number of the handler's attempt.
+	DeliveryAttempt int
+
+	traceContext string
+}
+
+// GetProperty returns the property with that name, or "". It also knows the names under which the remoting protocol has
+// the other fields, such as KEYS and TAGS. A key function finds the *Message in key.Message.Source.
+func (m *Message) GetProperty(name string) string {
+	switch name {
+	case "KEYS":
+		return strings.Join(m.Keys, " ")
+	case "TAGS":
+		return m.Tag
+	case "UNIQ_KEY":
+		return m.ID
+	case "__SHARDINGKEY":
+		return m.MessageGroup
+	case "TRACE_CONTEXT":
+		return m.traceContext
+	}
+	return m.Properties[name]
+}
+
+// DefaultKey makes a key from the message's ID and a hash of its body. It recognizes every redelivery. A message that
+// the producer sends again has a new ID, and runs again; to recognize those, give the topic a business key.
+func DefaultKey() key.Func { return defaultKey }
+
+// defaultKey is a named function and no closure, so that the shared consumer can recognize it by its address.
+func defaultKey(m *key.Message) (string, error) {
+	if m.ID == "" {
+		return "", errors.New(name + ": default key: the message has no ID; every proxy sets one")
+	}
+	return grpcmsg.DefaultKey(m.ID, m.Body), nil
+}
+
+// newMessage converts a message of the protocol. Its body may still be compressed.
+func newMessage(topic string, from *pb.Message) Message {
+	p := from.GetSystemProperties()
+	return Message{
+		Topic: topic, Tag: p.GetTag(), Keys: p.GetKeys(), ID: p.GetMessageId(), Body: from.GetBody(),
+		Properties: from.GetUserProperties(), MessageGroup: p.GetMessageGroup(), BornTime: p.GetBornTimestamp().AsTime(),
+		DeliveryAttempt: int(p.GetDeliveryAttempt()), traceContext: p.GetTraceContext(),
+	}
+}
+
+// clone returns a copy that shares no memory with m.
+func (m *Message) clone() *Message {
+	c := *m
+	c.Keys = slices.Clone(m.Keys)
+	c.Body = bytes.Clone(m.Body)
+	c.Properties = maps.Clone(m.Properties)
+	return &c
+}
+
+// copyFields returns a deep copy of what a key function gets.
+func copyFields(fields key.Message) *key.Message {
+	m := fields.Source.(*Message).clone()
+	fields.Source = m
+	fields.Body = m.Body
+	return &fields
+}
+
+// decode describes a delivery for the shared consumer. It decompresses the body in place.
+func (o *Options) decode(d *delivery, to *consumer.Message) {
+	m := &d.message
+	if d.compressed {
+		body, err := o.decompress(m.Body)
+		if err != nil {
+			to.Err = fmt.Errorf("%s: %w: message %s: %w", name, consumer.ErrCompressed, m.ID, err)
+		} else {
+			m.Body = body
+			d.compressed = false
+		}
+	}
+	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.GetProperty("KEYS"), ID: m.ID, Body: m.Body, Source: m}
+	to.Topic = m.Topic
+	to.Number = grpcmsg.Number(m.ID, m.Body)
+	to.Properties = m
+	to.Redelivered = m.DeliveryAttempt > 1
+	to.Last = d.last
+}
+
+// decompress returns the plain form of a body that the proxy calls compressed. The proxy labels every format as gzip,
+// so the first bytes decide. Some producers flag plain bodies, so a body of no known format is returned as it is.
+func (o *Options) decompress(body []byte) ([]byte, error) {
+	switch {
+	case bytes.HasPrefix(body, []byte("\x78")):
+		return readAll(zlib.NewReader(bytes.NewReader(body)))
+	case bytes.HasPrefix(body, []byte("\x1f\x8b")):
+		return readAll(gzip.NewReader(bytes.NewReader(body)))
+	case bytes.HasPrefix(body, []byte("\x28\xb5\x2f\xfd")):
+		return consumer.Decompress(o.Decompress, "zstd", body)
+	case bytes.HasPrefix(body, []byte("\x04\x22\x4d\x18")):
+		return consumer.Decompress(o.Decompress, "lz4", body)
+	}
+	return body, nil
+}
+
+// readAll reads a decompressed body. It takes both results of the decompressor's constructor.
+func readAll(r io.Reader, err error) (body []byte, _ error) {
+	if err == nil {
+		body, err = io.ReadAll(io.LimitReader(r, maxBody+1))
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("it is damaged: have the producer send the message again: %w", err)
+	case len(body) > maxBody:
+		return nil, fmt.Errorf("it has more than %d MB: have the producer send smaller messages", maxBody>>20)
+	}
+	return body, nil
+}

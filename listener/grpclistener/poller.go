@@ -1,0 +1,146 @@
+package grpclistener
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+)
+
+const (
+	// pollTime is how long a request for messages waits for the first one. It is the shortest time that the proxy
+	// allows, because the start and the stop of a listener wait for such a request.
+	pollTime = 5 * time.Second
+
+	maxBatch = 32 // the most messages that the proxy returns for one request
+)
+
+// poller receives the messages of one topic from one broker, by long polling.
+type poller struct {
+	*run
+	subscription
+
+	queue      *pb.MessageQueue
+	session    *session
+	stop       context.CancelFunc
+	deliveries backport.WaitGroup
+	firstError chan error // gets the result of the first poll
+}
+
+func startPoller(r *run, s subscription, queue *pb.MessageQueue) *poller {
+	ctx, stop := context.WithCancel(r.stopping)
+	p := &poller{run: r, subscription: s, queue: queue, stop: stop, firstError: make(chan error, 1)}
+	r.tasks.Go(func() { p.pollUntilStopped(ctx) })
+	return p
+}
+
+// awaitFirstAnswers returns an error if a broker refuses its first poll, or if none answers. The listener starts
+// although some brokers are down.
+func awaitFirstAnswers(ctx context.Context, pollers []*poller) error {
+	var failures []error
+	for _, p := range pollers {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-p.firstError:
+			if isRefusal(err) {
+				return err
+			}
+			if err != nil {
+				failures = append(failures, err)
+			}
+		}
+	}
+	if len(failures) == len(pollers) {
+		return failures[0]
+	}
+	return nil
+}
+
+// pollUntilStopped returns when ctx has ended and all its messages are answered.
+func (p *poller) pollUntilStopped(ctx context.Context) {
+	var err error
+	p.session, err = p.access.open(p.queue.GetBroker().GetEndpoints())
+	if err != nil {
+		p.report(err)
+		return
+	}
+	defer p.session.release()
+	defer p.deliveries.Wait()
+	defer p.setProblem(p, "", nil)
+	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
+	for ctx.Err() == nil {
+		messages, err := p.poll()
+		p.report(err)
+		p.dispatch(messages)
+		if err != nil {
+			sleep.For(ctx, failurePause)
+		}
+	}
+}
+
+// report makes the result of a poll known to the start, the log and the gauges.
+func (p *poller) report(err error) {
+	select {
+	case p.firstError <- err:
+	default:
+	}
+	broker := printable.Line(p.queue.GetBroker().GetName())
+	p.setProblem(p, "topic "+p.topic+" cannot be read from "+broker, err)
+}
+
+// poll asks for messages once. It returns those that it has got, also with an error.
+func (p *poller) poll() (messages []*pb.Message, _ error) {
+	ctx, cancel := context.WithTimeout(p.closing, pollTime+callTimeout)
+	defer cancel()
+	batch := min(p.options.Parallel, maxBatch)
+	stream, err := p.session.rpc.ReceiveMessage(ctx, &pb.ReceiveMessageRequest{
+		Group: p.session.group(), MessageQueue: p.queue, FilterExpression: p.filter, BatchSize: int32(batch),
+		InvisibleDuration: durationpb.New(p.options.Invisible), LongPollingTimeout: durationpb.New(pollTime),
+	})
+	var answer *pb.Status
+	for err == nil {
+		var response *pb.ReceiveMessageResponse
+		response, err = stream.Recv()
+		switch {
+		case response.GetStatus() != nil:
+			answer = response.GetStatus()
+		case response.GetMessage() != nil && len(messages) == maxBatch:
+			err = fmt.Errorf("the proxy sends more than %d messages, although %d were asked for", len(messages), batch)
+		case response.GetMessage() != nil:
+			messages = append(messages, response.GetMessage())
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return messages, p.session.check(nil, err)
+	}
+	if answer.GetCode() == pb.Code_MESSAGE_NOT_FOUND {
+		return messages, nil
+	}
+	return messages, p.session.check(answer, nil)
+}
+
+// dispatch starts a goroutine for each message. It returns when none of them waits for a worker any more, so the number
+// of messages in memory is bounded.
+func (p *poller) dispatch(messages []*pb.Message) {
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	for _, m := range messages {
+		d := newDelivery(p, m)
+		waiting.Add(1)
+		p.deliveries.Go(func() {
+			hasWorker := d.awaitWorker()
+			waiting.Done()
+			d.finish(hasWorker)
+		})
+	}
+}

@@ -1,0 +1,158 @@
+package grpclistener
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha1"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+)
+
+const (
+	// callTimeout limits each request to a proxy, apart from the time for which a request for messages may wait.
+	callTimeout = 10 * time.Second
+
+	// maxResponse is the size in bytes of the largest request that a proxy accepts by default, and so of any message.
+	maxResponse = 130 << 20
+
+	// sdkVersion is the version of the SDK whose protocol package the listener uses.
+	sdkVersion = "5.1.3"
+)
+
+var (
+	hostName  = regexp.MustCompile(`^[\w.-]+$`)
+	accessKey = regexp.MustCompile(`^[!-+\-.0-~]*$`) // printable ASCII without the separators of the header
+)
+
+// Server says how to reach RocketMQ.
+type Server struct {
+	// Endpoint is the gRPC address of a proxy, such as "mq.example.com:8081". Separate several with ";".
+	Endpoint string
+
+	// AccessKey and SecretKey are the account. Leave both empty if the proxy has no access control.
+	AccessKey, SecretKey string
+
+	// TLS is optional. Without it, the proxy's certificate must be signed by an authority that the system trusts.
+	TLS *tls.Config
+
+	// NoTLS turns encryption off, so anyone on the network can read messages and act as your account. A proxy that has
+	// not been given a certificate needs this setting.
+	NoTLS bool
+}
+
+// validate reports every mistake at once, and returns the addresses of Endpoint.
+func (s Server) validate() (*pb.Endpoints, error) {
+	endpoints, err := parseEndpoints(s.Endpoint)
+	errs := []error{err}
+	if (s.AccessKey == "") != (s.SecretKey == "") {
+		errs = append(errs, errors.New("only one of Server.AccessKey and Server.SecretKey is set: set both or neither"))
+	}
+	if !accessKey.MatchString(s.AccessKey) {
+		errs = append(errs, errors.New("Server.AccessKey has a blank, a line break, a comma, a slash or a character "+
+			"that is not ASCII: remove it"))
+	}
+	if s.NoTLS && s.TLS != nil {
+		errs = append(errs, errors.New("both Server.TLS and Server.NoTLS are set: leave one out"))
+	}
+	return endpoints, errors.Join(errs...)
+}
+
+// parseEndpoints parses Server.Endpoint. Its error does not quote the text, which may be a URL with a password.
+func parseEndpoints(text string) (*pb.Endpoints, error) {
+	endpoints := &pb.Endpoints{Scheme: pb.AddressScheme_DOMAIN_NAME}
+	for address := range strings.SplitSeq(text, ";") {
+		host, portText, errSplit := net.SplitHostPort(strings.TrimSpace(address))
+		port, errPort := strconv.ParseUint(portText, 10, 16)
+		ip, errIP := netip.ParseAddr(host)
+		validHost := errIP == nil || hostName.MatchString(host)
+		if errSplit != nil || errPort != nil || !validHost {
+			return nil, errors.New(`Server.Endpoint is no address: want a host and a port, such as "mq.example.com:8081"`)
+		}
+		switch {
+		case ip.Is4():
+			endpoints.Scheme = pb.AddressScheme_IPv4
+		case ip.Is6():
+			endpoints.Scheme = pb.AddressScheme_IPv6
+		}
+		endpoints.Addresses = append(endpoints.Addresses, &pb.Address{Host: host, Port: int32(port)})
+	}
+	return endpoints, nil
+}
+
+// addressesOf returns the addresses as host:port.
+func addressesOf(endpoints *pb.Endpoints) (addresses []string) {
+	for _, a := range endpoints.GetAddresses() {
+		addresses = append(addresses, net.JoinHostPort(a.GetHost(), strconv.Itoa(int(a.GetPort()))))
+	}
+	return addresses
+}
+
+// dial returns a connection to the first of the addresses that answers. It connects at its first call, and again
+// whenever it breaks.
+func (s Server) dial(addresses []string, headers signer) (*grpc.ClientConn, error) {
+	var state resolver.State
+	for _, address := range addresses {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: address, ServerName: address})
+	}
+	fixed := manual.NewBuilderWithScheme("rocketmq")
+	fixed.InitialState(state)
+	transport := credentials.NewTLS(s.TLS)
+	if s.NoTLS {
+		transport = insecure.NewCredentials()
+	}
+	reconnect := backoff.DefaultConfig
+	reconnect.MaxDelay = 3 * time.Second // With the default, it could take two minutes to notice a restarted proxy.
+	return grpc.NewClient("rocketmq:///proxy",
+		grpc.WithResolvers(fixed),
+		grpc.WithNoProxy(), // HTTPS_PROXY is meant for the web, and would apply to the made-up name above.
+		grpc.WithTransportCredentials(transport),
+		grpc.WithPerRPCCredentials(headers),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: callTimeout / 2}),
+		// A proxy refuses frequent pings, so they are sent only if even the heartbeats get no answer.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: heartbeatInterval + time.Second, Timeout: callTimeout / 2}),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
+	)
+}
+
+// signer makes the headers of each request.
+type signer struct {
+	server    Server
+	clientID  string
+	namespace string
+}
+
+// GetRequestMetadata returns the headers. The protocol signs only the time, with HMAC-SHA1.
+func (s signer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	now := time.Now().UTC().Format("20060102T150405Z")
+	headers := map[string]string{
+		"x-mq-language": "GO", "x-mq-protocol": "v2", "x-mq-client-version": sdkVersion, "x-mq-client-id": s.clientID,
+		"x-mq-namespace": s.namespace, "x-mq-request-id": rand.Text(), "x-mq-date-time": now,
+	}
+	if s.server.AccessKey != "" {
+		signature := hmac.New(sha1.New, []byte(s.server.SecretKey))
+		_, _ = signature.Write([]byte(now)) // It never fails.
+		headers["authorization"] = fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s//Rocketmq, SignedHeaders=x-mq-date-time, "+
+			"Signature=%X", s.server.AccessKey, signature.Sum(nil))
+	}
+	return headers, nil
+}
+
+// RequireTransportSecurity returns false, so that Server.NoTLS works.
+func (signer) RequireTransportSecurity() bool { return false }
