@@ -94,6 +94,9 @@ type Broker struct {
 	// a time. The client starts at the oldest message whenever it has no valid offset, and the listener reports nothing
 	// about topics and offsets. The scenarios about the retry topic, the audit and parallel handlers are left out.
 	UsersClient bool
+	// WaitsPastTheEnd says that the user's client keeps an offset that is past the end of its queue, and so loses the
+	// messages before that offset. The scenario about such an offset is left out.
+	WaitsPastTheEnd bool
 	// Ordered says that the listener handles one message of a queue at a time, and retries it in place. The scenarios
 	// about parallel handlers are left out.
 	Ordered bool

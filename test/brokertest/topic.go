@@ -17,13 +17,15 @@ func topicScenarios(b Broker) []scenario {
 		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
 		{name: "a topic grows and is trimmed while the group is down", short: true, trims: true, run: growsWhileDown},
 		{name: "retention removes unread messages", short: true, trims: true, run: trimmedWhileDown},
-		{name: "an offset past the end does not rewind", short: true, run: pastTheEnd},
 		{name: "a topic is created again with fewer messages", short: true, run: recreatedUnderConsumer(20)},
 		{name: "a topic is created again with more messages", short: true, run: recreatedUnderConsumer(50)},
 		{name: "a topic is created again while the group is down", short: true, run: recreatedWhileDown},
 		{name: "a member joins just after a topic was created again", short: true, run: joinAfterRecreation},
 		{name: "a topic is missing at the start", short: true, run: missingAtStart},
 		{name: "a topic is deleted under a consumer", run: deletedUnderConsumer},
+	}
+	if !b.WaitsPastTheEnd {
+		all = append(all, scenario{name: "an offset past the end does not rewind", short: true, run: pastTheEnd})
 	}
 	if !b.UsersClient {
 		all = append(all, scenario{

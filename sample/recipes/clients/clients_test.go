@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
 
@@ -21,17 +22,21 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 					return d
 				},
 				UsersClient: true, EmptyBodies: true, MaxBody: 1_000_000, MaxHeaders: 100_000,
+				WaitsPastTheEnd: client == "Reader", Short: client == "Reader" && tier.Current() < tier.Long,
 			})
-			for name, scenario := range map[string]func(*brokertest.Fixture, *driver){
-				"one poison record among 1,000":                          poisonRecord,
-				"a stop between two tries commits no later record":       stopBetweenTries,
-				"a member joins while a handler runs and loses nothing":  joinDuringRun,
-				"the offset does not fall when a paused partition moves": moveDuringPause,
-				"a dead letter has its topic, position and cause":        deadLetterHeaders,
-				"no aborted order runs":                                  abortThenCommit,
-				"no order runs before its transaction has ended":         openTransaction,
-				"a marker is skipped, and a record like it runs":         markerAndSimilarRecord,
-			} {
+			scenarios := map[string]func(*brokertest.Fixture, *driver){
+				"one poison record among 1,000":                              poisonRecord,
+				"a stop between two tries commits no later record":           stopBetweenTries,
+				"a member joins while a handler runs and loses nothing":      joinDuringRun,
+				"only a Reader lowers the offset of a partition it has lost": moveDuringPause,
+				"a dead letter has its topic, position and cause":            deadLetterHeaders,
+			}
+			if client != "Reader" { // See TestAReaderRunsAbortedOrdersAndIsStoppedAtTheMarker.
+				scenarios["no aborted order runs"] = abortThenCommit
+				scenarios["no order runs before its transaction has ended"] = openTransaction
+				scenarios["a marker is skipped, and a record like it runs"] = markerAndSimilarRecord
+			}
+			for name, scenario := range scenarios {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					d := newDriver(t, client)

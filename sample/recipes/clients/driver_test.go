@@ -51,6 +51,9 @@ func (l *recipeLog) has(text string) bool {
 }
 
 func TestMain(m *testing.M) {
+	if task := os.Getenv(readerEnv); task != "" {
+		runReaderProcess(task)
+	}
 	_ = flag.Set("test.parallel", testserver.KafkaParallel) // The command line can override this.
 	log.SetOutput(&logged)
 	os.Exit(m.Run())
@@ -60,7 +63,7 @@ func TestMain(m *testing.M) {
 // than by default, and tolerates longer stalls. Its ID gives a single partition to the newest member.
 type recipe func(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error
 
-var recipes = map[string]recipe{"Sarama": withSarama, "kafka-go": withKafkaGo}
+var recipes = map[string]recipe{"Sarama": withSarama, "Reader": withReader, "kafka-go": withKafkaGo}
 
 func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
 	config := clients.SaramaConfig()
@@ -90,34 +93,22 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 	group := kafka.ConsumerGroupConfig{
 		Brokers: []string{d.address}, Topics: []string{d.Name(brokertest.Orders)}, ID: d.group,
 		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, Timeout: time.Minute,
-		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))}, StartOffset: d.startOffset,
+		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	}
 	charge := func(ctx context.Context, r kafka.Message) error { return h(ctx, messageOf(r)) }
 	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, group, l, charge) })
 }
 
-// withReader is the loop around a kafka.Reader that docs/other-clients.md warns of.
 func withReader(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group,
-		IsolationLevel: kafka.ReadCommitted, MaxWait: time.Second,
-		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
+		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group, StartOffset: d.startOffset,
+		CommitInterval: time.Second, WatchPartitionChanges: true, ErrorLogger: kafka.LoggerFunc(log.Printf),
+		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, MaxWait: time.Second,
+		IsolationLevel: kafka.ReadCommitted, Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	})
 	defer reader.Close()
-	return l.Run(ctx, func(ctx context.Context) error {
-		for ctx.Err() == nil {
-			r, err := reader.FetchMessage(ctx)
-			if err != nil {
-				continue
-			}
-			m := anylistener.Message{Topic: r.Topic, Key: string(r.Key), Body: r.Value, Headers: messageOf(r).Headers}
-			if err := l.Handle(ctx, m, func(ctx context.Context) error { return h(ctx, messageOf(r)) }); err != nil {
-				return err
-			}
-			_ = reader.CommitMessages(ctx, r) // After a failure the record comes again.
-		}
-		return nil
-	})
+	charge := func(ctx context.Context, r kafka.Message) error { return h(ctx, messageOf(r)) }
+	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeReader(ctx, reader, l, charge) })
 }
 
 func messageOf(r kafka.Message) brokertest.Message {
@@ -136,9 +127,9 @@ type driver struct {
 	kafka                  *kgo.Client
 	admin                  *kadm.Client
 	transactional          bool         // Send commits a transaction
-	startOffset            int64        // for kafka-go
+	startOffset            int64        // for the Reader
 	started                atomic.Int64 // the number of clients so far
-	suspended              []*consumer  // the consumers that Delete has stopped
+	suspended              []*consumer  // the consumers that wait until Create has made their topic
 
 	mu        sync.Mutex // guards consumers
 	consumers []*consumer
@@ -297,6 +288,9 @@ type consumer struct {
 }
 
 func (c *consumer) Stop() error {
+	if c.cancel == nil { // Its topic was never created.
+		return nil
+	}
 	c.cancel()
 	<-c.ended
 	return c.err
@@ -311,9 +305,14 @@ func (c *consumer) hasEnded() bool {
 	}
 }
 
+// Start holds a consumer of kafka-go back until its topic exists, as docs/other-clients.md tells the user to.
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
 	c := &consumer{}
 	c.start = func() error { return d.run(c, s, o, h) }
+	if d.client != "Sarama" && len(d.ends(brokertest.Orders)) == 0 {
+		d.suspended = append(d.suspended, c)
+		return c, nil
+	}
 	if err := c.start(); err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"log"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/segmentio/kafka-go"
@@ -21,13 +22,14 @@ func check(err error) {
 	}
 }
 
-func ExampleConsumeKafkaGo() {
+func ExampleConsumeReader() {
 	brokers := []string{"127.0.0.1:9092"}
 	charge := func(context.Context, kafka.Message) error { return nil }
-	group := kafka.ConsumerGroupConfig{Brokers: brokers, ID: "billing", Topics: []string{"orders"}}
-	consume := func(ctx context.Context, l *anylistener.Listener) error {
-		return clients.ConsumeKafkaGo(ctx, group, l, charge)
-	}
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: brokers, GroupID: "billing", Topic: "orders",
+		CommitInterval: time.Second, WatchPartitionChanges: true, ErrorLogger: kafka.LoggerFunc(log.Printf),
+	})
+	defer reader.Close()
 	saveDeadLetter := clients.KafkaGoDeadLetter(brokers, "billing-dead")
 
 	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
@@ -39,5 +41,5 @@ func ExampleConsumeKafkaGo() {
 	check(err)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	check(l.Run(ctx, func(ctx context.Context) error { return consume(ctx, l) }))
+	check(l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeReader(ctx, reader, l, charge) }))
 }

@@ -94,24 +94,6 @@ func markerAndSimilarRecord(f *brokertest.Fixture, d *driver) {
 	f.AwaitRuns(1, "A", "")
 }
 
-// If a new kafka-go fails this test, correct the warning in docs/other-clients.md.
-func TestAReaderRunsAbortedOrdersAndIsStoppedAtTheMarker(t *testing.T) {
-	for name, end := range map[string]kgo.TransactionEndTry{"abort": kgo.TryAbort, "commit": kgo.TryCommit} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d := newDriver(t, "kafka-go")
-			d.recipe = withReader
-			f := brokertest.NewFixture(t, d)
-			f.Create(brokertest.Orders, 1)
-			f.Must(d.begin(brokertest.Order("A")).EndTransaction(f.Context(), end))
-			f.Consume()
-			wantTransactionError(f, d, 1)
-			f.AwaitRuns(1, "A")
-			f.AwaitRuns(0, "")
-		})
-	}
-}
-
 func TestKafkaGoContinuesInTheMiddleOfABatch(t *testing.T) {
 	t.Parallel()
 	f := brokertest.NewFixture(t, newDriver(t, "kafka-go"))
@@ -123,20 +105,13 @@ func TestKafkaGoContinuesInTheMiddleOfABatch(t *testing.T) {
 	f.AwaitRuns(0, ids[:4]...)
 }
 
-func TestKafkaGoCanStartAtTheEnd(t *testing.T) {
-	t.Parallel()
-	d := newDriver(t, "kafka-go")
-	d.startOffset = kafka.LastOffset
-	f := brokertest.NewFixture(t, d)
-	f.Create(brokertest.Orders, 1)
-	old := f.SendOrders("old", 3)
-	f.Consume()
-	f.Await("the start offset to be committed", func() bool { return d.committed() == 3 })
-	f.Must(d.consumers[0].Stop())
-	missed := f.SendOrders("while-stopped", 1)
-	f.Consume()
-	f.AwaitRuns(1, missed...)
-	f.AwaitRuns(0, old...)
+func TestKafkaGoRefusesToStartAtTheEnd(t *testing.T) {
+	group := kafka.ConsumerGroupConfig{
+		Brokers: []string{"127.0.0.1:1"}, ID: "billing", Topics: []string{"orders"}, StartOffset: kafka.LastOffset,
+	}
+	if err := clients.ConsumeKafkaGo(t.Context(), group, nil, nil); !strings.Contains(fmt.Sprint(err), "FirstOffset") {
+		t.Errorf("got %v, want a refusal that names FirstOffset", err)
+	}
 }
 
 // The orders of each codec are larger than one fetch when they are decompressed.
@@ -155,12 +130,13 @@ func TestKafkaGoReadsEveryCompression(t *testing.T) {
 	f.AwaitRuns(1, strings.Split("ABCDEFGH", "")...)
 }
 
-// In moveDuringPause, the first member could finish its record only after the second has committed 20 later ones.
+// In moveDuringPause, the first member could finish its record only after the second has committed 20 later ones. A
+// Reader then moves the offset back (kafka-go's issue 1308), so they run again in a restart after their records expire.
 func moveDuringPause(f *brokertest.Fixture, d *driver) {
 	var moved atomic.Bool
 	f.Options.Retries = 1000
 	f.Create(brokertest.Orders, 1)
-	f.SendOrders("order", 21)
+	ids := f.SendOrders("order", 21)
 	first, err := d.Start(f.Store, f.Options, func(context.Context, brokertest.Message) error {
 		if moved.Load() {
 			return nil
@@ -178,14 +154,26 @@ func moveDuringPause(f *brokertest.Fixture, d *driver) {
 	}
 	f.Await("the first member to pause", blocked)
 	f.ExpireRecords() // With a shared store, the first member would skip its record too early.
-	f.Consume()
+	second := f.Consume()
 	f.Await("all offsets to be committed", func() bool { return d.committed() == 21 })
 	moved.Store(true)
 	f.Await("the first member to leave its record", func() bool { return !blocked() })
-	f.Must(first.Stop())
-	if got := d.committed(); got != 21 {
-		f.Errorf("got the offset %d, want 21", got)
+	offset := int64(21)
+	runs := 1
+	if d.client == "Reader" {
+		offset = 1
+		runs = 2
+		f.Await("the offset to fall", func() bool { return d.committed() < 21 })
 	}
+	f.Must(first.Stop())
+	if got := d.committed(); got != offset {
+		f.Errorf("got the offset %d, want %d", got, offset)
+	}
+	f.Must(second.Stop())
+	f.ExpireRecords()
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("behind", 1)...)
+	f.AwaitRuns(runs, ids[1:]...)
 }
 
 func deadLetterHeaders(f *brokertest.Fixture, d *driver) {

@@ -15,32 +15,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 )
 
-// KafkaGoHandler handles one record. Partitions run in parallel, so it must be safe for concurrent use.
-type KafkaGoHandler func(context.Context, kafka.Message) error
-
-// KafkaGoDeadLetter returns a function for anylistener.New that writes dead letters to a topic.
-func KafkaGoDeadLetter(brokers []string, topic string) anylistener.DeadLetterFunc {
-	dead := &kafka.Writer{
-		Addr: kafka.TCP(brokers...), Topic: topic, AllowAutoTopicCreation: true, RequiredAcks: kafka.RequireAll,
-		BatchSize: 1, BatchBytes: 100 << 20, Compression: kafka.Zstd,
-	}
-	return func(ctx context.Context, m anylistener.Message, cause error) error {
-		headers := anylistener.KafkaDeadLetterHeaders[kafka.Header](m, cause)
-		return dead.WriteMessages(ctx, kafka.Message{Key: []byte(m.Key), Value: m.Body, Headers: headers})
-	}
-}
-
-// ConsumeKafkaGo passes each order to h once, until ctx ends. It returns an error at the first record of a Kafka
-// transaction, which it neither runs nor commits.
+// ConsumeKafkaGo is [ConsumeReader] without a kafka.Reader. Partitions run in parallel, so h must be safe for
+// concurrent use. It prevents three faults of the Reader:
 //
-// It does not use kafka.Reader, which delivers aborted records and commits offsets of partitions that it has lost.
+//   - It runs no aborted record. It returns an error at the first record of any Kafka transaction instead.
+//   - It loses no record if the group's offset is past the end of a partition. It goes back to the oldest one instead.
+//   - It commits no offset of a partition that it has lost.
 func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylistener.Listener, h KafkaGoHandler) error {
 	c.WatchPartitionChanges = true
 	if err := c.Validate(); err != nil { // It also sets the default Dialer.
 		return err
 	}
 	if c.StartOffset == kafka.LastOffset {
-		log.Print("kafka-go: the first records of a new partition are skipped: set StartOffset to FirstOffset")
+		return errors.New("kafka-go: LastOffset skips the first records of a partition: set StartOffset to FirstOffset")
 	}
 	transport := &kafka.Transport{
 		Dial: c.Dialer.DialFunc, DialTimeout: c.Dialer.Timeout, TLS: c.Dialer.TLS, SASL: c.Dialer.SASLMechanism,
@@ -48,13 +35,6 @@ func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylist
 	}
 	defer transport.CloseIdleConnections()
 	client := &kafka.Client{Addr: kafka.TCP(c.Brokers...), Transport: transport, Timeout: time.Minute}
-	// A member that joins before its topic exists can remain without partitions.
-	for err := findTopics(ctx, client, c.Topics); err != nil; err = findTopics(ctx, client, c.Topics) {
-		logAndPause(ctx, fmt.Errorf("waiting for the topics %v: %w", c.Topics, err))
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
 	group, err := kafka.NewConsumerGroup(c)
 	if err != nil {
 		return err
@@ -108,10 +88,7 @@ func (p *partition) start(ctx context.Context, stop func(error)) {
 
 // poll fetches once and handles the records. A failed fetch is only logged.
 func (p *partition) poll(ctx context.Context) error {
-	request := &kafka.FetchRequest{Topic: p.topic, Partition: p.ID, Offset: p.Offset, MaxBytes: 1 << 20}
-	if p.Offset != kafka.LastOffset { // The fetch that only finds the end must not wait for a record.
-		request.MinBytes = 1
-	}
+	request := &kafka.FetchRequest{Topic: p.topic, Partition: p.ID, Offset: p.Offset, MinBytes: 1, MaxBytes: 1 << 20}
 	fetched, err := p.client.Fetch(ctx, request)
 	if err == nil {
 		err = fetched.Error
@@ -121,11 +98,6 @@ func (p *partition) poll(ctx context.Context) error {
 		if errors.Is(err, kafka.OffsetOutOfRange) {
 			p.Offset = kafka.FirstOffset
 		}
-		return nil
-	}
-	if p.Offset == kafka.LastOffset {
-		p.Offset = fetched.HighWatermark
-		p.commit() // Otherwise a restart or a rebalance would skip to the end again.
 		return nil
 	}
 	batches, found := fetched.Records.(*protocol.RecordStream)
@@ -214,18 +186,6 @@ func (p *partition) commit() {
 
 func (p *partition) describe(err error) error {
 	return fmt.Errorf("topic %s, partition %d, offset %d: %w", p.topic, p.ID, p.Offset, err)
-}
-
-// findTopics returns an error unless all topics exist.
-func findTopics(ctx context.Context, client *kafka.Client, topics []string) error {
-	metadata, err := client.Metadata(ctx, &kafka.MetadataRequest{Topics: topics})
-	if err != nil {
-		return err
-	}
-	for _, topic := range metadata.Topics {
-		err = cmp.Or(err, topic.Error)
-	}
-	return err
 }
 
 // logAndPause logs err and waits for a second, unless ctx has ended.
