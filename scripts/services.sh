@@ -432,7 +432,7 @@ variables_of() {
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
     broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
     namesrv4 | namesrv5) echo "ROCKETMQ$(cluster_of "$1")=$(addresses "$1")" ;;
-    proxy5) echo "ROCKETMQ5_PROXY=$(addresses "$1")" ;;
+    proxy5) printf '%s\n' "ROCKETMQ5_PROXY=$(addresses "$1")" "ROCKETMQ5_GRPC=127.0.0.1:$((proxy5_port + 1))" ;;
     postgres) printf 'POSTGRES=%s\nPOSTGRES_BIN=%q\n' "$(addresses "$1")" "$(postgres_bin)" ;;
     mysql) printf 'MYSQL=%s\nMYSQL_HOME=%q\n' "$(addresses "$1")" "$conda_prefix" ;;
   esac

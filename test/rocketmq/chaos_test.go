@@ -24,6 +24,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/killtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
 )
 
 const (
@@ -96,21 +97,21 @@ func TestAKillRepeatsOnlyTheRunningMessageOfAQueue(t *testing.T) {
 	}
 	f := newFleet(newDriver(t, v5, false), chaosPlan{lease: shortChaos.lease})
 	p := f.process
-	p.Instance = f.name + "-a"
+	p.Instance = f.Group + "-a"
 	p.Killtest = true
 	settings, err := json.Marshal(p)
-	f.must(err)
+	f.Must(err)
 	client := redis.NewClient(&redis.Options{Addr: p.Redis})
 	defer client.Close()
 	records, err := redisstore.New(client, redisstore.Options{})
-	f.must(err)
+	f.Must(err)
 	killtest.Run(t, killtest.Case{
-		Env: processEnv + "=" + string(settings), Group: f.name, Topic: f.name, Records: records, Ordered: true,
+		Env: processEnv + "=" + string(settings), Group: f.Group, Topic: f.Group, Records: records, Ordered: true,
 		Send: func(ids ...string) {
 			for _, id := range ids {
-				m := primitive.NewMessage(f.name, []byte(id)).WithKeys([]string{id}).WithShardingKey(id)
+				m := primitive.NewMessage(f.Group, []byte(id)).WithKeys([]string{id}).WithShardingKey(id)
 				_, err := f.producer.SendSync(t.Context(), m)
-				f.must(err)
+				f.Must(err)
 			}
 		},
 	})
@@ -121,11 +122,11 @@ func (p chaosPlan) run(f *fleet) {
 	var stalls []string
 	for i, d := range p.disturbances {
 		total := p.keys * (i + 1) / len(p.disturbances)
-		f.must(os.WriteFile(f.process.Hold, nil, 0o600))
+		f.Must(os.WriteFile(f.process.Hold, nil, 0o600))
 		f.send(total - len(f.sent) - shardingKeys)
 		before := len(f.events())
-		f.must(os.Remove(f.process.Hold))
-		f.await("a run in every queue", func() bool { return f.activeQueues(before) == chaosQueues })
+		f.Must(os.Remove(f.process.Hold))
+		f.Await("a run in every queue", func() bool { return f.activeQueues(before) == chaosQueues })
 		d.do(f)
 		f.send(shardingKeys) // Every queue has work afterwards, so its stall shows.
 		f.awaitCommits()
@@ -167,7 +168,7 @@ func newFleet(d *driver, p chaosPlan) *fleet {
 	f := &fleet{driver: d, running: map[string]child{}, sent: map[string]position{}}
 	f.store = testserver.NewProxy(d.T, testserver.Redis(d.T).Addr())
 	f.process = process{
-		Name: d.name, Endpoint: d.endpoint, Redis: f.store.Addr(), Credentials: d.credentials, Lease: p.lease, Work: p.work,
+		Name: d.Group, Endpoint: d.Endpoint, Redis: f.store.Addr(), Credentials: d.credentials, Lease: p.lease, Work: p.work,
 		Hold: filepath.Join(d.TempDir(), "hold"),
 	}
 	f.output = f.createFile("events")
@@ -180,12 +181,12 @@ func newFleet(d *driver, p chaosPlan) *fleet {
 	d.Create(orders, chaosQueues)
 	var err error
 	f.producer, err = rocketmq.NewProducer(
-		producer.WithNameServer([]string{d.nameServer}), producer.WithInstanceName(d.name),
-		producer.WithCredentials(administrator.Credentials), producer.WithSendMsgTimeout(time.Minute),
+		producer.WithNameServer([]string{d.NameServer}), producer.WithInstanceName(d.Group),
+		producer.WithCredentials(rmqcluster.Administrator.Credentials), producer.WithSendMsgTimeout(time.Minute),
 		producer.WithQueueSelector(producer.NewHashQueueSelector()))
-	d.must(err)
-	d.must(f.producer.Start())
-	d.Cleanup(func() { d.must(f.producer.Shutdown()) })
+	d.Must(err)
+	d.Must(f.producer.Start())
+	d.Cleanup(func() { d.Must(f.producer.Shutdown()) })
 	return f
 }
 
@@ -193,15 +194,15 @@ func (f *fleet) wantAllAccounted() {
 	client := redis.NewClient(&redis.Options{Addr: f.store.Addr()})
 	defer client.Close()
 	records, err := redisstore.New(client, redisstore.Options{})
-	f.must(err)
+	f.Must(err)
 	f.AllowAudits()
-	brokertest.WantAllAccounted(f.T, records, f.Operator(records, brokertest.Options{Key: key.Keys()}), f.name, f.name)
+	brokertest.WantAllAccounted(f.T, records, f.Operator(records, brokertest.Options{Key: key.Keys()}), f.Group, f.Group)
 }
 
 func (f *fleet) createFile(name string) *os.File {
 	file, err := os.OpenFile(filepath.Join(f.ArtifactDir(), name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	f.must(err)
-	f.Cleanup(func() { f.must(file.Close()) })
+	f.Must(err)
+	f.Cleanup(func() { f.Must(file.Close()) })
 	return file
 }
 
@@ -220,33 +221,33 @@ func (f *fleet) send(n int) {
 
 func (f *fleet) publish(number int) (id string, queue int) {
 	id = fmt.Sprint("订单-", number)
-	m := primitive.NewMessage(f.name, []byte("succeeds"))
+	m := primitive.NewMessage(f.Group, []byte("succeeds"))
 	if number%199 == 198 {
 		m.Body = []byte(failsOnce)
 	}
 	m.WithKeys([]string{id}).WithShardingKey(fmt.Sprint("customer-", number%shardingKeys))
 	result, err := f.producer.SendSync(f.Context(), m)
-	f.must(err)
+	f.Must(err)
 	f.messages++
 	return id, result.MessageQueue.QueueId
 }
 
 func (f *fleet) join(instance string) {
 	p := f.process
-	p.Instance = f.name + "-" + instance
-	f.must(os.RemoveAll(p.tombstone(p.Instance)))
+	p.Instance = f.Group + "-" + instance
+	f.Must(os.RemoveAll(p.tombstone(p.Instance)))
 	settings, err := json.Marshal(p)
-	f.must(err)
+	f.Must(err)
 	c := child{Cmd: exec.CommandContext(f.Context(), os.Args[0])}
 	c.Env = append(os.Environ(), processEnv+"="+string(settings))
 	c.Stdout = f.output
 	c.Stderr = f.log
 	c.input, err = c.StdinPipe()
-	f.must(err)
+	f.Must(err)
 	before := len(f.events())
-	f.must(c.Start())
+	f.Must(c.Start())
 	f.running[instance] = c
-	f.await("the start of a consumer", func() bool {
+	f.Await("the start of a consumer", func() bool {
 		return slices.ContainsFunc(f.events()[before:], func(e event) bool { return e.what == ready })
 	})
 }
@@ -254,15 +255,15 @@ func (f *fleet) join(instance string) {
 func (f *fleet) leave(instance string) {
 	c := f.running[instance]
 	delete(f.running, instance)
-	f.must(c.input.Close())
-	f.must(c.Wait())
+	f.Must(c.input.Close())
+	f.Must(c.Wait())
 }
 
 func (f *fleet) kill(instance string) {
 	c := f.running[instance]
 	delete(f.running, instance)
-	f.must(os.WriteFile(f.process.tombstone(f.name+"-"+instance), nil, 0o600))
-	f.must(c.Process.Kill())
+	f.Must(os.WriteFile(f.process.tombstone(f.Group+"-"+instance), nil, 0o600))
+	f.Must(c.Process.Kill())
 	_ = c.Wait() // It reports the kill.
 	event{what: killed, instance: instance}.print(f.output)
 	f.kills++
@@ -280,11 +281,11 @@ func (f *fleet) outage(d time.Duration, meanwhile func()) {
 
 func (f *fleet) events() (all []event) {
 	text, err := os.ReadFile(f.output.Name())
-	f.must(err)
+	f.Must(err)
 	for line := range strings.Lines(string(text)) {
 		if strings.HasSuffix(line, "\n") { // The last line may be incomplete.
 			e, err := parseEvent(line)
-			f.must(err)
+			f.Must(err)
 			all = append(all, e)
 		}
 	}
@@ -305,8 +306,8 @@ func (f *fleet) activeQueues(from int) int {
 // awaitCommits waits until the broker has the group's offset at the end of every queue.
 func (f *fleet) awaitCommits() {
 	for queue := range chaosQueues {
-		f.await(fmt.Sprint("the end of queue ", queue), func() bool {
-			return f.offset(queryOffset, orders, queue) == f.offset(maxOffset, orders, queue)
+		f.Await(fmt.Sprint("the end of queue ", queue), func() bool {
+			return f.Offset(rmqcluster.QueryOffset, orders, queue) == f.Offset(rmqcluster.MaxOffset, orders, queue)
 		})
 	}
 }

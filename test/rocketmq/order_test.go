@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
 )
 
 // TestWhatUsersReportOfOrderedConsumers has the cases in which the client alone loses, blocks or reorders messages.
@@ -88,7 +89,7 @@ func (o *ordered) send(queue int, ids string) {
 func (o *ordered) want(queue int, ids string, deadLetters int) {
 	o.Helper()
 	o.Await("the commit", func() bool {
-		return o.d.offset(queryOffset, orders, queue) == o.d.offset(maxOffset, orders, queue)
+		return o.d.Offset(rmqcluster.QueryOffset, orders, queue) == o.d.Offset(rmqcluster.MaxOffset, orders, queue)
 	})
 	dead := len(o.Read(brokertest.DeadLetters))
 	o.mu.Lock()
@@ -211,7 +212,7 @@ func slowHandler(o *ordered) {
 	behind := make([]string, 2200) // more than the client caches
 	for i := range behind {
 		behind[i] = fmt.Sprint("behind-", i)
-		o.d.sendRaw(o.d.name, i%2, 0, []byte("order"), brokertest.Order(behind[i]).Headers)
+		o.d.SendRaw(o.d.Group, i%2, 0, []byte("order"), brokertest.Order(behind[i]).Headers)
 	}
 	o.Await("all handlers to return", func() bool {
 		o.mu.Lock()

@@ -28,6 +28,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
 )
 
 const orders = brokertest.Orders
@@ -83,10 +84,10 @@ func TestWhatOnlyRocketMQHas(t *testing.T) {
 }
 
 func spreads(f *brokertest.Fixture, d *driver) {
-	d.broker = "broker-a"
+	d.Broker = "broker-a"
 	f.Create(orders, 1)
 	f.Must(f.Consume().Stop())
-	d.broker = "broker-b"
+	d.Broker = "broker-b"
 	f.Create(orders, 1)
 	f.SendOrders("deleted", 3)
 	f.Trim(orders)
@@ -100,8 +101,8 @@ func spreads(f *brokertest.Fixture, d *driver) {
 func offsetsWithoutMessages(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 2)
 	f.Must(f.Consume().Stop())
-	all := string(d.ask(d.masters[d.broker], allOffsets, nil, "").Body)
-	_, offsets, _ := strings.Cut(all, `"`+d.name+"@"+d.name+`":{`)
+	all := string(d.Ask(d.Masters[d.Broker], rmqcluster.AllOffsets, nil, "").Body)
+	_, offsets, _ := strings.Cut(all, `"`+d.Group+"@"+d.Group+`":{`)
 	offsets, _, _ = strings.Cut(offsets, "}")
 	if stored := strings.Split(offsets, ","); !slices.Contains(stored, "0:0") || !slices.Contains(stored, "1:0") {
 		f.Errorf("got the offsets %s, want 0 for the queues 0 and 1", offsets)
@@ -120,18 +121,18 @@ func createOldTopic(f *brokertest.Fixture) (old []string) {
 func interruptedFirstStart(f *brokertest.Fixture, d *driver) {
 	old := createOldTopic(f)
 	var writesLeft atomic.Int64
-	broker := relay(f.T, d.masters[d.broker], func(request *remoting.Command) bool {
-		return request.Code != updateOffset || writesLeft.Add(-1) >= 0
+	broker := relay(f.T, d.Masters[d.Broker], func(request *remoting.Command) bool {
+		return request.Code != rmqcluster.UpdateOffset || writesLeft.Add(-1) >= 0
 	}, nil)
-	direct := d.endpoint
-	d.endpoint = rerouted(d, `"`+d.masters[d.broker], `"`+broker)
+	direct := d.Endpoint
+	d.Endpoint = rerouted(d, `"`+d.Masters[d.Broker], `"`+broker)
 	for range 4 { // the marker and three offsets
 		writesLeft.Store(1)
 		if _, err := f.TryConsume(); err == nil {
 			f.Fatal("the start was not interrupted")
 		}
 	}
-	d.endpoint = direct
+	d.Endpoint = direct
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("new", 6, 0, 1, 2)...)
 	f.AwaitRuns(0, old...)
@@ -140,7 +141,7 @@ func interruptedFirstStart(f *brokertest.Fixture, d *driver) {
 
 func groupOfAnotherClient(f *brokertest.Fixture, d *driver) {
 	old := createOldTopic(f)
-	d.commit(0, 2)
+	d.CommitQueue(0, 2)
 	f.Consume()
 	f.AwaitRuns(1, old[1:]...)
 	f.AwaitRuns(0, old[0])
@@ -168,7 +169,7 @@ func closedForReading(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	f.Must(f.Consume().Stop())
 	f.SendOrders("waiting", 3)
-	d.updateTopic(d.name, 1, 2)
+	d.UpdateTopic(d.Group, 1, 2)
 	f.Await("a finding", func() bool {
 		return slices.ContainsFunc(f.Operator(f.Store, f.Options).Examine(f.Context()), func(found diag.Finding) bool {
 			return found.Level == diag.Problem && strings.Contains(found.What, "3 messages")
@@ -211,9 +212,9 @@ func compressedBodies(f *brokertest.Fixture, d *driver) {
 	}
 	f.Create(orders, 1)
 	f.Consume()
-	d.sendRaw(d.name, 0, 0x101, []byte("packed plain"), brokertest.Order("retry lz4").Headers)
-	d.sendRaw(d.name, 0, 0x201, []byte("packed plain"), brokertest.Order("zstd").Headers)
-	d.sendRaw(d.name, 0, 0x301, []byte("\x78\x9c\x4b"), brokertest.Order("damaged").Headers)
+	d.SendRaw(d.Group, 0, 0x101, []byte("packed plain"), brokertest.Order("retry lz4").Headers)
+	d.SendRaw(d.Group, 0, 0x201, []byte("packed plain"), brokertest.Order("zstd").Headers)
+	d.SendRaw(d.Group, 0, 0x301, []byte("\x78\x9c\x4b"), brokertest.Order("damaged").Headers)
 	f.AwaitRuns(2, "retry lz4")
 	f.AwaitDeadLetter("damaged")
 	f.AwaitDeadLetter("zstd")
@@ -255,7 +256,7 @@ func busyOnLastTry(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	f.Consume()
 	_, err := contract.Single(f.Store).Claim(f.Context(), store.Claim{
-		Key:   store.Key{Application: d.name, Topic: d.name, ID: "busy-0"},
+		Key:   store.Key{Application: d.Group, Topic: d.Group, ID: "busy-0"},
 		Owner: store.NewOwner(), Lease: 12 * time.Second, AttemptRetention: time.Hour,
 	})
 	f.Must(err)
@@ -276,7 +277,7 @@ func replayFromDeadLetters(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	f.Consume()
 	f.AwaitDeadLetter(f.SendOrders("dead", 1)[0])
-	d.await("the route of the dead letters", func() bool { return d.queues(d.endpoint, d.Name(brokertest.DeadLetters)) > 0 })
+	d.Await("the route of the dead letters", func() bool { return d.Queues(d.Endpoint, d.Name(brokertest.DeadLetters)) > 0 })
 	f.Delete(orders)
 	f.Replay("dead-0")
 	f.AwaitRuns(2, "dead-0")
@@ -287,7 +288,7 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	f.Consume()
 	f.AwaitDeadLetter(f.SendOrders("dead", 2)[0])
-	d.await("the route of the dead letters", func() bool { return d.queues(d.endpoint, d.Name(brokertest.DeadLetters)) > 0 })
+	d.Await("the route of the dead letters", func() bool { return d.Queues(d.Endpoint, d.Name(brokertest.DeadLetters)) > 0 })
 	list := func() (inspect.Message, error) {
 		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options), Topics: []string{d.Name(orders)}})
 		f.Must(err)
@@ -313,7 +314,7 @@ func auditWithoutToolsGroup(f *brokertest.Fixture, d *driver) {
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("order", 1)...)
 	a, err := admin.New(f.Store, admin.Options{
-		Application: d.name, Topics: []string{d.Name(orders)}, Broker: d.Operator(f.Store, f.Options),
+		Application: d.Group, Topics: []string{d.Name(orders)}, Broker: d.Operator(f.Store, f.Options),
 	})
 	f.Must(err)
 	got, err := a.Audit(f.Context(), admin.AuditOptions{Since: time.Unix(1, 0)})
@@ -330,7 +331,7 @@ func refusedAtStart(f *brokertest.Fixture, d *driver) {
 		if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), want) {
 			f.Errorf("%s: got %v, want an error with %q", name, err, want)
 		}
-		f.WantProblem(d.name)
+		f.WantProblem(d.Group)
 	}
 	for name, c := range map[string]primitive.Credentials{
 		"a wrong secret":        {AccessKey: good.AccessKey, SecretKey: "wrong-secret"},
@@ -342,9 +343,9 @@ func refusedAtStart(f *brokertest.Fixture, d *driver) {
 		refused(name, "secret key")
 	}
 	d.credentials = good
-	d.askAll(updateGroup, nil, fmt.Sprintf(`{"groupName":%q,"consumeEnable":false}`, d.name))
+	d.UpdateGroup(rmqcluster.GroupSettings{"consumeEnable": false})
 	refused("a disabled group", "consumeEnable")
-	d.askAll(deleteGroup, fields{"groupName": d.name}, "")
+	d.AskAll(rmqcluster.DeleteGroup, rmqcluster.Fields{"groupName": d.Group}, "")
 	refused("a missing group", "updateSubGroup")
 }
 
@@ -352,24 +353,24 @@ func groupDeleted(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("before", 1)...)
-	d.askAll(deleteGroup, fields{"groupName": d.name}, "")
-	f.AwaitLog("level=ERROR", "the consumer group "+d.name+" does not exist")
+	d.AskAll(rmqcluster.DeleteGroup, rmqcluster.Fields{"groupName": d.Group}, "")
+	f.AwaitLog("level=ERROR", "the consumer group "+d.Group+" does not exist")
 }
 
 // masterDown has the name server list only a slave of broker-b, as it does after the master has stopped.
 func masterDown(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
-	d.broker = "broker-a"
+	d.Broker = "broker-a"
 	f.Create(orders, 1)
-	direct := d.endpoint
-	degraded := rerouted(d, `0:"`+d.masters["broker-b"], `1:"`+d.masters["broker-b"])
-	d.endpoint = degraded
+	direct := d.Endpoint
+	degraded := rerouted(d, `0:"`+d.Masters["broker-b"], `1:"`+d.Masters["broker-b"])
+	d.Endpoint = degraded
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "broker-b") {
 		f.Fatalf("first start: got %v, want an error that names broker-b", err)
 	}
-	d.endpoint = direct
+	d.Endpoint = direct
 	f.Must(f.Consume().Stop())
-	d.endpoint = degraded
+	d.Endpoint = degraded
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("a", 1)...)
 	f.AwaitLog("level=ERROR", "the master of broker-b")
@@ -381,13 +382,13 @@ func masterDown(f *brokertest.Fixture, d *driver) {
 // masterVanishes has broker-b stop answering, and the name server forget it.
 func masterVanishes(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
-	d.broker = "broker-a"
+	d.Broker = "broker-a"
 	f.Create(orders, 1)
 	var down atomic.Bool
-	master := relay(f.T, d.masters["broker-b"], func(*remoting.Command) bool { return !down.Load() }, nil)
+	master := relay(f.T, d.Masters["broker-b"], func(*remoting.Command) bool { return !down.Load() }, nil)
 	entry := regexp.MustCompile(`\{"brokerName":"broker-b","perm"[^}]*\}`)
-	d.endpoint = relay(f.T, d.nameServer, nil, func(answer *remoting.Command) {
-		answer.Body = bytes.ReplaceAll(answer.Body, []byte(d.masters["broker-b"]), []byte(master))
+	d.Endpoint = relay(f.T, d.NameServer, nil, func(answer *remoting.Command) {
+		answer.Body = bytes.ReplaceAll(answer.Body, []byte(d.Masters["broker-b"]), []byte(master))
 		if down.Load() {
 			answer.Body = entry.ReplaceAll(answer.Body, nil)
 			answer.Body = []byte(strings.NewReplacer("[,", "[", ",]", "]").Replace(string(answer.Body)))
@@ -401,11 +402,11 @@ func masterVanishes(f *brokertest.Fixture, d *driver) {
 }
 
 func moves(f *brokertest.Fixture, d *driver) {
-	d.broker = "broker-a"
+	d.Broker = "broker-a"
 	f.Create(orders, 1)
 	f.Must(f.Consume().Stop())
 	f.Delete(orders)
-	d.broker = "broker-b"
+	d.Broker = "broker-b"
 	waiting := createOldTopic(f)
 	f.Consume()
 	f.AwaitRuns(1, waiting...)
@@ -413,9 +414,9 @@ func moves(f *brokertest.Fixture, d *driver) {
 
 func deletedOnOneBroker(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
-	d.broker = "broker-a"
+	d.Broker = "broker-a"
 	f.Create(orders, 1)
-	d.ask(d.masters["broker-b"], deleteTopic, fields{"topic": d.name}, "")
+	d.Ask(d.Masters["broker-b"], rmqcluster.DeleteTopic, rmqcluster.Fields{"topic": d.Group}, "")
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("a", 1)...)
 }
@@ -423,16 +424,16 @@ func deletedOnOneBroker(f *brokertest.Fixture, d *driver) {
 // offsetsDeleted deletes the group with its offsets, first under a consumer and then while it is down.
 func offsetsDeleted(f *brokertest.Fixture, d *driver) {
 	deleteOffsets := func() {
-		d.askAll(deleteGroup, fields{"groupName": d.name, "cleanOffset": "true"}, "")
-		d.askAll(updateGroup, nil, fmt.Sprintf(`{"groupName":%q}`, d.name))
+		d.AskAll(rmqcluster.DeleteGroup, rmqcluster.Fields{"groupName": d.Group, "cleanOffset": "true"}, "")
+		d.UpdateGroup(nil)
 	}
 	f.Create(orders, 1)
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("finished", 10)...)
 	deleteOffsets()
-	d.await("the monitor to restore its marker", func() bool {
-		_, err := d.try(d.masters[d.broker], queryOffset, fields{
-			"topic": d.name, "consumerGroup": d.name, "queueId": "1048576", "setZeroIfNotFound": "false",
+	d.Await("the monitor to restore its marker", func() bool {
+		_, err := d.Try(d.Masters[d.Broker], rmqcluster.QueryOffset, rmqcluster.Fields{
+			"topic": d.Group, "consumerGroup": d.Group, "queueId": "1048576", "setZeroIfNotFound": "false",
 		}, "")
 		return err == nil
 	})
@@ -467,7 +468,7 @@ func refusedFilter(f *brokertest.Fixture, d *driver) {
 }
 
 func (d *driver) setRetryQueues(n int) {
-	d.askAll(updateGroup, nil, fmt.Sprintf(`{"groupName":%q,"retryQueueNums":%d}`, d.name, n))
+	d.UpdateGroup(rmqcluster.GroupSettings{"retryQueueNums": n})
 }
 
 func noRetryQueues(f *brokertest.Fixture, d *driver) {
@@ -488,9 +489,9 @@ func noRetryQueues(f *brokertest.Fixture, d *driver) {
 func olderBroker(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	d.setRetryQueues(0)
-	master := d.masters[d.broker]
+	master := d.Masters[d.Broker]
 	known := func(request *remoting.Command) bool { return request.Code != remoting.GetGroup }
-	d.endpoint = rerouted(d, master, relay(d.T, master, known, nil))
+	d.Endpoint = rerouted(d, master, relay(d.T, master, known, nil))
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "retryQueueNums") {
 		f.Errorf("got %v, want an error about retryQueueNums", err)
 	}
@@ -505,7 +506,9 @@ func moreRetryQueues(f *brokertest.Fixture, d *driver) {
 	c := f.Consume()
 	f.AwaitLog("level=ERROR", "retryQueueNums")
 	failed := f.SendOrders("retry", 30)
-	d.await("a retry in the second queue", func() bool { return d.offset(maxOffset, brokertest.Retries, 1) > 0 })
+	d.Await("a retry in the second queue", func() bool {
+		return d.Offset(rmqcluster.MaxOffset, brokertest.Retries, 1) > 0
+	})
 	f.Must(c.Stop())
 	f.Resize(brokertest.Retries, 2)
 	f.Consume()
@@ -525,7 +528,7 @@ func unreadRetry(f *brokertest.Fixture, d *driver) {
 
 func nameServerURL(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
-	d.endpoint = "http://" + strings.Replace(d.endpoint, "127.0.0.1", "localhost", 1)
+	d.Endpoint = "http://" + strings.Replace(d.Endpoint, "127.0.0.1", "localhost", 1)
 	f.Consume()
 	f.AwaitRuns(1, f.SendOrders("a", 1)...)
 	f.Replay("a-0")
@@ -535,19 +538,19 @@ func nameServerURL(f *brokertest.Fixture, d *driver) {
 // sharedInstance has a producer that keeps the connection open.
 func sharedInstance(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 2)
-	p, err := producer.NewDefaultProducer(producer.WithNameServer([]string{d.endpoint}),
-		producer.WithInstanceName(d.name), producer.WithGroupName(d.name), producer.WithCredentials(d.credentials))
+	p, err := producer.NewDefaultProducer(producer.WithNameServer([]string{d.Endpoint}),
+		producer.WithInstanceName(d.Group), producer.WithGroupName(d.Group), producer.WithCredentials(d.credentials))
 	f.Must(err)
 	f.Must(p.Start())
 	defer p.Shutdown()
-	d.more = []consumer.Option{consumer.WithInstance(d.name)}
+	d.more = []consumer.Option{consumer.WithInstance(d.Group)}
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("a", 1)...)
 	isMember := func() bool {
-		answer, err := d.try(d.masters[d.broker], remoting.ConsumerIDs, fields{"consumerGroup": d.name}, "")
-		return err == nil && bytes.Contains(answer.Body, []byte("@"+d.name))
+		answer, err := d.Try(d.Masters[d.Broker], remoting.ConsumerIDs, rmqcluster.Fields{"consumerGroup": d.Group}, "")
+		return err == nil && bytes.Contains(answer.Body, []byte("@"+d.Group))
 	}
-	d.await("the consumer to join", isMember)
+	d.Await("the consumer to join", isMember)
 	f.Must(c.Stop())
 	if isMember() {
 		f.Error("the stopped consumer is still a member of its group")
@@ -556,7 +559,7 @@ func sharedInstance(f *brokertest.Fixture, d *driver) {
 
 // rerouted returns the address of a name server that replaces a text in the routes of the real one.
 func rerouted(d *driver, old, replacement string) string {
-	return relay(d.T, d.nameServer, nil, func(answer *remoting.Command) {
+	return relay(d.T, d.NameServer, nil, func(answer *remoting.Command) {
 		body := strings.ReplaceAll(string(answer.Body), `{"0":`, `{0:`)
 		answer.Body = []byte(strings.ReplaceAll(body, old, replacement))
 	})

@@ -26,12 +26,12 @@ func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
 			d.orderly = orderly
 			d.Create(brokertest.Orders, 1)
 			records, err := memstore.New(memstore.Options{})
-			d.must(err)
+			d.Must(err)
 			l, err := d.listener(records, brokertest.Options{Key: key.JSON("no"), Retries: 3})
-			d.must(err)
-			c, err := l.NewPushConsumer(consumer.WithNameServer([]string{d.endpoint}), consumer.WithCredentials(d.credentials))
-			d.must(err)
-			t.Cleanup(func() { d.must(l.Close()) })
+			d.Must(err)
+			c, err := l.NewPushConsumer(consumer.WithNameServer([]string{d.Endpoint}), consumer.WithCredentials(d.credentials))
+			d.Must(err)
+			t.Cleanup(func() { d.Must(l.Close()) })
 			pushtest.WantError(t, c.Start(), "subscribe to a topic first")
 
 			var begun, finished atomic.Bool
@@ -43,15 +43,15 @@ func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
 				finished.Store(ctx.Err() == nil)
 				return nil
 			}
-			d.must(c.Subscribe(d.name, d.selector, l.Each(handle)))
-			pushtest.WantError(t, c.Subscribe(d.name, d.selector, l.Each(handle)), "subscribe once")
-			d.must(c.Start())
+			d.Must(c.Subscribe(d.Group, d.selector, l.Each(handle)))
+			pushtest.WantError(t, c.Subscribe(d.Group, d.selector, l.Each(handle)), "subscribe once")
+			d.Must(c.Start())
 			d.Send(brokertest.Orders, brokertest.Message{Body: []byte(`{"no":1}`)})
-			d.await("the handler", begun.Load)
+			d.Await("the handler", begun.Load)
 
 			drained := make(chan bool, 1)
 			go func() { drained <- c.Shutdown() == nil && finished.Load() }()
-			d.await("the drain", func() bool {
+			d.Await("the drain", func() bool {
 				probe := httptest.NewRecorder()
 				l.Probes().ServeHTTP(probe, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/readyz", nil))
 				return probe.Code != http.StatusOK

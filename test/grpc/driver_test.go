@@ -1,0 +1,120 @@
+// Package grpc tests the gRPC listener on a real proxy, whose brokers have access control and create neither topics nor
+// groups. Consumers have the least rights that a consumer needs.
+package grpc
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
+)
+
+const orders = brokertest.Orders
+
+func TestMain(m *testing.M) {
+	listener.LogTo(slog.New(slog.DiscardHandler))
+	pushtest.Main(m, 48)
+}
+
+// driver runs the gRPC listener on a cluster. It has a group and an account, but no topic yet.
+type driver struct {
+	*rmqcluster.Cluster
+
+	server grpclistener.Server         // of the consumers that start from now on
+	filter string                      // likewise
+	change func(*grpclistener.Options) // likewise
+}
+
+func newDriver(t *testing.T) *driver {
+	endpoint := testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_GRPC")
+	d := &driver{Cluster: rmqcluster.New(t, rmqcluster.Options{
+		NameServer: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5"),
+		Endpoint:   testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
+	})}
+	account := d.Account("consumer", "*", "*")
+	d.server = grpclistener.Server{
+		Endpoint: endpoint, AccessKey: account.AccessKey, SecretKey: account.SecretKey, NoTLS: true,
+	}
+	return d
+}
+
+// newFixture returns a fixture whose group allows that many retries, and whose topic has one queue on one broker.
+func newFixture(t *testing.T, retries int) (*brokertest.Fixture, *driver) {
+	d := newDriver(t)
+	f := brokertest.NewFixture(t, d)
+	f.Options.Retries = retries
+	d.setRetries(retries)
+	f.Create(orders, 1)
+	return f, d
+}
+
+// setRetries has the group retry a message that often, each time after a second. The broker's list of pauses begins
+// with two that it never uses.
+func (d *driver) setRetries(n int) {
+	d.UpdateGroup(rmqcluster.GroupSettings{"retryMaxTimes": n, "groupRetryPolicy": map[string]any{
+		"type": "CUSTOMIZED", "customizedRetryPolicy": map[string]any{"next": []int{1000, 1000, 1000}},
+	}})
+}
+
+// onEachBroker calls do with each broker as the chosen one. Use it sparingly: tests of retention delete all messages of
+// broker-b.
+func (d *driver) onEachBroker(do func()) {
+	chosen := d.Broker
+	for d.Broker = range d.Masters {
+		do()
+	}
+	d.Broker = chosen
+}
+
+func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
+	d.Helper()
+	for _, m := range d.Pull(t) {
+		all = append(all, brokertest.Message{Body: m.Body, Headers: m.GetProperties()})
+	}
+	return all
+}
+
+// listener returns a listener without a subscription.
+func (d *driver) listener(s store.Store, o brokertest.Options) (*grpclistener.Listener, error) {
+	options := grpclistener.Options{
+		Topics:   []key.Topic{{Name: d.Group, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
+		Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
+	}
+	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
+	if d.change != nil {
+		d.change(&options)
+	}
+	return grpclistener.New(d.Group, s, options)
+}
+
+func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
+	l, err := d.listener(s, o)
+	if err != nil {
+		return nil, err
+	}
+	err = l.Subscribe(d.Group, d.filter, func(ctx context.Context, m *grpclistener.Message) error {
+		return h(ctx, brokertest.Message{Body: m.Body, Headers: m.Properties})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := l.Start(d.Context(), d.server); err != nil {
+		return nil, err
+	}
+	return member{l}, nil
+}
+
+type member struct{ *grpclistener.Listener }
+
+func (m member) Stop() error { return m.Close() }
+
+func (d *driver) Operator(store.Store, brokertest.Options) brokertest.Operator { return nil }
