@@ -117,6 +117,22 @@ linters:
           deny:
             - {pkg: reflect, desc: code that reaches into the RocketMQ client is in listener/internal/push}
 
+        # These two rules hold for tests, too. The SDK's root package links 32 modules, and its protocol package 7.
+        only-the-grpc-modules-import-the-sdk:
+          list-mode: lax
+          files: [$all, "!${config-path}/{listener/grpclistener,test/grpc}/**"]
+          deny:
+            - {pkg: github.com/apache/rocketmq-clients/, desc: move the code into listener/grpclistener or test/grpc}
+        the-grpc-listener-imports-no-client:
+          list-mode: lax
+          files: ["${config-path}/listener/grpclistener/**"]
+          allow: [github.com/apache/rocketmq-clients/golang/v5/protocol/v2]
+          deny:
+            - {pkg: github.com/apache/rocketmq-clients/, desc: use only the package protocol/v2}
+            - {pkg: github.com/apache/rocketmq-client-go, desc: its users do not have the remoting client}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting, desc: it links the remoting client}
+            - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/listener$, desc: it links the remoting client}
+
         no-unsafe:
           list-mode: lax
           files: [$all, "!$test"]

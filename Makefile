@@ -29,3 +29,6 @@ site:
 cross:
 	GOOS=darwin go vet work
 	GOOS=windows go vet work
+	for folder in $$(cat scripts/workspaces.txt); do \
+		GOOS=darwin go vet -C $$folder ./... && GOOS=windows go vet -C $$folder ./... || exit 1; \
+	done

@@ -16,7 +16,7 @@ updates:
   # We raise the requirements of the libraries by hand, because every requirement raises that of their users.
   # This entry turns their security updates off, too; the alerts remain.
   - package-ecosystem: gomod
-    directories: [/, /config/openkafka, /listener/kafkalistener, /metrics/*]
+    directories: [/, /config/openkafka, /listener/grpclistener, /listener/kafkalistener, /metrics/*]
     schedule: {interval: monthly}
     open-pull-requests-limit: 0
     ignore:

@@ -50,7 +50,7 @@ step 'no machine paths, no notes' 'remove the path; do what the note says or del
 step 'shell scripts' 'see the message; a line has 120 characters at most' check_scripts
 step 'tidy' 'make tidy' scripts/tidy.sh -diff
 step 'golangci-lint' 'see the message; silence one line with //nolint:LINTER // reason' lint .
-step 'golangci-lint, recipes' 'see the message' lint sample/recipes
+for folder in $(<scripts/workspaces.txt); do step "lint $folder" 'see the message' lint "$folder"; done
 step 'api.txt, links, pages' 'see the message; scripts/gate/main.go lists the checks' go run ./scripts/gate
 
 [ -z "$failed" ] || { echo "check: failed, first at: $failed"; exit 1; }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs the version matrix: the tests that depend on a server or a driver, with other versions than test.sh uses.
+# The entry grpc-5.5.0 has the tests of the gRPC listener, which need RocketMQ's proxy and its SDK.
 # An entry that cannot be downloaded is "not run", and the others go on. Any other error is a failure. The last
 # lines have the verdict of each entry, and bin/matrix-results has the output of "go test -json".
 #
@@ -21,7 +22,8 @@ if [[ ${1:-} = -* && $* != -write ]]; then
   exit 2
 fi
 
-entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18)
+entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
+  grpc-5.5.0)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 
@@ -48,7 +50,7 @@ usual_servers() {
     mysql-*) if runs_everything_on_mysql; then echo "$stores rocketmq kafka"; else echo mariadb; fi ;;
     postgres-*) echo redis ;;
     lowest-drivers) echo "$stores rocketmq" ;;
-    rocketmq-* | proxy-*) echo redis mariadb postgres ;;
+    rocketmq-* | proxy-* | grpc-*) echo redis mariadb postgres ;;
   esac
 }
 
@@ -80,7 +82,8 @@ test_mysql() {
   local files folders names code=0
   go_test -parallel 8 ./store/mysqlstore || code=1
   runs_everything_on_mysql || return $code
-  mapfile -t files < <(grep -rlE 'testserver\.(On|Shared)?SQL\(' --include='*_test.go' --exclude-dir=mysqlstore ./*)
+  mapfile -t files < <(grep -rlE 'testserver\.(On|Shared)?SQL\(' --include='*_test.go' \
+    --exclude-dir={mysqlstore,grpc} ./*)
   mapfile -t folders < <(dirname "${files[@]}" | sort -u)
   names=$(grep -hoP '^func \KTest\w+' "${files[@]}" | paste -s -d '|')
   go_test -parallel 4 -run "^($names|TestMySQL.*)\$" "${folders[@]}" || code=1
@@ -94,6 +97,14 @@ test_rocketmq() {
   go_test ./test/rocketmq || code=1
   names=$(awk -F '[ (]' '/^func /{name=$2} /\tonEveryBroker\(/{print name}' test/dedupctl/*_test.go | paste -s -d '|')
   go_test -run "^($names)\$" ./test/dedupctl || code=1
+  return $code
+}
+
+# test_grpc runs one package at a time, because the chaos test restarts the entry's servers.
+test_grpc() {
+  local code=0
+  (cd listener/grpclistener && go_test -p 1 ./...) || code=1
+  (cd test/grpc && go_test -p 1 ./...) || code=1
   return $code
 }
 
@@ -120,12 +131,13 @@ test_entry() (
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
+    grpc-*) run_tests TestScenarios test_grpc ;;
     rocketmq-*) run_tests TestScenarios/5 go_test ./test/rocketmq ;;
   esac
 )
 
-# fetch_entries sorts the entries that can be downloaded into two lists, which will run at the same time. The tests of
-# the first keep the processor busy; those of the second mostly wait.
+# fetch_entries sorts the entries that can be downloaded into three lists, which will run at the same time. The tests
+# of the first keep the processor busy; those of the others mostly wait.
 fetch_entries() {
   local entry
   for entry in "${entries[@]}"; do
@@ -134,6 +146,7 @@ fetch_entries() {
     [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
       mysql-* | lowest-drivers) busy_entries+=("$entry") ;;
+      grpc-*) grpc_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;
     esac
   done
@@ -146,6 +159,8 @@ run_entries() {
 
 run_busy_entries() { run_entries "${busy_entries[@]}"; }
 run_waiting_entries() { run_entries "${waiting_entries[@]}"; }
+run_grpc_entries() { run_entries "${grpc_entries[@]}"; }
+run_other_entries() { side_by_side run_waiting_entries run_grpc_entries; }
 
 # table_rows prints a row for each server of test.sh, and for each entry with a server that has run.
 # shellcheck disable=SC2016 # the backquotes are Markdown
@@ -166,9 +181,11 @@ write_table() {
 
 busy_entries=()
 waiting_entries=()
+grpc_entries=()
 fetch_entries
-[ ${#busy_entries[@]} = 0 ] || scripts/tool.sh gotestsum --version # installs it before two entries need it at once
-run_job side_by_side run_busy_entries run_waiting_entries
+# This installs gotestsum before two entries need it at once.
+[ -z "${busy_entries[*]}${grpc_entries[*]}" ] || scripts/tool.sh gotestsum --version
+run_job side_by_side run_busy_entries run_other_entries
 if [ -n "${DEDUP_MATRIX_STRICT:-}" ] && grep -q '^not run' "$verdicts"; then
   record FAIL DEDUP_MATRIX_STRICT 'every entry must run'
 fi

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Releases all modules of go.work with one version, except the module test. CONTRIBUTING.md has the steps.
+# Releases all modules with one version, except the recipes and those below test/. CONTRIBUTING.md has the steps.
 #
-#   scripts/release.sh prepare VERSION   writes the version into go.work and wherever a go.mod requires our modules
+#   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our modules
 #   scripts/release.sh tag VERSION       checks the commit, and pushes the tags of all modules to origin: all or none
 #
 # A published tag must never move, because the Go checksum database remembers it. "tag" therefore fails if a tag
@@ -56,11 +56,16 @@ version=$2 number=${2#v}
 
 root=$(sed -n 's/^module //p' go.mod)
 modules=$(GOWORK=$PWD/go.work go list -m)
-prefixes=() files=(go.work sample/recipes/go.mod)
+prefixes=() files=(go.work)
+for folder in $(<scripts/workspaces.txt); do
+  modules+=" $root/$folder"
+  files+=("$folder/go.work")
+done
 for module in $modules; do
   prefix=$module/
-  [ "$module" = "$root/test" ] || prefixes+=("${prefix#"$root/"}")
-  files+=("${prefix#"$root/"}go.mod")
+  prefix=${prefix#"$root/"}
+  [[ $prefix == test/* || $prefix == sample/recipes/ ]] || prefixes+=("$prefix")
+  files+=("${prefix}go.mod")
 done
 
 case $1 in

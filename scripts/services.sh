@@ -12,6 +12,7 @@
 #   services.sh up [NAME...]             install what is missing, start what is not running, wait until it works
 #   services.sh fetch [NAME...]          only install what is missing; exit 69 if that is not possible
 #   services.sh down [NAME...]           stop what "up" started, and nothing else
+#   services.sh restart PROCESS          stop one process, such as proxy5 or broker5-a, and then do "up"
 #   services.sh status [NAME...]         show what runs; exit 1 unless everything works
 #   services.sh stopped [NAME...]        print the names of the servers that are not running
 #   services.sh env [strict] [NAME...]   print the export lines of the started servers; strict: a missing one fails
@@ -379,6 +380,12 @@ down() {
   stop_selected namesrv namesrv{4,5} sentinel cluster redis postgres
 }
 
+restart() {
+  alive "$1" || die "restart: got '$1', want a running process that has a folder in $data"
+  stop "$1"
+  up
+}
+
 stopped() {
   local service
   for service in $(selected); do any_alive "$service" || server_of "$service"; done | sort -u
@@ -484,6 +491,7 @@ versions() {
 case ${1:-} in
   up | fetch | down | status | stopped | versions) select_servers "${@:2}"; "$1" ;;
   tools) mkdir -p "$data"; fetch_tools ;;
+  restart) restart "${2:-}" ;;
   alone) "$@" ;;
   env) print_env "${@:2}" ;;
   *) sed -n '2,/^set /{/^#/s/^# \{0,1\}//p;}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;

@@ -37,11 +37,12 @@ jobs:
           go-version: "1.24"
       - run: scripts/services.sh tools
       - run: go build ./...
-      - name: Build pgxstore
-        working-directory: store/pgstore/pgxstore
+      - name: Build pgxstore and grpclistener
         run: |
-          go mod edit -replace github.com/rocketmq-dedup/rocketmq-dedup-go=../../..
-          go build ./...
+          for folder in store/pgstore/pgxstore listener/grpclistener; do
+            go mod edit -replace "github.com/rocketmq-dedup/rocketmq-dedup-go=$PWD" $folder/go.mod
+            go build -C $folder ./...
+          done
       - name: Run the old service
         shell: bash
         run: |

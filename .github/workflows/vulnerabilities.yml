@@ -23,6 +23,6 @@ jobs:
           cache-dependency-path: "**/go.sum"
       # This checks all modules with the newest versions that one of them requires, as dedupctl is released.
       - run: scripts/tool.sh govulncheck work
-      - run: scripts/tool.sh govulncheck -C sample/recipes ./...
+      - run: xargs -I FOLDER scripts/tool.sh govulncheck -C FOLDER ./... <scripts/workspaces.txt
       # This checks the lowest versions, which a new consumer gets.
       - run: GOWORK=off scripts/tool.sh govulncheck ./...

@@ -4,8 +4,8 @@
 
 # select_entry ENTRY replaces the usual services with those of the entry, which get a folder and ports of their own.
 select_entry() {
-  [[ $1 =~ ^((mysql|redis|valkey|rocketmq|proxy)-[0-9]+\.|postgres-)[0-9]+(\.[0-9]+)*$ ]] ||
-    die "got the entry '$1', want mysql, postgres, redis, valkey, rocketmq or proxy with a version, such as mysql-8.4"
+  [[ $1 =~ ^((mysql|redis|valkey|rocketmq|proxy|grpc)-[0-9]+\.|postgres-)[0-9]+(\.[0-9]+)*$ ]] ||
+    die "got '$1', want mysql, postgres, redis, valkey, rocketmq, proxy or grpc with a version, such as mysql-8.4"
   data=$downloads/matrix/$1
   conda_prefix=$downloads/$1
   PATH=$conda_prefix/bin:$PATH
@@ -16,7 +16,7 @@ select_entry() {
     redis-* | valkey-*) services=(redis cluster sentinel) ;;
     rocketmq-4.*) services=(namesrv4 broker4) managed_lib=$downloads/$1 ;;
     rocketmq-*) services=(namesrv5 broker5) managed_lib=$downloads/$1 ;;
-    proxy-*) services=(namesrv5 broker5 proxy5) managed_lib=$downloads/$1 ;;
+    proxy-* | grpc-*) services=(namesrv5 broker5 proxy5) managed_lib=$downloads/proxy-${1#*-} ;;
   esac
 }
 
@@ -25,7 +25,7 @@ fetch_entry() {
     mysql-5.*) fetch_conda mysql ;;
     postgres-*) fetch_conda postgresql; fetch_pgbouncer ;;
     rocketmq-*) fetch_rocketmq "$managed_lib" ;;
-    proxy-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
+    proxy-* | grpc-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
     *) fetch_conda "${entry%-*}-server" ;;
   esac
 }

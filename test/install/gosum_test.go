@@ -3,7 +3,11 @@
 package install_test
 
 import (
+	"io/fs"
 	"maps"
+	"os"
+	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,26 +53,64 @@ func TestUsersGetNoDependencyThatTheyDoNotUse(t *testing.T) {
 // A line in the go.mod of a library raises its users' versions, even if only a test needs it.
 func TestNoLibraryButPgxstoreRequiresADriverForPostgreSQL(t *testing.T) {
 	t.Parallel()
-	allowed := []string{"/store/pgstore/pgxstore", "/test", "/cmd/dedupctl", "/sample"}
+	allowed := []string{"store/pgstore/pgxstore", "cmd/dedupctl", "sample"}
 	driver := regexp.MustCompile(`github\.com/(jackc/|lib/pq)`)
-	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
-		folder := strings.TrimPrefix(module, root)
-		got := driver.Match(readFile(t, "../.."+folder+"/go.mod"))
+	for _, folder := range slices.DeleteFunc(allModules(t), isUnreleased) {
+		got := driver.Match(readFile(t, "../../"+folder+"/go.mod"))
 		if want := slices.Contains(allowed, folder); got != want {
-			t.Errorf("%s requires a driver: got %v, want %v", module, got, want)
+			t.Errorf("%s requires a driver: got %v, want %v", folder, got, want)
 		}
 	}
 }
 
 func TestNoLibraryRequiresTheDriverForSQLite(t *testing.T) {
 	t.Parallel()
-	allowed := []string{"/test", "/cmd/dedupctl", "/sample"}
-	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
-		folder := strings.TrimPrefix(module, root)
-		got := strings.Contains(string(readFile(t, "../.."+folder+"/go.mod")), "modernc.org/")
+	allowed := []string{"cmd/dedupctl", "sample"}
+	for _, folder := range slices.DeleteFunc(allModules(t), isUnreleased) {
+		got := strings.Contains(string(readFile(t, "../../"+folder+"/go.mod")), "modernc.org/")
 		if want := slices.Contains(allowed, folder); got != want {
-			t.Errorf("%s requires the driver: got %v, want %v", module, got, want)
+			t.Errorf("%s requires the driver: got %v, want %v", folder, got, want)
 		}
+	}
+}
+
+// The demo and the quick tier build in go.work, so they download what any of its modules requires.
+func TestNoModuleOfTheWorkspaceNeedsTheGRPCSDK(t *testing.T) {
+	t.Parallel()
+	unwanted := []string{"github.com/apache/rocketmq-clients"}
+	for _, folder := range outsideModules(t) {
+		unwanted = append(unwanted, root+"/"+folder)
+	}
+	for _, folder := range workspaceModules(t) {
+		for _, name := range []string{"go.mod", "go.sum"} {
+			text := string(readFile(t, filepath.Join("../..", folder, name)))
+			for _, module := range unwanted {
+				if strings.Contains(text, module) {
+					t.Errorf("%s/%s names %s, want it only outside go.work", folder, name, module)
+				}
+			}
+		}
+	}
+}
+
+// The scripts would not lint, tidy or release a module that is in neither list.
+func TestEveryModuleIsInGoWorkOrInWorkspacesTxt(t *testing.T) {
+	t.Parallel()
+	var got []string
+	err := fs.WalkDir(os.DirFS("../.."), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == ".":
+			return err
+		case d.IsDir() && (name == "bin" || strings.HasPrefix(d.Name(), ".")):
+			return fs.SkipDir
+		case d.Name() == "go.mod":
+			got = append(got, path.Dir(name))
+		}
+		return nil
+	})
+	slices.Sort(got)
+	if want := slices.Sorted(slices.Values(allModules(t))); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got the modules %q, %v; want %q", got, err, want)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -31,11 +32,9 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 	proxy := t.TempDir()
 	bin := t.TempDir()
 	modules := map[string]string{} // folders by module path
-	for line := range strings.Lines(goCommand(t, ".", nil, "list", "-m", "-f", "{{.Path}} {{.Dir}}")) {
-		module, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if module == root+"/test" {
-			continue // It is not released.
-		}
+	for _, folder := range slices.DeleteFunc(allModules(t), isUnreleased) {
+		module := path.Join(root, folder)
+		dir := filepath.Join("../..", folder)
 		modules[module] = dir
 		publish(t, proxy, module, version, dir)
 	}
@@ -66,6 +65,30 @@ func TestEveryModuleInstallsFromAProxy(t *testing.T) {
 			goCommand(t, user, env, append([]string{"build"}, packages...)...)
 		})
 	}
+}
+
+// workspaceModules returns the folders of the modules in go.work, such as "." and "cmd/dedupctl".
+func workspaceModules(t *testing.T) (folders []string) {
+	t.Helper()
+	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
+		folders = append(folders, path.Clean("."+strings.TrimPrefix(module, root)))
+	}
+	return folders
+}
+
+// outsideModules returns the folders of the modules that have a go.work of their own.
+func outsideModules(t *testing.T) []string {
+	t.Helper()
+	return strings.Fields(string(readFile(t, "../../scripts/workspaces.txt")))
+}
+
+func allModules(t *testing.T) []string {
+	t.Helper()
+	return append(workspaceModules(t), outsideModules(t)...)
+}
+
+func isUnreleased(folder string) bool {
+	return slices.Contains([]string{"sample/recipes", "test", "test/grpc"}, folder)
 }
 
 // userEnv returns the environment in which the go command finds our modules in the folder proxy.

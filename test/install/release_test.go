@@ -19,12 +19,14 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 	tier.Require(t, tier.Full) // It needs git.
 	t.Parallel()
 	dir := t.TempDir()
-	files := []string{"go.work", "sample/recipes/go.mod", "scripts/release.sh"}
+	files := []string{"go.work", "scripts/release.sh", "scripts/workspaces.txt"}
+	for _, folder := range outsideModules(t) {
+		files = append(files, path.Join(folder, "go.work"))
+	}
 	want := []string{}
-	for module := range strings.FieldsSeq(goCommand(t, ".", nil, "list", "-m")) {
-		folder := "." + strings.TrimPrefix(module, root)
+	for _, folder := range allModules(t) {
 		files = append(files, path.Join(folder, "go.mod"))
-		if folder != "./test" {
+		if !isUnreleased(folder) {
 			want = append(want, path.Join(folder, "v1.20.0"))
 		}
 	}
@@ -53,8 +55,9 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 		{"scripts/release.sh tag v2.0.0", "is no version", nil},
 		{"true" + tag, "go.work names another version", nil},
 		{"scripts/release.sh prepare v1.20.0" + tag, "commit them first", nil},
-		{"git commit -qm some go.work; git checkout -q ." + tag, "go.mod names another version", nil},
+		{"git commit -qm some '*go.work'; git checkout -q ." + tag, "go.mod names another version", nil},
 		{"scripts/release.sh prepare v1.20.0; git commit -qam all" + tag, "CHANGELOG.md lacks", nil},
+		{"! git grep -E 'rocketmq-dedup-go[^ ]* v0' -- '*go.mod' '*go.work'", "", nil},
 		{"echo '## 1.20.0 (2030-01-31)' >CHANGELOG.md; git commit -qam date" + tag, "not on main", nil},
 		{"git push -q origin main HEAD~:refs/tags/sample/v1.20.0" + tag, "no tag was pushed", []string{"sample/v1.20.0"}},
 		{"git push -q origin :refs/tags/sample/v1.20.0" + tag, "", want},
