@@ -16,6 +16,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
+// ErrNoAudit says that [Admin.Audit] cannot check a consumer group.
+var ErrNoAudit = errors.New("the audit cannot check a group that consumes over gRPC, because its offsets do not tell " +
+	"which messages are finished: compare the producer's orders with your own database")
+
 // AuditOptions say which messages [Admin.Audit] checks. Only Since is required.
 type AuditOptions struct {
 	Since time.Time // the messages that the broker has stored from this time on are checked
@@ -125,6 +129,9 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 	}
 	for _, k := range keys {
 		au.addTopic(ctx, k.Topic)
+	}
+	if slices.ContainsFunc(au.report.Ranges, func(r inspect.Range) bool { return r.Queue.CommitsOnReceipt }) {
+		return AuditReport{}, ErrNoAudit
 	}
 	err = au.run(ctx)
 	au.reportLost(ctx)

@@ -40,7 +40,10 @@ var errNoMessage = errors.New("its message was not found")
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
 // record nor the operator names a message.
 func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyChange) error {
-	search := query{messageID: c.MessageID, depth: cmp.Or(c.Depth, settings.ReplayDepth)}
+	search := query{depth: cmp.Or(c.Depth, settings.ReplayDepth)}
+	if c.MessageID != "" {
+		search.messageIDs = []string{c.MessageID}
+	}
 	open := map[store.Key]*keyChange{} // the keys whose message is not found yet
 	for _, s := range changes {
 		search.keys = append(search.keys, s.Entry.Key)
@@ -79,7 +82,8 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 func (s *keyChange) consider(m inspect.Message, id string) (exact bool) {
 	exact = printable.Line(m.ID) == printable.Line(id)
 	if id == "" {
-		exact = m.Number == s.Entry.Record.Owner.Message()
+		named := s.Entry.Record.Owner.Message()
+		exact = m.Number == named || (named != 0 && m.OtherNumber == named)
 	}
 	if exact || s.message == nil || m.Sent.After(s.message.Sent) {
 		s.setMessage(m)

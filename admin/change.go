@@ -256,7 +256,7 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	}
 	a.finder.checkGroup(ctx, c, changes)
 	sortChanges(changes)
-	return changes, nil
+	return changes, a.finder.findOriginals(ctx, c, changes)
 }
 
 // applyAll applies an operator's change to the keys, at its rate, until ctx ends. It returns the keys whose messages

@@ -20,6 +20,9 @@ type Lag struct {
 
 	NoConsumer bool `json:"no_consumer"` // the broker says that no member of the group reads the topic
 	NoOffset   bool `json:"no_offset"`   // Messages includes whole queues in which the group has no offset
+
+	// OnlyNew means that Messages leaves out those that are running or wait for a retry, as it does over gRPC.
+	OnlyNew bool `json:"only_new,omitempty"`
 }
 
 // Lag returns the lag of each topic of the consumer, and that of the retry topic if it has any. With an error, it
@@ -54,11 +57,12 @@ func (a *Admin) Lag(ctx context.Context) (all []Lag, unseen error) {
 	return all, unseen
 }
 
-// measure sets Messages, Oldest and NoOffset. The error says why some queues are left out.
+// measure sets Messages, Oldest, NoOffset and OnlyNew. The error says why some queues are left out.
 func (l *Lag) measure(ctx context.Context, b inspect.Broker) error {
 	queues, err := b.Queues(ctx, l.Topic)
 	var waiting []inspect.Range
 	for _, q := range queues {
+		l.OnlyNew = q.CommitsOnReceipt && l.Topic != inspect.RetryTopic
 		from := max(q.Committed, q.Oldest)
 		switch {
 		case q.CommittedErr != nil:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -193,6 +194,15 @@ func (set letterSet) add(l *letter) {
 	}
 }
 
+// of returns the dead letter of a message, or nil.
+func (set letterSet) of(m *inspect.Message) *letter {
+	l := set.byID[status.FailureIDOf(m.Key, m.Number)]
+	if l == nil && m.OtherNumber != 0 {
+		return set.byID[status.FailureIDOf(m.Key, m.OtherNumber)]
+	}
+	return l
+}
+
 // isRetried reports whether a message with the key of e was left to the broker for a retry, and has not become a dead
 // letter since. The record of e was read at the time asked. A failed transaction leaves the record as it was, so the
 // failures that the inventory lists after since count too.
@@ -257,6 +267,7 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 		set.errStore = fmt.Errorf("the store's list lacks up to %d dead letters, so they are shown only while the "+
 			"dead-letter queue has them", list.MissingDead)
 	}
+	useListedNumbers(queued, list.Entries)
 	for _, e := range list.Entries {
 		m, inQueue := queued[e.ID()]
 		if inQueue || e.Dead() {
@@ -288,6 +299,25 @@ func (lr letterReader) read(ctx context.Context) (letterSet, error) {
 		set.add(&letter{Failure: e, queued: queued[e.ID()]})
 	}
 	return set, nil
+}
+
+// useListedNumbers finds the messages that became dead letters before their group changed its protocol, and files them
+// under the number with which the store lists them. A message that has failed with both protocols stays under both.
+func useListedNumbers(queued map[status.FailureID]inspect.Message, entries []status.Failure) {
+	listed := map[status.FailureID]bool{}
+	for _, e := range entries {
+		listed[e.ID()] = true
+	}
+	for id, m := range maps.Clone(queued) {
+		other := status.FailureIDOf(m.Key, m.OtherNumber)
+		if m.OtherNumber == 0 || !listed[other] {
+			continue
+		}
+		queued[other] = m
+		if !listed[id] {
+			delete(queued, id)
+		}
+	}
 }
 
 // leavesOut reports whether a letter belongs to another group. A list of all applications leaves out none.

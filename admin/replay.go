@@ -17,6 +17,8 @@ import (
 var (
 	errNoKey = errors.New("its key or fingerprint cannot be computed, so it would not run: correct that setting in " +
 		"the consumers, or dismiss the message")
+	errNoOriginal = errors.New("a replay to this group needs the original message, which was not found in its topic: " +
+		"raise --depth, or if the broker has deleted it, have the producer send it again")
 	errNotOpen  = errors.New("it is not an open dead letter")
 	errOtherKey = errors.New("its key is not the listed one: check the key setting, and repeat the audit")
 )
@@ -112,7 +114,7 @@ func (mf messageFinder) findByNumber(ctx context.Context, c Change, changes []*k
 	}
 	search := query{depth: cmp.Or(c.Depth, settings.ReplayDepth), all: true}
 	if len(changes) == 1 {
-		search.messageID = changes[0].Entry.Message.ID
+		search.messageIDs = []string{changes[0].Entry.Message.ID}
 	}
 	wanted := map[status.FailureID]*keyChange{}
 	for _, s := range changes {
@@ -127,6 +129,42 @@ func (mf messageFinder) findByNumber(ctx context.Context, c Change, changes []*k
 		return len(wanted) > 0
 	})
 	return checkFound(changes, err, "in the dead-letter queue or the topic")
+}
+
+// findOriginals searches the topics for the originals of messages that the broker cannot send itself, and sets an error
+// where it finds none.
+func (mf messageFinder) findOriginals(ctx context.Context, c Change, changes []keyChange) error {
+	search := query{depth: cmp.Or(c.Depth, settings.ReplayDepth), all: true}
+	wanted := map[status.FailureID][]*keyChange{}
+	for i := range changes {
+		if s := &changes[i]; s.Err == nil && s.message != nil && s.message.Send == nil {
+			id := status.FailureIDOf(s.message.Key, s.message.Number)
+			wanted[id] = append(wanted[id], s)
+			search.keys = append(search.keys, s.message.Key)
+			search.messageIDs = append(search.messageIDs, s.message.ID)
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	err := mf.scan(ctx, search, func(m inspect.Message) bool {
+		if id := status.FailureIDOf(m.Key, m.Number); m.Send != nil {
+			for _, s := range wanted[id] {
+				s.message.Send = m.Send
+			}
+			delete(wanted, id)
+		}
+		return len(wanted) > 0
+	})
+	if isFatal(err) {
+		return err
+	}
+	for _, missing := range wanted {
+		for _, s := range missing {
+			s.Err = errors.Join(errNoOriginal, err)
+		}
+	}
+	return nil
 }
 
 // checkFound gives each change the key of its message, or an error if the message was not found or cannot run. It

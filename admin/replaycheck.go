@@ -99,7 +99,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) (err
 	if err := rc.load(ctx, s.Entry.Key); err != nil {
 		return err
 	}
-	if l := rc.letters.byID[status.FailureIDOf(s.message.Key, s.message.Number)]; l != nil {
+	if l := rc.letters.of(s.message); l != nil {
 		if s.letter, err = l.reread(ctx, rc.admin.store); err != nil {
 			return err
 		}

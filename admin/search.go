@@ -13,9 +13,9 @@ import (
 
 // query says which messages a search looks for.
 type query struct {
-	keys      []store.Key
-	messageID string // optional
-	depth     int    // how many of the latest messages to read in each queue
+	keys       []store.Key
+	messageIDs []string // optional
+	depth      int      // how many of the latest messages to read in each queue
 
 	// all asks for every retry and dead letter as well as their originals, and for messages whose key cannot be
 	// computed. The search then also reports the messages beyond depth, and a dead-letter queue that it cannot read.
@@ -34,8 +34,8 @@ func (q query) topics() (topics []string) {
 
 // ids returns what to look up in the broker's index of a topic.
 func (q query) ids(topic string) (ids []string) {
-	if q.messageID != "" {
-		return []string{q.messageID}
+	if len(q.messageIDs) > 0 {
+		return q.messageIDs
 	}
 	for _, k := range q.keys {
 		if k.Topic == topic && k.ID != "" {

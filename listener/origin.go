@@ -3,7 +3,6 @@ package listener
 import (
 	"errors"
 	"math/rand/v2"
-	"strconv"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -33,33 +32,9 @@ func messageNumber(m *primitive.MessageExt) uint64 {
 	if isDirect(m) {
 		return rand.Uint64()
 	}
-	return storedNumber(m)
+	return rmq.StoredNumber(m)
 }
 
 // isDirect reports whether the broker has delivered m at an operator's request. Only such a message lacks the topic
 // of its queue, and it gets no retry.
 func isDirect(m *primitive.MessageExt) bool { return m.Queue != nil && m.Queue.Topic == "" }
-
-// storedNumber hashes where the broker first stored m and its message ID, so that a replay can find m by this
-// number. It equals the hash of m's default key, but avoids building that string for a first delivery.
-func storedNumber(m *primitive.MessageExt) uint64 {
-	if rmq.IsSentBack(m) {
-		origin, _ := rmq.OriginOf(m) // Without a place it is "", and MaxAttempts then counts per key.
-		return fnv1a(fnvBasis, origin)
-	}
-	var born [16]byte
-	hash := fnv1a(fnv1a(fnvBasis, m.OffsetMsgId), ":")
-	hash = fnv1a(fnv1a(hash, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)), ":")
-	return fnv1a(hash, strconv.AppendInt(born[:0], m.BornTimestamp, 36))
-}
-
-// fnvBasis is the start value of the 64-bit FNV-1a hash.
-const fnvBasis uint64 = 14695981039346656037
-
-// fnv1a adds text to a 64-bit FNV-1a hash.
-func fnv1a[T string | []byte](hash uint64, text T) uint64 {
-	for i := range len(text) {
-		hash = (hash ^ uint64(text[i])) * 1099511628211
-	}
-	return hash
-}

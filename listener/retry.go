@@ -94,7 +94,7 @@ func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item, d
 		it := items[i]
 		it.Report(true)
 		d := l.core.Rules.DeadDelivery(it)
-		d.Message = storedNumber(it.Source)
+		d.Message = rmq.StoredNumber(it.Source)
 		marking.Go(func() { l.core.Guard.MarkDead(ctx, d, it.Result) })
 	}
 }

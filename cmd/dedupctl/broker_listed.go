@@ -83,6 +83,9 @@ func (b *listedBroker) withKeys(
 // the store.
 func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.Functions) error {
 	known, err := b.find(ctx, status.FailureIDOf(m.Key, m.Number))
+	if err == nil && known.key.ID == "" && m.OtherNumber != 0 {
+		known, err = b.find(ctx, status.FailureIDOf(m.Key, m.OtherNumber))
+	}
 	if f.Fingerprint {
 		m.Fingerprint = known.fingerprint
 	}

@@ -53,6 +53,12 @@ func rocketMQBroker(c config.Config, s store.Store) (inspect.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	addresses, o := rocketMQServers(c)
+	return rmqadmin.NewBroker(l, addresses, o), nil
+}
+
+// rocketMQServers returns the addresses of the name servers of c, and how to reach them.
+func rocketMQServers(c config.Config) ([]string, rmqadmin.Options) {
 	addresses := resolver.New(c.RocketMQ.NameServers).Resolve() // the same IP addresses that consumers use
 	if len(addresses) == 0 {
 		addresses = c.RocketMQ.NameServers
@@ -61,7 +67,7 @@ func rocketMQBroker(c config.Config, s store.Store) (inspect.Broker, error) {
 	if c.RocketMQ.TLS {
 		o.TLS = &tls.Config{InsecureSkipVerify: true} // The RocketMQ client does not verify certificates either.
 	}
-	return rmqadmin.NewBroker(l, addresses, o), nil
+	return addresses, o
 }
 
 // checkNameServers returns an error if no name server answers. A producer would only say that its topic has no route.
@@ -81,12 +87,17 @@ func checkNameServers(ctx context.Context, c config.Config) error {
 
 // keysOnly returns a listener that computes keys and never consumes. The store may be nil.
 func keysOnly(c config.Config, s store.Store) (listener.Listener, error) {
-	if s == nil {
-		empty, _ := memstore.New(memstore.Options{}) // These options cannot fail.
-		s = noStore{Store: empty, config: c.Store}
-	}
 	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
-	return open.Listener(c, s, open.Options{Decompress: decompress, Guard: silent})
+	return open.Listener(c, orNoStore(s, c), open.Options{Decompress: decompress, Guard: silent})
+}
+
+// orNoStore returns s, or a placeholder if s is nil.
+func orNoStore(s store.Store, c config.Config) store.Store {
+	if s != nil {
+		return s
+	}
+	empty, _ := memstore.New(memstore.Options{}) // These options cannot fail.
+	return noStore{Store: empty, config: c.Store}
 }
 
 // rocketMQProducer returns a producer for the brokers of c with a unique instance name. Start it

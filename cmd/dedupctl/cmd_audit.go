@@ -63,6 +63,8 @@ func (o *auditCommand) validate(op *operator) error {
 		return usageError("--rate wants 0 or more messages a second")
 	case slices.ContainsFunc(o.list, func(status string) bool { return !slices.Contains(auditStatuses, status) }):
 		return usageError("--list wants some of " + strings.Join(auditStatuses, ", "))
+	case op.session.overGRPC:
+		return admin.ErrNoAudit
 	case op.session.doubt() != nil:
 		return op.session.doubt()
 	case op.session.whyNoBroker() != nil:

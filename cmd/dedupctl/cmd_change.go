@@ -168,6 +168,8 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 		return usageError("--reason is missing: say why, for the change log")
 	case o.Action == admin.MarkDone && o.Retention == 0 && op.session.unread != nil:
 		return usageError("--retention is missing, and the consumer's is unknown: see " + op.suggest("doctor"))
+	case o.EffectsLost && op.session.overGRPC:
+		return fmt.Errorf("--lost needs an audit, and %w", admin.ErrNoAudit)
 	case o.EffectsLost && o.from == "":
 		return usageError("--lost needs --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":

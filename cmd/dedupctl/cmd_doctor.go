@@ -111,7 +111,8 @@ func checkSettings(s *session) (all []diag.Finding) {
 	return all
 }
 
-// checkFile checks a file as a consumer would. One without topics only says where the servers are.
+// checkFile checks a file as a consumer would. One without topics only says where the servers are, and the
+// gRPC listener reads no file.
 func checkFile(s *session) (all []diag.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
@@ -125,7 +126,7 @@ func checkFile(s *session) (all []diag.Finding) {
 	}
 	c := s.given
 	list(slices.Concat(s.unread, storeadmin.Validate(c)), diag.Problem, "consumers refuse to start")
-	if s.unread != nil || s.connection.file == "" || (len(c.Topics) == 0 && s.learned) {
+	if s.unread != nil || s.connection.file == "" || s.overGRPC || (len(c.Topics) == 0 && s.learned) {
 		return all
 	}
 	if !namesBroker(c) || len(c.Topics) == 0 {

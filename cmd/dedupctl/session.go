@@ -123,9 +123,12 @@ func (s *session) openBroker(ctx context.Context) error {
 
 // newBroker sets s.broker. The store may be nil.
 func (s *session) newBroker(records store.Store) (err error) {
-	if s.config.UsesKafka() {
+	switch {
+	case s.config.UsesKafka():
 		s.broker, s.closeBroker, err = kafkaBroker(s.listenerConfig(), records)
-	} else {
+	case s.overGRPC:
+		s.broker, err = grpcBroker(s.listenerConfig(), records)
+	default:
 		s.broker, err = rocketMQBroker(s.listenerConfig(), records)
 	}
 	return err
@@ -170,7 +173,7 @@ func (s *session) whyNoBroker() error {
 	}
 	c := s.listenerConfig()
 	problems := s.connection.asSource(problemsOf(c.Validate()))
-	if problems == nil {
+	if problems == nil && !s.overGRPC {
 		problems, _ = checkListener(c)
 	}
 	if problems != nil {
@@ -205,7 +208,7 @@ func (s *session) whyNoReplay() error {
 
 // canAudit reports whether "dedupctl audit" can check a topic, or all for "". Where it cannot, it is not suggested.
 func (s *session) canAudit(topic string) bool {
-	return s.doubt() == nil && s.whyNoBroker() == nil && len(s.topicsWithFunctions(topic)) == 0
+	return !s.overGRPC && s.doubt() == nil && s.whyNoBroker() == nil && len(s.topicsWithFunctions(topic)) == 0
 }
 
 // topicsWithFunctions returns the sorted topics whose key or fingerprint is a Go function, which the tool cannot

@@ -30,6 +30,7 @@ type consumers struct {
 
 	learned     bool                       // the configuration has the settings of the selected group
 	otherClient bool                       // that group uses package anylistener
+	overGRPC    bool                       // that group uses package grpclistener
 	functions   map[string]saved.Functions // by topic
 	scopeTopics []string                   // see readScopeTopics
 
@@ -297,6 +298,7 @@ func (s *session) learnGroup(ctx context.Context, g status.Group) (err error) {
 	s.noteDifferences(choice.Differences)
 	s.learned = true
 	s.otherClient = choice.Broker == ""
+	s.overGRPC = choice.Broker == status.RocketMQGRPC
 	s.scopeTopics, s.storeErr = s.readScopeTopics(ctx, choice.Application)
 	topics := slices.Concat(topicNames(s.given), s.scopeTopics)
 	s.config, s.functions, err = saved.Apply(s.config, choice.Settings, topics)

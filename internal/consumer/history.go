@@ -29,8 +29,12 @@ func (c *Consumer[M]) auditSettings() map[string]status.AuditSettings {
 	byTopic := map[string]status.AuditSettings{}
 	for topic, selector := range (*current)() {
 		p := c.Rules.of(topic).Policy.WithDefaults()
+		keyName := c.Rules.keyName(topic)
+		if c.Rules.broker.Kind == status.RocketMQGRPC { // If the group moves back, an audit cannot tell for this period.
+			keyName += " over gRPC"
+		}
 		byTopic[topic] = status.AuditSettings{
-			Selector: selector, Key: c.Rules.keyName(topic), Retention: min(p.Retention, p.AttemptRetention),
+			Selector: selector, Key: keyName, Retention: min(p.Retention, p.AttemptRetention),
 			BrokerDelay:   c.Rules.broker.LongestDelay,
 			Unprotected:   p.Mode == dedup.Shadow || p.OnStoreDown == dedup.RunUnprotected,
 			SkipConflicts: p.Mode == dedup.Shadow || p.OnConflict == dedup.SkipConflict,

@@ -20,8 +20,8 @@ type Rules[M any] struct {
 	once     *onceLog   // the consumer's; it outlasts these rules
 }
 
-// Keyed is a [Consumer], or a listener that embeds one as this interface. Its method is unexported, so it does not
-// become a part of the listener's API.
+// Keyed is a [Consumer], its [Rules], or a listener that embeds one as this interface. Its method is unexported, so it
+// does not become a part of the listener's API.
 type Keyed[M any] interface {
 	currentRules() *Rules[M]
 }
@@ -54,6 +54,9 @@ func newRules[M any](b Broker[M], o Options, once *onceLog) *Rules[M] {
 	}
 	return r
 }
+
+//nolint:unused // It implements Keyed, which the linter does not see for a generic type.
+func (r *Rules[M]) currentRules() *Rules[M] { return r }
 
 // of returns the settings of a topic. Do not change them.
 func (r *Rules[M]) of(topic string) *key.Topic {

@@ -32,6 +32,7 @@ const (
 	SendBatch        = 320
 	GetGroup         = 352
 	LitePullMessage  = 361
+	ChangeInvisible  = 200053
 )
 
 // The codes of responses.
@@ -53,4 +54,5 @@ const (
 	GroupNotExist        = 26
 	InvalidParameter     = 29
 	NotOnline            = 206
+	NoMessage            = 208
 )

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -40,6 +41,7 @@ type TxHandler func(context.Context, *sql.Tx, *Message) error
 
 // Listener runs the handlers of one consumer group once per business key. It is safe for concurrent use.
 type Listener struct {
+	described
 	group    string
 	options  Options
 	consumer *consumer.Consumer[*delivery]
@@ -49,6 +51,9 @@ type Listener struct {
 	running       bool       // Run is in progress, or has got as far as Ready
 	subscriptions []subscription
 }
+
+// described lets package rmqadmin compute keys as the listener does. The alias keeps the embedded field unexported.
+type described = grpcmsg.Listener
 
 // subscription is a topic with the filter for its messages.
 type subscription struct {
@@ -68,7 +73,26 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.described = l.describe(s)
 	return l, nil
+}
+
+// describe returns what package rmqadmin needs. It keeps the present rules, because Run replaces them while a web page
+// may be reading them. Both give the same keys.
+func (l *Listener) describe(s store.Store) grpcmsg.GroupFunc {
+	rules := l.consumer.Rules
+	deliveryOf := func(m *grpcmsg.Stored) (dedup.Delivery, error) {
+		d := &delivery{message: fromStored(m), compressed: m.Compressed}
+		found, err := consumer.DeliveryOf(rules, d)
+		m.Body = d.message.Body
+		return found, err
+	}
+	return func() grpcmsg.Group {
+		return grpcmsg.Group{
+			Name: l.group, Namespace: l.options.Namespace, Topics: l.consumer.Handlers.Topics(), Store: s,
+			DeliveryOf: deliveryOf, KeyName: func(topic string) string { return consumer.KeyNameOf(rules, topic) },
+		}
+	}
 }
 
 // broker describes RocketMQ to the shared consumer.

@@ -2,11 +2,8 @@ package grpclistener
 
 import (
 	"bytes"
-	"compress/gzip"
-	"compress/zlib"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -16,11 +13,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/grpcmsg"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 )
-
-// maxBody is the largest body, in bytes, that the listener decompresses by itself.
-const maxBody = 64 << 20
 
 // Message is a message that a handler gets. Each run has its own copy.
 type Message struct {
@@ -81,6 +75,15 @@ func newMessage(topic string, from *pb.Message) Message {
 	}
 }
 
+// fromStored converts a message that a tool has read from a broker. Its body may still be compressed.
+func fromStored(from *grpcmsg.Stored) Message {
+	return Message{
+		Topic: from.Topic, Tag: from.GetProperty("TAGS"), Keys: from.Keys(), ID: from.ID, Body: from.Body,
+		Properties: from.Properties, MessageGroup: from.GetProperty("__SHARDINGKEY"), BornTime: from.BornTime,
+		DeliveryAttempt: 1, traceContext: from.GetProperty("TRACE_CONTEXT"),
+	}
+}
+
 // clone returns a copy that shares no memory with m.
 func (m *Message) clone() *Message {
 	c := *m
@@ -102,7 +105,7 @@ func copyFields(fields key.Message) *key.Message {
 func (o *Options) decode(d *delivery, to *consumer.Message) {
 	m := &d.message
 	if d.compressed {
-		body, err := o.decompress(m.Body)
+		body, err := grpcmsg.Decompress(m.Body, o.Decompress)
 		if err != nil {
 			to.Err = fmt.Errorf("%s: %w: message %s: %w", name, consumer.ErrCompressed, m.ID, err)
 		} else {
@@ -116,34 +119,4 @@ func (o *Options) decode(d *delivery, to *consumer.Message) {
 	to.Properties = m
 	to.Redelivered = m.DeliveryAttempt > 1
 	to.Last = d.last
-}
-
-// decompress returns the plain form of a body that the proxy calls compressed. The proxy labels every format as gzip,
-// so the first bytes decide. Some producers flag plain bodies, so a body of no known format is returned as it is.
-func (o *Options) decompress(body []byte) ([]byte, error) {
-	switch {
-	case bytes.HasPrefix(body, []byte("\x78")):
-		return readAll(zlib.NewReader(bytes.NewReader(body)))
-	case bytes.HasPrefix(body, []byte("\x1f\x8b")):
-		return readAll(gzip.NewReader(bytes.NewReader(body)))
-	case bytes.HasPrefix(body, []byte("\x28\xb5\x2f\xfd")):
-		return consumer.Decompress(o.Decompress, "zstd", body)
-	case bytes.HasPrefix(body, []byte("\x04\x22\x4d\x18")):
-		return consumer.Decompress(o.Decompress, "lz4", body)
-	}
-	return body, nil
-}
-
-// readAll reads a decompressed body. It takes both results of the decompressor's constructor.
-func readAll(r io.Reader, err error) (body []byte, _ error) {
-	if err == nil {
-		body, err = io.ReadAll(io.LimitReader(r, maxBody+1))
-	}
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("it is damaged: have the producer send the message again: %w", err)
-	case len(body) > maxBody:
-		return nil, fmt.Errorf("it has more than %d MB: have the producer send smaller messages", maxBody>>20)
-	}
-	return body, nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Broker reads the messages of a consumer group. For RocketMQ, get one from rmqadmin.NewBroker. For Kafka, call the
-// listener's method Broker.
+// Broker reads the messages of a consumer group. For RocketMQ, get one from rmqadmin.NewBroker or
+// rmqadmin.NewGRPCBroker. For Kafka, call the listener's method Broker.
 //
 // Reading moves no offset and creates nothing. A method that can read only some of the queues delivers those, and
 // returns an error that wraps [ErrIncomplete]. A topic is a name without its namespace, [RetryTopic] or
@@ -43,7 +43,7 @@ type Broker interface {
 
 	// CheckGroup returns an error if it is known that no member of the group would get a replayed message of
 	// topic. It returns nil if the broker does not tell. Unless dryRun is true it may create the retry topic.
-	// The error wraps errors.ErrUnsupported if the group has members, but their client reads no retry topic.
+	// The error wraps errors.ErrUnsupported if the group has members, but a replay cannot reach them.
 	CheckGroup(ctx context.Context, topic string, dryRun bool) error
 
 	// KeySetting names the way in which the keys of a topic are computed, such as "json:order.no".
@@ -72,6 +72,10 @@ type Queue struct {
 
 	Committed    int64 // the offset of the next message that the group reads; -1 if it has none or it is unknown
 	CommittedErr error // why Committed is unknown; the messages can still be read
+
+	// CommitsOnReceipt means that Committed also passes messages that are still running or wait for a retry, as it does
+	// for a group that consumes over RocketMQ's gRPC protocol.
+	CommitsOnReceipt bool
 }
 
 // Range is the offsets of a queue from From up to, but not including, To.
@@ -102,6 +106,10 @@ type Message struct {
 	ID     string    // RocketMQ's message id, or partition@offset
 	Tag    string
 
+	// OtherNumber is the Number that the other of the two RocketMQ listeners gives the message, or 0. The store has it
+	// if the message failed before its group changed the protocol.
+	OtherNumber uint64
+
 	// A retry or dead letter has the Sent and Sequence of its original.
 	Sent     time.Time
 	Sequence int64 // rises with the offset among the messages that were sent to one queue
@@ -124,7 +132,8 @@ type Message struct {
 	Fingerprint store.Fingerprint // as consumers compute it; never show it, because an amount can be guessed from it
 	Conflict    bool              // the record of its key has another fingerprint; set by admin.Admin.Messages
 
-	// Send publishes the message again, to this consumer group only.
+	// Send publishes the message again, to this consumer group only. It is nil for a retry or a dead letter if the
+	// broker can deliver only the original again.
 	Send func(ctx context.Context) error
 }
 

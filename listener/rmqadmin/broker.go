@@ -1,11 +1,13 @@
 // Package rmqadmin administers RocketMQ for a deduplicating consumer. [CreateTopic] and [EnsureRetryTopic] create
 // topics. A consumer that is made by its listener needs none of this to run.
 //
-// [NewBroker] lets package admin find and replay messages. Like package admin, it may still change.
+// [NewBroker] and [NewGRPCBroker] let package admin find and replay messages. Like package admin, they may still
+// change.
 package rmqadmin
 
 import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -14,7 +16,8 @@ import (
 // groupBroker gives package admin access to the messages and members of one consumer group. It is safe for concurrent
 // use and keeps no connection open.
 type groupBroker struct {
-	listener listener.Listener
+	listener listener.Listener // nil if the group consumes over gRPC
+	grpc     grpcmsg.Group     // only if it does
 	settings rmq.Settings
 	servers  rmq.GroupClient
 }
@@ -25,7 +28,7 @@ var _ diag.Examiner = (*groupBroker)(nil)
 // their keys as l does. It uses only the fields TLS and Credentials of o.
 func NewBroker(l listener.Listener, nameServers []string, o Options) inspect.Broker {
 	settings := rmq.SettingsOf(l)
-	return &groupBroker{l, settings, rmq.NewGroupClient(o.client(nameServers), settings)}
+	return &groupBroker{listener: l, settings: settings, servers: rmq.NewGroupClient(o.client(nameServers), settings)}
 }
 
 func (b *groupBroker) named(resource string) string {

@@ -24,6 +24,9 @@ func (b *groupBroker) Examine(ctx context.Context) (all []diag.Finding) {
 		all = append(all, findings...)
 		working = append(working, sets...)
 	}
+	if b.servers.OverGRPC {
+		return append(all, b.examineGRPCGroup(ctx, working)...)
+	}
 	findings, sets := b.examineTopic(ctx, rmq.RetryPrefix+b.servers.Group)
 	for _, s := range working { // A group without retry queues may have no retry topic.
 		if p := b.servers.CheckRetryQueues(ctx, s); p != nil {

@@ -12,6 +12,9 @@ import (
 
 // CheckGroup returns an error if all brokers say that no member of the group would get a replayed message of topic.
 func (b *groupBroker) CheckGroup(ctx context.Context, topic string, _ bool) (refusal error) {
+	if b.servers.OverGRPC {
+		return b.checkGRPCGroup(ctx, topic)
+	}
 	sets, err := b.servers.QueueSets(ctx, rmq.RetryPrefix+b.servers.Group)
 	if rmq.IsTopicMissing(err) {
 		sets, _ = b.servers.QueueSets(ctx, b.named(topic)) // after an error there is no reason to refuse

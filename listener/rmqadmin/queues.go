@@ -79,7 +79,9 @@ func queuesOf(ctx context.Context, g rmq.GroupClient, topic string, set rmq.Queu
 		if !found {
 			p.Offset = -1
 		}
-		all = append(all, inspect.Queue{Topic: topic, Name: p.Queue, Oldest: p.Oldest, End: p.End, Committed: p.Offset})
+		all = append(all, inspect.Queue{
+			Topic: topic, Name: p.Queue, Oldest: p.Oldest, End: p.End, Committed: p.Offset, CommitsOnReceipt: g.OverGRPC,
+		})
 	}
 	if set.Write > set.Read {
 		return all, fmt.Errorf("only %d of the %d queues of %s on %s can be read: raise readQueueNums with mqadmin "+

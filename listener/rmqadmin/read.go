@@ -16,8 +16,10 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -38,7 +40,7 @@ type cursor struct {
 }
 
 // Read implements [inspect.Broker]. It pulls as the group TOOLS_CONSUMER or, if the broker refuses that, as the
-// listener's group. Message.Send publishes to the group's retry topic.
+// listener's group.
 func (b *groupBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	waiting, unseen := b.cursors(ctx, ranges)
 	open := len(waiting)
@@ -225,7 +227,12 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 }
 
 // KeySetting implements [inspect.Broker].
-func (b *groupBroker) KeySetting(topic string) string { return core.KeyNameOf(b.listener, topic) }
+func (b *groupBroker) KeySetting(topic string) string {
+	if b.servers.OverGRPC {
+		return b.grpc.KeyName(topic)
+	}
+	return core.KeyNameOf(b.listener, topic)
+}
 
 // message converts a stored message, and computes its key as a consumer would.
 func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.MessageExt) inspect.Message {
@@ -233,16 +240,37 @@ func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.Messa
 	dead := topic == inspect.DeadLetterTopic
 	retries := int(m.ReconsumeTimes)
 	if dead { // the broker counts the move to the dead-letter queue as one more retry
-		m.Topic = m.GetProperty(primitive.PropertyRetryTopic)
+		m.Topic = rmq.TopicOfDeadLetter(m, b.servers.Group)
 		retries = max(retries-1, 0)
 	}
-	d, err := core.DeliveryOf(b.listener, m)
+	d, otherNumber, err := b.deliveryOf(m, dead)
 	sequence, born := rmq.FirstStored(m)
-	return inspect.Message{
+	found := inspect.Message{
 		Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(born), Sequence: sequence, Tag: m.GetTags(),
 		Topic: topic, Queue: rmq.QueueName(*m.Queue), Offset: m.QueueOffset, Stored: time.UnixMilli(m.StoreTimestamp),
-		Policy: d.Policy, Ordered: d.Ordered, Err: err,
+		Policy: d.Policy, Err: err, OtherNumber: otherNumber,
 		Retries: retries, Dead: dead, Body: m.Body, Fingerprint: d.Fingerprint,
-		Send: func(ctx context.Context) error { return b.servers.Replay(ctx, set, m) },
 	}
+	switch {
+	case !b.servers.OverGRPC:
+		found.Ordered = d.Ordered
+		found.Send = func(ctx context.Context) error { return b.servers.Replay(ctx, set, m) }
+	case !dead && topic != inspect.RetryTopic: // A retry of such a copy would go to a topic that nobody reads.
+		found.Send = func(ctx context.Context) error { return b.servers.Redeliver(ctx, set, m.Queue.QueueId, m.QueueOffset) }
+	}
+	return found
+}
+
+// deliveryOf returns the key and the policy of a message, and its inspect.Message.OtherNumber. It decompresses m in
+// place. The error says why m would not run.
+func (b *groupBroker) deliveryOf(m *primitive.MessageExt, dead bool) (d dedup.Delivery, otherNumber uint64, err error) {
+	if b.servers.OverGRPC {
+		d, err = b.grpcDeliveryOf(m)
+		return d, rmq.StoredNumber(m), err
+	}
+	d, err = core.DeliveryOf(b.listener, m)
+	if dead { // Hashing every body would slow down an audit.
+		otherNumber = grpcmsg.Number(m.MsgId, m.Body)
+	}
+	return d, otherNumber, err
 }

@@ -171,6 +171,9 @@ func Lag(l admin.Lag) diag.Finding {
 	if topic == inspect.RetryTopic {
 		topic = "the retry topic"
 	}
+	if l.OnlyNew {
+		topic += " (without those that are running or wait for a retry)"
+	}
 	if l.Messages == 0 {
 		return diag.Passed(check, "no message waits in %s", topic)
 	}

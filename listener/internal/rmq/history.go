@@ -34,9 +34,12 @@ func (g GroupClient) metadataGroup(topic string) string {
 // storeTimeEntry returns the metadata field that holds the broker timestamp of a queue's oldest message.
 func storeTimeEntry(queue string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(queue))) }
 
-// LoadHistory reads the group's history of a topic from the store.
+// LoadHistory reads the group's history of a topic from the store. A group that uses gRPC has none.
 func (g GroupClient) LoadHistory(ctx context.Context, topic string) (History, error) {
 	h := History{StoreTimes: map[string]int64{}}
+	if g.OverGRPC {
+		return h, nil
+	}
 	texts, err := g.Health.LoadHistory(ctx, g.metadataGroup(topic))
 	for name, text := range texts { // a damaged entry counts as a missing one
 		if name == mastersEntry {

@@ -35,6 +35,18 @@ func OriginalTopic(m *primitive.MessageExt, namespace string) string {
 	return strings.TrimPrefix(topic, namespace+"%")
 }
 
+// TopicOfDeadLetter returns the topic that a dead letter of a group was first sent to. If the message was retried over
+// gRPC, the broker names the retry topic instead: %RETRY%group_topic, or with a plus sign under enableRetryTopicV2.
+func TopicOfDeadLetter(m *primitive.MessageExt, group string) string {
+	topic := m.GetProperty(primitive.PropertyRetryTopic)
+	for _, separator := range []string{"_", "+"} {
+		if first, retried := strings.CutPrefix(topic, RetryPrefix+group+separator); retried {
+			return first
+		}
+	}
+	return topic
+}
+
 // HashTagPrefix begins the ASCII tags that the listener adds to a subscription so that non-ASCII tags match.
 const HashTagPrefix = "dedup-hash-"
 

@@ -80,3 +80,27 @@ func IsSentBack(m *primitive.MessageExt) bool {
 	q := m.Queue
 	return q != nil && (strings.HasPrefix(q.Topic, RetryPrefix) || strings.HasPrefix(q.Topic, DeadLetterPrefix))
 }
+
+// StoredNumber hashes where the broker first stored m and its message ID, so that a replay can find m by this
+// number. It equals the hash of m's default key, but avoids building that string for a first delivery.
+func StoredNumber(m *primitive.MessageExt) uint64 {
+	if IsSentBack(m) {
+		origin, _ := OriginOf(m) // Without a place it is "", and MaxAttempts then counts per key.
+		return fnv1a(fnvBasis, origin)
+	}
+	var born [16]byte
+	hash := fnv1a(fnv1a(fnvBasis, m.OffsetMsgId), ":")
+	hash = fnv1a(fnv1a(hash, m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)), ":")
+	return fnv1a(hash, strconv.AppendInt(born[:0], m.BornTimestamp, 36))
+}
+
+// fnvBasis is the start value of the 64-bit FNV-1a hash.
+const fnvBasis uint64 = 14695981039346656037
+
+// fnv1a adds text to a 64-bit FNV-1a hash.
+func fnv1a[T string | []byte](hash uint64, text T) uint64 {
+	for i := range len(text) {
+		hash = (hash ^ uint64(text[i])) * 1099511628211
+	}
+	return hash
+}

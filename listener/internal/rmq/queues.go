@@ -27,6 +27,7 @@ type GroupClient struct {
 	Client
 	Group       string // with its namespace
 	Orderly     bool
+	OverGRPC    bool // the members consume through a proxy, so brokers do not know them
 	KeepResets  bool // Read fails if it could cancel an offset reset
 	Health      *health.Reporter
 	Keys        *keycheck.Checker
@@ -229,6 +230,9 @@ func (g GroupClient) Read(ctx context.Context, s QueueSet, id int, from, n int64
 func (g GroupClient) pullCancelsReset(ctx context.Context, s QueueSet) bool {
 	if g.Group == settings.ToolsGroup || s.Topic == DeadLetterPrefix+g.Group {
 		return false
+	}
+	if g.OverGRPC {
+		return true
 	}
 	if v4, _ := g.isV4(ctx, s); v4 { // after an error it may be RocketMQ 5
 		return false

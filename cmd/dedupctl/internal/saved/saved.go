@@ -126,7 +126,7 @@ func compareGiven(c config.Config, s status.Settings) []Difference {
 	if s.Broker != "" && len(c.Kafka.Brokers) > 0 {
 		given[brokerKey] = status.Kafka
 	}
-	if s.Broker != "" && len(c.RocketMQ.NameServers) > 0 {
+	if s.Broker != "" && s.Broker != status.RocketMQGRPC && len(c.RocketMQ.NameServers) > 0 {
 		given[brokerKey] = status.RocketMQ
 	}
 	differences := compare("", given, withBroker(s))

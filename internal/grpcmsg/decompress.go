@@ -1,0 +1,45 @@
+package grpcmsg
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"fmt"
+	"io"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+)
+
+// maxBody is the largest body, in bytes, that Decompress decompresses by itself.
+const maxBody = 64 << 20
+
+// Decompress returns the plain form of a body that the proxy calls compressed. The proxy labels every format as gzip,
+// so the first bytes decide. Some producers flag plain bodies, so a body of no known format is returned as it is.
+// The function other is for lz4 and zstd, and may be nil.
+func Decompress(body []byte, other func(codec string, body []byte) ([]byte, error)) ([]byte, error) {
+	switch {
+	case bytes.HasPrefix(body, []byte("\x78")):
+		return readAll(zlib.NewReader(bytes.NewReader(body)))
+	case bytes.HasPrefix(body, []byte("\x1f\x8b")):
+		return readAll(gzip.NewReader(bytes.NewReader(body)))
+	case bytes.HasPrefix(body, []byte("\x28\xb5\x2f\xfd")):
+		return consumer.Decompress(other, "zstd", body)
+	case bytes.HasPrefix(body, []byte("\x04\x22\x4d\x18")):
+		return consumer.Decompress(other, "lz4", body)
+	}
+	return body, nil
+}
+
+// readAll reads a decompressed body. It takes both results of the decompressor's constructor.
+func readAll(r io.Reader, err error) (body []byte, _ error) {
+	if err == nil {
+		body, err = io.ReadAll(io.LimitReader(r, maxBody+1))
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("it is damaged: have the producer send the message again: %w", err)
+	case len(body) > maxBody:
+		return nil, fmt.Errorf("it has more than %d MB: have the producer send smaller messages", maxBody>>20)
+	}
+	return body, nil
+}

@@ -1,0 +1,96 @@
+package rmqadmin
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// NewGRPCBroker is [NewBroker] for a *grpclistener.Listener. It still uses the remoting protocol. You can give the
+// remoting port of a proxy instead of name servers, but a replay is then refused. Admin.Audit cannot check such a group.
+func NewGRPCBroker(l grpcmsg.Listener, nameServers []string, o Options) inspect.Broker {
+	group := grpcmsg.GroupOf(l)
+	settings := rmq.Settings{Group: group.Name, Topics: group.Topics} // The proxy leaves the namespace out of all names.
+	servers := rmq.NewGroupClient(o.client(nameServers), settings)
+	servers.OverGRPC = true
+	return &groupBroker{grpc: group, settings: settings, servers: servers}
+}
+
+// grpcDeliveryOf returns the key and the policy that the gRPC listener gives a message. It decompresses m in place.
+func (b *groupBroker) grpcDeliveryOf(m *primitive.MessageExt) (dedup.Delivery, error) {
+	// The client has decompressed the body if it could, and has left the flag set.
+	asStored := func() bool { return int32(crc32.ChecksumIEEE(m.Body)&math.MaxInt32) == m.BodyCRC }
+	stored := &grpcmsg.Stored{
+		Topic: rmq.OriginalTopic(m, ""), ID: m.MsgId, Properties: m.GetProperties(), Body: m.Body,
+		Compressed: m.SysFlag&primitive.FlagCompressed != 0 && asStored(), BornTime: time.UnixMilli(m.BornTimestamp),
+	}
+	d, err := b.grpc.DeliveryOf(stored)
+	m.Body = stored.Body
+	return d, err
+}
+
+// checkGRPCGroup is CheckGroup for a group that consumes over gRPC.
+func (b *groupBroker) checkGRPCGroup(ctx context.Context, topic string) error {
+	if err := b.checkHeartbeats(ctx, topic); err != nil {
+		return err
+	}
+	sets, _ := b.servers.QueueSets(ctx, topic) // After an error there is no reason to refuse.
+	return b.checkRedeliver(ctx, sets)
+}
+
+// checkHeartbeats returns an error if the store says that no running consumer of the group reads a topic. Brokers do
+// not know the members of a group that consumes over gRPC.
+func (b *groupBroker) checkHeartbeats(ctx context.Context, topic string) error {
+	groups, _ := status.ReadGroups(ctx, b.grpc.Store) // Callers notice a store that is down.
+	reads := func(v status.Version) bool { return len(v.Processes) > 0 && v.Topic(topic) != nil }
+	for _, g := range groups {
+		own := g.Name == b.grpc.Name && g.Namespace == b.grpc.Namespace
+		if own && len(g.Unsaved) == 0 && !slices.ContainsFunc(g.Versions, reads) {
+			return fmt.Errorf("no running consumer of %s reads %s: start one", g.Name, topic)
+		}
+	}
+	return nil
+}
+
+// checkRedeliver returns the first refusal of a replay by the brokers of some topics.
+func (b *groupBroker) checkRedeliver(ctx context.Context, sets []rmq.QueueSet) error {
+	for _, s := range sets {
+		if err := b.servers.CheckRedeliver(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// examineGRPCGroup replaces the checks of the retry topic and the members. It takes the queues that the group can read.
+func (b *groupBroker) examineGRPCGroup(ctx context.Context, working []rmq.QueueSet) []diag.Finding {
+	all := []diag.Finding{diag.Passed("group", "%s consumes over gRPC, so its proxies, its members' subscriptions, its "+
+		"waiting retries and brokers that the name servers have forgotten are not checked", b.servers.Group)}
+	if err := b.checkRedeliver(ctx, working); err != nil {
+		all = append(all, diag.Found("replay", "%v", err).
+			If(true, diag.Warning, "dead letters cannot be replayed", "follow the advice above"))
+	}
+	queues, _ := b.Queues(ctx, inspect.RetryTopic) // The lag reports an error.
+	var stranded int64
+	for _, q := range queues {
+		stranded += max(q.End-max(q.Committed, q.Oldest), 0)
+	}
+	if stranded > 0 {
+		all = append(all, diag.Found("retry topic", "%d retries of the remoting listener wait in %s", stranded,
+			b.topicName(inspect.RetryTopic)).If(true, diag.Problem, "consumers that use gRPC never get them",
+			"run a consumer with the remoting listener until they are finished"))
+	}
+	return all
+}
