@@ -69,7 +69,7 @@ func awaitFirstAnswers(ctx context.Context, pollers []*poller) error {
 // pollUntilStopped returns when ctx has ended and all its messages are answered.
 func (p *poller) pollUntilStopped(ctx context.Context) {
 	var err error
-	p.session, err = p.access.open(p.queue.GetBroker().GetEndpoints())
+	p.session, err = p.access.open(p.access.proxyOf(p.queue))
 	if err != nil {
 		p.report(err)
 		return

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -82,6 +83,18 @@ func (c *client) resource(name string) *pb.Resource {
 }
 
 func (c *client) group() *pb.Resource { return c.settings.GetSubscription().GetGroup() }
+
+// proxyOf returns the addresses of the proxy that serves a queue. A proxy in cluster mode names the hosts of
+// Server.Endpoint with its own port, which is wrong behind a port mapping or a load balancer. So we keep the user's.
+func (c *client) proxyOf(queue *pb.MessageQueue) *pb.Endpoints {
+	named := queue.GetBroker().GetEndpoints()
+	given := c.settings.GetAccessPoint()
+	sameHost := func(a, b *pb.Address) bool { return a.GetHost() == b.GetHost() }
+	if slices.EqualFunc(named.GetAddresses(), given.GetAddresses(), sameHost) {
+		return given
+	}
+	return named
+}
 
 // open returns the session for the endpoints, and starts it if nobody uses it yet. Call release when you are done.
 func (c *client) open(endpoints *pb.Endpoints) (*session, error) {

@@ -40,7 +40,7 @@ func (t *topic) findRoute(ctx context.Context) (route, error) {
 	found := route{}
 	for _, q := range response.GetMessageQueues() {
 		readable := q.GetPermission() == pb.Permission_READ || q.GetPermission() == pb.Permission_READ_WRITE
-		addresses := addressesOf(q.GetBroker().GetEndpoints())
+		addresses := addressesOf(t.access.proxyOf(q))
 		if readable && q.GetBroker().GetId() == 0 && len(addresses) > 0 { // Only a master can hide messages.
 			slices.Sort(addresses)
 			found[q.GetBroker().GetName()+" "+strings.Join(addresses, ";")] = q
