@@ -21,7 +21,7 @@ type Message struct {
 	Topic      string
 	Tag        string
 	Keys       []string
-	ID         string            // made by the producer's client; every delivery has the same
+	ID         string            // the same in every delivery, unless rocketmq-client-go has sent a batch
 	Body       []byte            // decompressed
 	Properties map[string]string // those that the producer has added
 

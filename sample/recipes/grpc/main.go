@@ -1,0 +1,38 @@
+// Command grpc charges every order once and keeps its records in Redis, like sample/consumer. Use this when your
+// service reaches RocketMQ 5 through the gRPC port of a proxy.
+package main
+
+import (
+	"context"
+	"log"
+	"os/signal"
+	"syscall"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+)
+
+func charge(ctx context.Context, m *grpclistener.Message) error {
+	log.Printf("charging %s", m.Body)
+	return nil // An error brings a retry; dedup.Permanent(err) ends the retries.
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	records, err := redisstore.New(redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"}), redisstore.Options{})
+	check(err)
+	l, err := grpclistener.New("billing", records, grpclistener.Options{Key: key.JSON("order.no")})
+	check(err)
+	check(l.Subscribe("orders", "*", charge))
+	check(l.Run(ctx, grpclistener.Server{Endpoint: "127.0.0.1:8081", NoTLS: true})) // until Ctrl-C
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
