@@ -163,6 +163,7 @@ func TestAReplayChoosesItsMessage(t *testing.T) {
 			b := &recordingBroker{errSearch: c.errSearch}
 			for _, n := range []uint64{2, 4, 1, 3} {
 				m := inspect.Message{Key: key("1"), Number: n, ID: fmt.Sprint("m", n), Sent: time.Unix(int64(n), 0)}
+				m.Send = returns(nil)
 				b.messages = append(b.messages, m)
 			}
 			s.useBroker(b)

@@ -44,6 +44,13 @@ var toolPhrases = []struct{ phrase, english, chinese string }{
 		" of each queue: the command-line tool can search further", " 条：命令行工具可以查找更早的消息",
 	},
 	{
+		"a replay to this group needs the original message, which was not found in its topic: raise --depth, or if the " +
+			"broker has deleted it, have the producer send it again",
+		"a replay to this group needs the original message, which was not found in its topic: the command-line tool can " +
+			"search further; if the broker has deleted it, have the producer send it again",
+		"向这个消费者组重放需要原消息，但 Topic 里没有找到：命令行工具可以查找更早的消息；如果 Broker 已删除它，请让生产者重发",
+	},
+	{
 		", only another one with this key: to send that, add --message-id",
 		", only another one with this key, which the command-line tool can send:",
 		"，只找到同一幂等键的另一条消息，可以用命令行工具发送：",
