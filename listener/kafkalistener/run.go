@@ -182,18 +182,37 @@ func (r *run) dispatch(ctx context.Context) {
 			go r.deliverTxBatch(ctx, r.scheduler.takeTxBatch(items[0]))
 			continue
 		}
+		others := r.startInOrder(ctx, items)
+		if len(others) == 0 {
+			continue
+		}
 		go func() {
-			batch := r.consumer.NewBatch(items)
+			batch := r.consumer.NewBatch(others)
 			defer r.consumer.Release(batch)
 			if r.options.Order != OrderNone {
 				r.trackHeads(batch.Items)
 			}
-			r.consumer.ProcessEach(ctx, batch.Items, len(items), settle)
+			r.consumer.ProcessEach(ctx, batch.Items, len(others), settle)
 		}()
 	}
 }
 
-// deliverInOrder delivers the first record of an ordered partition, and claims the next one while it records a success.
+// startInOrder calls deliverInOrder for the records that were claimed by the previous record of their Kafka key, or can
+// claim the next one. It returns the other records, in the memory of items.
+func (r *run) startInOrder(ctx context.Context, items []*item) (others []*item) {
+	others = items[:0]
+	for _, it := range items {
+		if it.early != nil || (r.scheduler.successor(it) != nil && r.consumer.MayClaimEarly(it.record.Topic)) {
+			go r.deliverInOrder(ctx, it)
+		} else {
+			others = append(others, it)
+		}
+	}
+	return others
+}
+
+// deliverInOrder delivers the first record of a partition or of a Kafka key, and claims the next one while it records a
+// success.
 func (r *run) deliverInOrder(ctx context.Context, it *item) {
 	batch := it.early
 	it.early = nil

@@ -246,7 +246,7 @@ func (s *scheduler) popReady() *item {
 func (s *scheduler) successor(it *item) *item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if it.next == nil || it.next.pause > 0 || s.running+s.ready.size() > s.parallel {
+	if it.next == nil || it.next.pause > 0 || s.running+s.ahead+s.ready.size() > s.parallel {
 		return nil
 	}
 	return it.next

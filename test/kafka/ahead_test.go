@@ -1,8 +1,13 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,6 +17,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -23,6 +29,7 @@ type busyGroup struct {
 	options kafkalistener.Options
 	work    time.Duration
 	size    int64
+	keys    int64 // the number of Kafka keys; 0 gives each record its own
 
 	runs      atomic.Int64
 	lastStart atomic.Pointer[time.Time]
@@ -36,12 +43,12 @@ func newBusyGroup(t *testing.T) *busyGroup {
 	return b
 }
 
-// send publishes the records. Each has a Kafka key of its own.
+// send publishes the records. Their values count from 0, and they take the Kafka keys in turn.
 func (b *busyGroup) send() {
 	var records []*kgo.Record
 	for i := range b.size {
-		id := []byte(fmt.Sprint(i))
-		records = append(records, &kgo.Record{Topic: b.orders, Key: id, Value: id})
+		key := fmt.Append(nil, i%cmp.Or(b.keys, b.size))
+		records = append(records, &kgo.Record{Topic: b.orders, Key: key, Value: fmt.Append(nil, i)})
 	}
 	b.must(b.client.ProduceSync(b.Context(), records...).FirstErr())
 }
@@ -87,6 +94,8 @@ func (b *busyGroup) consumeWithoutEarlyClaims() {
 	}
 }
 
+func cannotTell(context.Context, store.Key) (dedup.Verdict, error) { return store.VerdictUnknown, nil }
+
 func TestWaitingRecordsAreClaimedEarly(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*busyGroup){
@@ -95,6 +104,15 @@ func TestWaitingRecordsAreClaimedEarly(t *testing.T) {
 			first, _ := b.join()
 			b.awaitEachRecordOnce()
 			if got := b.lastStart.Load().Sub(first) * 4 / time.Duration(b.size); got > 5100*time.Microsecond {
+				b.Errorf("a record took %v, want the handler's 4ms and one round trip of 1ms", got)
+			}
+		},
+		"a Kafka key waits for the store once for each record": func(b *busyGroup) {
+			b.keys = 2
+			b.send()
+			first, _ := b.join()
+			b.awaitEachRecordOnce()
+			if got := b.lastStart.Load().Sub(first) * 2 / time.Duration(b.size); got > 5100*time.Microsecond {
 				b.Errorf("a record took %v, want the handler's 4ms and one round trip of 1ms", got)
 			}
 		},
@@ -107,9 +125,12 @@ func TestWaitingRecordsAreClaimedEarly(t *testing.T) {
 			b.consumeWithoutEarlyClaims()
 		},
 		"not with a Verifier": func(b *busyGroup) {
-			b.options.Policy.Verifier = func(context.Context, store.Key) (dedup.Verdict, error) {
-				return store.VerdictUnknown, nil
-			}
+			b.options.Policy.Verifier = cannotTell
+			b.consumeWithoutEarlyClaims()
+		},
+		"not for few Kafka keys with a Verifier": func(b *busyGroup) {
+			b.keys = 2
+			b.options.Policy.Verifier = cannotTell
 			b.consumeWithoutEarlyClaims()
 		},
 		"a drain gives the claims back": func(b *busyGroup) {
@@ -142,4 +163,91 @@ func TestWaitingRecordsAreClaimedEarly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(newBusyGroup(t)) })
 		})
 	}
+}
+
+// With 3 Kafka keys, each record is claimed by the previous one of its key. With more keys than workers, that mixes
+// with the early claims of records that wait for a worker.
+func TestEarlyClaimsKeepTheOrderOfEachKafkaKey(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []int64{3, 6, 12} {
+		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
+			t.Parallel()
+			for range tier.Pick(1, 1, 20) {
+				synctest.Test(t, func(t *testing.T) { keepOrderThroughFaults(newBusyGroup(t), keys) })
+			}
+		})
+	}
+}
+
+// keepOrderThroughFaults replaces one of two members again and again, while handlers and store calls fail.
+func keepOrderThroughFaults(b *busyGroup, keys int64) {
+	b.keys = keys
+	b.size = 300 * keys
+	b.limit = 5 * time.Minute
+	b.options.Retries = slices.Repeat([]time.Duration{20 * time.Millisecond}, 20)
+	b.store = unsteadyStore{b.distant}
+	b.kafka = append(b.kafka, kgo.HeartbeatInterval(100*time.Millisecond))
+	b.send()
+	o := &orderCheck{busyGroup: b}
+	stop := b.start(b.options, o.handle)
+	for fifth := range int64(4) {
+		b.eventually("more records have run", func() bool { return b.runs.Load() > fifth*b.size/5 })
+		stopNext := b.start(b.options, o.handle)
+		b.eventually("more records have run", func() bool { return b.runs.Load() > (fifth+1)*b.size/5 })
+		b.must(stop())
+		stop = stopNext
+	}
+	b.eventually("all records have run", func() bool { return b.runs.Load() >= b.size })
+	b.must(stop())
+	b.awaitEachRecordOnce()
+	if got := b.distant.Early.Load(); got < b.size/4 {
+		b.Errorf("%d of %d records were claimed early, want a quarter or more", got, b.size)
+	}
+}
+
+// orderCheck is a handler that fails now and then, and counts its successes as the runs of its group.
+type orderCheck struct {
+	*busyGroup
+	started sync.Map // has the values of the records that are running or have succeeded
+}
+
+func (o *orderCheck) handle(ctx context.Context, r *kgo.Record) error {
+	n, err := strconv.ParseInt(string(r.Value), 10, 64)
+	if err != nil {
+		return err
+	}
+	if _, again := o.started.LoadOrStore(n, nil); again {
+		o.Errorf("%d runs during another run or after its success", n)
+	}
+	if n >= o.keys {
+		previous, _ := o.distant.Get(ctx, store.Key{Application: o.group, Topic: o.orders, ID: fmt.Sprint(n - o.keys)})
+		if previous.Status != store.StatusDone {
+			o.Errorf("%d runs while the previous record of its Kafka key is %v, want done", n, previous.Status)
+		}
+	}
+	time.Sleep(rand.N(o.work))
+	if rand.IntN(20) == 0 {
+		o.started.Delete(n)
+		return errTry
+	}
+	o.runs.Add(1)
+	return nil
+}
+
+// unsteadyStore delays some results for longer than an early claim lasts, and refuses others.
+type unsteadyStore struct{ store.Store }
+
+func (s unsteadyStore) Unwrap() store.Store { return s.Store }
+
+func (s unsteadyStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	switch rand.IntN(100) {
+	case 0:
+		for i := range settlements {
+			settlements[i].Err = errTry
+		}
+		return
+	case 1, 2:
+		time.Sleep(rand.N(300 * time.Millisecond))
+	}
+	s.Store.Settle(ctx, settlements)
 }

@@ -46,7 +46,7 @@ func TestKilledConsumersLoseNothing(t *testing.T) {
 	}
 }
 
-// With OrderPartition it also shows that a kill repeats only the record that was running in each partition.
+// It also shows that a kill repeats only the record that was running in each partition, or for each Kafka key.
 func TestAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 	t.Parallel()
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition} {
@@ -57,13 +57,18 @@ func TestAKillLeavesNoAcknowledgedMessageWithoutARecord(t *testing.T) {
 			})
 		}
 	}
-	t.Run("key/"+afterOutage, func(t *testing.T) {
-		t.Parallel()
-		killRepeatedly(t, kafkalistener.OrderKey, afterOutage)
-	})
+	for _, kind := range []string{afterOutage, fewKeys} {
+		t.Run("key/"+kind, func(t *testing.T) {
+			t.Parallel()
+			killRepeatedly(t, kafkalistener.OrderKey, kind)
+		})
+	}
 }
 
-const afterOutage = "Redis after an outage"
+const (
+	afterOutage = "Redis after an outage"
+	fewKeys     = "Redis with fewer Kafka keys than workers"
+)
 
 func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	kafka := testserver.Shared(t, "DEDUP_TEST_KAFKA")
@@ -83,8 +88,14 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := killtest.Case{
-		Group: r.group, Topic: r.orders, Records: records, Send: r.send, Ordered: order == kafkalistener.OrderPartition,
+	c := killtest.Case{Group: r.group, Topic: r.orders, Records: records, Send: r.send, Ordered: true}
+	if kind == fewKeys {
+		c.Send = func(ids ...string) {
+			for _, id := range ids {
+				record := &kgo.Record{Topic: r.orders, Key: []byte{id[0] % 5}, Value: []byte(id)}
+				r.must(r.client.ProduceSync(t.Context(), record).FirstErr())
+			}
+		}
 	}
 	if kind == afterOutage {
 		proxy := testserver.NewProxy(t, m.Redis)

@@ -108,6 +108,9 @@ func (m *member) report() error {
 		Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler), Observer: dedup.ObserverFunc(killtest.Observe)},
 	}
 	return m.run(context.Background(), o, func(_ context.Context, r *kgo.Record) error {
+		if m.Order == kafkalistener.OrderKey { // Package killtest then checks the order of each Kafka key.
+			return killtest.Handle(r.Value, int(r.Key[0]), r.Offset)
+		}
 		return killtest.Handle(r.Value, int(r.Partition), r.Offset)
 	}, kgo.SeedBrokers(m.Kafka), kgo.InstanceID(m.Group))
 }

@@ -41,7 +41,7 @@ func BenchmarkAgainstSETNX(b *testing.B) {
 	}
 	kafka := testserver.Shared(b, "DEDUP_TEST_KAFKA")
 	records := int(150_000 * (runTime.Seconds() + 1))
-	topic := fillTopic(b, kafka, records)
+	topic := fillTopic(b, kafka, records, records)
 	compare := func(name, redisAddress string, work func(), all ...contender) {
 		b.Run(name, func(b *testing.B) { load{name, kafka, topic, redisAddress, records, work}.compare(b, all) })
 	}
@@ -55,6 +55,11 @@ func BenchmarkAgainstSETNX(b *testing.B) {
 	compare("1ms, in order, store 1ms away", *farRedis, fixed, contender{"hand", inOrder(setNX)},
 		contender{"ours", withListener(kafkalistener.OrderPartition, 0)}, contender{"sarama", saramaRecipe},
 		contender{"plain", inOrder(plain)})
+	b.Run("few keys", func(b *testing.B) {
+		few := load{"1ms, 8 Kafka keys, store 1ms away", kafka, "", *farRedis, records / 10, fixed}
+		few.topic = fillTopic(b, kafka, few.records, partitions)
+		few.compare(b, []contender{{"hand", inOrder(setNX)}, {"ours", withListener(kafkalistener.OrderKey, 0)}})
+	})
 	compare("1ms, in order", testserver.Shared(b, "DEDUP_TEST_REDIS"), fixed, contender{"hand", inOrder(setNX)},
 		contender{"sarama", saramaRecipe})
 	compare("no-op, store 1ms away", *farRedis, func() {}, contender{"hand", pipelinesByHand},
@@ -64,19 +69,26 @@ func BenchmarkAgainstSETNX(b *testing.B) {
 }
 
 const (
-	workers  = 32 // the default of kafkalistener.Options.Parallel
-	pollSize = 256
+	workers    = 32 // the default of kafkalistener.Options.Parallel
+	pollSize   = 256
+	partitions = 8
 )
 
-// fillTopic returns a new topic with n records of 200 bytes and distinct keys.
-func fillTopic(b *testing.B, kafka string, n int) string {
+// orderNo returns the business key of a record, with which its value begins.
+func orderNo(value []byte) []byte { return value[:16] }
+
+func businessKey(m *key.Message) (string, error) { return string(orderNo(m.Body)), nil }
+
+// fillTopic returns a new topic with n orders of 200 bytes. They take the Kafka keys and the partitions in turn.
+func fillTopic(b *testing.B, kafka string, n, keys int) string {
 	topic := "bench-" + store.NewOwner().String()
 	producer, err := kgo.NewClient(kgo.SeedBrokers(kafka), kgo.DefaultProduceTopic(topic), kgo.UnknownTopicRetries(-1),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression())) // Otherwise the first fetch would get the whole topic.
 	check(err)
 	b.Cleanup(producer.Close)
 	admin := kadm.NewClient(producer)
-	created, err := admin.CreateTopics(b.Context(), 8, 1, nil, topic, topic+"-dead")
+	created, err := admin.CreateTopics(b.Context(), partitions, 1, nil, topic, topic+"-dead")
 	check(errors.Join(err, created.Error()))
 	b.Cleanup(func() {
 		_, err := admin.DeleteTopics(context.Background(), topic, topic+"-dead")
@@ -84,7 +96,8 @@ func fillTopic(b *testing.B, kafka string, n int) string {
 	})
 	records := make([]*kgo.Record, n)
 	for i := range records {
-		records[i] = kgo.KeyStringRecord(fmt.Sprint("order-", i), fmt.Sprintf("%0200d", i))
+		records[i] = kgo.KeyStringRecord(fmt.Sprint("key-", i%keys), fmt.Sprintf("order-%-194d", i))
+		records[i].Partition = int32(i % partitions)
 	}
 	check(producer.ProduceSync(b.Context(), records...).FirstErr())
 	return topic
@@ -243,7 +256,7 @@ func (r *benchRun) close() {
 // withListener fails if more handlers have run at once than parallel allows. With 0 it keeps the default.
 func withListener(order kafkalistener.Order, parallel int) consumeFunc {
 	return func(ctx context.Context, r *benchRun) error {
-		o := kafkalistener.Options{Key: key.Keys(), Order: order, Parallel: parallel, DeadLetterTopic: r.topic + "-dead"}
+		o := kafkalistener.Options{Key: businessKey, Order: order, Parallel: parallel, DeadLetterTopic: r.topic + "-dead"}
 		l, err := kafkalistener.New(r.group, r.store(), o)
 		check(err)
 		check(l.Subscribe(r.topic, func(context.Context, *kgo.Record) error { return r.handle() }))
@@ -255,7 +268,7 @@ func withListener(order kafkalistener.Order, parallel int) consumeFunc {
 	}
 }
 
-// recordHandler handles the record with this key, without our library.
+// recordHandler handles the record with this business key, without our library.
 type recordHandler func(r *benchRun, order []byte)
 
 // poll passes the records to use until ctx ends. It spends no time on safe commits.
@@ -276,7 +289,7 @@ func withWorkers(handle recordHandler) consumeFunc {
 		for range workers {
 			all.Go(func() {
 				for record := range queue {
-					handle(r, record.Key)
+					handle(r, orderNo(record.Value))
 				}
 			})
 		}
@@ -298,14 +311,14 @@ func pipelinesByHand(ctx context.Context, r *benchRun) error {
 		pipe := r.redis.Pipeline()
 		claims := make([]*redis.BoolCmd, len(records))
 		for i, record := range records {
-			claims[i] = pipe.SetNX(ctx, r.group+":"+string(record.Key), "CONSUMING", time.Minute)
+			claims[i] = pipe.SetNX(ctx, r.group+":"+string(orderNo(record.Value)), "CONSUMING", time.Minute)
 		}
 		_, err := pipe.Exec(ctx)
 		check(err)
 		for i, record := range records {
 			if claims[i].Val() {
 				check(r.handle())
-				pipe.Set(ctx, r.group+":"+string(record.Key), "CONSUMED", 24*time.Hour)
+				pipe.Set(ctx, r.group+":"+string(orderNo(record.Value)), "CONSUMED", 24*time.Hour)
 			}
 		}
 		_, err = pipe.Exec(ctx)
@@ -320,7 +333,7 @@ func saramaRecipe(ctx context.Context, r *benchRun) error {
 	defer client.Close()
 	saveDeadLetter := clients.KafkaGoDeadLetter([]string{r.kafka}, r.topic+"-dead")
 	l, err := anylistener.New(r.group, r.store(), saveDeadLetter, anylistener.Options{
-		Topics: []key.Topic{{Name: r.topic, Key: key.Keys()}},
+		Topics: []key.Topic{{Name: r.topic, Key: businessKey}},
 	})
 	check(err)
 	h := clients.SaramaHandler{Listener: l, Charge: func(context.Context, *sarama.ConsumerMessage) error { return r.handle() }}
@@ -348,7 +361,7 @@ func (h claimHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.C
 		if s.Context().Err() != nil {
 			break
 		}
-		h.handle(h.run, record.Key)
+		h.handle(h.run, orderNo(record.Value))
 		s.MarkMessage(record, "")
 	}
 	return nil
