@@ -35,12 +35,14 @@ func (e *callError) isRefusal() bool {
 func (e *callError) remedy() string {
 	switch {
 	case e.code == pb.Code_TOPIC_NOT_FOUND:
-		return "create the topic, or correct its name or Options.Namespace"
+		return "create the topic if it does not exist, or correct its name or Options.Namespace"
 	case e.code == pb.Code_CONSUMER_GROUP_NOT_FOUND, missingGroup.MatchString(e.text):
 		return "create the consumer group, or correct its name"
 	case e.code == pb.Code_UNAUTHORIZED, e.code == pb.Code_FORBIDDEN:
 		return "check Server.AccessKey and Server.SecretKey, and give the account the right to consume the topic as the group"
-	case e.code == pb.Code_ILLEGAL_FILTER_EXPRESSION:
+	case strings.Contains(e.text, "subscription group no permission"):
+		return "set consumeEnable of the consumer group to true"
+	case e.code == pb.Code_ILLEGAL_FILTER_EXPRESSION, strings.Contains(e.text, "parse the consumer's subscription"):
 		return "correct the filter of the subscription"
 	case e.code != pb.Code_CODE_UNSPECIFIED:
 		return "see the logs of the proxy and the broker"

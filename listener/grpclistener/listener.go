@@ -48,7 +48,7 @@ type Listener struct {
 	ready    chan struct{}
 
 	mu            sync.Mutex // guards the fields below; they do not change while running is true
-	running       bool       // Run is in progress, or has got as far as Ready
+	running       bool       // Run is in progress, or has asked for messages
 	subscriptions []subscription
 }
 

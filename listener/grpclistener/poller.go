@@ -76,7 +76,6 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 	}
 	defer p.session.release()
 	defer p.deliveries.Wait()
-	defer p.setProblem(p, "", nil)
 	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
 	for ctx.Err() == nil {
 		messages, err := p.poll()
@@ -85,6 +84,9 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 		if err != nil {
 			sleep.For(ctx, failurePause)
 		}
+	}
+	if p.stopping.Err() == nil { // The broker has left the route. A stop solves no problem.
+		p.setProblem(p, "", nil)
 	}
 }
 

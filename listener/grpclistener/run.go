@@ -22,8 +22,8 @@ const flushTimeout = 10 * time.Second
 // counts for dedupctl, and deletes expired records.
 //
 // Run returns an error at its start if the proxy or the store cannot be used, if the group or a topic is missing or
-// forbidden, or if the group is ordered. If the proxy or the store was the cause, you may call it again. After
-// [Listener.Ready] it outlasts every failure, and logs it.
+// forbidden, or if the group is ordered. You may then call it again, unless its first request for messages has failed;
+// that needs a new listener. After [Listener.Ready] it outlasts every failure, and logs it.
 //
 // When ctx ends, Run gives the waiting messages back to the broker. It waits up to Options.DrainTimeout for the running
 // handlers, and then cancels their contexts with dedup.ErrDraining. It also waits for its open requests for messages,
