@@ -20,14 +20,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-// broker connects a scenario to one kind of listener. Each topic has one queue.
-type broker interface {
-	send(...message)
-	// consume runs a member of the group until ctx ends or its start is refused.
-	consume(ctx context.Context, topics []string) error
-	deadLetters() []message
-}
-
 func newBroker(s *scenario) broker {
 	switch {
 	case s.rocketMQ():

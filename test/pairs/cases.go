@@ -2,29 +2,28 @@
 // occurs in at least one case. The brokers run in the process, and the stores are real. The package is in this module
 // because no other one depends on every client and driver.
 //
-// To test a new option or listener, add its values to dimensions, and its effect to rules_test.go.
+// To test a new option or listener, add its values to dimensions, and its effect to rules.go. A listener whose
+// client this module must not require calls [Run] from a module of its own.
 package pairs
 
 import (
-	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
 
 // concurrency is how many cases run at once. They mostly wait.
 const concurrency = 32
 
+// space has the values of each dimension.
+type space map[string][]string
+
 // dimensions lists what a case can vary. A value that a listener does not have, such as a batch handler on Kafka, acts
 // like the first value of its dimension.
-var dimensions = map[string][]string{
+var dimensions = space{
 	"listener": {
 		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
 		"any client",
@@ -59,37 +58,25 @@ var dimensions = map[string][]string{
 
 var dimensionNames = slices.Sorted(maps.Keys(dimensions))
 
-func TestEveryPairWorksOrIsRefused(t *testing.T) {
-	stores := openStores(t)
-	listener.LogTo(slog.New(slog.DiscardHandler))
-	var running sync.WaitGroup
-	defer running.Wait()
-	semaphore := make(chan struct{}, concurrency)
-	start := func(name string, c testCase) {
-		semaphore <- struct{}{}
-		running.Go(func() {
-			defer func() { <-semaphore }()
-			t.Run(name, func(t *testing.T) { newScenario(t, c, stores[c["store"]]).run() })
-		})
-	}
-	startRandom := func(seed uint64) { start(fmt.Sprint("seed ", seed), randomCase(rand.New(rand.NewPCG(seed, 0)))) }
-	if seed, ok := tier.Seed(t); ok {
-		startRandom(seed)
-		return
-	}
-	for name, b := range stores {
-		t.Run("moved back on "+name, func(t *testing.T) { testMovedBack(t, b, false) })
-		if b.db != nil {
-			t.Run("moved back in a transaction on "+name, func(t *testing.T) { testMovedBack(t, b, true) })
-			t.Run("a deadline in a transaction on "+name, func(t *testing.T) { testDeadlineInTx(t, b) })
-		}
-	}
-	for i, c := range pairwiseCases() {
-		start(fmt.Sprint("pairs ", i), c)
-	}
-	for i := range tier.Pick[uint64](100, 100, 10_000) {
-		startRandom(i + 1)
-	}
+// runner runs cases as subtests, many at once.
+type runner struct {
+	t         *testing.T
+	stores    map[string]backend
+	newBroker func(*scenario) broker
+	semaphore chan struct{}
+	running   sync.WaitGroup
+}
+
+func newRunner(t *testing.T, newBroker func(*scenario) broker) *runner {
+	return &runner{t: t, stores: openStores(t), newBroker: newBroker, semaphore: make(chan struct{}, concurrency)}
+}
+
+func (r *runner) start(name string, c testCase) {
+	r.semaphore <- struct{}{}
+	r.running.Go(func() {
+		defer func() { <-r.semaphore }()
+		r.t.Run(name, func(t *testing.T) { newScenario(t, c, r.stores[c["store"]], r.newBroker).run() })
+	})
 }
 
 // testCase has one value for each dimension.
@@ -130,10 +117,10 @@ func (c testCase) String() string {
 	return strings.Join(parts, "; ")
 }
 
-func randomCase(random *rand.Rand) testCase {
+func (s space) randomCase(random *rand.Rand) testCase {
 	c := testCase{}
 	for _, name := range dimensionNames {
-		c[name] = dimensions[name][random.IntN(len(dimensions[name]))]
+		c[name] = s[name][random.IntN(len(s[name]))]
 	}
 	return c
 }
@@ -146,10 +133,10 @@ func (p pair) in(c testCase) bool {
 	return c[p[0].dimension] == p[0].value && c[p[1].dimension] == p[1].value
 }
 
-func allPairs() (pairs []pair) {
+func (s space) allPairs() (pairs []pair) {
 	var choices []choice
 	for _, name := range dimensionNames {
-		for _, value := range dimensions[name] {
+		for _, value := range s[name] {
 			choices = append(choices, choice{name, value})
 		}
 	}
@@ -166,14 +153,14 @@ func allPairs() (pairs []pair) {
 // pairwiseCases returns cases in which every pair occurs. It is greedy, like AETG (Cohen et al., 1997): it makes 50
 // random cases that contain the first missing pair, and keeps the one that covers the most missing pairs. If the
 // handler never runs in a case, the case covers only that first pair, because its other values cannot show an effect.
-func pairwiseCases() (cases []testCase) {
+func (s space) pairwiseCases() (cases []testCase) {
 	const candidates = 50
 	random := rand.New(rand.NewPCG(0, 0))
-	for missing := allPairs(); len(missing) > 0; {
+	for missing := s.allPairs(); len(missing) > 0; {
 		var best testCase
 		var fewest []pair
 		for range candidates {
-			c := randomCase(random)
+			c := s.randomCase(random)
 			for _, fixed := range missing[0] {
 				c[fixed.dimension] = fixed.value
 			}

@@ -1,15 +1,5 @@
 package pairs
 
-import (
-	"flag"
-	"fmt"
-	"os"
-	"regexp"
-	"testing"
-)
-
-var write = flag.Bool("write", false, "rewrite the table of refusals in docs/guarantees.md and its translation")
-
 // refusals lists the combinations with which a consumer must not start. All others must start.
 var refusals = []struct {
 	english, chinese string
@@ -67,26 +57,4 @@ func (c testCase) remedies() (remedies []string) {
 		}
 	}
 	return remedies
-}
-
-func TestThePagesListTheRefusals(t *testing.T) {
-	english := "| refused at start | the error says |\n|---|---|\n"
-	chinese := "| 启动时拒绝的组合 | 错误信息中的提示 |\n|---|---|\n"
-	for _, r := range refusals {
-		english += fmt.Sprintf("| %s | `%s` |\n", r.english, r.remedy)
-		chinese += fmt.Sprintf("| %s | `%s` |\n", r.chinese, r.remedy)
-	}
-	section := regexp.MustCompile(`(?s)(<!-- refusals:begin -->\n)(.*)(<!-- refusals:end -->)`)
-	for name, table := range map[string]string{"guarantees.md": english, "zh/guarantees.md": chinese} {
-		path := "../../docs/" + name
-		page, err := os.ReadFile(path)
-		must(t, err)
-		if *write {
-			page = section.ReplaceAll(page, []byte("${1}"+table+"${3}"))
-			must(t, os.WriteFile(path, page, 0o644))
-		}
-		if found := section.FindSubmatch(page); found == nil || string(found[2]) != table {
-			t.Errorf("docs/%s is not up to date: run make generate", name)
-		}
-	}
 }

@@ -40,6 +40,14 @@ func order(topic, id, key string) message {
 	return message{topic: topic, id: id, key: key, body: fmt.Sprintf(`{"no":%q,"amount":10}`, key)}
 }
 
+// broker connects a scenario to one kind of listener. Each topic has one queue.
+type broker interface {
+	send(...message)
+	// consume runs a member of the group until ctx ends or its start is refused.
+	consume(ctx context.Context, topics []string) error
+	deadLetters() []message
+}
+
 // scenario runs one case and records what happens.
 type scenario struct {
 	testCase
@@ -58,7 +66,7 @@ type scenario struct {
 	log    strings.Builder        // the listener's warnings and errors
 }
 
-func newScenario(t *testing.T, c testCase, b backend) *scenario {
+func newScenario(t *testing.T, c testCase, b backend, newBroker func(*scenario) broker) *scenario {
 	s := &scenario{testCase: c, backend: b, t: t, group: "g" + store.NewOwner().String(), events: map[string][]time.Time{}}
 	s.records = withOutage(b.records, s.storeIsDown)
 	s.broker = newBroker(s)

@@ -139,7 +139,7 @@ func (s *scenario) customKey(m *key.Message) (string, error) {
 
 // verify answers for the subject as the case says. The work of the other messages has not happened.
 func (s *scenario) verify(_ context.Context, k store.Key) (dedup.Verdict, error) {
-	if k.Topic != payments || k.ID == "B" || k.ID == "C" {
+	if !strings.HasSuffix(k.Topic, payments) || k.ID == "B" || k.ID == "C" {
 		return dedup.NotHappened, nil
 	}
 	call := s.record(verifierCalls)
