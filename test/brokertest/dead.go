@@ -172,6 +172,10 @@ func unmarkedDeadLetter(f *Fixture) {
 		f.AwaitRuns(1+f.Options.Retries, "dead")
 		return
 	}
+	if f.waitsForDeadRecord {
+		f.AwaitLog("level=ERROR", "a message goes to the dead-letter queue")
+		return
+	}
 	f.AwaitLog("level=WARN", "could not be marked")
 	awaitInventory(f, "error")
 }

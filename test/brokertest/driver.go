@@ -100,6 +100,12 @@ type Broker struct {
 	// Ordered says that the listener handles one message of a queue at a time, and retries it in place. The scenarios
 	// about parallel handlers are left out.
 	Ordered bool
+	// NoOffsets says that the listener acknowledges single messages, and that the broker alone keeps the offsets and the
+	// retry topic. The scenarios about offsets, retention, the retry topic and the audit are left out.
+	NoOffsets bool
+	// WaitsForDeadRecord says that the listener keeps a message until the store has a record of it as a dead letter. It
+	// does not warn if the business key lacks the mark.
+	WaitsForDeadRecord bool
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

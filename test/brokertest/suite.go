@@ -33,7 +33,7 @@ type scenario struct {
 func Run(t *testing.T, b Broker) {
 	all := slices.Concat(topicScenarios(b), groupTopicScenarios(b),
 		messageScenarios(b), limitScenarios(), deadLetterScenarios(), outageScenarios())
-	if !b.UsersClient {
+	if !b.UsersClient && !b.NoOffsets {
 		all = slices.Concat(auditScenarios(), all)
 	}
 	if !b.UsersClient && !b.Ordered {
@@ -48,6 +48,7 @@ func Run(t *testing.T, b Broker) {
 				f := NewFixture(t, b.New(t, s.trims))
 				f.usersClient = b.UsersClient
 				f.ordered = b.Ordered
+				f.waitsForDeadRecord = b.WaitsForDeadRecord
 				s.run(f)
 			})
 		}
@@ -72,8 +73,9 @@ type Fixture struct {
 	// Handle is called for every run with its number for that key, from 1. Nil means success.
 	Handle func(ctx context.Context, m Message, run int) error
 
-	usersClient bool // see Broker.UsersClient
-	ordered     bool // see Broker.Ordered
+	usersClient        bool // see Broker.UsersClient
+	ordered            bool // see Broker.Ordered
+	waitsForDeadRecord bool // see Broker.WaitsForDeadRecord
 
 	mu   sync.Mutex // guards what follows
 	runs map[string]int
@@ -257,7 +259,9 @@ func (f *Fixture) WantProblem(parts ...string) {
 	if f.usersClient {
 		return
 	}
-	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
+	if operator := f.Operator(f.Store, f.Options); operator != nil {
+		f.wantFinding(operator.Examine(f.Context()), diag.Problem, parts...)
+	}
 }
 
 func (f *Fixture) wantFinding(all []diag.Finding, level string, parts ...string) {

@@ -12,18 +12,23 @@ import (
 // unreported. The names describe our own clients; Broker.UsersClient tells how the others differ.
 func topicScenarios(b Broker) []scenario {
 	all := []scenario{
+		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
+		{name: "a topic is missing at the start", short: true, run: missingAtStart},
+		{name: "a topic is deleted under a consumer", run: deletedUnderConsumer},
+	}
+	if b.NoOffsets {
+		return all
+	}
+	all = append(all, []scenario{
 		{name: "a first start skips old messages, a restart skips none", short: true, trims: true, run: firstStart},
 		{name: "concurrent first starts skip old messages", trims: true, run: concurrentFirstStarts},
-		{name: "a topic grows under a consumer", short: true, run: growsUnderConsumer},
 		{name: "a topic grows and is trimmed while the group is down", short: true, trims: true, run: growsWhileDown},
 		{name: "retention removes unread messages", short: true, trims: true, run: trimmedWhileDown},
 		{name: "a topic is created again with fewer messages", short: true, run: recreatedUnderConsumer(20)},
 		{name: "a topic is created again with more messages", short: true, run: recreatedUnderConsumer(50)},
 		{name: "a topic is created again while the group is down", short: true, run: recreatedWhileDown},
 		{name: "a member joins just after a topic was created again", short: true, run: joinAfterRecreation},
-		{name: "a topic is missing at the start", short: true, run: missingAtStart},
-		{name: "a topic is deleted under a consumer", run: deletedUnderConsumer},
-	}
+	}...)
 	if !b.WaitsPastTheEnd {
 		all = append(all, scenario{name: "an offset past the end does not rewind", short: true, run: pastTheEnd})
 	}
@@ -250,7 +255,7 @@ func shrinks(f *Fixture) {
 // groupTopicScenarios check that retries and dead letters work after their topic is resized, trimmed or deleted.
 func groupTopicScenarios(b Broker) (all []scenario) {
 	for _, t := range []Topic{Retries, DeadLetters} {
-		if t == Retries && b.UsersClient {
+		if t == Retries && (b.UsersClient || b.NoOffsets) {
 			continue
 		}
 		add := func(name string, trims bool, change func(*Fixture, Consumer)) {
@@ -278,6 +283,9 @@ func groupTopicScenarios(b Broker) (all []scenario) {
 			f.Delete(t)
 			f.Consume()
 		})
+		if b.NoOffsets {
+			continue
+		}
 		add("are trimmed", true, func(f *Fixture, c Consumer) {
 			f.Must(c.Stop())
 			f.Send(t, Order("deleted"))

@@ -1,10 +1,65 @@
 package grpc
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
+
+const (
+	shortInvisible = 10 * time.Second // the shortest that the proxy allows
+
+	// pastInvisible is the time after which a message has come again if nobody has renewed or answered it. The broker
+	// is about three seconds late.
+	pastInvisible = shortInvisible + 7*time.Second
+)
+
+func useShortInvisible(o *grpclistener.Options) { o.Invisible = shortInvisible }
+
+// wantFirstDelivery returns a value for Fixture.Handle, which checks that the broker has counted no earlier delivery.
+func wantFirstDelivery(f *brokertest.Fixture) func(context.Context, brokertest.Message, int) error {
+	return func(_ context.Context, m brokertest.Message, _ int) error {
+		if got := m.Headers[deliveryHeader]; got != "1" {
+			f.Errorf("%s has come as delivery %s, want 1", m.Headers[brokertest.IDHeader], got)
+		}
+		return nil
+	}
+}
+
+// holdHandlers has all handlers wait until release is called.
+func holdHandlers(f *brokertest.Fixture) (release func()) {
+	released, release := context.WithCancel(f.Context())
+	f.Handle = func(context.Context, brokertest.Message, int) error {
+		<-released.Done()
+		return nil
+	}
+	return release
+}
+
+func (r *relay) awaitDeliveries(f *brokertest.Fixture, n int64) {
+	f.Helper()
+	f.Await(fmt.Sprint(n, " deliveries"), func() bool { return r.deliveries.Load() >= n })
+}
+
+func (r *relay) wantDeliveries(f *brokertest.Fixture, want int64) {
+	f.Helper()
+	if got := r.deliveries.Load(); got != want {
+		f.Errorf("got %d deliveries, want %d", got, want)
+	}
+}
 
 func TestEveryBrokerIsRead(t *testing.T) {
 	t.Parallel()
@@ -18,4 +73,290 @@ func TestEveryBrokerIsRead(t *testing.T) {
 		f.AwaitDeadLetter(dead[0])
 		f.AwaitRuns(2, dead...)
 	})
+}
+
+func TestATopicSpreadsToAnotherBroker(t *testing.T) {
+	tier.Require(t, tier.Long)
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	f.Consume()
+	d.Broker = "broker-b"
+	f.Create(orders, 1)
+	f.AwaitRuns(1, f.SendOrders("order", 3)...)
+}
+
+// outage is a store that refuses all claims while down is true.
+type outage struct {
+	store.Store
+	down atomic.Bool
+}
+
+// beginOutage gives the consumers that start from now on a store that is down.
+func beginOutage(f *brokertest.Fixture) (end func()) {
+	s := &outage{Store: f.Store}
+	s.down.Store(true)
+	f.Store = s
+	return func() { s.down.Store(false) }
+}
+
+func (s *outage) Unwrap() store.Store { return s.Store }
+
+func (s *outage) Claim(ctx context.Context, claims []store.Claim) {
+	if !s.down.Load() {
+		s.Store.Claim(ctx, claims)
+		return
+	}
+	for i := range claims {
+		claims[i].Err = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errors.New("outage")}
+	}
+}
+
+// claimOrder holds the key of the first order, as another consumer would.
+func claimOrder(f *brokertest.Fixture) (release func()) {
+	name := f.Driver.Name(orders)
+	claim := store.Claim{
+		Key: store.Key{Application: name, Topic: name, ID: "order-0"}, Owner: store.NewOwner(),
+		Lease: time.Hour, AttemptRetention: time.Hour,
+	}
+	_, err := contract.Single(f.Store).Claim(f.Context(), claim)
+	f.Must(err)
+	return func() { f.Must(contract.Single(f.Store).Release(f.Context(), claim.Key, claim.Owner, false)) }
+}
+
+func TestWaitingCostsNoDelivery(t *testing.T) {
+	t.Parallel()
+	for name, block := range map[string]func(*brokertest.Fixture) (end func()){
+		"a busy key": claimOrder,
+		"an outage":  beginOutage,
+		"an outage with RetryLater": func(f *brokertest.Fixture) func() {
+			f.Options.Policy.OnStoreDown = dedup.RetryLater
+			return beginOutage(f)
+		},
+	} {
+		for _, retries := range tier.Pick(nil, []int{0}, []int{0, 1}) {
+			t.Run(fmt.Sprintf("%s and %d retries", name, retries), func(t *testing.T) {
+				t.Parallel()
+				f, d := newFixture(t, retries)
+				r := d.useRelay()
+				d.change = useShortInvisible
+				f.Options.Policy.StoreWait = time.Second
+				f.Handle = wantFirstDelivery(f)
+				end := block(f)
+				f.Consume()
+				ids := f.SendOrders("order", 1)
+				r.awaitDeliveries(f, 1)
+				time.Sleep(pastInvisible)
+				f.AwaitRuns(0, ids...)
+				r.wantDeliveries(f, 1)
+				wantNoDeadLetter(f)
+				end()
+				f.AwaitRuns(1, ids...)
+			})
+		}
+	}
+}
+
+func wantNoDeadLetter(f *brokertest.Fixture) {
+	f.Helper()
+	if dead := f.Read(brokertest.DeadLetters); len(dead) > 0 {
+		f.Fatalf("got %d dead letters, want none", len(dead))
+	}
+}
+
+func TestAStopInAnOutageCostsNoDelivery(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 0)
+	r := d.useRelay()
+	f.Options.Policy.StoreWait = time.Second
+	end := beginOutage(f)
+	c := f.Consume()
+	ids := f.SendOrders("order", 1)
+	r.awaitDeliveries(f, 1)
+	f.Must(c.Stop())
+	end()
+	f.Consume()
+	f.Await("the run", func() bool {
+		wantNoDeadLetter(f)
+		return f.Runs()[ids[0]] == 1
+	})
+}
+
+// stopWithBacklog stops a consumer with one worker while one message runs and a second one waits.
+func stopWithBacklog(f *brokertest.Fixture, d *driver, backlog int) (ids []string) {
+	r := d.useRelay()
+	f.Options.Parallel = 1
+	release := holdHandlers(f)
+	c := f.Consume()
+	ids = f.SendOrders("order", backlog)
+	r.awaitDeliveries(f, 2)
+	f.AwaitRuns(1, ids[0])
+	var stopping sync.WaitGroup
+	stopping.Go(func() { _ = c.Stop() }) // The fixture checks the error.
+	f.Await("the drain", func() bool { return probe(d.latest, "/readyz") == http.StatusServiceUnavailable })
+	time.Sleep(time.Second) // The probe changes a moment before the listener takes no more messages.
+	release()
+	stopping.Wait()
+	return ids
+}
+
+func TestAStopBeginsNoHandlerAndCostsNoDelivery(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	ids := stopWithBacklog(f, d, 20)
+	f.AwaitRuns(0, ids[1:]...)
+	f.Handle = wantFirstDelivery(f)
+	f.ExpireRecords() // The first order would run again if its acknowledgement were lost.
+	f.Consume()
+	f.AwaitRuns(1, ids...)
+}
+
+func TestALastDeliveryRunsInTheDrain(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 0)
+	stopWithBacklog(f, d, 2)
+	if runs := f.Runs(); len(runs) != 2 {
+		t.Errorf("got the runs %v, want both orders", runs)
+	}
+}
+
+func TestASlowMessageAndTheOneBehindItAreDeliveredOnce(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 3)
+	r := d.useRelay()
+	d.change = useShortInvisible
+	f.Options.Parallel = 1
+	release := holdHandlers(f)
+	f.Consume()
+	ids := f.SendOrders("order", 2)
+	r.awaitDeliveries(f, 2)
+	time.Sleep(pastInvisible)
+	release()
+	f.AwaitRuns(1, ids...)
+	time.Sleep(pastInvisible) // An acknowledgement with the handle from before a renewal would have had no effect.
+	r.wantDeliveries(f, 2)
+}
+
+func TestAHandlerThatIgnoresItsContextLosesItsMessage(t *testing.T) {
+	tier.Require(t, tier.Long)
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	d.change = useShortInvisible
+	f.Options.Policy = dedup.Policy{Lease: time.Second, MaxConsumeTime: time.Second, StoreWait: time.Second}
+	f.Handle = func(_ context.Context, _ brokertest.Message, run int) error {
+		if run == 1 {
+			<-f.Context().Done()
+		}
+		return nil
+	}
+	f.Consume()
+	f.AwaitRuns(2, f.SendOrders("order", 1)...)
+}
+
+func TestABacklogStaysOnTheBroker(t *testing.T) {
+	t.Parallel()
+	const parallel = 4
+	f, d := newFixture(t, 1)
+	r := d.useRelay()
+	f.Options.Parallel = parallel
+	release := holdHandlers(f)
+	f.Consume()
+	ids := f.SendOrders("order", 50)
+	r.awaitDeliveries(f, parallel+1)
+	f.Await("all handlers to run", func() bool { return len(f.Runs()) >= parallel })
+	time.Sleep(3 * time.Second)
+	if running, received := len(f.Runs()), r.deliveries.Load(); running > parallel || received > 2*parallel {
+		t.Errorf("got %d handlers and %d messages, want at most %d and %d", running, received, parallel, 2*parallel)
+	}
+	release()
+	f.AwaitRuns(1, ids...)
+}
+
+func TestAPermanentFailureIsADeadLetterAtOnce(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 3)
+	r := d.useRelay()
+	d.change = useShortInvisible
+	f.Handle = func(context.Context, brokertest.Message, int) error { return dedup.Permanent(brokertest.ErrHandler) }
+	f.Consume()
+	f.AwaitDeadLetter(f.SendOrders("order", 1)[0])
+	time.Sleep(pastInvisible) // The message would come again if it were not acknowledged, too.
+	r.wantDeliveries(f, 1)
+}
+
+// TestAFailedLastDeliveryIsRecordedAsDead leaves the message attempts, so that only the group's limit can end it.
+func TestAFailedLastDeliveryIsRecordedAsDead(t *testing.T) {
+	t.Parallel()
+	f, _ := newFixture(t, 1)
+	f.Options.Policy.MaxAttempts = 10
+	f.Handle = brokertest.FailByKey
+	f.Consume()
+	ids := f.SendOrders("dead", 1)
+	f.AwaitDeadLetter(ids[0])
+	f.AwaitRuns(2, ids...)
+	a, err := admin.New(f.Store, admin.Options{})
+	f.Must(err)
+	if dead, _, err := a.Select(f.Context(), admin.Selection{Status: admin.Dead}); len(dead) != 1 {
+		t.Errorf("got the dead keys %v and %v, want one", dead, err)
+	}
+}
+
+func TestARetryWaitsForThePauseOfTheGroup(t *testing.T) {
+	t.Parallel()
+	const pause = 8 * time.Second
+	f, d := newFixture(t, 1)
+	d.setRetriesWithPause(1, pause)
+	var failedAt atomic.Pointer[time.Time]
+	f.Handle = func(ctx context.Context, m brokertest.Message, run int) error {
+		now := time.Now()
+		if before := failedAt.Swap(&now); before != nil && now.Sub(*before) < pause {
+			t.Errorf("the message came again after %v, want %v or more", now.Sub(*before), pause)
+		}
+		return brokertest.FailByKey(ctx, m, run)
+	}
+	f.Consume()
+	f.AwaitRuns(2, f.SendOrders("retry", 1)...)
+}
+
+// TestAListenerOutlastsANetworkFault has a handler finish during the fault, so its acknowledgement fails at first.
+func TestAListenerOutlastsANetworkFault(t *testing.T) {
+	t.Parallel()
+	for name, begin := range map[string]func(*relay){
+		"cut":    func(r *relay) { r.Refuse(true) },
+		"silent": func(r *relay) { r.BlackHole(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, d := newFixture(t, 5)
+			r := d.useRelay()
+			d.change = useShortInvisible
+			release := holdHandlers(f)
+			c := f.Consume()
+			ids := f.SendOrders("before", 1)
+			f.AwaitRuns(1, ids...)
+			begin(r)
+			release()
+			f.AwaitGauge(c, "broker_problems", 1)
+			f.AwaitLog("level=ERROR", "cannot be read from "+d.Broker)
+			ids = append(ids, f.SendOrders("during", 3)...)
+			r.Heal()
+			f.AwaitGauge(c, "broker_problems", 0)
+			f.AwaitRuns(1, ids...)
+		})
+	}
+}
+
+func TestAnAcknowledgementIsRepeatedAfterACut(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 0) // The message would become a dead letter if it were not acknowledged.
+	r := d.useRelay()
+	d.change = func(o *grpclistener.Options) { o.Invisible = 2 * shortInvisible }
+	release := holdHandlers(f)
+	c := f.Consume()
+	f.AwaitRuns(1, f.SendOrders("order", 1)...)
+	r.Refuse(true)
+	release()
+	f.AwaitGauge(c, "broker_problems", 1)
+	r.Heal()
+	time.Sleep(shortInvisible + pastInvisible)
+	wantNoDeadLetter(f)
 }

@@ -6,11 +6,15 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -20,9 +24,22 @@ import (
 
 const orders = brokertest.Orders
 
+// deliveryHeader is the header in which a fixture's handler finds Message.DeliveryAttempt.
+const deliveryHeader = "delivery"
+
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
 	pushtest.Main(m, 48)
+}
+
+// TestScenarios runs the whole suite only in the long tier.
+func TestScenarios(t *testing.T) {
+	t.Parallel()
+	brokertest.Run(t, brokertest.Broker{
+		New:       func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) },
+		NoOffsets: true, WaitsForDeadRecord: true, Short: tier.Current() < tier.Long, MaxBody: 4 << 20,
+		MaxHeaders: 32767 - 300, // The producer and the broker add the rest, and the broker more for a retry.
+	})
 }
 
 // driver runs the gRPC listener on a cluster. It has a group and an account, but no topic yet.
@@ -32,14 +49,18 @@ type driver struct {
 	server grpclistener.Server         // of the consumers that start from now on
 	filter string                      // likewise
 	change func(*grpclistener.Options) // likewise
+
+	retries int                    // of the group; Start makes it follow the fixture's options
+	latest  *grpclistener.Listener // the one that has started last
 }
 
 func newDriver(t *testing.T) *driver {
 	endpoint := testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_GRPC")
-	d := &driver{Cluster: rmqcluster.New(t, rmqcluster.Options{
+	d := &driver{retries: -1, Cluster: rmqcluster.New(t, rmqcluster.Options{
 		NameServer: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5"),
 		Endpoint:   testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
 	})}
+	t.Cleanup(func() { d.DeleteTopic(d.retryTopicOf(d.Group)) })
 	account := d.Account("consumer", "*", "*")
 	d.server = grpclistener.Server{
 		Endpoint: endpoint, AccessKey: account.AccessKey, SecretKey: account.SecretKey, NoTLS: true,
@@ -57,13 +78,18 @@ func newFixture(t *testing.T, retries int) (*brokertest.Fixture, *driver) {
 	return f, d
 }
 
-// setRetries has the group retry a message that often, each time after a second. The broker's list of pauses begins
-// with two that it never uses.
-func (d *driver) setRetries(n int) {
+// setRetries has the group retry a message that often, each time after a second.
+func (d *driver) setRetries(n int) { d.setRetriesWithPause(n, time.Second) }
+
+func (d *driver) setRetriesWithPause(n int, pause time.Duration) {
+	d.retries = n
 	d.UpdateGroup(rmqcluster.GroupSettings{"retryMaxTimes": n, "groupRetryPolicy": map[string]any{
-		"type": "CUSTOMIZED", "customizedRetryPolicy": map[string]any{"next": []int{1000, 1000, 1000}},
+		"type": "CUSTOMIZED", "customizedRetryPolicy": map[string]any{"next": []int64{pause.Milliseconds()}},
 	}})
 }
+
+// retryTopicOf returns the topic that the broker creates for the group's retries of a topic.
+func (d *driver) retryTopicOf(topic string) string { return d.Name(brokertest.Retries) + "_" + topic }
 
 // onEachBroker calls do with each broker as the chosen one. Use it sparingly: tests of retention delete all messages of
 // broker-b.
@@ -97,12 +123,17 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*grpclistener.Li
 }
 
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
+	if o.Retries != d.retries {
+		d.setRetries(o.Retries)
+	}
 	l, err := d.listener(s, o)
 	if err != nil {
 		return nil, err
 	}
 	err = l.Subscribe(d.Group, d.filter, func(ctx context.Context, m *grpclistener.Message) error {
-		return h(ctx, brokertest.Message{Body: m.Body, Headers: m.Properties})
+		headers := map[string]string{deliveryHeader: strconv.Itoa(m.DeliveryAttempt)}
+		maps.Copy(headers, m.Properties)
+		return h(ctx, brokertest.Message{Body: m.Body, Headers: headers})
 	})
 	if err != nil {
 		return nil, err
@@ -110,6 +141,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if err := l.Start(d.Context(), d.server); err != nil {
 		return nil, err
 	}
+	d.latest = l
 	return member{l}, nil
 }
 

@@ -241,8 +241,14 @@ func (c *Cluster) UpdateTopic(topic string, queues, perm int) {
 // Delete deletes a topic on all brokers.
 func (c *Cluster) Delete(t brokertest.Topic) {
 	c.Helper()
-	c.AskAll(DeleteTopic, Fields{"topic": c.Name(t)}, "")
-	c.Ask(c.NameServer, deleteRoute, Fields{"topic": c.Name(t)}, "")
+	c.DeleteTopic(c.Name(t))
+}
+
+// DeleteTopic is Delete for a topic with any name.
+func (c *Cluster) DeleteTopic(topic string) {
+	c.Helper()
+	c.AskAll(DeleteTopic, Fields{"topic": topic}, "")
+	c.Ask(c.NameServer, deleteRoute, Fields{"topic": topic}, "")
 }
 
 // Trim fills the current file of the commit log, and lets the broker delete all files but the newest.

@@ -1,0 +1,97 @@
+package grpc
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"path"
+	"sync/atomic"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+)
+
+// relay passes gRPC calls on to the real proxy. It puts its own port into the routes, because a listener would
+// otherwise go to the proxy directly for its messages.
+type relay struct {
+	*testserver.Proxy // in front of the relay, for faults of the network
+
+	upstream   *grpc.ClientConn
+	deliveries atomic.Int64 // how many messages the proxy has delivered
+}
+
+// useRelay has the consumers that start from now on go through a new relay.
+func (d *driver) useRelay(options ...grpc.ServerOption) *relay {
+	upstream, err := grpc.NewClient("passthrough:///"+d.server.Endpoint,
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	d.Must(err)
+	d.Cleanup(func() { d.Must(upstream.Close()) })
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	d.Must(err)
+	r := &relay{Proxy: testserver.NewProxy(d.T, l.Addr().String()), upstream: upstream}
+	server := grpc.NewServer(append(options, grpc.UnknownServiceHandler(r.forward))...)
+	go func() { _ = server.Serve(l) }() // It ends with Stop.
+	d.Cleanup(server.Stop)
+	d.server.Endpoint = r.Addr()
+	return r
+}
+
+// forward passes one call on. An empty message keeps all fields of any other as unknown ones.
+func (r *relay) forward(_ any, client grpc.ServerStream) error {
+	method, _ := grpc.MethodFromServerStream(client)
+	headers, _ := metadata.FromIncomingContext(client.Context())
+	ctx := metadata.NewOutgoingContext(client.Context(), headers)
+	proxy, err := r.upstream.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+	if err != nil {
+		return err
+	}
+	go func() {
+		for request := new(emptypb.Empty); client.RecvMsg(request) == nil; request = new(emptypb.Empty) {
+			_ = proxy.SendMsg(request) // RecvMsg below returns the reason of a failure.
+		}
+		_ = proxy.CloseSend() // It always returns nil.
+	}()
+	for err == nil {
+		response := newResponse(method)
+		if err = proxy.RecvMsg(response); err == nil {
+			r.inspect(response)
+			err = client.SendMsg(response)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func newResponse(method string) proto.Message {
+	switch path.Base(method) {
+	case "QueryRoute":
+		return new(pb.QueryRouteResponse)
+	case "ReceiveMessage":
+		return new(pb.ReceiveMessageResponse)
+	}
+	return new(emptypb.Empty)
+}
+
+func (r *relay) inspect(response proto.Message) {
+	switch response := response.(type) {
+	case *pb.QueryRouteResponse:
+		for _, queue := range response.GetMessageQueues() {
+			for _, address := range queue.GetBroker().GetEndpoints().GetAddresses() {
+				address.Port = int32(netip.MustParseAddrPort(r.Addr()).Port())
+			}
+		}
+	case *pb.ReceiveMessageResponse:
+		if response.GetMessage() != nil {
+			r.deliveries.Add(1)
+		}
+	}
+}
