@@ -29,7 +29,7 @@ var errTry = errors.New("try again")
 // delivery is one delivery by a broker that redelivers by itself. Its topic is "orders" unless it names another.
 type delivery struct {
 	id, topic, keys, body string
-	redelivered           bool
+	redelivered, last     bool
 }
 
 func decodeDelivery(d delivery, to *consumer.Message) {
@@ -37,6 +37,7 @@ func decodeDelivery(d delivery, to *consumer.Message) {
 	to.Topic = cmp.Or(d.topic, "orders")
 	to.Number = uint64(dedup.FingerprintOf(d.id + "/" + d.keys + "/" + d.body))
 	to.Redelivered = d.redelivered
+	to.Last = d.last
 }
 
 // faultyStore is a store whose settlements and renewals can fail, and whose claims can be slow. It runs transaction
@@ -248,6 +249,21 @@ func TestTry(t *testing.T) {
 			f.options.Policy.MaxAttempts = 2
 			f.start()
 			f.want(f.tries(order, fails, "1s dead"), errTry)
+		},
+		"a failure in the broker's last delivery is a dead letter, although attempts are left": func(f *tryFixture) {
+			f.start()
+			f.want(f.tries(delivery{keys: "A", last: true}, fails, "dead"), errTry)
+			f.want(f.tries(redelivered, fails, "dead"), dedup.ErrDeadLettered)
+			f.wantOutcomes("dead dead")
+		},
+		"a last delivery waits for a busy key": func(f *tryFixture) {
+			f.start()
+			slow := func(context.Context) error { time.Sleep(time.Minute); return errTry }
+			first := f.triesInBackground(order, slow, "2s")
+			last := delivery{keys: "A", id: "1", last: true}
+			f.want(f.tries(last, fails, "wait wait"), dedup.ErrBusy)
+			f.want(<-first, errTry)
+			f.want(f.tries(last, returns(nil), "ack"), nil)
 		},
 		"a redelivered dead letter is listed once and does not run": func(f *tryFixture) {
 			f.start()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"path"
 	"sync/atomic"
 
@@ -12,14 +11,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 )
 
-// relay passes gRPC calls on to the real proxy. It puts its own port into the routes, because a listener would
-// otherwise go to the proxy directly for its messages.
+// relay passes gRPC calls on to the real proxy. It counts the deliveries, and can end TLS.
 type relay struct {
 	*testserver.Proxy // in front of the relay, for faults of the network
 
@@ -59,11 +56,7 @@ func (r *relay) forward(_ any, client grpc.ServerStream) error {
 		_ = proxy.CloseSend() // It always returns nil.
 	}()
 	for err == nil {
-		response := newResponse(method)
-		if err = proxy.RecvMsg(response); err == nil {
-			r.inspect(response)
-			err = client.SendMsg(response)
-		}
+		err = r.forwardResponse(method, proxy, client)
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -71,27 +64,17 @@ func (r *relay) forward(_ any, client grpc.ServerStream) error {
 	return err
 }
 
-func newResponse(method string) proto.Message {
-	switch path.Base(method) {
-	case "QueryRoute":
-		return new(pb.QueryRouteResponse)
-	case "ReceiveMessage":
-		return new(pb.ReceiveMessageResponse)
+func (r *relay) forwardResponse(method string, proxy grpc.ClientStream, client grpc.ServerStream) error {
+	received := new(pb.ReceiveMessageResponse)
+	var response any = new(emptypb.Empty)
+	if path.Base(method) == "ReceiveMessage" {
+		response = received
 	}
-	return new(emptypb.Empty)
-}
-
-func (r *relay) inspect(response proto.Message) {
-	switch response := response.(type) {
-	case *pb.QueryRouteResponse:
-		for _, queue := range response.GetMessageQueues() {
-			for _, address := range queue.GetBroker().GetEndpoints().GetAddresses() {
-				address.Port = int32(netip.MustParseAddrPort(r.Addr()).Port())
-			}
-		}
-	case *pb.ReceiveMessageResponse:
-		if response.GetMessage() != nil {
-			r.deliveries.Add(1)
-		}
+	if err := proxy.RecvMsg(response); err != nil {
+		return err
 	}
+	if received.GetMessage() != nil {
+		r.deliveries.Add(1)
+	}
+	return client.SendMsg(response)
 }

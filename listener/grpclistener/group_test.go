@@ -1,0 +1,83 @@
+package grpclistener
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+)
+
+func listed(deliveries int32, pauses ...time.Duration) *pb.RetryPolicy {
+	list := new(pb.CustomizedBackoff)
+	for _, pause := range pauses {
+		list.Next = append(list.Next, durationpb.New(pause))
+	}
+	return &pb.RetryPolicy{MaxAttempts: deliveries, Strategy: &pb.RetryPolicy_CustomizedBackoff{CustomizedBackoff: list}}
+}
+
+func exponential(deliveries int32, first, longest time.Duration, factor float32) *pb.RetryPolicy {
+	return &pb.RetryPolicy{MaxAttempts: deliveries, Strategy: &pb.RetryPolicy_ExponentialBackoff{
+		ExponentialBackoff: &pb.ExponentialBackoff{
+			Initial: durationpb.New(first), Max: durationpb.New(longest), Multiplier: factor,
+		},
+	}}
+}
+
+func TestThePausesOfAGroup(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		policy *pb.RetryPolicy
+		want   []time.Duration
+	}{
+		"no retries":             {listed(1, s), nil},
+		"a long list":            {listed(3, s, 5*s, 10*s), []time.Duration{s, 5 * s}},
+		"a short list":           {listed(4, s, 5*s), []time.Duration{s, 5 * s, 5 * s}},
+		"no list":                {listed(2), []time.Duration{s}},
+		"beyond a proxy's range": {listed(3, 0, 24*time.Hour), []time.Duration{s, 12 * time.Hour}},
+		"exponential":            {exponential(5, 2*s, 20*s, 3), []time.Duration{2 * s, 6 * s, 18 * s, 20 * s}},
+		"very many retries": {
+			exponential(math.MaxInt32, time.Hour, time.Hour, 1e9), slices.Repeat([]time.Duration{time.Hour}, maxPauses),
+		},
+	} {
+		got, err := readGroupSettings(&pb.Settings{BackoffPolicy: c.policy})
+		if err != nil || got.deliveries != int(c.policy.MaxAttempts) || !slices.Equal(got.pauses, c.want) {
+			t.Errorf("%s: got %v and %v, want the pauses %v", name, got, err, c.want)
+		}
+	}
+}
+
+func TestAGroupThatCannotBeServedIsRefused(t *testing.T) {
+	ordered := &pb.Settings_Subscription{Subscription: &pb.Subscription{Fifo: proto.Bool(true)}}
+	_, err := readGroupSettings(&pb.Settings{BackoffPolicy: listed(2), PubSub: ordered})
+	wantError(t, err, "the consumer group is ordered")
+	_, err = readGroupSettings(&pb.Settings{BackoffPolicy: listed(0)})
+	wantError(t, err, "retryMaxTimes")
+}
+
+func TestTheRetentionsMustOutlastAHiddenMessage(t *testing.T) {
+	const enough = time.Hour + time.Minute
+	for _, c := range []struct {
+		pause, invisible, retention, attemptRetention time.Duration
+		want                                          string
+	}{
+		{time.Hour, time.Hour, enough, enough, ""},
+		{time.Hour, time.Minute, enough - 1, enough, "Policy.Retention"},
+		{time.Minute, time.Hour, enough - 1, enough, "Policy.Retention"},
+		{time.Hour, time.Minute, enough, enough - 1, "Policy.AttemptRetention"},
+	} {
+		policy := dedup.Policy{Lease: time.Minute, Retention: c.retention, AttemptRetention: c.attemptRetention}
+		o := Options{Topics: []key.Topic{{Name: "orders", Policy: policy}}}.shared("billing")
+		g := groupSettings{deliveries: 2, pauses: []time.Duration{c.pause}}
+		wantError(t, g.validate(o, c.invisible), c.want)
+		if got := g.maxRetryAfter(o); got+policy.Lease > min(c.retention, c.attemptRetention) || got < 30*time.Minute {
+			t.Errorf("%+v: RetryAfter may delay a message by %v, want the longest time that the retentions allow", c, got)
+		}
+	}
+}
