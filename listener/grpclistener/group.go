@@ -59,7 +59,9 @@ func pauseBefore(retry int, policy *pb.RetryPolicy) time.Duration {
 // fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
 func (g groupSettings) fitPolicy(p dedup.Policy) dedup.Policy {
 	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
-	p.MaxAttempts = cmp.Or(p.MaxAttempts, g.deliveries)
+	if p.MaxAttempts == 0 || p.Mode == dedup.Shadow { // Shadow mode makes no dead letter that the broker would not.
+		p.MaxAttempts = g.deliveries
+	}
 	return p.WithDefaults()
 }
 

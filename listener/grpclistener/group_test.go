@@ -81,3 +81,18 @@ func TestTheRetentionsMustOutlastAHiddenMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestMaxAttemptsFollowsTheGroup(t *testing.T) {
+	for _, c := range []struct {
+		policy dedup.Policy
+		want   int
+	}{
+		{dedup.Policy{}, 17},
+		{dedup.Policy{MaxAttempts: 2}, 2},
+		{dedup.Policy{MaxAttempts: 2, Mode: dedup.Shadow}, 17},
+	} {
+		if got := (groupSettings{deliveries: 17}).fitPolicy(c.policy).MaxAttempts; got != c.want {
+			t.Errorf("%+v: got %d attempts, want %d", c.policy, got, c.want)
+		}
+	}
+}
