@@ -75,7 +75,7 @@ const (
 )
 
 // orderNo returns the business key of a record, with which its value begins.
-func orderNo(value []byte) []byte { return value[:16] }
+func orderNo(value []byte) []byte { return value[:len("order-00000000")] }
 
 func businessKey(m *key.Message) (string, error) { return string(orderNo(m.Body)), nil }
 
@@ -96,7 +96,7 @@ func fillTopic(b *testing.B, kafka string, n, keys int) string {
 	})
 	records := make([]*kgo.Record, n)
 	for i := range records {
-		records[i] = kgo.KeyStringRecord(fmt.Sprint("key-", i%keys), fmt.Sprintf("order-%-194d", i))
+		records[i] = kgo.KeyStringRecord(fmt.Sprint("key-", i%keys), fmt.Sprintf("order-%08d%186s", i, ""))
 		records[i].Partition = int32(i % partitions)
 	}
 	check(producer.ProduceSync(b.Context(), records...).FirstErr())
