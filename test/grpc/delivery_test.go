@@ -317,6 +317,18 @@ func TestARetryWaitsForThePauseOfTheGroup(t *testing.T) {
 	f.AwaitRuns(2, f.SendOrders("retry", 1)...)
 }
 
+// TestMessagesComeThroughAMappedPort connects as through Docker. The proxy's routes name its own port.
+func TestMessagesComeThroughAMappedPort(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	r := d.useRelay()
+	f.Consume()
+	f.AwaitRuns(1, f.SendOrders("order", 1)...)
+	if r.deliveries.Load() == 0 {
+		t.Error("the message came from the proxy's own port, want the port of Server.Endpoint")
+	}
+}
+
 // TestAListenerOutlastsANetworkFault has a handler finish during the fault, so its acknowledgement fails at first.
 func TestAListenerOutlastsANetworkFault(t *testing.T) {
 	t.Parallel()
