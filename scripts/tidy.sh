@@ -15,7 +15,7 @@ flags=("$@")
 tidy() {
   local module version target add=(-fmt) drop=(-fmt)
   while read -r module version _ target; do
-    add+=("-replace=$module@$version=$1/$target")
+    add+=("-replace=$module@$version=$(cd "$1/$target" && pwd)")
     drop+=("-dropreplace=$module@$version")
   done < <(sed -n 's/^replace //; /=>/p' "$1/go.work")
   cd "$2"
