@@ -100,11 +100,13 @@ test_rocketmq() {
   return $code
 }
 
-# test_grpc runs one package at a time, because the chaos test restarts the entry's servers.
+# test_grpc runs one package at a time, because the chaos test restarts the entry's servers. It leaves out the
+# benchmark, which would compile the whole SDK.
+# shellcheck disable=SC2046 # one word for each package
 test_grpc() {
   local code=0
   (cd listener/grpclistener && go_test -p 1 ./...) || code=1
-  (cd test/grpc && go_test -p 1 ./...) || code=1
+  (cd test/grpc && go_test -p 1 $(go list -find ./... | grep -v '/bench$')) || code=1
   return $code
 }
 
