@@ -19,7 +19,7 @@ import (
 )
 
 // NewGRPCBroker is [NewBroker] for a *grpclistener.Listener. It still uses the remoting protocol. You can give the
-// remoting port of a proxy instead of name servers, but a replay is then refused. Admin.Audit cannot check such a group.
+// remoting port of a proxy instead of name servers, but a replay is then refused. The audit cannot check such a group.
 func NewGRPCBroker(l grpcmsg.Listener, nameServers []string, o Options) inspect.Broker {
 	group := grpcmsg.GroupOf(l)
 	settings := rmq.Settings{Group: group.Name, Topics: group.Topics} // The proxy leaves the namespace out of all names.
@@ -39,6 +39,14 @@ func (b *groupBroker) grpcDeliveryOf(m *primitive.MessageExt) (dedup.Delivery, e
 	d, err := b.grpc.DeliveryOf(stored)
 	m.Body = stored.Body
 	return d, err
+}
+
+// isInQueue reports whether a message from the index still has its offset. After its topic was deleted and created
+// again, a replay of that offset would deliver another message.
+func isInQueue(ctx context.Context, reader rmq.GroupClient, set rmq.QueueSet, m *primitive.MessageExt) bool {
+	body, _, _ := reader.Read(ctx, set, m.Queue.QueueId, m.QueueOffset, 1) // The search of the queues reports an error.
+	found := slices.Collect(decode(body))
+	return len(found) > 0 && found[0].CommitLogOffset == m.CommitLogOffset
 }
 
 // checkGRPCGroup is CheckGroup for a group that consumes over gRPC.
@@ -76,8 +84,10 @@ func (b *groupBroker) checkRedeliver(ctx context.Context, sets []rmq.QueueSet) e
 
 // examineGRPCGroup replaces the checks of the retry topic and the members. It takes the queues that the group can read.
 func (b *groupBroker) examineGRPCGroup(ctx context.Context, working []rmq.QueueSet) []diag.Finding {
-	all := []diag.Finding{diag.Passed("group", "%s consumes over gRPC, so its proxies, its members' subscriptions, its "+
-		"waiting retries and brokers that the name servers have forgotten are not checked", b.servers.Group)}
+	all := []diag.Finding{diag.Found("group", "%s consumes over gRPC, so its proxies, its members' subscriptions and "+
+		"brokers that the name servers have forgotten are not checked", b.servers.Group).
+		If(true, diag.Warning, "a problem there shows only in the consumers' log",
+			"read that log if messages wait")}
 	if err := b.checkRedeliver(ctx, working); err != nil {
 		all = append(all, diag.Found("replay", "%v", err).
 			If(true, diag.Warning, "dead letters cannot be replayed", "follow the advice above"))
@@ -88,9 +98,9 @@ func (b *groupBroker) examineGRPCGroup(ctx context.Context, working []rmq.QueueS
 		stranded += max(q.End-max(q.Committed, q.Oldest), 0)
 	}
 	if stranded > 0 {
-		all = append(all, diag.Found("retry topic", "%d retries of the remoting listener wait in %s", stranded,
-			b.topicName(inspect.RetryTopic)).If(true, diag.Problem, "consumers that use gRPC never get them",
-			"run a consumer with the remoting listener until they are finished"))
+		all = append(all, diag.Found("retry topic", "retries from the remoting listener that still wait: %d", stranded).
+			If(true, diag.Problem, "consumers that use gRPC never get them",
+				"run a consumer with the remoting listener until they are finished"))
 	}
 	return all
 }

@@ -217,7 +217,13 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 				break
 			}
 			for m := range decode(answer.Body) {
-				if m.Topic == set.Topic && !visit(b.message(topic, set, m)) { // the index compares only hashes
+				if m.Topic != set.Topic { // the index compares only hashes
+					continue
+				}
+				if b.servers.OverGRPC && !isInQueue(ctx, reader, set, m) {
+					continue
+				}
+				if !visit(b.message(topic, set, m)) {
 					return nil
 				}
 			}

@@ -1,0 +1,403 @@
+package grpc
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
+)
+
+func TestDedupctl(t *testing.T) {
+	t.Parallel()
+	address := testserver.Shared(t, "DEDUP_TEST_REDIS")
+	testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_GRPC")
+	directory := t.TempDir()
+	build := exec.Command("go", "build", "-C", "../../cmd/dedupctl", "-ldflags=-s -w", "-o", directory)
+	build.Env = append(os.Environ(), "GOWORK=") // The tool belongs to the other workspace.
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for name, test := range map[string]func(*onCall){
+		"a healthy group raises no alarm":              healthyGroup,
+		"every kind of dead letter is replayed":        everyKindOfDeadLetter,
+		"a replay has all attempts":                    replayHasAllAttempts,
+		"a refused replay changes nothing":             refusedReplays,
+		"the proxy has made the dead letter":           deadLetterOfTheProxy,
+		"the group has moved from remoting":            movedGroup,
+		"a service with a key function has a web page": keyFunction,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(newOnCall(t, directory, address))
+		})
+	}
+}
+
+// onCall runs dedupctl for a group that allows one retry. The group's handler fails until fixed is set: permanently if
+// the order's name begins with "permanent".
+type onCall struct {
+	*brokertest.Fixture
+	d       *driver
+	fixed   atomic.Bool
+	account primitive.Credentials // has the rights that the manual names
+	env     []string
+	flags   string
+}
+
+func newOnCall(t *testing.T, directory, redisAddress string) *onCall {
+	o := new(onCall)
+	o.Fixture, o.d = newFixture(t, 1)
+	client := redis.NewClient(&redis.Options{Addr: redisAddress})
+	t.Cleanup(func() { _ = client.Close() }) // Nothing is left to write.
+	records, err := redisstore.New(client, redisstore.Options{Prefix: o.d.Group + ":"})
+	o.Must(err)
+	o.Store = records
+	o.Handle = func(_ context.Context, m brokertest.Message, _ int) error { return o.outcome(m.Headers) }
+	o.env = append(os.Environ(), "PATH="+directory+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	o.flags = fmt.Sprintf("--group %s --prefix %[1]s: --redis %s --name-server %s",
+		o.d.Group, redisAddress, o.d.NameServer)
+	o.useAccount(o.d.Account("on-call", "*,%DLQ%*", "*,TOOLS_CONSUMER"))
+	return o
+}
+
+func (o *onCall) useAccount(c primitive.Credentials) {
+	o.account = c
+	o.env = append(o.env, "DEDUP_ROCKETMQ_ACCESS_KEY="+c.AccessKey, "DEDUP_ROCKETMQ_SECRET_KEY="+c.SecretKey)
+}
+
+func (o *onCall) outcome(properties map[string]string) error {
+	switch {
+	case o.fixed.Load():
+		return nil
+	case strings.HasPrefix(properties[brokertest.IDHeader], "permanent"):
+		return dedup.Permanent(brokertest.ErrHandler)
+	}
+	return brokertest.ErrHandler
+}
+
+// shell runs a command line, and returns its output and its exit code.
+func (o *onCall) shell(line string) (string, int) {
+	command := exec.Command("sh", "-c", line)
+	command.Env = o.env
+	out, _ := command.CombinedOutput() // The exit code tells the error.
+	return string(out), command.ProcessState.ExitCode()
+}
+
+// says runs dedupctl, and checks its exit code and that its output matches each pattern.
+func (o *onCall) says(arguments string, code int, patterns ...string) string {
+	o.Helper()
+	out, got := o.shell("dedupctl " + arguments + " " + o.flags)
+	o.Logf("dedupctl %s\n%s", arguments, out)
+	if got != code {
+		o.Fatalf("got the exit code %d, want %d", got, code)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			o.Fatalf("the output lacks %q", pattern)
+		}
+	}
+	return out
+}
+
+// awaitDeadLetters waits until the dead-letter queue has n messages, and the store lists that many of them.
+func (o *onCall) awaitDeadLetters(n, listed int) {
+	o.Helper()
+	a, err := admin.New(o.Store, admin.Options{})
+	o.Must(err)
+	o.Await("the dead letters", func() bool {
+		letters, err := a.DeadLetters(o.Context(), admin.Selection{})
+		o.Must(err)
+		return len(letters.Open) == listed && len(o.Read(brokertest.DeadLetters)) == n
+	})
+}
+
+const (
+	replayAll = "replay --status dead --yes --reason fixed"
+
+	// onlyNewStore matches the output of stuck if all is well. The listener cannot tell that its group is new.
+	onlyNewStore = `^Nothing is stuck.*\n.* the store cannot tell about runs from before .*\n$`
+)
+
+func healthyGroup(o *onCall) {
+	// The remoting listener would refuse this policy, and would put the namespace into the names of topic and group.
+	o.Options.Policy = dedup.Policy{Retention: 30 * time.Minute, MaxConsumeTime: 20 * time.Minute}
+	o.d.change = func(options *grpclistener.Options) { options.Namespace = "shop" }
+	o.flags += " --namespace shop"
+	o.fixed.Store(true)
+	o.Consume()
+	o.AwaitRuns(1, o.SendOrders("paid", 1)...)
+	o.d.AwaitCommit()
+	for _, server := range []string{o.d.NameServer, o.d.Endpoint} {
+		o.flags = strings.Replace(o.flags, o.d.NameServer, server, 1)
+		o.says("get paid-0", 0, `status: +done`, `MESSAGE ID`)
+		o.says("stuck", 4, onlyNewStore)
+		out := o.says("doctor --verbose", 4, "No problem found.*unknown: 1,", "unknown +earlier runs",
+			"warning +group: .* consumes over gRPC, so .* are not checked", "without those that are running or wait for a retry")
+		if warns := strings.Contains(out, "cannot be replayed"); warns != (server == o.d.Endpoint) {
+			o.Errorf("through %s, doctor warns of replays: %t", server, warns)
+		}
+	}
+	o.says("audit", 4, "cannot check a group that consumes over gRPC")
+	o.says("replay --lost --from - --reason failover", 1, "cannot check a group that consumes over gRPC")
+}
+
+func everyKindOfDeadLetter(o *onCall) {
+	o.Options.Key = key.JSON("no")
+	o.Consume()
+	other := newOtherGroup(o)
+	send := func(name string, pack func(io.Writer) io.WriteCloser, properties rmqcluster.Fields) {
+		body := fmt.Appendf(nil, `{"no":%q}`, name)
+		sysFlag := 0
+		if pack != nil {
+			sysFlag = primitive.FlagCompressed
+			var packed bytes.Buffer
+			w := pack(&packed)
+			_, _ = w.Write(body) // A buffer takes everything.
+			o.Must(w.Close())
+			body = packed.Bytes()
+		}
+		properties[brokertest.IDHeader] = name
+		o.d.SendRaw(o.d.Group, 0, sysFlag, body, properties)
+	}
+	send("retried", nil, rmqcluster.Fields{"TAGS": "paid"})
+	send("permanent", nil, rmqcluster.Fields{})
+	send("delayed", nil, rmqcluster.Fields{"TIMER_DELAY_SEC": "1"})
+	send("zlib", func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) }, rmqcluster.Fields{})
+	send("gzip", func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, rmqcluster.Fields{})
+	send("dismissed", nil, rmqcluster.Fields{})
+	o.sendInTransaction("transactional")
+	o.Send(orders, brokertest.Message{Body: []byte("{}"), Headers: brokertest.Order("keyless").Headers})
+	const sent = 8
+	o.awaitDeadLetters(sent, sent)
+	o.says("get gzip --body", 0, `status: +dead`, `1 +yes`, `"no": ?"gzip"`)
+	o.says("dismiss dismissed --yes --reason cancelled", 0)
+	out := o.says("stuck", 1, "open dead letters: 7\n")
+
+	o.fixed.Store(true)
+	suggested := regexp.MustCompile(`dedupctl replay .*`).FindString(out)
+	if out, code := o.shell(suggested + " --yes"); code != 0 {
+		o.Fatalf("%s: exit code %d: %s", suggested, code, out)
+	}
+	o.AwaitRuns(3, "retried", "delayed", "zlib", "gzip", "transactional", "keyless")
+	o.AwaitRuns(2, "permanent", "dismissed")
+	o.says("stuck", 4, onlyNewStore)
+	send("last", nil, rmqcluster.Fields{})
+	o.Await("the other group", func() bool { return other.Load() >= sent+1 })
+	if got := other.Load(); got != sent+1 {
+		o.Errorf("the other group got %d deliveries, want %d", got, sent+1)
+	}
+}
+
+// newOtherGroup starts a second group on the topic, and returns the number of its deliveries.
+func newOtherGroup(o *onCall) *atomic.Int64 {
+	d := newDriver(o.T)
+	account := d.Account("other", o.d.Group, "*")
+	d.server.AccessKey = account.AccessKey
+	deliveries := new(atomic.Int64)
+	eachDelivery := func(*key.Message) (string, error) { return strconv.FormatInt(deliveries.Add(1), 10), nil }
+	l, err := grpclistener.New(d.Group, brokertest.NewFixture(o.T, d).Store, grpclistener.Options{
+		Key: eachDelivery, Logger: slog.New(slog.DiscardHandler),
+	})
+	o.Must(err)
+	o.Must(l.Subscribe(o.d.Group, "*", func(context.Context, *grpclistener.Message) error { return nil }))
+	o.Must(l.Start(o.Context(), d.server))
+	o.Cleanup(func() { o.Must(l.Close()) })
+	return deliveries
+}
+
+// sendInTransaction sends an order as a half message, and commits it.
+func (o *onCall) sendInTransaction(name string) {
+	master := o.d.Masters[o.d.Broker]
+	m := primitive.NewMessage(o.d.Group, nil)
+	m.WithProperties(rmqcluster.Fields{
+		brokertest.IDHeader: name, "TRAN_MSG": "true", "PGROUP": "tests", "UNIQ_KEY": o.d.Group + name,
+	})
+	half := o.d.Ask(master, remoting.SendMessage, rmqcluster.Fields{
+		"producerGroup": "tests", "topic": o.d.Group, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "queueId": "0",
+		"sysFlag": strconv.Itoa(primitive.TransactionPreparedType), "flag": "0", "properties": m.MarshallProperties(),
+		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10),
+	}, fmt.Sprintf(`{"no":%q}`, name)).ExtFields
+	id, err := primitive.UnmarshalMsgID([]byte(half["msgId"]))
+	o.Must(err)
+	o.d.Ask(master, remoting.EndTransaction, rmqcluster.Fields{
+		"producerGroup": "tests", "topic": o.d.Group, "tranStateTableOffset": half["queueOffset"], "msgId": half["msgId"],
+		"commitLogOffset":  strconv.FormatInt(id.Offset, 10),
+		"commitOrRollback": strconv.Itoa(primitive.TransactionCommitType),
+	}, "")
+}
+
+func replayHasAllAttempts(o *onCall) {
+	o.Consume()
+	o.SendOrders("failing", 1)
+	o.awaitDeadLetters(1, 1)
+	o.says(replayAll, 1, "its run failed")
+	o.awaitDeadLetters(2, 1)
+	o.AwaitRuns(4, "failing-0")
+	o.says("stuck", 1, "open dead letters: 1\n")
+	o.fixed.Store(true)
+	o.says("replay failing-0 --yes --reason fixed", 0)
+	o.says("replay failing-0 --force --yes --reason again", 0)
+	o.AwaitRuns(6, "failing-0")
+}
+
+func refusedReplays(o *onCall) {
+	running := o.Consume()
+	o.SendOrders("permanent", 1)
+	o.awaitDeadLetters(1, 1)
+	o.fixed.Store(true)
+	refuses := func(why string) {
+		o.Helper()
+		if out := o.says(replayAll, 1, why); strings.Contains(out, "dedup: change") {
+			o.Error("the key was changed")
+		}
+		if out, _ := o.shell("dedupctl get permanent-0 " + o.flags); !strings.Contains(out, "dead since") {
+			o.Errorf("the key is no longer dead: %s", out)
+		}
+	}
+	direct := o.flags
+	o.flags = strings.Replace(direct, o.d.NameServer, o.d.Endpoint, 1)
+	refuses("a proxy cannot replay .* give the address of a name server")
+	o.flags = direct
+
+	allowed := o.account
+	o.useAccount(o.d.Account("reader", "*,%DLQ%*", "TOOLS_CONSUMER"))
+	refuses("give the account the right to consume")
+	o.useAccount(allowed)
+
+	o.d.Delete(orders) // The broker's index keeps the message, and another one gets its offset.
+	o.Create(orders, 1)
+	o.SendOrders("another", 1)
+	refuses("needs the original message, .* have the producer send it again")
+
+	o.Must(running.Stop())
+	refuses("no running consumer of .*: start one")
+	o.AwaitRuns(1, "permanent-0")
+}
+
+// deadLetterOfTheProxy has a message use up its deliveries before any consumer sees it, as crashes do.
+func deadLetterOfTheProxy(o *onCall) {
+	const pop = 200050
+	o.fixed.Store(true)
+	o.SendOrders("crashed", 1)
+	for range 2 {
+		o.Await("a delivery", func() bool {
+			answer, err := o.d.Try(o.d.Masters[o.d.Broker], pop, rmqcluster.Fields{
+				"consumerGroup": o.d.Group, "topic": o.d.Group, "queueId": "-1", "maxMsgNums": "1", "invisibleTime": "1000",
+				"pollTime": "1000", "bornTime": strconv.FormatInt(time.Now().UnixMilli(), 10), "initMode": "0",
+			}, "")
+			return err == nil && len(answer.Body) > 0
+		})
+	}
+	o.Consume()
+	o.awaitDeadLetters(1, 0)
+	o.says("stuck", 1, "open dead letters: 1\n", "crashed-0", "not listed by a consumer")
+	o.says(replayAll, 1, "--force")
+	o.says(replayAll+" --force", 0)
+	o.AwaitRuns(1, "crashed-0")
+}
+
+func movedGroup(o *onCall) {
+	l, err := listener.NewDedupConcurrentListener(o.d.Group, o.Store, listener.Options{
+		Key: o.Options.Key, Guard: o.Options.Guard,
+	})
+	o.Must(err)
+	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{o.d.NameServer}), consumer.WithCredentials(o.account))
+	o.Must(err)
+	handle := func(_ context.Context, m *primitive.MessageExt) error { return o.outcome(m.GetProperties()) }
+	o.Must(c.Subscribe(o.d.Group, consumer.MessageSelector{}, l.Each(handle)))
+	o.Must(l.Start(o.Context()))
+	o.Cleanup(func() { _ = l.Close() }) // The error is checked below.
+	o.SendOrders("permanent-before", 2)
+	o.awaitDeadLetters(2, 2)
+	o.says("dismiss permanent-before-1 --yes --reason cancelled", 0)
+	o.d.AwaitCommit()
+	o.Must(l.Close())
+
+	o.Consume()
+	o.SendOrders("permanent-after", 1)
+	o.awaitDeadLetters(3, 2)
+	o.says("stuck", 1, "open dead letters: 2\n")
+	o.fixed.Store(true)
+	o.says(replayAll, 0)
+	o.AwaitRuns(1, "permanent-before-0") // The fixture has not counted its first run.
+	o.AwaitRuns(2, "permanent-after-0")
+	if out := o.says("stuck", 0, "Nothing is stuck"); strings.Contains(out, "audit") {
+		o.Error("stuck suggests an audit")
+	}
+
+	o.Send(brokertest.Retries, brokertest.Order("stranded"))
+	o.says("doctor", 1, "retries from the remoting listener that still wait: 1")
+}
+
+func keyFunction(o *onCall) {
+	o.Options.Key = func(m *key.Message) (string, error) {
+		return m.Source.(*grpclistener.Message).Properties[brokertest.IDHeader], nil
+	}
+	o.Consume()
+	o.SendOrders("failing", 2)
+	o.awaitDeadLetters(2, 2)
+	o.fixed.Store(true)
+	o.says("replay failing-0 --yes --reason fixed", 0)
+
+	l, err := o.d.listener(o.Store, o.Options)
+	o.Must(err)
+	a, err := admin.New(o.Store, admin.Options{
+		Application: o.d.Group, Topics: []string{o.d.Group}, ChangeLog: o.Options.Guard.Logger,
+		Broker: rmqadmin.NewGRPCBroker(l, []string{o.d.NameServer}, rmqadmin.Options{Credentials: o.account}),
+	})
+	o.Must(err)
+	_, err = a.Audit(o.Context(), admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
+	if !errors.Is(err, admin.ErrNoAudit) {
+		o.Errorf("got %v, want ErrNoAudit", err)
+	}
+	page := console.New(a, console.Options{Authorize: func(*http.Request) string { return "ann" }})
+	visit := func(method, path, form, want string) string {
+		o.Helper()
+		r := httptest.NewRequest(method, path, strings.NewReader(form))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		page.ServeHTTP(w, r)
+		if !strings.Contains(w.Body.String(), want) {
+			o.Fatalf("%s lacks %q: %s", path, want, w.Body)
+		}
+		return w.Body.String()
+	}
+	visit(http.MethodGet, "/letters", "", "failing-1")
+	const form = "action=replay&message=all&reason=fixed"
+	confirmation := visit(http.MethodPost, "/confirm", form, "failing-1")
+	seen := regexp.MustCompile(`name="seen" value="(.*?)"`).FindStringSubmatch(confirmation)[1]
+	visit(http.MethodPost, "/change", form+"&seen="+seen, "</html>")
+	o.AwaitRuns(3, "failing-0", "failing-1")
+}
