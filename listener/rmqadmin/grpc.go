@@ -18,9 +18,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
+// GRPCListener is a *grpclistener.Listener. This package does not import its module.
+type GRPCListener interface{ described }
+
+// described keeps the method of GRPCListener out of the API.
+type described = grpcmsg.Listener
+
 // NewGRPCBroker is [NewBroker] for a *grpclistener.Listener. It still uses the remoting protocol. You can give the
 // remoting port of a proxy instead of name servers, but a replay is then refused. The audit cannot check such a group.
-func NewGRPCBroker(l grpcmsg.Listener, nameServers []string, o Options) inspect.Broker {
+func NewGRPCBroker(l GRPCListener, nameServers []string, o Options) inspect.Broker {
 	group := grpcmsg.GroupOf(l)
 	settings := rmq.Settings{Group: group.Name, Topics: group.Topics} // The proxy leaves the namespace out of all names.
 	servers := rmq.NewGroupClient(o.client(nameServers), settings)
