@@ -87,7 +87,8 @@ func TestSubscribeRefusesMistakes(t *testing.T) {
 	}
 	wantError(t, l.Subscribe("refunds", "*", nil), "nil")
 	wantError(t, l.SubscribeTx("refunds", "*", nil), "nil")
-	wantError(t, l.SubscribeTx("refunds", "*", func(context.Context, *sql.Tx, *Message) error { return nil }), "mysqlstore")
+	inTx := func(context.Context, *sql.Tx, *Message) error { return nil }
+	wantError(t, l.SubscribeTx("refunds", "*", inTx), "mysqlstore")
 	if len(l.subscriptions) != 1 {
 		t.Errorf("got %d subscriptions, want only the first", len(l.subscriptions))
 	}

@@ -33,7 +33,9 @@ var dimensions = space{
 	"client hook":   {"none", "passes", "fails once", "replaces the context", "passes one by one"},
 	"BatchSize":     {"1", "8"},
 	"topics":        {"one", "two", "one is added", "one is dropped"},
-	"handler":       {"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step"},
+	"handler": {
+		"single", "batch", "transaction", "batch transaction", "Step", "StepOnce", "StepTx", "undecodable Step",
+	},
 	"Mode":          {"enforce", "shadow"},
 	"OnStoreDown":   {"wait", "retry", "run"},
 	"BufferMB":      {"default", "1"},

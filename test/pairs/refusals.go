@@ -26,7 +26,8 @@ var refusals = []struct {
 		"`TxBatch` / `SubscribeTxBatch`，搭配批大小 1、顺序监听器或 Kafka 的分区顺序",
 		"a transaction handler for a slice needs batches",
 		func(c testCase) bool {
-			return c.is("handler", "batch transaction") && !c.batches() && (c.rocketMQ() || c.is("listener", "Kafka by partition"))
+			mayLackBatches := c.rocketMQ() || c.is("listener", "Kafka by partition")
+			return c.is("handler", "batch transaction") && mayLackBatches && !c.batches()
 		},
 	},
 	{
