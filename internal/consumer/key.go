@@ -33,6 +33,7 @@ type Message struct {
 	Number      uint64                                       // identifies the message across its deliveries
 	Properties  interface{ GetProperty(name string) string } // for tracing
 	Redelivered bool
+	Deliveries  int   // how often the broker has delivered it, including now; only for a [OneTry]
 	Last        bool  // the broker has no retry left for it
 	Err         error // why it cannot run, such as a body that cannot be decompressed
 

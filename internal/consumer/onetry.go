@@ -75,6 +75,9 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	defer cancel()
 	if r.Outcome != dedup.Dead && !it.message.Last {
 		used, err := t.usedAttempts(ctx, it)
+		if err != nil && (r.Shadow || r.Unprotected) { // After Wait it would run again and again until the store is back.
+			return Retry, max(pauseAfter(it.message.Deliveries, t.pauses), RequestedDelay(r)), nil
+		}
 		if err != nil || used < it.Delivery.Policy.MaxAttempts {
 			return Retry, max(pauseAfter(used, t.pauses), RequestedDelay(r)), err
 		}

@@ -30,6 +30,7 @@ var errTry = errors.New("try again")
 type delivery struct {
 	id, topic, keys, body string
 	redelivered, last     bool
+	deliveries            int
 }
 
 func decodeDelivery(d delivery, to *consumer.Message) {
@@ -37,20 +38,27 @@ func decodeDelivery(d delivery, to *consumer.Message) {
 	to.Topic = cmp.Or(d.topic, "orders")
 	to.Number = uint64(dedup.FingerprintOf(d.id + "/" + d.keys + "/" + d.body))
 	to.Redelivered = d.redelivered
+	to.Deliveries = d.deliveries
 	to.Last = d.last
 }
 
-// faultyStore is a store whose settlements and renewals can fail, and whose claims can be slow. It runs transaction
+// faultyStore is a store whose claims, settlements and renewals can fail, and whose claims can be slow. It runs transaction
 // handlers without a transaction.
 type faultyStore struct {
 	transactor
-	settleFails, renewFails atomic.Bool
-	claimTime               time.Duration
+	claimFails, settleFails, renewFails atomic.Bool
+	claimTime                           time.Duration
 }
 
 func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 	time.Sleep(s.claimTime)
-	s.transactor.Claim(ctx, claims)
+	if !s.claimFails.Load() {
+		s.transactor.Claim(ctx, claims)
+		return
+	}
+	for i := range claims {
+		claims[i].Err = errTry
+	}
 }
 
 func (s *faultyStore) Settle(ctx context.Context, all []store.Settlement) {
@@ -181,6 +189,15 @@ func (f *tryFixture) triesInBackground(d delivery, h func(context.Context) error
 	go func() { ended <- f.tries(d, h, want) }()
 	synctest.Wait()
 	return ended
+}
+
+// failsInOutage checks that the broker's count of deliveries chooses the pauses while the store is down.
+func (f *tryFixture) failsInOutage() {
+	f.start()
+	f.store.claimFails.Store(true)
+	for i, want := range []string{"2s", "3s", "3s", "dead"} {
+		f.want(f.tries(delivery{keys: "A", id: "1", deliveries: i + 1, last: want == "dead"}, returns(errTry), want), errTry)
+	}
 }
 
 func (f *tryFixture) want(got, want error) {
@@ -366,6 +383,14 @@ func TestTry(t *testing.T) {
 			f.want(f.tries(m, fails, "2s 3s dead 2s"), errTry)
 			f.want(f.tries(m, returns(nil), "ack ack"), nil)
 			f.wantRuns(6)
+		},
+		"a failure in shadow mode does not wait for the store": func(f *tryFixture) {
+			f.options.Policy.Mode = dedup.Shadow
+			f.failsInOutage()
+		},
+		"a failure of an unprotected run does not wait for the store": func(f *tryFixture) {
+			f.options.Policy.OnStoreDown = dedup.RunUnprotected
+			f.failsInOutage()
 		},
 		"a body that cannot be parsed is a dead letter": func(f *tryFixture) {
 			f.options.Key = key.JSON("no")

@@ -118,5 +118,6 @@ func (o *Options) decode(d *delivery, to *consumer.Message) {
 	to.Number = grpcmsg.Number(m.ID, m.Body)
 	to.Properties = m
 	to.Redelivered = m.DeliveryAttempt > 1
+	to.Deliveries = m.DeliveryAttempt
 	to.Last = d.last
 }
