@@ -132,8 +132,9 @@ func book(ctx context.Context, tx *sql.Tx, m *grpclistener.Message) error {
 	return work(ctx, m)
 }
 
+// observe leaves out a success that the store has not recorded, because the listener then keeps the message.
 func observe(_ context.Context, e dedup.Event) {
-	if e.Outcome.Finished() {
+	if e.Outcome.Finished() && !e.Unrecorded {
 		report(acknowledged, e.Key.ID)
 	}
 }
