@@ -131,6 +131,27 @@ func (o *onCall) says(arguments string, code int, patterns ...string) string {
 	return out
 }
 
+// served starts dedupctl serve, and returns one of its pages.
+func (o *onCall) served(path string) string {
+	o.Helper()
+	command := exec.CommandContext(o.Context(), "sh", "-c", "exec dedupctl serve --listen 127.0.0.1:0 "+o.flags)
+	command.Env = o.env
+	stderr, err := command.StderrPipe()
+	o.Must(err)
+	o.Must(command.Start())
+	o.Cleanup(func() { _ = command.Wait() }) // It has been killed.
+	var password, address string
+	_, err = fmt.Fscanf(stderr, "dedupctl: log in with any name and the password %s\ndedupctl: the page is at http://%s\n",
+		&password, &address)
+	o.Must(err)
+	response, err := http.Get("http://ann:" + password + "@" + address + path)
+	o.Must(err)
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	o.Must(err)
+	return string(page)
+}
+
 // awaitDeadLetters waits until the dead-letter queue has n messages, and the store lists that many of them.
 func (o *onCall) awaitDeadLetters(n, listed int) {
 	o.Helper()
@@ -323,6 +344,9 @@ func deadLetterOfTheProxy(o *onCall) {
 	o.Consume()
 	o.awaitDeadLetters(1, 0)
 	o.says("stuck", 1, "open dead letters: 1\n", "crashed-0", "not listed by a consumer")
+	if page := o.served("letters"); !strings.Contains(page, "crashed-0") {
+		o.Errorf("the web page lacks the dead letter: %s", page)
+	}
 	o.says(replayAll, 1, "--force")
 	o.says(replayAll+" --force", 0)
 	o.AwaitRuns(1, "crashed-0")
