@@ -112,7 +112,7 @@ func isStable(folder, name string) bool {
 	case "dedup":
 		return !slices.Contains([]string{"BatchOptions", "Delivery", "PendingEvent"}, name)
 	case "listener/rmqadmin":
-		return name != "NewBroker"
+		return !slices.Contains([]string{"NewBroker", "NewGRPCBroker", "GRPCListener"}, name)
 	case "store": // Package dedup has aliases for all of these but the first three.
 		return slices.Contains([]string{"Store", "Gauge", "Gauger", "Key", "Fingerprint", "Verdict", "Verifier"}, name)
 	}
