@@ -259,9 +259,7 @@ func (f *Fixture) WantProblem(parts ...string) {
 	if f.usersClient {
 		return
 	}
-	if operator := f.Operator(f.Store, f.Options); operator != nil {
-		f.wantFinding(operator.Examine(f.Context()), diag.Problem, parts...)
-	}
+	f.wantFinding(f.Operator(f.Store, f.Options).Examine(f.Context()), diag.Problem, parts...)
 }
 
 func (f *Fixture) wantFinding(all []diag.Finding, level string, parts ...string) {

@@ -11,12 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
@@ -50,8 +53,9 @@ type driver struct {
 	filter string                      // likewise
 	change func(*grpclistener.Options) // likewise
 
-	retries int                    // of the group; Start makes it follow the fixture's options
-	latest  *grpclistener.Listener // the one that has started last
+	retries  int                    // of the group; Start makes it follow the fixture's options
+	latest   *grpclistener.Listener // the one that has started last
+	operator primitive.Credentials  // created at its first use
 }
 
 func newDriver(t *testing.T) *driver {
@@ -149,4 +153,13 @@ type member struct{ *grpclistener.Listener }
 
 func (m member) Stop() error { return m.Close() }
 
-func (d *driver) Operator(store.Store, brokertest.Options) brokertest.Operator { return nil }
+func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
+	if d.operator.AccessKey == "" {
+		d.operator = d.Account("operator", "*,%DLQ%*", "*,TOOLS_CONSUMER")
+	}
+	l, err := d.listener(s, o)
+	d.Must(err)
+	d.Must(l.Subscribe(d.Group, d.filter, succeed))
+	broker := rmqadmin.NewGRPCBroker(l, []string{d.NameServer}, rmqadmin.Options{Credentials: d.operator})
+	return broker.(brokertest.Operator)
+}
