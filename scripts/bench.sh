@@ -15,6 +15,7 @@
 #   latency cpu                               the added latency and CPU time at a fixed rate
 #   peak-redis peak-mariadb                   a local store and a handler that does nothing
 #   kafka                                     Kafka consumers
+#   grpc                                      the gRPC listener against the SDK, on a proxy that it starts itself
 #
 # These parts run only if you name them:
 #
@@ -43,9 +44,9 @@ write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
 [ "$*" != full ] || set -- mariadb mysql postgres steady-postgres redis redis8 valkey steady
 [ $# != 0 ] || set -- far-redis far-mariadb far-postgres orderly goroutines inbox-mariadb inbox-mysql inbox-postgres \
-  batch-tx latency cpu peak-redis peak-mariadb kafka
+  batch-tx latency cpu peak-redis peak-mariadb kafka grpc
 
-mysql='mysql-9.6' # an entry of scripts/matrix.sh
+mysql='mysql-9.6' grpc='grpc-5.5.0' # entries of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-2} percent=${DEDUP_BENCH_PERCENT:-100}
 tables=test/dedupbench/RESULTS.md
 
@@ -84,6 +85,8 @@ distant() {
 clean_up() {
   [ ! -e "$work/proxies" ] || xargs kill <"$work/proxies" || true # Ctrl-C has ended them already.
   rm -f "$work/proxies"
+  [ ! -e "$work/grpc-started" ] || DEDUP_SERVICES_ENTRY=$grpc scripts/services.sh down
+  rm -f "$work/grpc-started"
   scripts/services.sh alone
 }
 
@@ -158,6 +161,21 @@ part_kafka() {
     -far-redis "$(distant "$DEDUP_TEST_REDIS")" -runs "$runs" -run-time "${seconds}s" | tee "$work/kafka" >&2
   servers=${servers%,*}
   grep -E '^(\||Median)' "$work/kafka" | join_tables | publish kafka
+}
+
+part_grpc() {
+  local exports
+  shared
+  [ -z "$(DEDUP_SERVICES_ENTRY=$grpc scripts/services.sh stopped)" ] || : >"$work/grpc-started"
+  DEDUP_SERVICES_ENTRY=$grpc scripts/services.sh up
+  exports=$(DEDUP_SERVICES_ENTRY=$grpc scripts/services.sh env strict)
+  (
+    eval "$exports"
+    go test -C test/grpc ./bench -v -vet=off -count=1 -timeout 1h \
+      -far-redis "$(distant "$DEDUP_TEST_REDIS")" -runs "$runs" -run-time "${seconds}s"
+  ) | tee "$work/grpc" >&2
+  servers="${servers%,*}, RocketMQ ${grpc#*-}"
+  grep -E '^(\||Median)' "$work/grpc" | join_tables | publish grpc
 }
 
 part_filters() {

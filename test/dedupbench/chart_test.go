@@ -42,7 +42,7 @@ func drawChart(t *testing.T, language int) string {
 	heading := bilingual{"Messages per second, with the store 1 ms away", "每秒消费的消息数，到存储往返 1 ms"}
 	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" `+
 		`font-size="13" fill="%s">`+"\n  <title>%s</title>\n",
-		columnWidth*len(chartColumns), 120+loadHeight*len(inboxLoads), textColor, heading[language])
+		columnWidth*len(chartColumns), 120+loadHeight*len(defaultLoads), textColor, heading[language])
 	c.text(0, 18, `font-size="16" font-weight="600"`, heading)
 	c.bar(470, 6, barHeight, plainColor, plainLabel)
 	c.bar(660, 6, barHeight, handColor, handLabel)
@@ -55,7 +55,7 @@ func drawChart(t *testing.T, language int) string {
 			c.load(x, 102+j*loadHeight, l, l.results(t))
 		}
 	}
-	c.text(0, 112+loadHeight*len(inboxLoads), "", bilingual{
+	c.text(0, 112+loadHeight*len(defaultLoads), "", bilingual{
 		"Bars and factors are relative to deduplication by hand. A pointed bar is cut off.", "条形长度和倍数都以手写去重为基准；尖头表示条形过长，已被截断。",
 	})
 	return c.String() + "</svg>\n"

@@ -61,6 +61,7 @@ var (
 		{"far-redis", "", oursName, bilingual{"RocketMQ with Redis", "RocketMQ + Redis"}},
 		{"far-mariadb", "", oursName, bilingual{"RocketMQ with MariaDB", "RocketMQ + MariaDB"}},
 		{"far-postgres", "", oursName, bilingual{"RocketMQ with PostgreSQL", "RocketMQ + PostgreSQL"}},
+		{"grpc", "", oursName, bilingual{"RocketMQ over gRPC with Redis", "RocketMQ（gRPC）+ Redis"}},
 		{"kafka", "| 1 to 9ms", oursName, bilingual{"Kafka with Redis", "Kafka + Redis"}},
 	}
 	inboxLoads = []summaryRow{
@@ -207,5 +208,8 @@ func TestSummaryOfCostsIsThatOfTheTables(t *testing.T) {
 			bilingual{"µs of median latency at 500 messages/s, Redis 1 ms away", "延迟中位数（µs）：每秒 500 条，Redis 往返 1 ms"}),
 		cpu,
 		added(turns, allocations, bilingual{"allocations under that load", "同一负载下的内存分配次数"}),
+		added(published(t, "grpc", ""), cpuTime, bilingual{
+			"µs of the consumer's CPU over gRPC, above that of the SDK alone", "gRPC 消费者的 CPU（µs）：与只用 SDK、不去重相比",
+		}),
 	})
 }
