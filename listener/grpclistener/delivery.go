@@ -2,7 +2,6 @@ package grpclistener
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,7 +110,7 @@ func (d *delivery) renew() {
 	switch {
 	case err == nil:
 		d.renewal.Reset(d.options.Invisible / 3)
-	case d.canRepeat(err):
+	case d.canRepeat():
 		d.renewal.Reset(failurePause)
 	default:
 		d.warn("a message could not be kept invisible, so the broker delivers it again and counts that", err)
@@ -126,7 +125,7 @@ func (d *delivery) answer(action consumer.Action, pause time.Duration) {
 	d.answered = true
 	d.renewal.Stop()
 	err := d.send(action, pause)
-	for err != nil && d.canRepeat(err) && sleep.For(d.closing, failurePause) {
+	for err != nil && d.canRepeat() && sleep.For(d.closing, failurePause) {
 		err = d.send(action, pause)
 	}
 	if err != nil {
@@ -147,9 +146,10 @@ func (d *delivery) send(action consumer.Action, pause time.Duration) error {
 	return d.hide(pause, true)
 }
 
-// canRepeat reports whether a failed request about the message may succeed if it is sent again.
-func (d *delivery) canRepeat(err error) bool {
-	return !isRefusal(err) && time.Now().Before(d.expires) && d.closing.Err() == nil
+// canRepeat reports whether a failed request about the message may succeed if it is sent again. The error does not
+// tell, because the proxy calls a valid handle invalid while its broker restarts.
+func (d *delivery) canRepeat() bool {
+	return time.Now().Before(d.expires) && d.closing.Err() == nil
 }
 
 func (d *delivery) acknowledge() error {
@@ -200,10 +200,4 @@ func (d *delivery) hide(duration time.Duration, uncounted bool) error {
 
 func (d *delivery) warn(text string, err error) {
 	d.consumer.Log.Warn("dedup: "+text, "consumerGroup", d.group, "topic", d.topic, "msgId", d.message.ID, "error", err)
-}
-
-// isRefusal reports whether the proxy has refused a request, so that sending it again would not help.
-func isRefusal(err error) bool {
-	var failure *callError
-	return errors.As(err, &failure) && failure.isRefusal()
 }

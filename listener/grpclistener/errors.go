@@ -1,6 +1,7 @@
 package grpclistener
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -22,15 +23,6 @@ type callError struct {
 }
 
 func (e *callError) Error() string { return e.text + ": " + e.remedy() }
-
-// isRefusal reports whether the proxy has refused the request, so that sending it again would not help.
-func (e *callError) isRefusal() bool {
-	switch e.code {
-	case pb.Code_REQUEST_TIMEOUT, pb.Code_TOO_MANY_REQUESTS, pb.Code_UNRECOGNIZED_CLIENT_TYPE:
-		return false
-	}
-	return e.code >= pb.Code_BAD_REQUEST && e.code < pb.Code_INTERNAL_ERROR
-}
 
 func (e *callError) remedy() string {
 	switch {
@@ -80,4 +72,17 @@ func (s Server) redact(text string) string {
 		text = strings.NewReplacer(s.AccessKey, "***", s.SecretKey, "***").Replace(text)
 	}
 	return printable.Line(fmt.Sprintf("%.500s", text))
+}
+
+// isRefusal reports whether the proxy has refused a request because of the consumer's settings or rights.
+func isRefusal(err error) bool {
+	var e *callError
+	if !errors.As(err, &e) {
+		return false
+	}
+	switch e.code {
+	case pb.Code_REQUEST_TIMEOUT, pb.Code_TOO_MANY_REQUESTS, pb.Code_UNRECOGNIZED_CLIENT_TYPE:
+		return false
+	}
+	return e.code >= pb.Code_BAD_REQUEST && e.code < pb.Code_INTERNAL_ERROR
 }

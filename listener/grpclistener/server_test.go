@@ -57,13 +57,13 @@ func TestABadServerIsRefusedWithoutItsSecret(t *testing.T) {
 	}
 }
 
-func TestOnlyARefusalIsFinal(t *testing.T) {
+func TestWhichFailuresAreRefusals(t *testing.T) {
 	for _, c := range []struct {
 		code    pb.Code
 		err     error
 		refusal bool
 	}{
-		{code: pb.Code_INVALID_RECEIPT_HANDLE, refusal: true},
+		{code: pb.Code_TOPIC_NOT_FOUND, refusal: true},
 		{code: pb.Code_FORBIDDEN, refusal: true},
 		{err: status.Error(codes.Unauthenticated, ""), refusal: true},
 		{err: status.Error(codes.PermissionDenied, ""), refusal: true},

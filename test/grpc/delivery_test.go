@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
@@ -371,4 +372,15 @@ func TestAnAcknowledgementIsRepeatedAfterACut(t *testing.T) {
 	r.Heal()
 	time.Sleep(shortInvisible + pastInvisible)
 	wantNoDeadLetter(f)
+}
+
+func TestARefusedAnswerIsSentAgain(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	r := d.useRelay()
+	r.refuseAcks.Store(1)
+	f.Consume()
+	f.SendOrders("order", 1)
+	wait.Until(t, "the message is acknowledged", func() bool { return r.acks.Load() > 0 })
+	r.wantDeliveries(f, 1)
 }

@@ -16,12 +16,15 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 )
 
-// relay passes gRPC calls on to the real proxy. It counts the deliveries, and can end TLS.
+// relay passes gRPC calls on to the real proxy. It counts the deliveries, and can end TLS and refuse acknowledgements.
 type relay struct {
 	*testserver.Proxy // in front of the relay, for faults of the network
 
 	upstream   *grpc.ClientConn
 	deliveries atomic.Int64 // how many messages the proxy has delivered
+
+	refuseAcks atomic.Int64 // how many acknowledgements the relay still refuses
+	acks       atomic.Int64 // how many it has passed on
 }
 
 // useRelay has the consumers that start from now on go through a new relay.
@@ -43,6 +46,13 @@ func (d *driver) useRelay(options ...grpc.ServerOption) *relay {
 // forward passes one call on. An empty message keeps all fields of any other as unknown ones.
 func (r *relay) forward(_ any, client grpc.ServerStream) error {
 	method, _ := grpc.MethodFromServerStream(client)
+	if path.Base(method) == "AckMessage" {
+		if r.refuseAcks.Add(-1) >= 0 { // This is the proxy's answer while a broker restarts.
+			refusal := &pb.Status{Code: pb.Code_INVALID_RECEIPT_HANDLE, Message: "cannot find broker"}
+			return client.SendMsg(&pb.AckMessageResponse{Status: refusal})
+		}
+		r.acks.Add(1)
+	}
 	headers, _ := metadata.FromIncomingContext(client.Context())
 	ctx := metadata.NewOutgoingContext(client.Context(), headers)
 	proxy, err := r.upstream.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
