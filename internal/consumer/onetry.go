@@ -68,7 +68,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 		return Acknowledge, 0, nil
 	case r.Unrecorded:
 		return Wait, max(RedeliveryPause, r.RetryAfter), nil
-	case action != DeadLetter:
+	case action != DeadLetter && it.message.Err == nil: // Waiting does not help a message that cannot be decoded.
 		return Wait, max(RedeliveryPause, pause), nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))

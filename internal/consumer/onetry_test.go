@@ -30,6 +30,7 @@ var errTry = errors.New("try again")
 type delivery struct {
 	id, topic, keys, body string
 	redelivered, last     bool
+	err                   error // why it cannot be decoded
 	deliveries            int
 }
 
@@ -40,6 +41,7 @@ func decodeDelivery(d delivery, to *consumer.Message) {
 	to.Redelivered = d.redelivered
 	to.Deliveries = d.deliveries
 	to.Last = d.last
+	to.Err = d.err
 }
 
 // faultyStore is a store whose claims, settlements and renewals can fail, and whose claims can be slow. It runs transaction
@@ -391,6 +393,11 @@ func TestTry(t *testing.T) {
 		"a failure of an unprotected run does not wait for the store": func(f *tryFixture) {
 			f.options.Policy.OnStoreDown = dedup.RunUnprotected
 			f.failsInOutage()
+		},
+		"a message that cannot be decoded uses up its attempts": func(f *tryFixture) {
+			f.start()
+			f.want(f.tries(delivery{id: "1", err: consumer.ErrCompressed}, fails, "2s 3s dead"), consumer.ErrCompressed)
+			f.wantRuns(0)
 		},
 		"a body that cannot be parsed is a dead letter": func(f *tryFixture) {
 			f.options.Key = key.JSON("no")
