@@ -63,6 +63,9 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	}
 	// Without pauses, NextAction answers DeadLetter for every failure that uses up an attempt.
 	action, pause := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int))
+	if t.commitWasRefused(ctx, it) {
+		action = DeadLetter
+	}
 	switch {
 	case action == Acknowledge:
 		return Acknowledge, 0, nil
@@ -82,7 +85,17 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 			return Retry, max(pauseAfter(used, t.pauses), RequestedDelay(r)), err
 		}
 	}
+	it.Delivery.Redelivered = true // If this delivery is tried again, it must not look like one that was moved back.
 	return DeadLetter, 0, t.recordDead(ctx, it)
+}
+
+// commitWasRefused reports whether a transaction handler has succeeded, but a working database has rolled it back, as
+// for a deferred constraint. The guard counts that as an attempt, so the pause of a failure must follow.
+func (t *OneTry[M]) commitWasRefused(ctx context.Context, it *Item[M]) bool {
+	r := &it.Result
+	ran := it.Delivery.Tx != nil && r.Outcome == dedup.Deferred && r.Attempt > 0 && !dedup.IsNotStarted(r.Err)
+	rolledBack := store.ErrorClassOf(r.Err) != store.MaybeApplied
+	return ran && rolledBack && ctx.Err() == nil && !t.consumer.Health.StoreIsDown(ctx)
 }
 
 // usedAttempts returns how many attempts a message has used, including the one that has just failed.

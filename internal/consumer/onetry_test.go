@@ -50,6 +50,8 @@ type faultyStore struct {
 	transactor
 	claimFails, settleFails, renewFails atomic.Bool
 	claimTime                           time.Duration
+	commitErr                           error
+	failsAfterDeadLetter                atomic.Bool // an outage begins before the reply to the record of a dead letter
 }
 
 func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
@@ -66,7 +68,10 @@ func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 func (s *faultyStore) Settle(ctx context.Context, all []store.Settlement) {
 	if !s.settleFails.Load() {
 		s.transactor.Settle(ctx, all)
-		return
+		if all[0].Key.ID == "A" || all[0].End != store.DeadLetter || !s.failsAfterDeadLetter.Swap(false) {
+			return
+		}
+		s.claimFails.Store(true)
 	}
 	for i := range all {
 		all[i].Err = errTry
@@ -83,10 +88,10 @@ func (s *faultyStore) Renew(ctx context.Context, all []store.Renewal) {
 	}
 }
 
-func (*faultyStore) Transact(
+func (s *faultyStore) Transact(
 	ctx context.Context, _ store.TxRequest, do func(context.Context, *sql.Tx, int) error,
 ) (store.ClaimResult, error) {
-	return store.ClaimResult{State: store.Claimed, Attempt: 1}, do(ctx, nil, 1)
+	return store.ClaimResult{State: store.Claimed, Attempt: 1}, cmp.Or(do(ctx, nil, 1), s.commitErr)
 }
 
 // tryFixture plays a listener that uses a OneTry. Its messages get three attempts, with pauses of 2 and 3 seconds.
@@ -274,6 +279,28 @@ func TestTry(t *testing.T) {
 			f.want(f.tries(delivery{keys: "A", last: true}, fails, "dead"), errTry)
 			f.want(f.tries(redelivered, fails, "dead"), dedup.ErrDeadLettered)
 			f.wantOutcomes("dead dead")
+		},
+		"a refused commit gets the pauses of a failure": func(f *tryFixture) {
+			f.inTx = true
+			f.store.commitErr = &store.Error{Class: store.NotApplied, Err: errTry}
+			f.start()
+			f.want(f.tries(order, returns(nil), "2s 3s dead"), errTry)
+		},
+		"a dead letter is not revived by a further try of the same delivery": func(f *tryFixture) {
+			f.start()
+			handler := &consumer.Handler[delivery]{One: func(context.Context, delivery) error {
+				f.runs.Add(1)
+				return dedup.Permanent(errTry)
+			}}
+			it := f.consumer.NewRoutedBatch(consumer.Route[delivery]{Topic: "orders", Handler: handler}, []delivery{order}).Items[0]
+			for _, want := range []consumer.Action{consumer.Wait, consumer.DeadLetter} {
+				f.store.claimFails.Store(false)
+				f.store.failsAfterDeadLetter.Store(want == consumer.Wait)
+				if got, _ := consumer.NewOneTry(f.consumer, f.pauses).Try(f.ctx, it); got != want {
+					f.Errorf("got the action %v, want %v", got, want)
+				}
+			}
+			f.wantRuns(1)
 		},
 		"a last delivery waits for a busy key": func(f *tryFixture) {
 			f.start()

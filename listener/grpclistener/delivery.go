@@ -81,7 +81,7 @@ func (d *delivery) process() (consumer.Action, time.Duration) {
 	defer d.consumer.Release(batch)
 	for {
 		action, pause := d.try(batch.Items[0])
-		if action != consumer.Wait || !sleep.For(d.stopping, pause) {
+		if action != consumer.Wait || d.overdue.Load() || !sleep.For(d.stopping, pause) {
 			return action, pause
 		}
 	}
@@ -159,7 +159,7 @@ func (d *delivery) acknowledge() error {
 		Group: d.session.group(), Topic: d.session.resource(d.topic),
 		Entries: []*pb.AckMessageEntry{{MessageId: d.message.ID, ReceiptHandle: d.handle}},
 	})
-	if entries := response.GetEntries(); len(entries) == 1 { // Its status has the reason.
+	if entries := response.GetEntries(); len(entries) == 1 { // Its status is more specific than that of the response.
 		return d.session.check(entries[0].GetStatus(), err)
 	}
 	return d.session.check(response.GetStatus(), err)

@@ -56,10 +56,11 @@ func pauseBefore(retry int, policy *pb.RetryPolicy) time.Duration {
 	return time.Duration(min(pause, float64(backoff.GetMax().AsDuration())))
 }
 
-// fitPolicy fills in the defaults of p. With BusyWait, a duplicate is skipped as soon as the first message is done.
+// fitPolicy fills in the defaults of p. BusyWait is 1 s, so that a duplicate waits for the running message and is
+// then skipped.
 func (g groupSettings) fitPolicy(p dedup.Policy) dedup.Policy {
 	p.BusyWait = cmp.Or(p.BusyWait, time.Second)
-	if p.MaxAttempts == 0 || p.Mode == dedup.Shadow { // Shadow mode makes no dead letter that the broker would not.
+	if p.MaxAttempts == 0 || p.Mode == dedup.Shadow { // In shadow mode only the group's limit applies.
 		p.MaxAttempts = g.deliveries
 	}
 	return p.WithDefaults()

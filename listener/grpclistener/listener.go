@@ -48,7 +48,7 @@ type Listener struct {
 	ready    chan struct{}
 
 	mu            sync.Mutex // guards the fields below; they do not change while running is true
-	running       bool       // Run is in progress, or has asked for messages
+	running       bool       // Run is in progress, or has polled and so cannot be called again
 	subscriptions []subscription
 }
 
@@ -77,8 +77,8 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	return l, nil
 }
 
-// describe returns what package rmqadmin needs. It keeps the present rules, because Run replaces them while a web page
-// may be reading them. Both give the same keys.
+// describe returns what package rmqadmin needs. It captures the rules now, because Run replaces that field while
+// rmqadmin may be using it. The old and the new rules give the same keys.
 func (l *Listener) describe(s store.Store) grpcmsg.GroupFunc {
 	rules := l.consumer.Rules
 	deliveryOf := func(m *grpcmsg.Stored) (dedup.Delivery, error) {

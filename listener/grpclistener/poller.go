@@ -39,6 +39,7 @@ type poller struct {
 func startPoller(r *run, s subscription, queue *pb.MessageQueue) *poller {
 	ctx, stop := context.WithCancel(r.stopping)
 	p := &poller{run: r, subscription: s, queue: queue, stop: stop, firstError: make(chan error, 1)}
+	r.polling.Add(1)
 	r.tasks.Go(func() { p.pollUntilStopped(ctx) })
 	return p
 }
@@ -72,10 +73,12 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 	p.session, err = p.access.open(p.access.proxyOf(p.queue))
 	if err != nil {
 		p.report(err)
+		p.polling.Done()
 		return
 	}
 	defer p.session.release()
 	defer p.deliveries.Wait()
+	defer p.polling.Done()
 	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
 	for ctx.Err() == nil {
 		messages, err := p.poll()
@@ -85,7 +88,7 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 			sleep.For(ctx, failurePause)
 		}
 	}
-	if p.stopping.Err() == nil { // The broker has left the route. A stop solves no problem.
+	if p.stopping.Err() == nil { // Its broker has left the route. After a stop, the problem stays in the gauge.
 		p.setProblem(p, "", nil)
 	}
 }

@@ -82,15 +82,17 @@ type run struct {
 	tries    *consumer.OneTry[*delivery]
 	topics   []*topic
 
-	// These are semaphores with Options.Parallel places each. A message takes a place in answering before it frees its
-	// worker, so that its acknowledgement holds up no handler, and their number is still bounded.
+	// These semaphores limit the handlers, and the answers that are on their way to the broker, to Options.Parallel each.
+	// A message enters answering before it frees its worker.
 	workers   chan struct{}
 	answering chan struct{}
 
 	stopping context.Context // ends when the listener takes no more messages
 	drained  context.Context // ends when no handler may start any more
 	closing  context.Context // ends when requests to the proxies are given up
-	tasks    backport.WaitGroup
+
+	tasks   backport.WaitGroup // the pollers until their messages are answered, and the drain
+	polling backport.WaitGroup // those that may still receive messages, or start a poller
 
 	problemsMu sync.Mutex
 	problems   map[any]diag.Finding // by the topic or the poller that has it
@@ -173,7 +175,7 @@ func (r *run) start() error {
 		t.warnOfOrder()
 		t.updatePollers()
 		first[t] = slices.Collect(maps.Values(t.pollers))
-		r.tasks.Go(t.followRoute)
+		r.polling.Go(t.followRoute)
 	}
 	for _, t := range r.topics {
 		if err := awaitFirstAnswers(r.stopping, first[t]); err != nil && r.stopping.Err() == nil {
@@ -183,25 +185,34 @@ func (r *run) start() error {
 	return nil
 }
 
-// drain waits for the running handlers by taking all the workers. Messages that were waiting for one come first.
+// drain waits for the open polls, whose last deliveries must still run, and then for the handlers. A poll is not
+// cancelled, because the broker would still give it the next message, which would lose a delivery.
 func (r *run) drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.Rules.Options.DrainTimeout)
 	defer cancel()
 	idle := make(chan struct{})
 	r.tasks.Go(func() {
-		for range r.options.Parallel {
+		r.polling.Wait()
+		for range r.options.Parallel { // When it has all the workers, no handler is running.
 			if !acquire(r.drained, r.workers) {
 				return
 			}
 		}
 		close(idle)
 	})
-	return r.consumer.Lifecycle.Drain(ctx, func() int { return r.Stats().Running }, idle)
+	running := 0
+	err := r.consumer.Lifecycle.Drain(ctx, func() int {
+		running = r.Stats().Running
+		return running
+	}, idle)
+	if running == 0 { // Only a poll has outlasted a short DrainTimeout.
+		return nil
+	}
+	return err
 }
 
-// awaitTasks waits for the open polls and the answers to the broker. A poll is not cancelled, because the broker would
-// still give it the next message, which would lose a delivery and stay hidden for the invisible time. The wait has a
-// limit, because a handler may ignore its context and a proxy may be down.
+// awaitTasks waits for the answers to the broker, and for polls that have outlasted the drain. The wait has a limit,
+// because a handler may ignore its context and a proxy may be down.
 func (r *run) awaitTasks() {
 	ended := make(chan struct{})
 	go func() {
@@ -220,7 +231,7 @@ func (r *run) setProblem(owner any, what string, err error) {
 	defer r.problemsMu.Unlock()
 	_, known := r.problems[owner]
 	switch {
-	case known == (err != nil): // The text of an error changes during an outage, and would be logged each time.
+	case known == (err != nil): // Only the beginning and the end of a problem are logged, although its text changes.
 		return
 	case err == nil:
 		delete(r.problems, owner)

@@ -220,6 +220,23 @@ func TestALastDeliveryRunsInTheDrain(t *testing.T) {
 	}
 }
 
+func TestALastDeliveryThatAnOpenPollBringsRunsInTheDrain(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 0)
+	r := d.useRelay()
+	c := f.Consume()
+	r.holdMessages.Lock()
+	ids := f.SendOrders("order", 1)
+	r.awaitDeliveries(f, 1)
+	var stopping sync.WaitGroup
+	stopping.Go(func() { _ = c.Stop() }) // The fixture checks the error.
+	f.Await("the drain", func() bool { return probe(d.latest, "/readyz") == http.StatusServiceUnavailable })
+	time.Sleep(time.Second) // The drain would end in this time, if it did not wait for the poll.
+	r.holdMessages.Unlock()
+	stopping.Wait()
+	f.AwaitRuns(1, ids...)
+}
+
 func TestASlowMessageAndTheOneBehindItAreDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	f, d := newFixture(t, 3)

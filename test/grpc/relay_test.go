@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"path"
+	"sync"
 	"sync/atomic"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -22,6 +23,8 @@ type relay struct {
 
 	upstream   *grpc.ClientConn
 	deliveries atomic.Int64 // how many messages the proxy has delivered
+
+	holdMessages sync.RWMutex // while a test has locked it, messages wait in the relay
 
 	refuseAcks atomic.Int64 // how many acknowledgements the relay still refuses
 	acks       atomic.Int64 // how many it has passed on
@@ -85,6 +88,8 @@ func (r *relay) forwardResponse(method string, proxy grpc.ClientStream, client g
 	}
 	if received.GetMessage() != nil {
 		r.deliveries.Add(1)
+		r.holdMessages.RLock()
+		defer r.holdMessages.RUnlock()
 	}
 	return client.SendMsg(response)
 }
