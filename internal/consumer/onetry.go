@@ -71,6 +71,9 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 		return Acknowledge, 0, nil
 	case r.Unrecorded:
 		return Wait, max(RedeliveryPause, r.RetryAfter), nil
+	case r.Outcome == dedup.Deferred && it.Delivery.Err == nil && errors.Is(r.Err, store.ErrInvalid):
+		// The store refuses this key for good, as if it has no shard. So only the broker can count its deliveries.
+		return Retry, pauseAfter(it.message.Deliveries, t.pauses), nil
 	case action != DeadLetter && it.message.Err == nil: // Waiting does not help a message that cannot be decoded.
 		return Wait, max(RedeliveryPause, pause), nil
 	}

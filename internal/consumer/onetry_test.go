@@ -50,7 +50,7 @@ type faultyStore struct {
 	transactor
 	claimFails, settleFails, renewFails atomic.Bool
 	claimTime                           time.Duration
-	commitErr                           error
+	claimErr, commitErr                 error
 	failsAfterDeadLetter                atomic.Bool // an outage begins before the reply to the record of a dead letter
 }
 
@@ -61,7 +61,7 @@ func (s *faultyStore) Claim(ctx context.Context, claims []store.Claim) {
 		return
 	}
 	for i := range claims {
-		claims[i].Err = errTry
+		claims[i].Err = cmp.Or(s.claimErr, errTry)
 	}
 }
 
@@ -301,6 +301,12 @@ func TestTry(t *testing.T) {
 				}
 			}
 			f.wantRuns(1)
+		},
+		"a key that the store refuses for good goes back to the broker": func(f *tryFixture) {
+			f.start()
+			f.store.claimErr = store.ErrInvalid
+			f.store.claimFails.Store(true)
+			f.want(f.tries(delivery{keys: "A", deliveries: 2}, fails, "3s"), store.ErrInvalid)
 		},
 		"a last delivery waits for a busy key": func(f *tryFixture) {
 			f.start()
