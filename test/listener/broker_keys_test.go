@@ -35,9 +35,8 @@ func TestBrokerKeyFunctionsThatFailLoseNothing(t *testing.T) {
 		if runs := s.runs("never"); runs > 0 {
 			t.Errorf("a message without a usable key ran %d times", runs)
 		}
-		if failed := s.count(because(listener.ErrKey)); failed < 4 {
-			t.Errorf("got %d reports of the key function, want 4", failed)
-		}
+		// A dead letter is reported after the broker has taken it.
+		wait.Until(t, "four failures of the key function are reported", func() bool { return s.count(because(listener.ErrKey)) >= 4 })
 		if fallback := s.count(func(e dedup.Event) bool { return e.Fallback }); fallback != 1 {
 			t.Errorf("got %d default keys, want 1", fallback)
 		}
