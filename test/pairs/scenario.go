@@ -23,7 +23,7 @@ const (
 // messages are valid, and end as done if they have a handler.
 const (
 	earlier      = "earlier"       // has the subject's key, and is done before the subject is sent
-	previous     = "previous"      // is sent with the subject and before it, so an ordered listener claims the subject early
+	previous     = "previous"      // is sent just before the subject, which an ordered listener then claims early
 	subject      = "subject"       // a payment
 	next         = "next"          // follows the subject in its queue
 	refund       = "refund"        // has the subject's key on the second topic

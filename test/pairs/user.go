@@ -224,7 +224,8 @@ func (s *scenario) recordRun(ctx context.Context, id string) (first bool) {
 func (s *scenario) work(ctx context.Context, tx *sql.Tx) (err error) {
 	step := func(context.Context) (int, error) { return s.record(stepCalls), nil }
 	insert := func(ctx context.Context, tx *sql.Tx) (int, error) {
-		_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES ('"+s.group+"')") // The databases have no common placeholder.
+		// The databases have no common placeholder.
+		_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES ('"+s.group+"')")
 		return 1, err
 	}
 	switch {

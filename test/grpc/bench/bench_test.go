@@ -109,6 +109,7 @@ func measure(t *testing.T, consumer, topic string, messages int, f *figures) {
 	}
 	defer deleteKeys(c)
 	account := c.Account("consumer", topic, "*")
+	//nolint:staticcheck // Only Server.TLS cannot be encoded, and it is nil.
 	settings, err := json.Marshal(&process{
 		Consumer: consumer, Topic: topic, Group: c.Group, Redis: *farRedis, Time: *runTime, Messages: messages,
 		Server: grpclistener.Server{

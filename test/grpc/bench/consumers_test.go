@@ -10,6 +10,7 @@ import (
 	sdk "github.com/apache/rocketmq-clients/golang/v5"
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 	"github.com/redis/go-redis/v9"
+
 	// This import keeps a new genproto in go.mod. The SDK's root package brings an old one, whose packages are now in
 	// other modules, and in a workspace the go command would refuse them as ambiguous.
 	_ "google.golang.org/genproto/protobuf/field_mask"

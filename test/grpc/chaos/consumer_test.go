@@ -60,7 +60,7 @@ type process struct {
 }
 
 func (p process) env() string {
-	settings, _ := json.Marshal(p) // It fails only if Server.TLS is set.
+	settings, _ := json.Marshal(p) //nolint:staticcheck // Only Server.TLS cannot be encoded, and it is nil.
 	return processEnv + "=" + string(settings)
 }
 
