@@ -138,8 +138,9 @@ test_entry() (
   esac
 )
 
-# fetch_entries sorts the entries that can be downloaded into three lists, which will run at the same time. The tests
-# of the first keep the processor busy; those of the others mostly wait.
+# fetch_entries sorts the entries that can be downloaded into two lists, which will run at the same time. The tests of
+# the first keep the processor busy; those of the second mostly wait. With three entries at once, two cores are so busy
+# that a name server misses its timeouts.
 fetch_entries() {
   local entry
   for entry in "${entries[@]}"; do
@@ -147,8 +148,7 @@ fetch_entries() {
     # shellcheck disable=SC2046 # one word for each server
     [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
-      mysql-* | lowest-drivers) busy_entries+=("$entry") ;;
-      grpc-*) grpc_entries+=("$entry") ;;
+      mysql-* | grpc-* | lowest-drivers) busy_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;
     esac
   done
@@ -161,8 +161,6 @@ run_entries() {
 
 run_busy_entries() { run_entries "${busy_entries[@]}"; }
 run_waiting_entries() { run_entries "${waiting_entries[@]}"; }
-run_grpc_entries() { run_entries "${grpc_entries[@]}"; }
-run_other_entries() { side_by_side run_waiting_entries run_grpc_entries; }
 
 # table_rows prints a row for each server of test.sh, and for each entry with a server that has run.
 # shellcheck disable=SC2016 # the backquotes are Markdown
@@ -183,11 +181,9 @@ write_table() {
 
 busy_entries=()
 waiting_entries=()
-grpc_entries=()
 fetch_entries
-# This installs gotestsum before two entries need it at once.
-[ -z "${busy_entries[*]}${grpc_entries[*]}" ] || scripts/tool.sh gotestsum --version
-run_job side_by_side run_busy_entries run_other_entries
+[ ${#busy_entries[@]} = 0 ] || scripts/tool.sh gotestsum --version # installs it before two entries need it at once
+run_job side_by_side run_busy_entries run_waiting_entries
 if [ -n "${DEDUP_MATRIX_STRICT:-}" ] && grep -q '^not run' "$verdicts"; then
   record FAIL DEDUP_MATRIX_STRICT 'every entry must run'
 fi
