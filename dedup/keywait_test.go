@@ -119,6 +119,9 @@ func TestADuplicateThatHasWaitedLongEnoughAsksTheStore(t *testing.T) {
 func TestADuplicateWaitsForAnotherProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
+		for _, id := range []string{"a", "b", "c", "d", "e"} { // A new or idle guard would wait for a grace period.
+			want(t, b.Deliver(t.Context(), waiting(id), holdFor(time.Second)), dedup.Ran, nil)
+		}
 		if _, err := b.one.Claim(t.Context(), claimOf(waiting("1"))); err != nil {
 			t.Fatal(err)
 		}

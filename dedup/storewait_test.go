@@ -254,11 +254,13 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		runs, duplicateAfter time.Duration // counted from the beginning of the outage
 		outage               dedup.StoreDownAction
+		newProcess           bool // The process that gets the duplicate starts only then.
 	}{
 		"the duplicate is held":                  {runs: time.Second, duplicateAfter: 2 * time.Second},
 		"it comes just after the store's return": {runs: time.Second, duplicateAfter: outage + time.Millisecond},
-		"it is not held":                         {time.Second, outage - time.Second, dedup.RetryLater},
+		"it is not held":                         {time.Second, outage - time.Second, dedup.RetryLater, false},
 		"the owner is still running":             {runs: outage + 20*time.Second, duplicateAfter: 2 * time.Second},
+		"a new process gets it":                  {runs: time.Second, duplicateAfter: outage, newProcess: true},
 	} {
 		for way, deliver := range ways {
 			t.Run(name+"/"+way, func(t *testing.T) {
@@ -277,6 +279,10 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 						}), dedup.Ran, nil)
 					})
 					time.Sleep(c.duplicateAfter + 5*time.Millisecond)
+					if c.newProcess {
+						other, othersStore = newLossy(t, losses["refused"])
+						othersStore.Store = ownersStore.Store
+					}
 					deliver(t.Context(), other.Guard, []dedup.Delivery{d}, func(string) error {
 						t.Error("the duplicate ran")
 						return nil

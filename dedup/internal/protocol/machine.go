@@ -132,7 +132,7 @@ type Input struct {
 	LossSuspected  bool // the store may have lost records, including that of this key
 	Now            time.Duration
 	Sent           time.Duration // when the store call was sent that this input answers
-	RecoveredAt    time.Duration // when the latest store outage ended; 0 if there was none
+	RecoveredAt    time.Duration // when the latest store outage ended; 0 if that is not tracked
 	Jitter         float64       // a random number in [0,1) that spreads retries over time
 	Aborted        error         // set if the caller has given up; nothing is retried or started then
 	Err            error

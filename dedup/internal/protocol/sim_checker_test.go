@@ -39,13 +39,15 @@ func (j *simChecker) grants(k *simKey, token, attempt int, lease time.Duration) 
 }
 
 // takesOver is told that d has been granted the lapsed claim before. If that lease ended in an outage
-// which the process of d has seen, its owner must have had time to renew or to record. A take-over that was
-// sent before that lease ended was meant for an earlier claim, and has been delayed in the network.
+// which the process of d has seen, or which began before that process, its owner must have had time to renew or to
+// record. A take-over that was sent before that lease ended was meant for an earlier claim, and has been delayed in
+// the network.
 func (j *simChecker) takesOver(d *simDelivery, before simRecord, sent time.Duration) {
 	st := &j.s.store
 	lapsed := before.expires - before.attemptRetention - st.skew
 	inOutage := st.left > 0 && lapsed >= st.left && (st.down || lapsed <= st.returned)
-	if !j.remembers() || !inOutage || d.p.sawOutage != st.left || sent < lapsed {
+	mustWait := d.p.sawOutage == st.left || d.p.started >= st.left
+	if !j.remembers() || !inOutage || !mustWait || sent < lapsed {
 		return
 	}
 	j.s.tally["take-overs after an outage"]++

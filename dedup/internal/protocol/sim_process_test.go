@@ -24,6 +24,7 @@ type simProcess struct {
 
 	reach     *Reachability
 	sawOutage time.Duration // when the latest outage began in which one of its claims failed
+	started   time.Duration // when its current life began
 }
 
 var errDraining = errors.New("draining")
@@ -149,7 +150,8 @@ func (p *simProcess) newLife() {
 	p.held = 0
 	p.failing = false
 	p.writeBack.stuck = false
-	p.reach = &Reachability{lastSuccess: p.clock()}
+	p.reach = new(Reachability)
 	p.sawOutage = 0
+	p.started = p.s.now
 	clear(p.writeBack.entries)
 }

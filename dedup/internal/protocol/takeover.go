@@ -13,12 +13,12 @@ import (
 // first claim of a delivery never takes over an expired claim. A second claim does, once the store has been
 // reachable for a grace period.
 
-// Reachability tracks the store outages that a process has seen. The zero value knows of none, and assumes that
-// the store last answered at time 0. It is safe for concurrent use.
+// Reachability tracks the store outages that a process has seen. The zero value assumes an outage that lasts until
+// the store's first answer, because a new process cannot know what happened before. It is safe for concurrent use.
 type Reachability struct {
 	mu          sync.Mutex    // guards the fields below
 	down        bool          // the latest store call failed
-	recoveredAt time.Duration // when the latest outage ended; 0 if there was none
+	recoveredAt time.Duration // when the latest outage ended; 0 before the first call
 	lastSuccess time.Duration // when a store call last succeeded
 }
 
@@ -28,8 +28,8 @@ func (r *Reachability) Observe(now, lease time.Duration, err error) (recoveredAt
 	failed := err != nil && isOutage(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if failed || r.down || now-r.lastSuccess > lease*2/3 {
-		r.recoveredAt = now
+	if failed || r.down || r.recoveredAt == 0 || now-r.lastSuccess > lease*2/3 {
+		r.recoveredAt = max(now, 1)
 	}
 	r.down = failed
 	if !failed {
