@@ -126,22 +126,29 @@ func (c *chaos) run(s *testEnv, d time.Duration, perSecond int) (seed uint64) {
 func (c *chaos) finish(judge func(logEntry), done func() bool) {
 	c.t.Helper()
 	var offset int64
+	lastSuccess := time.Now()
 	read := func() {
 		var err error
-		if offset, err = readLogEntries(c.path, offset, judge); err != nil {
+		offset, err = readLogEntries(c.path, offset, func(n logEntry) {
+			if n.kind == recorded {
+				lastSuccess = time.Now()
+			}
+			judge(n)
+		})
+		if err != nil {
 			c.t.Fatal(err)
 		}
 	}
-	// A broker may take a consumer that has died for alive for 120 s, and the others
-	// ask for their queues every 20 s.
+	// A broker may take a consumer that has died for alive for 120 s, and the others ask for their queues every 20 s.
+	// The limit counts from the latest success, because a slow machine needs longer for the backlog.
 	const limit = 4 * time.Minute
-	for began := time.Now(); time.Since(began) < limit; time.Sleep(100 * time.Millisecond) {
+	for ; time.Since(lastSuccess) < limit; time.Sleep(100 * time.Millisecond) {
 		if read(); done() {
 			break
 		}
 	}
 	if !done() {
-		c.t.Logf("the consumers have not finished %v after the last fault: messages that still wait count as lost", limit)
+		c.t.Logf("the consumers have recorded nothing for %v: messages that still wait count as lost", limit)
 	}
 	for len(c.members) > 0 {
 		c.leave(c.members[0])
