@@ -164,7 +164,8 @@ type Delivery struct {
 //
 // The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim ends early. Do still
 // waits for fn then. fn runs in its own goroutine, and its panics and runtime.Goexit become errors. It does not start
-// if ctx has ended.
+// if ctx has ended. A new or idle guard waits five seconds before it takes over the key of a crashed consumer, so a
+// deadline of ctx must leave that much time.
 //
 // If ctx is cancelled, as in a shutdown, a failure of fn does not count towards Policy.MaxAttempts. If the deadline of
 // ctx expires in fn, it counts, unless more than half of the time had passed before fn started.
@@ -175,6 +176,11 @@ func (g *Guard) Do(ctx context.Context, k Key, p Policy, fn func(context.Context
 
 // Deliver is [Guard.Do] with a [Delivery] and a detailed [Result]. fn may be nil if d has a Tx or an Err.
 func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context) error) Result {
+	return g.deliver(ctx, d, fn, nil)
+}
+
+// deliver is Deliver with an optional semaphore, which limits how many handlers run at once.
+func (g *Guard) deliver(ctx context.Context, d Delivery, fn func(context.Context) error, slots chan struct{}) Result {
 	for {
 		a := new(attempt) // stays on the stack, so that a duplicate of a done key allocates nothing
 		g.prepare(ctx, enclosing(ctx), &d, a)
@@ -184,7 +190,7 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 			g.limiter.limitTxAttempts(ctx, a, d.Policy.MaxAttempts)
 		} else {
 			g.earlyClaims.use(ctx, a)
-			a = g.try(ctx, a, fn)
+			a = g.try(ctx, a, fn, slots)
 		}
 		if a.machine.Result.Outcome != protocol.Deferred || !g.waitForKey(ctx, &d, &a.machine) {
 			a.waitTime = d.wait.total
@@ -195,7 +201,7 @@ func (g *Guard) Deliver(ctx context.Context, d Delivery, fn func(context.Context
 
 // try claims the attempt's key, runs the handler if the claim is granted, and records the result. Read the outcome
 // from the returned attempt, which may be a copy of a.
-func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Context) error) *attempt {
+func (g *Guard) try(ctx context.Context, a *attempt, fn func(context.Context) error, slots chan struct{}) *attempt {
 	g.claimWithRetries(ctx, a)
 	if a.action.Kind == protocol.End {
 		return a
@@ -208,15 +214,26 @@ func (g *Guard) try(ctx context.Context, a *attempt, handler func(context.Contex
 	if r.action.Kind == protocol.Verify {
 		g.verify(ctx, r)
 	}
-	if r.action.Kind == protocol.Run && r.machine.CountsBeforeRun() {
+	if r.action.Kind == protocol.Run {
+		g.runHandler(ctx, r, fn, slots)
+	}
+	g.conclude(ctx, r)
+	return &r.attempt
+}
+
+// runHandler calls the handler of a claimed key, unless the claim has ended while the run waited for its start.
+func (g *Guard) runHandler(ctx context.Context, r *run, handler func(context.Context) error, slots chan struct{}) {
+	if slots != nil {
+		slots <- struct{}{}
+		defer func() { <-slots }()
+	}
+	if slots != nil || r.machine.CountsBeforeRun() {
 		g.limiter.begin(ctx, r)
 		g.limiter.isolate(ctx, r)
 	}
 	if r.action.Kind == protocol.Run {
 		g.handlerReturned(r, call(g.reporter.observeRun(r), handler), false)
 	}
-	g.conclude(ctx, r)
-	return &r.attempt
 }
 
 // StopWaiting ends all waiting for the store, connections and busy keys. Call it when your consumer begins to stop.

@@ -132,11 +132,8 @@ func (b *batch) deliverWaiting(ctx context.Context, began time.Duration, indices
 				b.setResult(i, b.guard.reporter.reportUnclaimed(ctx, &d, publicResult(&m.Result)))
 				return
 			}
-			b.setResult(i, b.guard.Deliver(ctx, d, func(ctx context.Context) error {
-				slots <- struct{}{}
-				defer func() { <-slots }()
-				return b.handle(ctx, i)
-			}))
+			handler := func(ctx context.Context) error { return b.handle(ctx, i) }
+			b.setResult(i, b.guard.deliver(ctx, d, handler, slots))
 		})
 	}
 	waiting.Wait()

@@ -259,6 +259,40 @@ func TestADuplicateInABatchRunsAfterTheFirstHasFailed(t *testing.T) {
 	})
 }
 
+// Three messages of a batch get their keys from a crashed consumer at once, but only one handler may run at a time.
+func TestAMessageThatWaitedForItsKeyStartsOnlyWithAValidClaim(t *testing.T) {
+	for name, firstHandler := range map[string]func(l *lossy, cancel func()){
+		"the leases are lost": func(l *lossy, _ func()) { l.goAway(8 * time.Second); time.Sleep(10 * time.Second) },
+		"the time is up":      func(*lossy, func()) { time.Sleep(time.Minute) },
+		"the caller gives up": func(_ *lossy, cancel func()) { time.Sleep(2 * time.Second); cancel() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, l := newLossy(t, losses["refused"])
+				ds := []dedup.Delivery{waiting("1"), waiting("2"), waiting("3")}
+				for _, d := range ds {
+					if _, err := b.one.Claim(t.Context(), claimOf(d)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				var first sync.Once
+				results := deliverEach(ctx, b, ds, 1, func(ctx context.Context, i int) error {
+					if ctx.Err() != nil {
+						t.Errorf("message %d has started after %v", i, context.Cause(ctx))
+					}
+					first.Do(func() { firstHandler(l, cancel) })
+					return nil
+				})
+				if !slices.ContainsFunc(results, func(r dedup.Result) bool { return r.Outcome == dedup.Deferred }) {
+					t.Errorf("got %+v, want that the later messages are deferred", results)
+				}
+			})
+		})
+	}
+}
+
 func TestDuplicatesThatWaitEndWithADrainOrTheirCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFlaky(t)
