@@ -22,6 +22,10 @@ type simMessage struct {
 // simMost is the broker's maximum of retries.
 const simMost = 8
 
+// simMaxCopies is the number of messages at which rebalances stop making duplicates. In a long crash loop, their number
+// would grow exponentially.
+const simMaxCopies = 200
+
 var simLevels = [...]time.Duration{
 	time.Second, 5 * time.Second, 10 * time.Second, 20 * time.Second, 30 * time.Second, time.Minute,
 	90 * time.Second, 2 * time.Minute, 3 * time.Minute, 5 * time.Minute, 10 * time.Minute, 2 * time.Hour,
@@ -57,7 +61,7 @@ func (b *simBroker) pull() {
 	if len(b.ready) > 0 {
 		s.after(s.upTo(50*time.Millisecond), b.pull)
 	}
-	if s.faults && s.chance(5) {
+	if s.faults && s.chance(5) && b.copies < simMaxCopies {
 		for _, m := range batch {
 			again := *m
 			b.publish(&again, s.upTo(10*time.Second))

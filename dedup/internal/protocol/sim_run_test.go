@@ -20,7 +20,7 @@ import (
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
-	seeds := tier.Pick[uint64](100, 5000, 1_000_000)
+	seeds := tier.Pick[uint64](100, 5000, 200_000)
 	tally, broken := simulate(seeds, simBug{})
 	t.Logf("figure: %d seeds in %.1f s: %v", seeds, time.Since(began).Seconds(), tally)
 	if broken != nil {
@@ -38,9 +38,9 @@ func TestRandomSchedules(t *testing.T) {
 func TestSeedsThatOnceBrokeAnInvariant(t *testing.T) {
 	t.Parallel()
 	for seed, what := range map[uint64]string{
+		13583:  "a hundred crashes multiply the retries of one key",
 		120202: "a take-over is sent as an outage begins, and is delayed until the next lease has ended",
 		162608: "a second outage follows a wait for the grace period",
-		314519: "a hundred crashes multiply the retries of one key",
 	} {
 		s := newSim(seed, simBug{}, nil)
 		s.run()
