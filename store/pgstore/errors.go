@@ -65,6 +65,10 @@ func hasState(err error, prefixes ...string) bool {
 // isConflict reports whether err is a serialization failure, a deadlock or a lock timeout.
 func isConflict(err error) bool { return hasState(err, "40001", "40P01", "55P03") }
 
+// isReadOnly reports whether the server has refused to write. A standby answers "feature not supported" to the BEGIN
+// READ WRITE of lib/pq, and to any statement under SERIALIZABLE.
+func isReadOnly(err error) bool { return hasState(err, "25006", "0A000") }
+
 // isStale reports whether an open connection has failed in a way that a new one might avoid.
 func isStale(err error) bool {
 	if err == nil || neterr.IsNotSent(err) || neterr.IsContext(err) {
@@ -73,8 +77,8 @@ func isStale(err error) bool {
 	if strings.HasSuffix(err.Error(), "conn closed") { // pgx hides the network's error if a statement has no arguments.
 		return true
 	}
-	// These SQLSTATEs mean that the session has ended, is read-only, or has lost its prepared statements.
-	return hasState(err, "08", "57P", "25006", "26000") || errors.Is(err, driver.ErrBadConn) ||
+	// These SQLSTATEs mean that the session has ended, or has lost its prepared statements.
+	return hasState(err, "08", "57P", "26000") || isReadOnly(err) || errors.Is(err, driver.ErrBadConn) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
 }
 
@@ -84,10 +88,10 @@ func classify(err error) store.ErrorClass {
 	case neterr.As[unknownOutcome](err):
 		return store.MaybeApplied
 	// These SQLSTATEs mean that the statement, its data, the account, the table or a trigger is wrong.
-	case hasState(err, "0A", "21", "22", "23", "26", "28", "3D", "3F", "42", "44", "54", "P0"), neterr.IsTLS(err):
+	case hasState(err, "21", "22", "23", "26", "28", "3D", "3F", "42", "44", "54", "P0"), neterr.IsTLS(err):
 		return store.NotRetryable
 	// The server has rolled back: it is read-only, met a conflict, lacks resources, or has cancelled the statement.
-	case neterr.IsNotSent(err), isConflict(err), hasState(err, "25", "53", "55", "57014"):
+	case neterr.IsNotSent(err), isReadOnly(err), isConflict(err), hasState(err, "25", "53", "55", "57014"):
 		return store.NotApplied
 	}
 	return store.MaybeApplied

@@ -89,6 +89,23 @@ func TestRestartAndFailover(t *testing.T) {
 		proxy.Redirect(primary.Addr())
 		wantClaims(t, s, claims, store.Claimed)
 
+		t.Log("A transaction on a standby can be retried, and its connections are replaced, too.")
+		transact := func() error {
+			c := newClaims(1)[0]
+			request := store.TxRequest{Key: c.Key, Owner: c.Owner, Retention: time.Hour}
+			_, err := s.Transact(t.Context(), request, func(context.Context, *sql.Tx, int) error { return nil })
+			return err
+		}
+		proxy.Redirect(standby.Addr())
+		proxy.Cut()
+		if err := transact(); err == nil || store.ErrorClassOf(err) != store.NotApplied {
+			t.Errorf("got %v from a standby, want an error of the class NotApplied", err)
+		}
+		openIdle(t, db, 16)
+		proxy.Redirect(primary.Addr())
+		must(t, transact())
+		primary.Exec("DELETE FROM record WHERE status = 'CONSUMED'") // The next step expects only one record.
+
 		t.Log("A record is not done before the synchronous standby has it.")
 		standby.Kill()
 		completes := completesOf(claims)
