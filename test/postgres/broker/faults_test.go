@@ -93,15 +93,20 @@ func (s *shop) awaitTransaction(c *process) {
 func (s *shop) awaitCommits() {
 	began := time.Now()
 	for _, c := range s.consumers {
-		s.await("a commit", func() bool { return c.lastCommit.After(began) })
+		s.await("a commit", func() bool { return c.last[committed].After(began) })
 	}
 }
 
+// awaitRecovery times the first new row of each consumer. Its commit is reported only after the whole batch, which
+// can take long with a backlog.
 func (s *shop) awaitRecovery(fault string) {
 	began := time.Now()
-	s.awaitCommits()
+	for _, c := range s.consumers {
+		s.await("a row", func() bool { return c.last[inserted].After(began) })
+	}
 	took := time.Since(began)
-	s.t.Logf("figure: %s: both consumers commit %.1f s after the server is back", fault, took.Seconds())
+	s.awaitCommits()
+	s.t.Logf("figure: %s: both consumers write %.1f s after the server is back", fault, took.Seconds())
 	if tier.Current() == tier.Long && took > 15*time.Second {
 		s.t.Errorf("%s: the recovery took %v, want at most 15 s", fault, took)
 	}

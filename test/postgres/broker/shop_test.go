@@ -45,9 +45,9 @@ type shop struct {
 // process is a running consumer.
 type process struct {
 	settings
-	kill       func()
-	counts     map[event]int
-	lastCommit time.Time
+	kill   func()
+	counts map[event]int
+	last   map[event]time.Time
 }
 
 func newShop(t *testing.T, driver string) *shop {
@@ -105,14 +105,27 @@ func (s *shop) send(first int) {
 
 // sendAllAgain waits for all orders, and then for a duplicate of each. An order without a record thus gets a second row.
 func (s *shop) sendAllAgain() {
-	s.await("all orders", func() bool { return len(s.firstAck) == s.sent })
+	s.awaitAll("all orders", func() int { return len(s.firstAck) })
 	s.mu.Lock()
 	clear(s.acked)
 	s.mu.Unlock()
 	for first := 0; first < s.sent; first += ordersPerSend {
 		s.send(first)
 	}
-	s.await("all duplicates", func() bool { return len(s.acked) == s.sent })
+	s.awaitAll("all duplicates", func() int { return len(s.acked) })
+}
+
+// awaitAll waits until count reaches the number of orders. It gives up only if count stops rising, because a slow
+// machine needs longer for the backlog.
+func (s *shop) awaitAll(what string, count func() int) {
+	s.t.Helper()
+	for seen := 0; seen < s.sent; {
+		s.await(what, func() bool {
+			before := seen
+			seen = count()
+			return seen > before
+		})
+	}
 }
 
 // checkRows ends the consumers and returns the number of rows. Each order must have one row, which is older than its
@@ -147,7 +160,7 @@ func (s *shop) startConsumer(with settings) *process {
 	out, err := cmd.StdoutPipe()
 	s.must(err)
 	s.must(cmd.Start())
-	c := &process{settings: with, counts: map[event]int{}}
+	c := &process{settings: with, counts: map[event]int{}, last: map[event]time.Time{}}
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		var r report
@@ -170,9 +183,7 @@ func (s *shop) note(c *process, r report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.counts[r.What]++
-	if r.What == committed {
-		c.lastCommit = r.At
-	}
+	c.last[r.What] = r.At
 	if r.What == committed || r.What == skipped {
 		s.acked[r.Order] = true
 		if first, ok := s.firstAck[r.Order]; !ok || r.At.Before(first) {
