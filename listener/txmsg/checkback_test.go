@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
@@ -70,7 +71,7 @@ func newFixture(t *testing.T) *fixture {
 	b := &fixture{records: &fakeStore{Store: mem, get: mem.Get}}
 	b.l, err = listener.NewDedupConcurrentListener("shop", b.records, listener.Options{
 		Key:   key.Keys(),
-		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&b.log, nil))},
+		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(&b.log, nil)), CallTimeout: wait.Limit},
 	})
 	if err == nil {
 		b.Publisher, err = txmsg.New(b.l)

@@ -267,7 +267,8 @@ func TestOnMySQLOnlyATransactionHandlerNeedsAConnectorToStart(t *testing.T) {
 		"a transaction without one":      {plain, true, true},
 		"no transaction":                 {plain, false, false},
 	} {
-		l, err := listener.NewDedupConcurrentListener("billing", c.records, listener.Options{Key: key.Keys()})
+		options := listener.Options{Key: key.Keys(), Guard: longTimeouts()}
+		l, err := listener.NewDedupConcurrentListener("billing", c.records, options)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -297,6 +297,7 @@ func TestSeveralHostsNeedAConnectTimeout(t *testing.T) {
 	t.Parallel()
 	table := Schema(t) + ".record"
 	storeWithTable(t, PGX.Open(t), table)
+	stalls := wait.WatchStalls(t.Context())
 	for hosts, refusedWith := range map[string]string{PGX.Addr(t): "", PGX.Addr(t) + ",127.0.0.1:1": "0 60"} {
 		for _, timeout := range []string{"0", "2", "60"} {
 			params := []string{"connect_timeout=" + timeout, "sslmode=prefer"}
@@ -304,7 +305,11 @@ func TestSeveralHostsNeedAConnectTimeout(t *testing.T) {
 				"sql.DB":  storeOnTable(t, PGX.OpenAt(t, hosts, params...), table),
 				"pgxpool": storeOnPool(t, openPGXPool(t, PGX.DSN(hosts, params...), nil), table),
 			} {
+				stallsBefore := stalls.Count()
 				err := s.Check(t.Context())
+				if store.ErrorClassOf(err) == store.NotApplied && timeout == "2" && stalls.Count() > stallsBefore {
+					continue // The stall has used up the connect timeout.
+				}
 				want := strings.Contains(refusedWith, timeout)
 				if (err != nil) != want || strings.Contains(fmt.Sprint(err), "connect_timeout=2") != want {
 					t.Errorf("%s, %s, connect_timeout=%s: got %v, want a refusal: %v", name, hosts, timeout, err, want)
