@@ -280,8 +280,9 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 					})
 					time.Sleep(c.duplicateAfter + 5*time.Millisecond)
 					if c.newProcess {
-						other, othersStore = newLossy(t, losses["refused"])
-						othersStore.Store = ownersStore.Store
+						var newStore *lossy
+						other, newStore = newLossy(t, losses["refused"])
+						newStore.Store = ownersStore.Store
 					}
 					deliver(t.Context(), other.Guard, []dedup.Delivery{d}, func(string) error {
 						t.Error("the duplicate ran")
