@@ -129,8 +129,12 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 
 	f, _, table, run := inMySQL(t)
 	run("ALTER TABLE " + table + " DROP PRIMARY KEY")
-	fixture{file: f}.answers(t, "doctor --verbose", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`, `ok +persistence`, "neither semi",
-		`warning +binlog: log_bin is false`)
+	binlog := `warning +binlog: log_bin is false`
+	if testserver.IsMySQL() { // Unlike MariaDB, MySQL 8 writes its binary log by default.
+		binlog = `ok +binlog: log_bin is true`
+	}
+	fixture{file: f}.answers(t, "doctor --verbose", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`,
+		`ok +persistence`, "neither semi", binlog)
 }
 
 // inMySQL is inUse with a table of its own, and a way to run statements.
