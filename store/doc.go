@@ -39,8 +39,8 @@
 //
 //  1. When several callers claim a free or retrying key at once, exactly one gets
 //     Claimed. Taking over an expired claim is one atomic step, too. A claim with
-//     NoTakeOver does not take that step. While Forget or a sweep is deleting the
-//     key's record, all callers may get Busy.
+//     NoTakeOver does not take that step. While another call or a sweep is writing
+//     the key's record, all callers may get Busy, with a short estimate as LeaseLeft.
 //  2. The caller chooses the owner ID. Any call can be repeated with the same ID
 //     until its claim is released. A claim that arrives after the release of its
 //     owner ID gets [ErrNotOwner]. A record remembers only its latest owner, so once another

@@ -74,7 +74,8 @@ func (c *client) pause() {
 func (c *client) claim(o owner) (answer, bool) {
 	return c.do(c.id, call{op: flakystore.Claim, key: o.key, owner: o.number}, func(k store.Key) (answer, error) {
 		v, err := c.store.Claim(c.x.ctx, c.x.request(k, o.id))
-		return answer{state: v.State, attempt: v.Attempt, fingerprint: v.Fingerprint}, err
+		locked := v.State == store.Busy && v.LeaseLeft > 0 && v.LeaseLeft < time.Minute // Real leases are far longer.
+		return answer{locked: locked, state: v.State, attempt: v.Attempt, fingerprint: v.Fingerprint}, err
 	})
 }
 

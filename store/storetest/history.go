@@ -65,7 +65,8 @@ func (x *tester) checkHistories(f *flakystore.Faults) {
 			operations[i].Output = got
 		}
 		for _, part := range partition(operations) {
-			if porcupine.CheckOperationsTimeout(historyModel, part, 10*time.Second) == porcupine.Illegal {
+			result := porcupine.CheckOperationsTimeout(historyModel, withoutLockedClaims(part), 10*time.Second)
+			if result == porcupine.Illegal {
 				x.failf("history with seed %d: no order of these calls explains the answers%s", seed, describe(part))
 			}
 		}

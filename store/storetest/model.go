@@ -24,6 +24,7 @@ type (
 	answer struct {
 		lost        bool // the reply was lost, so the call may or may not have been applied
 		refused     bool // ErrNotOwner
+		locked      bool // Busy with an estimated lease, because the record was locked
 		state       store.State
 		attempt     int
 		completion  store.CompleteResult
@@ -63,6 +64,16 @@ func partition(history []porcupine.Operation) [][]porcupine.Operation {
 	return parts
 }
 
+// withoutLockedClaims removes from the history of one key the claims that have found the record locked by another call.
+// Rule 1 allows their answer in any state, and they change nothing.
+func withoutLockedClaims(history []porcupine.Operation) []porcupine.Operation {
+	return slices.DeleteFunc(slices.Clone(history), func(o porcupine.Operation) bool {
+		return o.Output.(answer).locked && slices.ContainsFunc(history, func(other porcupine.Operation) bool {
+			return other.Call != o.Call && other.Call < o.Return && o.Call < other.Return
+		})
+	})
+}
+
 // apply returns the model's state after a call, and a function that tells whether an answer to that call is allowed.
 func (m modelState) apply(c call) (modelState, func(answer) bool) {
 	owned := m.state == "in flight" && m.owner == c.owner
@@ -78,7 +89,10 @@ func (m modelState) apply(c call) (modelState, func(answer) bool) {
 			return got.lost || (got.state == store.Done && m.fingerprints&(1<<got.fingerprint) != 0)
 		}
 	case c.op == flakystore.Claim && m.state == "in flight" && !owned:
-		return m, exactly(answer{state: store.Busy})
+		return m, func(got answer) bool {
+			got.locked = false // A store may estimate the lease of a real owner, too.
+			return exactly(answer{state: store.Busy})(got)
+		}
 	case c.op == flakystore.Claim:
 		if !owned {
 			m.attempt++
@@ -155,6 +169,8 @@ func (a answer) String() string {
 		return "no answer"
 	case a.refused:
 		return "not owner"
+	case a.locked:
+		return "busy, with an estimated lease"
 	case a.completion != 0:
 		return a.completion.String()
 	case a.state == store.Claimed:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
@@ -11,6 +12,25 @@ import (
 
 func TestReferenceSatisfiesEveryCase(t *testing.T) {
 	storetest.Run(t, harness(func(*reference) {}))
+}
+
+// A SQL store does not wait long for a row that another call has locked, for example during a slow commit.
+func TestAStoreMayAnswerBusyWhileAnotherCallWritesTheKey(t *testing.T) {
+	storetest.Run(t, harness(func(s *reference) {
+		writers := map[*record]int{}
+		s.complete = func(rec *record, owner store.Owner, retention time.Duration) (store.CompleteResult, error) {
+			writers[rec]++
+			s.yield()
+			writers[rec]--
+			return complete(rec, owner, retention)
+		}
+		s.claim = func(rec *record, c store.Claim) (store.ClaimResult, error) {
+			if writers[rec] > 0 {
+				return store.ClaimResult{State: store.Busy, LeaseLeft: 2 * time.Second}, nil
+			}
+			return claim(rec, c)
+		}
+	}))
 }
 
 func TestEveryRuleHasACaseWithNameAndReason(t *testing.T) {

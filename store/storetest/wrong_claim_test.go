@@ -318,6 +318,17 @@ var wrongClaims = []wrong{{
 		"concurrent calls look as if they had happened one after the other",
 		"concurrent calls with lost replies and repeats look as if they had happened one after the other",
 	},
+}, {
+	mistake: "keeps a record locked after its release",
+	change: func(s *reference) {
+		s.claim = func(rec *record, r store.Claim) (store.ClaimResult, error) {
+			if rec.state == givenBack {
+				return store.ClaimResult{State: store.Busy, LeaseLeft: 2 * time.Second}, nil
+			}
+			return claim(rec, r)
+		}
+	},
+	caught: []string{"concurrent calls look as if they had happened one after the other"},
 }}
 
 // readThenWrite claims in two steps when the first one reads such a record: the
