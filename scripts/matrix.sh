@@ -80,13 +80,15 @@ test_lowest_drivers() {
 # under test. Tests that get the server from a helper in another file are selected by their names.
 test_mysql() {
   local files folders names code=0
+  # These long tests share a file with tests on MySQL, but do not use it. The part "tool" runs them.
+  local on_other_stores='AmongManyMessages|InEveryState/(Redis|PostgreSQL|SQLite)'
   go_test -parallel 8 ./store/mysqlstore || code=1
   runs_everything_on_mysql || return $code
   mapfile -t files < <(grep -rlE 'testserver\.(On|Shared)?SQL\(' --include='*_test.go' \
     --exclude-dir={mysqlstore,grpc} ./*)
   mapfile -t folders < <(dirname "${files[@]}" | sort -u)
   names=$(grep -hoP '^func \KTest\w+' "${files[@]}" | paste -s -d '|')
-  go_test -parallel 4 -run "^($names|TestMySQL.*)\$" "${folders[@]}" || code=1
+  go_test -parallel 4 -run "^($names|TestMySQL.*)\$" -skip "$on_other_stores" "${folders[@]}" || code=1
   go_test -run 'ChaosOverMySQL|UnderChaos|LongOutage/MySQL' ./test/listener || code=1
   return $code
 }
