@@ -137,8 +137,8 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 // filterFinding checks the filter of a layered store by its gauges.
 func filterFinding(gauges map[string]float64) diag.Finding {
 	const why = "the database gets more statements; no message is at risk"
-	if gauges["filter_bytes"] == 0 {
-		return diag.Found("filter", "not in use").If(true, diag.Warning, why,
+	if gauges["filter_bytes"] == 0 { // A healthy filter in Redis is in this state until it has been filled.
+		return diag.Found("filter", "not in use").If(true, diag.Note, why,
 			`wait until it is filled, or search the consumers' logs for "redisfilter:"`)
 	}
 	fill := gauges["filter_fill_ratio"]

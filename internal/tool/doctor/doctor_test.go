@@ -39,7 +39,7 @@ func TestAFilterThatIsFullOrNotInUseIsReported(t *testing.T) {
 	for _, c := range []struct {
 		bytes, fill float64
 		want        string
-	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Warning}} {
+	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Note}} {
 		s := admin.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
 		if got := consumers(s, store.Traits{}); got[len(got)-1].Level != c.want {
 			t.Errorf("got %+v, want %+v", got, c)
