@@ -170,7 +170,7 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 
 // These values limit the memory of a Read. Kafka counts compressed bytes, and always returns at least one batch.
 const (
-	readBytes       = 512 << 10
+	readBytes       = 256 << 10
 	parallelFetches = 2
 	readWait        = 100 * time.Millisecond // a broker without new records must not hold up the other fetches
 )
