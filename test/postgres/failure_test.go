@@ -106,6 +106,17 @@ func TestRestartAndFailover(t *testing.T) {
 		must(t, transact())
 		primary.Exec("DELETE FROM record WHERE status = 'CONSUMED'") // The next step expects only one record.
 
+		t.Log("The same holds under SERIALIZABLE, where a standby refuses every statement.")
+		serializable := storeOnTable(t, r.OpenAt(t, proxy.Addr(), "default_transaction_isolation=serializable"), "record")
+		proxy.Redirect(standby.Addr())
+		refused := duplicatesOf(claims)
+		serializable.Claim(t.Context(), refused)
+		if err := refused[0].Err; err == nil || store.ErrorClassOf(err) != store.NotApplied {
+			t.Errorf("got %v from a standby, want an error of the class NotApplied", err)
+		}
+		proxy.Redirect(primary.Addr())
+		wantClaims(t, serializable, duplicatesOf(claims), store.Busy)
+
 		t.Log("A record is not done before the synchronous standby has it.")
 		standby.Kill()
 		completes := completesOf(claims)
