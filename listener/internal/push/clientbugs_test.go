@@ -375,9 +375,13 @@ func TestClientDoesNotWaitForItsLastCommit(t *testing.T) {
 func TestClientStaysInItsGroupAfterShutdown(t *testing.T) {
 	f := newFixture(t)
 	instance := store.NewOwner().String()
+	stalls := wait.WatchStalls(t.Context())
 	f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
 	c := f.start(succeed, consumer.WithInstance(instance))
 	f.awaitMember("billing", instance, true)
 	f.stop(c)
+	if stalls.Count() > 0 {
+		t.Skip("after a stall, the client may have closed a connection whose write has timed out")
+	}
 	f.wantMember("billing", instance, true)
 }

@@ -100,7 +100,6 @@ func (f *fixture) newConsumer(more ...consumer.Option) plainConsumer {
 // start runs a consumer until the test ends. first handles its first call, and all later calls succeed.
 func (f *fixture) start(first push.Callback, more ...consumer.Option) plainConsumer {
 	var called atomic.Bool
-	c := f.newConsumer(more...)
 	callback := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		f.calls <- msgs[0].GetKeys()
 		if called.Swap(true) {
@@ -108,8 +107,15 @@ func (f *fixture) start(first push.Callback, more ...consumer.Option) plainConsu
 		}
 		return first(ctx, msgs...)
 	}
-	f.must(c.Subscribe("orders", consumer.MessageSelector{}, callback))
-	f.must(c.Start())
+	var c plainConsumer
+	var err error
+	wait.Until(f, "the client has found the topic's route", func() bool { // It waits only six seconds for that.
+		c = f.newConsumer(more...)
+		f.must(c.Subscribe("orders", consumer.MessageSelector{}, callback))
+		err = c.Start()
+		return err == nil || !strings.Contains(err.Error(), "route info not found")
+	})
+	f.must(err)
 	f.Cleanup(func() { f.stop(c) })
 	return c
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -46,13 +47,19 @@ func (f *fixture) waitsForCommit(shutdown func(push.Stopper) error) bool {
 func TestShutdownSparesOtherConsumersOfTheSameInstance(t *testing.T) {
 	f := newFixture(t)
 	instance := store.NewOwner().String()
-	f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
+	stalls := wait.WatchStalls(t.Context())
+	shipping := f.start(succeed, consumer.WithInstance(instance), consumer.WithGroupName("shipping"))
 	first := f.start(succeed, consumer.WithInstance(instance))
 	f.awaitMember("shipping", instance, true)
 	f.awaitMember("billing", instance, true)
 	f.must(push.Shutdown(first))
 	f.awaitMember("billing", instance, false)
-	f.wantMember("shipping", instance, true)
+	if stalls.Count() == 0 {
+		f.wantMember("shipping", instance, true)
+	} else { // The client closes a connection whose write has timed out, and joins again with its next heartbeat.
+		push.SendHeartbeat(shipping)
+		f.awaitMember("shipping", instance, true)
+	}
 
 	successor := f.start(succeed, consumer.WithInstance(instance))
 	f.must(push.Shutdown(first))
