@@ -107,7 +107,8 @@ func TestRestartAndFailover(t *testing.T) {
 		primary.Exec("DELETE FROM record WHERE status = 'CONSUMED'") // The next step expects only one record.
 
 		t.Log("The same holds under SERIALIZABLE, where a standby refuses every statement.")
-		serializable := storeOnTable(t, r.OpenAt(t, proxy.Addr(), "default_transaction_isolation=serializable"), "record")
+		const isolation = "default_transaction_isolation=serializable"
+		serializable := storeOnTable(t, r.OpenAt(t, proxy.Addr(), isolation), "record")
 		proxy.Redirect(standby.Addr())
 		refused := duplicatesOf(claims)
 		serializable.Claim(t.Context(), refused)
