@@ -9,6 +9,7 @@
 #     long engine           the simulations with many seeds
 #     long stores           the stores with large sizes and in every configuration
 #     long chaos            consumers that are killed and paused while their stores fail
+#     long transactions     the same with the inbox and the outbox
 #     long kills            the samples and the recipes, and consumers on PostgreSQL, with many kills
 #     long brokers          the listeners on RocketMQ and Kafka
 #     long tool             dedupctl in every incident, and the test of pairs
@@ -132,10 +133,7 @@ case "$tier $part" in
     ;;
   'long stalls') quick_tier_with_stalls "$@" ;;
   'long ') long_forms "$@" ;;
-  long*)
-    select_part "$part"
-    long_forms
-    ;;
+  long*) long_forms_of_part ;;
 esac
 has_passed '' "$results"/*.json || record FAIL 'all phases' 'no test has passed'
 if [ "$tier" != quick ] && grep -qs '^not run' "$server_verdicts"; then

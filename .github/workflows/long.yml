@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [engine, stores, chaos, kills, brokers, tool, mysql, versions, rocketmq-4, proxy, grpc, stalls]
+        part: [engine, stores, chaos, transactions, kills, brokers, tool, mysql, versions, rocketmq-4, proxy, grpc, stalls]
     runs-on: ubuntu-latest
     container: debian:12
     timeout-minutes: 90

@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2154 # test.sh, phases.sh and full.sh set what is not set here
 # The long tier of test.sh, which reads this file. Each part takes at most 45 minutes on two cores.
 
-long_parts='engine stores chaos kills brokers tool mysql versions rocketmq-4 proxy grpc stalls'
+long_parts='engine stores chaos transactions kills brokers tool mysql versions rocketmq-4 proxy grpc stalls'
 
-# The first six parts run the long forms of the tests. A package belongs to the first part whose pattern it matches.
+# The first seven parts run the long forms of the tests. A package belongs to the first part whose pattern it matches.
 part_of_package() {
   case ${1#*-go/}/ in
     test/listener/) echo chaos ;;
@@ -56,6 +56,16 @@ long_forms() {
   stop_servers 'rocketmq|kafka'
   [ -z "$(packages . "$uses_brokers|$cpu_bound")" ] || phase without-brokers with_servers without_brokers "$@"
   [ "$part" != stores ] || phase surrogate-keys with_servers with_surrogate_keys
+}
+
+# long_forms_of_part divides one package between the parts chaos and transactions, because it is too long for one.
+long_forms_of_part() {
+  select_part "${part/transactions/chaos}"
+  case $part in
+    chaos) long_forms -skip UnderChaos ;;
+    transactions) long_forms -run UnderChaos ;;
+    *) long_forms ;;
+  esac
 }
 
 # all_long_parts runs each part in a process of its own, as the weekly workflow does, and ends with their verdicts.
