@@ -137,7 +137,7 @@ func TestContractWithCompactRecords(t *testing.T) {
 				New: func(testing.TB) store.Store { return packing{s, f, new(sync.RWMutex)} }, Compact: true,
 				Hooks: storetest.Hooks{
 					Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
-						return f.client.Set(ctx, f.name(k), "CONSUMED", time.Minute).Err()
+						return f.client.Set(ctx, f.name(k), "CONSUMED", time.Hour).Err()
 					},
 					Persist: func(ctx context.Context, _ store.Store, k store.Key) error {
 						return f.client.Persist(ctx, f.name(k)).Err()

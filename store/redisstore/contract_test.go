@@ -114,7 +114,7 @@ func TestContractByScriptsAlone(t *testing.T) {
 func hooks(client redis.UniversalClient) storetest.Hooks {
 	return storetest.Hooks{
 		Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
-			return client.Set(ctx, recordName(k), "CONSUMED", time.Minute).Err()
+			return client.Set(ctx, recordName(k), "CONSUMED", time.Hour).Err()
 		},
 		WrongType: func(ctx context.Context, _ store.Store, k store.Key) error {
 			if err := client.Del(ctx, recordName(k)).Err(); err != nil {

@@ -70,7 +70,7 @@ func runCompatSuite(t *testing.T, h storetest.Harness) {
 func compatHooks(client redis.UniversalClient) storetest.Hooks {
 	return storetest.Hooks{
 		Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
-			return client.Set(ctx, compatName(k), "GARBAGE", time.Minute).Err()
+			return client.Set(ctx, compatName(k), "GARBAGE", time.Hour).Err()
 		},
 		WrongType: func(ctx context.Context, _ store.Store, k store.Key) error {
 			if err := client.Del(ctx, compatName(k)).Err(); err != nil {

@@ -3,7 +3,6 @@
 package dedupctl
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -26,17 +25,6 @@ func client(t *testing.T) *redis.Client {
 	c := redis.NewClient(&redis.Options{Addr: testserver.Shared(t, "DEDUP_TEST_REDIS")})
 	t.Cleanup(func() { c.Close() })
 	return c
-}
-
-// forget removes the records of one test.
-func forget(t *testing.T, prefix string) {
-	t.Helper()
-	c := client(t)
-	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit) // the test's own has ended
-	defer cancel()
-	for names := c.Scan(ctx, 0, prefix+"*", 1000).Iterator(); names.Next(ctx); {
-		c.Del(ctx, names.Val())
-	}
 }
 
 func sortedLines(text string) []string {

@@ -203,7 +203,7 @@ func newFixtureWithoutTopic(t *testing.T, namesrv string, changes []string) fixt
 		"READ", "1s", "LEASE", "15s",
 	)...).Replace(fixtureFile)
 	s.file = s.write(t, "consumer.yaml", text)
-	t.Cleanup(func() { forget(t, s.prefix) })
+	testserver.CleanUpRedis(t, s.prefix)
 	return s
 }
 

@@ -77,6 +77,7 @@ func killRepeatedly(t *testing.T, order kafkalistener.Order, kind string) {
 		Mode: reporting, Order: order, Topic: r.orders, Group: r.group, Prefix: "test_" + store.NewOwner().String(),
 		Kafka: kafka, Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
 	}
+	testserver.CleanUpRedis(t, m.Prefix)
 	if kind == "compact Redis" {
 		m.Compact = 1000
 	}
@@ -118,6 +119,7 @@ func survive(t *testing.T, mode mode, order kafkalistener.Order, d time.Duration
 		Kafka: testserver.Shared(t, "DEDUP_TEST_KAFKA"), Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"),
 		LogFile: filepath.Join(t.TempDir(), "handlerLog"),
 	}
+	testserver.CleanUpRedis(t, m.Prefix)
 	if mode == transacted {
 		m.MySQL = testserver.Shared(t, "DEDUP_TEST_MARIADB")
 		createTables(t, &m)

@@ -111,14 +111,9 @@ func onRedis(t testing.TB) store.Store {
 	if err != nil {
 		t.Fatal(err)
 	}
+	testserver.CleanUpRedis(t, prefix)
 	t.Cleanup(func() {
-		ctx := context.Background()
-		_ = s.Wait(ctx) // which never fails
-		names := client.Scan(ctx, 0, prefix+"*", 1000).Iterator()
-		for names.Next(ctx) {
-			client.Unlink(ctx, names.Val())
-		}
-		if err := errors.Join(names.Err(), client.Close()); err != nil {
+		if err := errors.Join(s.Wait(context.Background()), client.Close()); err != nil {
 			t.Error(err)
 		}
 	})

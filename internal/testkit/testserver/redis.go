@@ -2,6 +2,7 @@ package testserver
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -67,4 +70,27 @@ func (s *Server) configure(command string) {
 	if answer, err := bufio.NewReader(conn).ReadString('\n'); answer != "+OK\r\n" {
 		s.t.Errorf("testserver: %s: %q, %v", command, answer, err)
 	}
+}
+
+// CleanUpRedis removes the keys with the prefix from the shared Redis when the test ends. Keys that stay make the scans
+// of later tests slow, because the server keeps them from one run to the next.
+func CleanUpRedis(t testing.TB, prefix string) {
+	t.Helper()
+	address := Shared(t, "DEDUP_TEST_REDIS")
+	t.Cleanup(func() {
+		client := redis.NewClient(&redis.Options{Addr: address, ReadTimeout: wait.Limit})
+		defer client.Close()
+		ctx := context.Background() // The context of the test has ended.
+		for cursor, more := uint64(0), true; more; more = cursor != 0 {
+			names, next, err := client.Scan(ctx, cursor, prefix+"*", 1000).Result()
+			if len(names) > 0 {
+				err = client.Unlink(ctx, names...).Err()
+			}
+			if err != nil {
+				t.Errorf("removing the keys of the test: %v", err)
+				return
+			}
+			cursor = next
+		}
+	})
 }

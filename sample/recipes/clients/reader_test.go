@@ -124,6 +124,7 @@ func newReaderGroup(t *testing.T, commitInterval time.Duration) *readerGroup {
 		Kafka: d.address, Redis: testserver.Shared(t, "DEDUP_TEST_REDIS"), Group: d.group, Topic: d.Name(brokertest.Orders),
 		RunLog: filepath.Join(t.TempDir(), "runs"), CommitInterval: commitInterval,
 	}
+	testserver.CleanUpRedis(t, p.Group+":")
 	d.must(os.WriteFile(p.RunLog, nil, 0o600))
 	return &readerGroup{driver: d, process: p, fatal: map[int]bool{}}
 }
