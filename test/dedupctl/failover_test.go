@@ -149,8 +149,9 @@ func recoverLostOrders(t *testing.T, s fixture, r replicated) {
 	s.produce(t, "kept", "--count=10")
 	o.awaits("audit --recheck=1ms", "done: +10")
 	r.lag()
-	s.produce(t, "lost", "--count=20", "--resend=25")
+	s.produce(t, "lost", "--count=20")
 	hasOrders(30)
+	s.produce(t, "lost", "--count=5") // An earlier copy could meet its running order, and would count as retrying.
 	o.awaits("stuck -o json", `"lag":null`)
 	r.failOver()
 	hasOrders(10)
