@@ -4,7 +4,7 @@
 # Most packages run once, with the servers and under the race detector. These patterns name the exceptions.
 #
 # These packages run with the servers but without the race detector, because the RocketMQ client has races of
-# its own when it shuts down or rebalances. They run again under the race detector, without servers.
+# its own when it shuts down or rebalances. A separate phase runs them under the race detector without servers.
 uses_brokers='/(listener|remoting|cmd|config/open(kafka)?|docs|sample|testserver)(/|$)'
 uses_brokers+='|/test/(config|dedupbench|dedupctl|formats|kafka|pairs|postgres/broker|rocketmq)$'
 # Among them, these packages have their brokers to themselves, or only start and stop consumers on the shared ones.
@@ -51,28 +51,17 @@ cpu_bound_tests() {
 
 # Packages that share brokers run one after another: on two cores, two rebalances at the same time take longer
 # than the tests allow.
-shared_broker_tests() {
-  export_servers strict && test_packages "$(packages "$uses_brokers" "$own_brokers")" -p 1 "$@"
-}
+shared_broker_tests() { test_packages "$(packages "$uses_brokers" "$own_brokers")" -p 1 "$@"; }
 
-own_broker_tests() (
+own_broker_tests() {
   local code=0
-  export_servers strict || return 1
   test_packages "$(packages "$own_brokers")" -p 1 "$@" || code=1
   (cd sample/recipes && test_packages "$selected_recipes" -p 1 "$@") || code=1
   return $code
-)
-
-# The packages with their own brokers take half as long as the others. The rest of that time goes to the race detector.
-own_broker_tests_then_race() {
-  local code=0
-  own_broker_tests "$@" || code=1
-  DEDUP_TEST_SERVERS=none test_packages "$(packages "$uses_brokers" "$samples")" "${race[@]}" -p 1 "$@" || code=1
-  return $code
 }
 
-all_broker_tests() { side_by_side shared_broker_tests own_broker_tests_then_race "$@"; }
-broker_tests() { side_by_side all_broker_tests compile_for_race "$@"; }
+all_broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
+broker_tests() { export_servers strict && side_by_side all_broker_tests compile_for_race "$@"; }
 
 # Four tests of a package run at a time, because most of them wait for a server.
 race_with_servers() {
@@ -89,6 +78,13 @@ without_race() {
   return $code
 }
 
+race_without_servers() {
+  DEDUP_TEST_SERVERS=none test_packages "$(packages "$uses_brokers" "$samples")" "${race[@]}" "$@"
+}
+
+# Both groups of tests mostly wait. Each runs in a shell of its own, so only the first sees the servers.
+with_and_without_race() { side_by_side without_race race_without_servers "$@"; }
+
 # Each server runs only while it is needed, because even an idle one takes processor time.
 full_tier() {
   timed 'download the rest' while_compiling compile_everything fetch_everything
@@ -99,6 +95,6 @@ full_tier() {
   phase brokers broker_tests "$@"
   stop_servers 'rocketmq|kafka'
   phase race-with-servers race_with_servers "$@"
-  phase without-race without_race "$@"
+  phase with-and-without-race with_and_without_race "$@"
   stop_servers
 }

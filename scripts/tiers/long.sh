@@ -40,7 +40,6 @@ select_part() {
 with_surrogate_keys() { DEDUP_TEST_LONG='' go_test ./store/mysqlstore -parallel 8 -surrogate; }
 in_kafka_transactions() (cd sample/recipes && DEDUP_TEST_LONG='' go_test ./clients -transactional)
 
-with_brokers() { side_by_side shared_broker_tests own_broker_tests "$@"; }
 without_brokers() { test_packages "$(packages . "$uses_brokers|$cpu_bound")" -parallel 4 "$@"; }
 with_servers() { export_servers strict && "$@"; }
 
@@ -51,7 +50,7 @@ long_forms() {
   [ -z "$(packages "$cpu_bound")" ] || phase cpu-bound cpu_bound_tests "$@"
   timed 'start the servers' run_job start_servers
   stop_after_failure start
-  [ -z "$(packages "$uses_brokers")$selected_recipes" ] || phase brokers with_brokers "$@"
+  [ -z "$(packages "$uses_brokers")$selected_recipes" ] || phase brokers with_servers all_broker_tests "$@"
   [ "$part" != kills ] || phase kafka-transactions with_servers in_kafka_transactions
   stop_servers 'rocketmq|kafka'
   [ -z "$(packages . "$uses_brokers|$cpu_bound")" ] || phase without-brokers with_servers without_brokers "$@"
