@@ -93,6 +93,21 @@ func TestRedisTakesOptions(t *testing.T) {
 	says(t, c, "AUTH secret", "+OK")
 }
 
+func TestCleanUpRedisRemovesTheKeysWithThePrefixAndNoOthers(t *testing.T) {
+	address := testserver.Redis(t).Addr()
+	t.Setenv("DEDUP_TEST_REDIS", address)
+	c := dial(t, address)
+	says(t, c, "SET other:1 1", "+OK")
+	t.Run("with more keys than one scan returns", func(t *testing.T) {
+		testserver.CleanUpRedis(t, "mine:")
+		for i := range 2500 {
+			says(t, c, fmt.Sprintf("SET mine:%d 1", i), "+OK")
+		}
+	})
+	says(t, c, "DBSIZE", ":1")
+	says(t, c, "EXISTS other:1", ":1")
+}
+
 func TestCertificatesAreRightAndWrong(t *testing.T) {
 	t.Parallel()
 	ca := testserver.NewCA(t)
