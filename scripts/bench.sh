@@ -4,7 +4,7 @@
 #   scripts/bench.sh [PART...]          print them
 #   scripts/bench.sh -write [PART...]   and put them into the pages
 #
-# Without names it runs all parts, which takes about half an hour on two cores. The parts use the servers in the
+# Without names it runs all parts, which takes about 45 minutes on two cores. The parts use the servers in the
 # DEDUP_TEST_ variables, or else those of scripts/services.sh. Some start servers of their own.
 #
 #   far-redis far-mariadb far-postgres        default settings and twice the goroutines, with the store 1 ms away
@@ -157,7 +157,7 @@ part_layers() {
 # With the default time, a run outlasts the longest interval of a consumer's background work, which is 15 seconds.
 part_one-of-many() {
   with_binary_log
-  consume "$layers $database -rate 5000 -time 0 -messages $((40000 * seconds))" \
+  consume "$layers $database -rate 2500 -time 0 -messages $((20000 * seconds))" \
     "-reps $((runs < 3 ? runs : 3)) -contenders layered"
 }
 
