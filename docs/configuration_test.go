@@ -12,6 +12,7 @@ import (
 var _ = []any{configured}
 
 func configured(ctx context.Context, charge listener.Handler) {
+	open.LogTo(nil)
 	cfg, err := config.Load("consumer.yaml")
 	check(err)
 	records, closeRecords, err := open.Store(ctx, cfg)

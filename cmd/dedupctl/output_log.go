@@ -14,12 +14,7 @@ func (t *tool) setUpLog(o config.Log) {
 	_ = level.UnmarshalText([]byte(o.Level)) // the configuration has been validated
 	t.log = logger(t.stderr, o.Format, level)
 	slog.SetDefault(t.log)
-	// The clients write routine lines at level info every few seconds, so show only their warnings.
-	clients := level
-	if level == slog.LevelInfo {
-		clients = slog.LevelWarn
-	}
-	open.LogTo(logger(t.stderr, o.Format, clients))
+	open.LogTo(t.log)
 }
 
 func logger(w io.Writer, format string, level slog.Level) *slog.Logger {

@@ -71,7 +71,6 @@ func (f *Factory) FrameworkOptions(more []consumer.Option) []consumer.Option {
 func (f *Factory) OwnOptions(more []consumer.Option) []consumer.Option { return f.options(more, true) }
 
 func (f *Factory) options(more []consumer.Option, own bool) []consumer.Option {
-	quietBuiltInLogger()
 	last := afterAllOptions(func(given *clientSettings) []consumer.Option { return f.attach(given, own) })
 	return slices.Concat([]consumer.Option{withSettings(f.defaults)}, more, []consumer.Option{last})
 }

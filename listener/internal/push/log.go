@@ -1,16 +1,13 @@
 package push
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
-	"os"
 	"reflect"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -24,42 +21,6 @@ import (
 // levelFatal is the level of the client's fatal messages. The client's own logger ends the
 // process after one; this one only logs it.
 const levelFatal = slog.LevelError + 4
-
-// quietBuiltInLogger limits the client's built-in logger to errors, if it logs at its default level of info. It leaves
-// the user's own logger alone, because setting the level of that one could silence the whole service.
-//
-// Client bug: the built-in logger prints message bodies in its warnings (TestClientLogsMessageBodies). Package rlog
-// does not tell which logger it has, so this function logs a notice for the user's own logger, with a field that
-// keeps the built-in logger from printing it.
-func quietBuiltInLogger() {
-	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") != "" {
-		return
-	}
-	builtIn := true
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		rlog.Info(bodiesMessage, map[string]any{"remedy": loggerProbe("call listener.LogTo to keep them out")})
-		builtIn = false
-	}()
-	<-ended
-	if builtIn {
-		rlog.SetLogLevel("error")
-	}
-}
-
-const bodiesMessage = "dedup: the RocketMQ client may write message bodies to this logger"
-
-// loggerProbe is a field of a log line. If the client's built-in logger formats it, it ends the goroutine before the
-// line is written. That logger then holds no lock, or releases it in a deferred call.
-type loggerProbe string
-
-func (p loggerProbe) String() string {
-	if bytes.Contains(debug.Stack(), []byte("rocketmq-client-go/v2/rlog.(*defaultLogger)")) {
-		runtime.Goexit()
-	}
-	return string(p)
-}
 
 // NewLogger adapts a slog.Logger to the logging interface of the RocketMQ client.
 //
@@ -76,11 +37,13 @@ type slogAdapter struct{ handler slog.Handler }
 var _ rlog.Logger = slogAdapter{}
 
 func (b slogAdapter) Debug(msg string, fields map[string]any)   { b.log(slog.LevelDebug, msg, fields) }
-func (b slogAdapter) Info(msg string, fields map[string]any)    { b.log(slog.LevelInfo, msg, fields) }
 func (b slogAdapter) Warning(msg string, fields map[string]any) { b.log(slog.LevelWarn, msg, fields) }
 func (b slogAdapter) Fatal(msg string, fields map[string]any)   { b.log(levelFatal, msg, fields) }
 func (b slogAdapter) Level(string)                              {}
 func (b slogAdapter) OutputPath(string) error                   { return nil }
+
+// Info logs at the debug level, because the client writes such a line for each queue every five seconds.
+func (b slogAdapter) Info(msg string, fields map[string]any) { b.log(slog.LevelDebug, msg, fields) }
 
 func (b slogAdapter) Error(msg string, fields map[string]any) {
 	level := slog.LevelError
@@ -92,7 +55,7 @@ func (b slogAdapter) Error(msg string, fields map[string]any) {
 
 func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
 	ctx := context.Background()
-	if !b.handler.Enabled(ctx, level) || msg == bodiesMessage || (msg == "" && len(fields) == 0) {
+	if !b.handler.Enabled(ctx, level) || (msg == "" && len(fields) == 0) {
 		return
 	}
 	var caller [1]uintptr

@@ -2,6 +2,7 @@ package push_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 const secret = "s3cr3t"
@@ -134,7 +137,6 @@ func TestClientLoggerKeepsLevelsAndNeverExits(t *testing.T) {
 	t.Parallel()
 	for want, log := range map[string]func(rlog.Logger){
 		"DEBUG":   func(l rlog.Logger) { l.Debug("x", nil) },
-		"INFO":    func(l rlog.Logger) { l.Info("x", nil) },
 		"WARN":    func(l rlog.Logger) { l.Warning(" x\n", nil) },
 		"ERROR":   func(l rlog.Logger) { l.Error("x", map[string]any{"message": new(primitive.Message)}) },
 		"ERROR+4": func(l rlog.Logger) { l.Fatal("x", nil) },
@@ -151,7 +153,8 @@ func TestClientLoggerLeavesLevelAndOutputToTheHandler(t *testing.T) {
 	l := push.NewLogger(slog.New(slog.NewTextHandler(&out, nil)))
 	l.Level("debug")
 	l.Debug("quiet", map[string]any{"field": 1})
-	l.Info("", nil)
+	l.Info("routine", nil)
+	l.Warning("", nil)
 	if err := l.OutputPath(t.TempDir() + "/x.log"); err != nil || out.Len() != 0 {
 		t.Errorf("got %v and output %q, want neither", err, out.String())
 	}
@@ -160,7 +163,7 @@ func TestClientLoggerLeavesLevelAndOutputToTheHandler(t *testing.T) {
 // viaRlog stands for the client's own logging function, one frame deep.
 //
 //go:noinline
-func viaRlog(l rlog.Logger) { l.Info("x", nil) }
+func viaRlog(l rlog.Logger) { l.Warning("x", nil) }
 
 func TestClientLoggerReportsTheCallersLine(t *testing.T) {
 	t.Parallel()
@@ -182,56 +185,51 @@ func TestClientLoggerLogsTheRollbackOfAProbeAsDebug(t *testing.T) {
 	}
 }
 
-// strictLogger is a user's logger whose level must not be changed.
-type strictLogger struct{ rlog.Logger }
-
-func (strictLogger) Info(msg string, fields map[string]any) { fmt.Println(msg, fields) }
-
-func (strictLogger) Level(string) { panic("the level of the user's logger was changed") }
-
-func TestConsumerOptionsQuietOnlyTheBuiltInLogger(t *testing.T) {
-	out := outputOf(t, func() {
-		new(push.Factory).OwnOptions(nil)
-		rlog.Warning("noise", nil)
-		rlog.Error("trouble", nil)
-		fmt.Println("the user's logger:")
-		rlog.SetLogger(strictLogger{})
-		new(push.Factory).OwnOptions(nil)
-	})
-	builtIn, users, _ := strings.Cut(out, "the user's logger:")
-	if strings.Count(builtIn, "level=") != 1 || !strings.Contains(builtIn, "trouble") {
-		t.Errorf("got the output %s, want only the error", builtIn)
-	}
-	if !strings.Contains(users, "call listener.LogTo") {
-		t.Errorf("got the output %s, want the notice about message bodies", users)
+// startTwoListeners creates two consumers, and starts their listeners, which log to standard output.
+func startTwoListeners(t *testing.T) {
+	broker := rmqtest.Start(t)
+	for _, group := range []string{"billing", "shipping"} {
+		records, err := memstore.New(memstore.Options{})
+		o := listener.Options{Logger: slog.New(slog.NewTextHandler(os.Stdout, nil))}
+		l, errListener := listener.NewDedupConcurrentListener(group, records, o)
+		if err := errors.Join(err, errListener, broker.CreateTopic(group, 1)); err != nil {
+			t.Fatal(err)
+		}
+		c, err := l.NewPushConsumer(consumer.WithNameServer([]string{broker.NameServer()}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		succeed := func(context.Context, *primitive.MessageExt) error { return nil }
+		if err := errors.Join(c.Subscribe(group, listener.Tags(), l.Each(succeed)), c.Start()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
-func TestConsumerOptionsKeepALogLevelFromTheEnvironment(t *testing.T) {
+func TestWithoutLogToTheClientKeepsItsLoggerAndOneWarningSaysSo(t *testing.T) {
 	out := outputOf(t, func() {
-		t.Setenv("ROCKETMQ_GO_LOG_LEVEL", "info")
-		new(push.Factory).OwnOptions(nil)
-		rlog.Warning("wanted", nil)
+		startTwoListeners(t)
+		rlog.Info("at the default level", nil)
 	})
-	if !strings.Contains(out, "wanted") {
-		t.Errorf("got the output %s, want the warning", out)
+	if !strings.Contains(out, "at the default level") || strings.Count(out, "call listener.LogTo") != 1 {
+		t.Errorf("got the output %s, want the client's line and one warning", out)
 	}
 }
 
 func TestLogTo(t *testing.T) {
 	out := outputOf(t, func() {
 		listener.LogTo(slog.New(slog.NewTextHandler(os.Stdout, nil)))
-		push.NewLogger(nil).Info("to the default logger", nil)
+		push.NewLogger(nil).Warning("to the default logger", nil)
 		rlog.Fatal("still alive", nil)
 		rlog.Error("failed", map[string]any{"message": secretMessage("U1")})
-		new(push.Factory).OwnOptions(nil)
+		startTwoListeners(t)
 	})
 	for _, want := range []string{`level=ERROR+4 msg="still alive"`, "message.msgId=[U1]", "to the default logger"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("got %s, want %q in it", out, want)
 		}
 	}
-	if strings.Contains(out, secret) || strings.Contains(out, "dedup: ") {
-		t.Errorf("got %s, want neither the secret nor the check of the logger", out)
+	if strings.Contains(out, secret) || strings.Contains(out, "listener.LogTo") {
+		t.Errorf("got %s, want neither the secret nor the warning about the logger", out)
 	}
 }
