@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -104,8 +105,10 @@ func (b *batch) splitDuplicates(pending []int) (distinct []int, duplicates []dup
 func (b *batch) resolveDuplicates(ctx context.Context, duplicates []duplicate) (pending []int) {
 	for _, dup := range duplicates {
 		var result Result
-		switch first := &b.results[dup.first]; {
-		case first.Outcome.Finished() && b.deliveries[dup.index].Fingerprint == b.deliveries[dup.first].Fingerprint:
+		first := &b.results[dup.first]
+		isDone := first.Outcome.Finished() && !contract.IsDropped(first.Err)
+		switch {
+		case isDone && b.deliveries[dup.index].Fingerprint == b.deliveries[dup.first].Fingerprint:
 			result = Result{Outcome: Skipped, Conflict: first.Conflict}
 		case first.Outcome == Deferred && first.Attempt == 0, first.Outcome == Failed && first.RetryAfter > 0:
 			result = Result{Outcome: Deferred, Err: first.Err, RetryAfter: first.RetryAfter}

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -22,7 +23,7 @@ type Outcome uint8
 // The outcomes of a delivery.
 const (
 	Ran      Outcome = iota + 1 // the handler ran and succeeded: acknowledge
-	Skipped                     // the work was done before: acknowledge
+	Skipped                     // the work was done before, or a RocketMQ interceptor dropped it: acknowledge
 	Deferred                    // nothing ran, or nothing is recorded: try again later, do not acknowledge
 	Failed                      // the handler ran and failed: try again later, do not acknowledge
 
@@ -78,7 +79,7 @@ func (r *Result) Overtaken() bool { return r.Outcome == Ran && r.completion == s
 // Duplicate reports whether the work was done before: the delivery was skipped, or would
 // have been without shadow mode.
 func (r *Result) Duplicate() bool {
-	return r.Outcome == Skipped || (r.Shadow && r.Overtaken())
+	return (r.Outcome == Skipped && !contract.IsDropped(r.Err)) || (r.Shadow && r.Overtaken())
 }
 
 // isFinal reports whether no retry can help, so that the message belongs in the dead-letter queue.
@@ -246,6 +247,8 @@ func RetryAfter(err error, d time.Duration) error {
 // errorKind classifies a handler's error, for example as permanent. shared says that one call had several messages.
 func errorKind(err error, shared bool) protocol.ErrorKind {
 	switch {
+	case contract.IsDropped(err):
+		return protocol.Dropped
 	case IsAlreadyDone(err):
 		return protocol.AlreadyDone
 	case IsPermanent(err):

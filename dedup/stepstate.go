@@ -380,8 +380,8 @@ func (r *run) stepsReturned(kind protocol.ErrorKind, succeeded bool) protocol.Er
 	switch {
 	case kind == 0 && !succeeded && s.broken.Load():
 		return protocol.NotAtFault
-	case kind == protocol.NotStarted && s.writes.Load() > 0:
-		// NotStarted does not count the attempt. The next run could then be attempt 1 again, and a first attempt does
+	case (kind == protocol.NotStarted || kind == protocol.Dropped) && s.writes.Load() > 0:
+		// These kinds do not count the attempt. The next run could then be attempt 1 again, and a first attempt does
 		// not load the saved steps.
 		return protocol.NotAtFault
 	}

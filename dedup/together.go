@@ -2,9 +2,11 @@ package dedup
 
 import (
 	"context"
+	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 )
 
 // deliverTogether calls the batch handler once for all messages whose keys it can claim. Messages suspected of
@@ -55,9 +57,17 @@ func (b *batch) callBatchHandler(ctx context.Context, runs []*run) {
 	batchCtx, indices := joinRuns(ctx, runs)
 	defer batchCtx.cancel(nil)
 	err := call(batchCtx, func(ctx context.Context) error { return b.BatchHandler(ctx, indices) })
-	for _, r := range runs {
-		b.guard.handlerReturned(r, err, len(runs) > 1)
+	for n, r := range runs {
+		b.guard.handlerReturned(r, errorAt(n, err), len(runs) > 1)
 	}
+}
+
+// errorAt returns what the error of a batch handler means for the message at the given position of the call.
+func errorAt(position int, err error) error {
+	if dropped, ok := err.(*contract.DroppedError); ok && !slices.Contains(dropped.Positions, position) {
+		return nil
+	}
+	return err
 }
 
 // joinRuns returns the arguments of a handler for several runs: a context that is cancelled with any of theirs, and

@@ -40,14 +40,7 @@ type Server struct {
 func (s Server) Start(ctx context.Context) error { return s.Listener.Run(ctx) }
 func (s Server) Stop(context.Context) error      { return s.Listener.Close() }
 
-// framework stands for a framework that makes the push consumer.
-var framework struct {
-	NewConsumer func(...consumer.Option) (rocketmq.PushConsumer, error)
-}
-
-func _(ctx context.Context, l listener.Listener, yourOptions []consumer.Option, charge listener.Callback) {
-	c, err := framework.NewConsumer(l.ConsumerOptions(yourOptions...)...)
-	check(err)
+func _(ctx context.Context, l listener.Listener, c rocketmq.PushConsumer, charge listener.Callback) {
 	check(c.Subscribe("orders", listener.Tags(), l.Wrap(charge)))
 	check(l.Attach(ctx, c))
 }

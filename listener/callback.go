@@ -3,7 +3,6 @@ package listener
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -26,8 +25,8 @@ import (
 //
 // A [DedupOrderlyListener] calls cb with one message at a time, and also takes consumer.Commit as a success.
 //
-// If a framework has made the consumer without ConsumerOptions and cb is the only callback, cb also gets retries of
-// other topics that the client has put into its batch; see docs/rocketmq.md#limits.
+// If a framework has created the consumer and cb is the only callback, cb also gets retries of other topics that the
+// client has put into its batch; see docs/rocketmq.md#limits.
 func (l *base) Wrap(cb Callback) Callback {
 	if cb == nil {
 		return l.refuse(new(handler), "Wrap was given a nil callback")
@@ -35,9 +34,12 @@ func (l *base) Wrap(cb Callback) Callback {
 	if c := callbackOf(cb); c != nil && c.listener == l { // Wrapped twice, each message would fail with errNested.
 		return cb
 	}
-	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
-		result, err := cb(ctx, push.CopyAll(msgs, l.copies.ForHandler)...)
+	call := func(ctx context.Context, msgs []*primitive.MessageExt) error {
+		result, err := cb(ctx, msgs...)
 		return push.AsError(result, err, l.options.orderly)
+	}
+	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
+		return l.callBatch(ctx, msgs, false, call)
 	}
 	return l.accept(&handler{
 		One:   func(ctx context.Context, m *primitive.MessageExt) error { return batch(ctx, m) },
@@ -54,7 +56,7 @@ func (l *base) Each(h Handler) Callback {
 		return l.refuse(new(handler), "Each was given a nil handler")
 	}
 	return l.accept(&handler{One: func(ctx context.Context, m *primitive.MessageExt) error {
-		return h(ctx, l.copies.ForHandler(m))
+		return l.callOne(ctx, m, false, h)
 	}})
 }
 
@@ -77,7 +79,7 @@ func (l *base) Tx(h TxHandler) Callback {
 		return l.refuse(new(handler), "Tx was given a nil handler")
 	}
 	return l.acceptTx(&handler{Tx: func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
-		return h(ctx, tx, l.copies.ForHandler(m))
+		return l.callOne(ctx, m, true, func(ctx context.Context, m *primitive.MessageExt) error { return h(ctx, tx, m) })
 	}})
 }
 
@@ -87,7 +89,16 @@ func (l *base) TxBatch(h TxBatchHandler) Callback {
 	if h == nil {
 		return l.refuse(new(handler), "TxBatch was given a nil handler")
 	}
-	return l.acceptTx(core.NewTxBatchHandler(h, l.copies.ForHandler))
+	batch := func(ctx context.Context, tx *sql.Tx, msgs []*primitive.MessageExt) error {
+		call := func(ctx context.Context, msgs []*primitive.MessageExt) error { return h(ctx, tx, msgs) }
+		return l.callBatch(ctx, msgs, true, call)
+	}
+	return l.acceptTx(&handler{
+		Tx: func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+			return batch(ctx, tx, []*primitive.MessageExt{m})
+		},
+		TxBatch: batch,
+	})
 }
 
 func (l *base) acceptTx(h *handler) Callback {
@@ -98,7 +109,7 @@ func (l *base) acceptTx(h *handler) Callback {
 }
 
 func (l *base) accept(h *handler) Callback {
-	return l.register(h, l.copies.OnOriginals(l.callbackFor(h)))
+	return l.register(h, l.callbackFor(h))
 }
 
 // refuse logs why a handler cannot run, and returns a callback that has every message retried. The subscription or the
@@ -128,11 +139,9 @@ type route struct {
 	queue      primitive.MessageQueue // only for the orderly listener
 	simulation *rmq.Simulation        // nil unless package listenertest delivers the batch
 
-	// regrouped says that middleware has split or filtered the client's batch. The client's answer and delay level
-	// then also apply to messages that this call does not have.
+	// regrouped says that a framework's middleware has split or filtered the client's batch. The client's result and
+	// delay level then also apply to messages that this call does not have.
 	regrouped bool
-	// expired says that the deadline of the context was over before the listener got the batch.
-	expired bool
 }
 
 // routeOf returns the route of a call with at least one message. The client chooses the callback by the first
@@ -144,7 +153,6 @@ func (l *base) routeOf(
 	r.Topic = rmq.OriginalTopic(msgs[0], l.options.Namespace)
 	r.Handler = h
 	r.simulation = simulation
-	r.expired = isExpired(ctx)
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		r.err = l.checkGroup(c.ConsumerGroup)
 		r.regrouped = len(c.Msgs) > len(msgs)
@@ -157,8 +165,6 @@ func (l *base) routeOf(
 	}
 	return r
 }
-
-func isExpired(ctx context.Context) bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
 
 // checkGroup returns ErrGroup if a consumer's group is known and is not the listener's.
 func (l *base) checkGroup(group string) error {

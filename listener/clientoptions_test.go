@@ -132,8 +132,8 @@ func TestAnInterceptorLosesNoMessage(t *testing.T) {
 		failures  int64
 		log       string
 	}{
-		"it returns an error": {func(*holder, func() error) error { return errBoom }, 0, "an interceptor"},
-		"it panics":           {func(*holder, func() error) error { panic("broken") }, 0, "an interceptor"},
+		"it returns an error": {func(*holder, func() error) error { return errBoom }, 0, "boom"},
+		"it panics":           {func(*holder, func() error) error { panic("broken") }, 0, "broken"},
 		"it asks for a retry": {func(reply *holder, _ func() error) error {
 			reply.ConsumeResult = retry
 			return nil
@@ -256,7 +256,7 @@ func removeNewSnapshotFolders(t *testing.T) {
 	}
 }
 
-func TestAnAppendedUnitNameReachesTheAddressServer(t *testing.T) {
+func TestAUnitNameReachesTheAddressServer(t *testing.T) {
 	t.Parallel()
 	removeNewSnapshotFolders(t)
 	var path atomic.Value
@@ -265,8 +265,8 @@ func TestAnAppendedUnitNameReachesTheAddressServer(t *testing.T) {
 		w.WriteHeader(http.StatusNotFound) // The client would save an address in the home directory.
 	}))
 	defer server.Close()
-	options := newFixture(t, listener.Options{}).ConsumerOptions(consumer.WithNameServerDomain(server.URL + "/addresses"))
-	_, _ = consumer.NewPushConsumer(append(options, consumer.WithUnitName("east"))...) // It finds no name server.
+	options := []consumer.Option{consumer.WithNameServerDomain(server.URL + "/addresses"), consumer.WithUnitName("east")}
+	_, _ = newFixture(t, listener.Options{}).NewPushConsumer(options...) // It finds no name server.
 	if got := path.Load(); got != "/addresses-east" {
 		t.Errorf("got a request for %v, want one for /addresses-east", got)
 	}

@@ -17,7 +17,7 @@ type conflict struct {
 }
 
 // conflicts lists the fields of a policy that do not fit the consumer's retry and timeout settings. canSend is false
-// for a consumer made without ConsumerOptions: the listener then cannot publish retries itself, so more rules apply.
+// for a consumer that a framework has created: the listener then cannot publish retries itself, so more rules apply.
 func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
 	o = o.withDefaults()
 	p = p.WithDefaults()
@@ -86,13 +86,13 @@ func (o Options) retains(p dedup.Policy, delays []time.Duration) bool {
 	return !slices.ContainsFunc(o.conflicts(p, true), func(c conflict) bool { return c.Field == "Retention" })
 }
 
-// warnOfPlainConsumer logs the warnings that apply only to a consumer that was made without ConsumerOptions.
+// warnOfPlainConsumer logs the warnings that apply only to a consumer that a framework has created.
 func (l *DedupConcurrentListener) warnOfPlainConsumer() {
 	logged := l.options.warnings(true)
 	for _, w := range l.options.warnings(false) {
 		if !slices.ContainsFunc(logged, func(other *settings.FieldError) bool { return *other == *w }) {
 			l.core.Log.Warn("dedup: "+w.Error()+
-				", or make the consumer with the listener's NewPushConsumer or ConsumerOptions", "consumerGroup", l.group)
+				", or make the consumer with the listener's NewPushConsumer", "consumerGroup", l.group)
 		}
 	}
 }

@@ -32,20 +32,6 @@ func unstarted(more ...consumer.Option) []consumer.Option {
 	}, more...)
 }
 
-// waysToPassOptions give a listener's consumer some client options, and return the error if the listener refuses them.
-var waysToPassOptions = map[string]func(*testing.T, listener.Listener, ...consumer.Option) error{
-	"NewPushConsumer": func(_ *testing.T, l listener.Listener, o ...consumer.Option) error {
-		_, err := l.NewPushConsumer(unstarted(o...)...)
-		return err
-	},
-	"before ConsumerOptions": func(t *testing.T, l listener.Listener, o ...consumer.Option) error {
-		return attachTo(t, l, append(unstarted(o...), l.ConsumerOptions()...))
-	},
-	"after ConsumerOptions": func(t *testing.T, l listener.Listener, o ...consumer.Option) error {
-		return attachTo(t, l, append(l.ConsumerOptions(unstarted()...), o...))
-	},
-}
-
 // attachTo makes a consumer as a framework does, and attaches l to it until the test ends.
 func attachTo(t *testing.T, l listener.Listener, options []consumer.Option) error {
 	t.Cleanup(func() {
@@ -77,39 +63,33 @@ func TestClientOptionsThatTheListenerCannotWorkWithAreRefused(t *testing.T) {
 		"raise Retention":                      {consumer.WithConsumeMessageBatchMaxSize(32), options{Policy: dedup.Policy{Retention: 3 * time.Hour}}},
 		"shorten Lease":                        {consumer.WithMaxReconsumeTimes(1), options{Policy: dedup.Policy{Lease: 9 * time.Minute}}},
 	} {
-		for way, pass := range waysToPassOptions {
-			t.Run(way+"/"+want, func(t *testing.T) {
-				t.Parallel()
-				wantError(t, pass(t, newFixture(t, c.own), c.option), want)
-			})
-		}
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			_, err := newFixture(t, c.own).NewPushConsumer(unstarted(c.option)...)
+			wantError(t, err, want)
+		})
 	}
 }
 
 func TestTheListenerTakesItsLimitsFromTheClientsOptions(t *testing.T) {
 	t.Parallel()
-	for way, pass := range waysToPassOptions {
-		t.Run(way, func(t *testing.T) {
-			t.Parallel()
-			log := make(logLines, 100)
-			o := listener.Options{Policy: dedup.Policy{MaxConsumeTime: time.Hour}}
-			o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			r := newFixture(t, o)
-			cb := r.Each(r.handler()) // A callback may be older than the consumer.
-			err := pass(t, r, consumer.WithNamespace("shop"), consumer.WithMaxReconsumeTimes(3),
-				consumer.WithConsumeMessageBatchMaxSize(8), consumer.WithConsumeTimeout(2*time.Hour))
-			if err != nil || len(log) > 0 {
-				t.Fatalf("got %v and %d warnings, want none: MaxConsumeTime fits the client's timeout", err, len(log))
-			}
-			p := new(producer)
-			r.sendingTo(p)
-			claimKey(t, r.store, store.Key{Application: "shop%billing", Topic: "orders", ID: "1"}, time.Hour)
-			want(t, cb, success, 0, delivered("shop%orders", "1", 2))
-			r.wantRan(t)
-			if len(p.sent) != 1 || p.sent[0].Topic != "%RETRY%shop%billing" {
-				t.Errorf("got %v, want the busy message published again on the last of 3 retries", p.sent)
-			}
-		})
+	log := make(logLines, 100)
+	o := listener.Options{Policy: dedup.Policy{MaxConsumeTime: time.Hour}}
+	o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	r := newFixture(t, o)
+	cb := r.Each(r.handler()) // A callback may be older than the consumer.
+	_, err := r.NewPushConsumer(unstarted(consumer.WithNamespace("shop"), consumer.WithMaxReconsumeTimes(3),
+		consumer.WithConsumeMessageBatchMaxSize(8), consumer.WithConsumeTimeout(2*time.Hour))...)
+	if err != nil || len(log) > 0 {
+		t.Fatalf("got %v and %d warnings, want none: MaxConsumeTime fits the client's timeout", err, len(log))
+	}
+	p := new(producer)
+	r.sendingTo(p)
+	claimKey(t, r.store, store.Key{Application: "shop%billing", Topic: "orders", ID: "1"}, time.Hour)
+	want(t, cb, success, 0, delivered("shop%orders", "1", 2))
+	r.wantRan(t)
+	if len(p.sent) != 1 || p.sent[0].Topic != "%RETRY%shop%billing" {
+		t.Errorf("got %v, want the busy message published again on the last of 3 retries", p.sent)
 	}
 }
 
@@ -148,7 +128,6 @@ func TestAWrongWayToStartIsRefused(t *testing.T) {
 		"the listener's NewPushConsumer":       func(r *fixture) error { return r.Run(t.Context()) },
 		"subscribe to a topic first":           func(r *fixture) error { return consumerOf(t, r, unstarted()...).Start() },
 		"call Run or Start instead":            func(r *fixture) error { return r.Attach(t.Context(), consumerOf(t, r, unstarted()...)) },
-		"not after them":                       func(r *fixture) error { return attachTo(t, r, append(r.ConsumerOptions(), unstarted()...)) },
 		"one consumer group for each instance": plain(consumer.WithConsumerModel(consumer.BroadCasting)),
 		"MaxReconsumeTimes:3":                  plain(consumer.WithMaxReconsumeTimes(3)),
 		"listener.Tags": func(r *fixture) error {
@@ -254,15 +233,14 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 			if err := errors.Join(err, errNew); err != nil {
 				t.Fatal(err)
 			}
-			options := []consumer.Option{
-				consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
-				consumer.WithNameServer([]string{strings.Replace(broker.NameServer(), "127.0.0.1", "localhost", 1)}),
-			}
+			fromFirst := consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)
 			var c rocketmq.PushConsumer
 			if name == "Start" {
-				c = consumerOf(t, l, options...)
+				hostName := strings.Replace(broker.NameServer(), "127.0.0.1", "localhost", 1)
+				c = consumerOf(t, l, fromFirst, consumer.WithNameServer([]string{hostName}))
 			} else {
-				c = newPushConsumer(t, l.ConsumerOptions(options...)...)
+				c = newPushConsumer(t, fromFirst, consumer.WithNameServer([]string{broker.NameServer()}),
+					consumer.WithGroupName(group), consumer.WithInstance(group))
 			}
 			if err := c.Subscribe("orders", listener.Tags("已支付"), l.Each(succeed)); err != nil {
 				t.Fatal(err)
@@ -291,32 +269,6 @@ func TestEveryWayToStartAConsumerGetsItsMessages(t *testing.T) {
 				t.Error("Close has not stopped the consumer")
 			}
 		})
-	}
-}
-
-func TestAConsumerThatTheListenerRefusesGetsNoMessages(t *testing.T) {
-	t.Parallel()
-	tier.Require(t, tier.Full)
-	skipRacyClient(t, "Shutdown")
-	broker := rmqtest.Start(t)
-	group := store.NewOwner().String()
-	log := make(logLines, 100)
-	records, err := memstore.New(memstore.Options{})
-	err = errors.Join(err, broker.CreateTopic("orders", 1), broker.Produce("orders", primitive.NewMessage("orders", []byte("A1"))))
-	l, errNew := listener.NewDedupConcurrentListener(group, records, listener.Options{
-		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError})),
-	})
-	if err := errors.Join(err, errNew); err != nil {
-		t.Fatal(err)
-	}
-	c := newPushConsumer(t, l.ConsumerOptions(consumer.WithNameServer([]string{broker.NameServer()}), consumer.WithConsumerModel(consumer.BroadCasting))...)
-	if err := errors.Join(c.Subscribe("orders", listener.Tags(), l.Each(succeed)), c.Start()); err != nil {
-		t.Fatal(err)
-	}
-	wantError(t, errors.New(<-log), "broadcasting")
-	wantError(t, l.Attach(t.Context(), c), "broadcasting")
-	if err := l.Close(); err != nil || len(broker.DeliveriesTo(group)) > 0 {
-		t.Errorf("got %v and the deliveries %v, want none", err, broker.DeliveriesTo(group))
 	}
 }
 

@@ -24,25 +24,16 @@ const codecProperty = "DEDUP_CODEC"
 const codecMask = 7 << 8
 
 // decoder converts the client's messages for the shared consumer.
-type decoder struct {
-	options *Options
-	copies  *push.Copies
-}
+type decoder struct{ options *Options }
 
 // decode converts a RocketMQ message to the broker-independent core.Message. It decompresses m in place.
 func (d decoder) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Topic = rmq.OriginalTopic(m, d.options.Namespace)
 	to.Err = d.restore(m)
 	to.Origin = rmq.DeadLetterSource(m)
-	seen := d.copies.AfterInterceptors(m)
-	if seen != m {
-		to.Err = d.restore(seen)
-	}
-	to.Fields = key.Message{
-		Topic: seen.Topic, Tag: seen.GetTags(), Keys: seen.GetKeys(), ID: seen.MsgId, Body: seen.Body, Source: seen,
-	}
+	to.Fields = key.Message{Topic: m.Topic, Tag: m.GetTags(), Keys: m.GetKeys(), ID: m.MsgId, Body: m.Body, Source: m}
 	to.Number = messageNumber(m)
-	to.Properties = seen
+	to.Properties = m
 	to.Redelivered = m.ReconsumeTimes > 0
 	to.Last = !d.options.orderly && m.ReconsumeTimes >= d.options.MaxReconsumeTimes
 }

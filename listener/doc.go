@@ -18,9 +18,8 @@
 //
 // Run blocks. An existing service can keep its client options and its calls of c.Start and c.Shutdown.
 //
-// If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way. If a framework makes
-// the consumer, see [DedupConcurrentListener.ConsumerOptions] and [DedupConcurrentListener.Attach]. Broadcasting
-// consumers are not supported.
+// If messages must run in the order of their queue, use [NewDedupOrderlyListener] in the same way. If a framework
+// creates the consumer, see [DedupConcurrentListener.Attach]. Broadcasting consumers are not supported.
 //
 // # Duplicates and failures
 //

@@ -15,7 +15,7 @@ func (l *base) SendWith(send func(context.Context, *primitive.Message, int32) er
 	l.sender.Use(send)
 }
 
-// ClientConsumerWarnings are the warnings for a consumer that is made without ConsumerOptions.
+// ClientConsumerWarnings are the warnings for a consumer that a framework creates.
 func (o Options) ClientConsumerWarnings() []string { return texts(o.warnings(false)) }
 
 // Warnings are the conflicts that the constructor logs.

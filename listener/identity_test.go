@@ -131,7 +131,7 @@ func TestAnUnwrappedCallbackBesideBatchesIsWarnedOf(t *testing.T) {
 	for _, wrapped := range []bool{false, true} {
 		var lines bytes.Buffer
 		r := newFixture(t, listener.Options{BatchSize: 8, Logger: slog.New(slog.NewTextHandler(&lines, nil))})
-		c := newPushConsumer(t, r.ConsumerOptions(unstarted()...)...)
+		c := newPushConsumer(t, unstarted(consumer.WithConsumeMessageBatchMaxSize(8))...)
 		refunds := func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return consumer.ConsumeSuccess, nil
 		}

@@ -81,7 +81,6 @@ type Listener interface {
 	Run(context.Context) error
 	Start(context.Context) error
 	Close() error
-	ConsumerOptions(...consumer.Option) []consumer.Option
 	Attach(context.Context, Stopper) error
 	Ready() <-chan struct{}
 	Probes() http.Handler
@@ -124,18 +123,17 @@ type base struct {
 
 	consumers *push.Factory
 	sender    *push.Sender
-	copies    push.Copies
 
 	explicit       push.Limits // the limits that the user has set in Options
 	limitsFixed    atomic.Bool // a consumer works with the limits, so they can no longer change
 	namespaceFixed atomic.Bool // another package has read the namespace
 
-	own         atomic.Pointer[pushConsumer] // the latest result of NewPushConsumer
-	attached    atomic.Pointer[Stopper]      // the argument of Attach
-	gaveOptions atomic.Bool                  // ConsumerOptions was called
+	own      atomic.Pointer[pushConsumer] // the latest result of NewPushConsumer
+	attached atomic.Pointer[Stopper]      // the argument of Attach
 
 	warnedOfSkips  sync.Once
 	warnedOfAttach sync.Once
+	warnedOfDrops  sync.Once
 
 	callbackFor func(*handler) Callback // returns the function that runs a batch concurrently or in order
 }
@@ -196,7 +194,7 @@ func (l *base) init(group string, s store.Store, o Options, callback func(*handl
 	return nil
 }
 
-func (l *base) decoder() decoder { return decoder{options: &l.options, copies: &l.copies} }
+func (l *base) decoder() decoder { return decoder{options: &l.options} }
 
 // broker describes RocketMQ, with the current options, to the shared consumer.
 func (l *base) broker() core.Broker[*primitive.MessageExt] {
@@ -231,7 +229,6 @@ func (l *base) initPush() {
 		Limits:        o.limits(),
 		Adopt:         l.adopt,
 		Sender:        l.sender,
-		Copies:        &l.copies,
 		HandledTopics: l.core.Handlers.Topics,
 		Decompress:    l.decoder().restore,
 		OnAttach:      l.core.Handlers.DisableFallback,

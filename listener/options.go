@@ -57,7 +57,7 @@ type Options struct {
 	Application string
 
 	// These four come from the options of the client. If you set one here, the client gets it, and another value in its
-	// options is refused. You must set them only if a framework makes the consumer without ConsumerOptions.
+	// options is refused. You must set them only if a framework creates the consumer.
 	Namespace         string        // WithNamespace; it is a part of every key
 	MaxReconsumeTimes int32         // WithMaxReconsumeTimes: how often a message is retried; default 16
 	ConsumeTimeout    time.Duration // WithConsumeTimeout: when a running message is sent back; default 15 minutes

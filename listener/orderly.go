@@ -31,7 +31,7 @@ const (
 	// lock. After this consumer has lost a queue, at least 40 seconds pass before another one can lock it.
 	maxQueueWait = 10 * time.Second
 	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
-	// checks the queue's lock. Only a framework's consumer without ConsumerOptions has batches.
+	// checks the queue's lock. Only a framework's consumer has batches.
 	batchTime = time.Second
 	// replayRetries is how often a replayed message is retried. The replays of all queues share the group's retry queue,
 	// so one that keeps failing must not block it.
@@ -58,9 +58,9 @@ var errDirect = errors.New("listener: a message that is resent directly could ov
 // Policy.StoreWait and Policy.BusyWait are cut to 10 s, after which the client checks its lock on the queue and the
 // wait begins again. A [dedup.Step] fails if it cannot save its result within those 10 s.
 //
-// If a framework makes the consumer without ConsumerOptions, the listener cannot publish dead letters, so a message
-// that should become one blocks its queue. It also cannot correct the framework's answer: the client skips a failed
-// message after ConsumeRetryLater, and with WithAutoCommit(false).
+// If a framework creates the consumer, the listener cannot publish dead letters, so a message that should become one
+// blocks its queue. It also cannot correct the framework's result: the client skips a failed message after
+// ConsumeRetryLater, and with WithAutoCommit(false).
 type DedupOrderlyListener struct {
 	base
 	queues orderedQueues
@@ -78,7 +78,6 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
 	}
-	l.consumers.Failures = l.queues.failuresOf
 	return l, nil
 }
 
@@ -201,7 +200,7 @@ func (l *DedupOrderlyListener) beginHead(ctx context.Context, r route, q *ordere
 	}
 	h.batch = l.core.NewRoutedBatch(r.Route, msgs[:1])
 	h.failures = l.queues.failuresOf(m)
-	h.body = l.copies.AfterInterceptors(m).Body
+	h.body = m.Body
 	q.begun = append(q.begun[:q.finished], m)
 	if q.early != nil {
 		l.core.Release(q.early)
@@ -223,11 +222,10 @@ func (l *DedupOrderlyListener) advance(
 ) bool {
 	// Reuse the batch, so that every attempt has the same key. Build a new one if the body differs, because middleware
 	// may split a message and pass each part on separately.
-	body := l.copies.AfterInterceptors(m).Body
-	isStale := h.batch.Items[0].Delivery.Err != nil || !bytes.Equal(body, h.body)
+	isStale := h.batch.Items[0].Delivery.Err != nil || !bytes.Equal(m.Body, h.body)
 	if h.action != 0 && h.action != core.DeadLetter && isStale {
 		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
-		h.body = body
+		h.body = m.Body
 	}
 	if h.action != core.DeadLetter {
 		l.deliver(ctx, c, r, h)
@@ -264,7 +262,7 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	}
 	policy := &it.Delivery.Policy
 	pauses[0] = min(pauses[0], policy.AttemptRetention-policy.Lease) // The saved steps must outlast the pause.
-	cannotRun := it.Delivery.Err != nil || r.expired
+	cannotRun := it.Delivery.Err != nil
 	if cannotRun && it.Result.Outcome == dedup.Deferred {
 		it.Result.Outcome = dedup.Failed // For example, the body cannot be decompressed. Waiting does not change that.
 	}
@@ -313,8 +311,7 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, r route, h *head)
 		}
 		if !l.sender.CanSend() {
 			h.deadEvent.Report(false)
-			return errors.New("to publish a dead letter, make the consumer with the listener's NewPushConsumer, " +
-				"or give your framework its ConsumerOptions")
+			return errors.New("to publish a dead letter, create the consumer with the listener's NewPushConsumer")
 		}
 		h.published = l.sender.SendDeadLetter(ctx, it.Source, int32(h.failures)+1)
 	}

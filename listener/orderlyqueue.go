@@ -54,7 +54,7 @@ type head struct {
 
 // pulledBacklog knows the later messages of a queue from the pulls of the client.
 type pulledBacklog struct {
-	consumer *push.Consumer // nil if a framework has made the consumer without ConsumerOptions
+	consumer *push.Consumer // nil if a framework has created the consumer
 }
 
 // WaitsFor implements [core.Backlog].

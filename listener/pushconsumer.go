@@ -32,8 +32,8 @@ import (
 //     that appears later is read from its oldest message.
 //   - The offsets are compared with the queues every five seconds, or once a minute while a queue is idle. One that
 //     is out of range is reported and moved, and a topic that was created again is read from its oldest message.
-//   - If an interceptor fails or panics, the messages that it has not passed on come again. It cannot turn the
-//     failure of a handler into a success.
+//   - Interceptors run around the handler, so they do not see skipped duplicates. If one fails or panics, its messages
+//     are retried. It cannot turn the failure of a handler into a success; see docs/rocketmq.md#interceptors.
 //   - The listener can send single messages to the retry topic and the dead-letter queue. So a finished message
 //     does not become a dead letter with the rest of its batch, and one that finds its key busy on its last
 //     retry gets all its retries again, up to 3 times. An orderly listener sends only dead letters.
@@ -41,12 +41,10 @@ import (
 // It prefetches about 64 MB of messages, unless you set WithPullThresholdSizeForTopic. Under a backlog it may claim the
 // next messages early, but runs no more callbacks for a topic than WithConsumeGoroutineNums allows.
 //
-// NewPushConsumer limits the client's built-in logger to errors, for the whole process, unless you have changed its
-// level or set ROCKETMQ_GO_LOG_LEVEL. For more, call rlog.SetLogLevel afterwards, or use [LogTo]. A logger from
-// rlog.SetLogger keeps its level, and the client may write message bodies to it.
+// Call [LogTo] first, because the client's built-in logger prints message bodies.
 func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
 	earlier := l.consumers.Current()
-	client, err := rocketmq.NewPushConsumer(l.consumers.OwnOptions(o)...)
+	client, err := rocketmq.NewPushConsumer(l.consumers.Options(o)...)
 	managed := l.consumers.Current()
 	if managed == earlier {
 		return nil, fmt.Errorf("listener: new push consumer: %w", push.ErrSecondConsumer)

@@ -32,7 +32,6 @@ func (l *DedupConcurrentListener) rescue(ctx context.Context, r route, items []*
 	for i, it := range items {
 		m := b.messages[i]
 		m.failedInOutage = b.isLast(m) && l.core.FailedInOutage(l.handlerContext, it) // This may ask the store.
-		b.timedOut = isExpired(ctx) && !r.expired
 		plan := planRescue(b, m)
 		switch plan.action {
 		case resend:

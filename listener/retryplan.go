@@ -29,7 +29,6 @@ type batchState struct {
 	mayMove    bool
 	regrouped  bool // see route.regrouped
 	otherGroup bool // The batch is another group's, and must not reach this group's retry topic or records.
-	timedOut   bool // A deadline of middleware has passed while the listener had the batch.
 	draining   bool // Shutdown has cut the batch short, so the client will ignore a request for a retry.
 }
 
@@ -66,14 +65,12 @@ type rescuePlan struct {
 // planRescue decides about one message of a batch, before [planRetry].
 //
 // A message without a handler is resent on any delivery. That separates it from its batch, so the client of this or
-// another member can choose its callback. The same happens if a deadline of middleware has ended a message's wait,
-// because a store outage would otherwise use up its retries within minutes.
+// another member can choose its callback.
 //
 // A message whose last retry has met a busy key or an outage is republished, or else runs here. It never runs here if
 // [dedup.RetryAfter] has delayed it.
 func planRescue(b batchState, m messageState) rescuePlan {
-	waitTimedOut := b.timedOut && m.isWorthWaiting() && m.result.Attempt == 0 && !m.direct
-	if waitTimedOut || errors.Is(m.deliveryErr, core.ErrNoHandler) {
+	if errors.Is(m.deliveryErr, core.ErrNoHandler) {
 		if !b.mayMove {
 			return rescuePlan{}
 		}
@@ -157,9 +154,6 @@ func (b batchState) nextAlone() []sendBack {
 
 // mustSplit reports whether the client's retry of the whole batch would do harm.
 func (b batchState) mustSplit() bool {
-	if b.regrouped { // The retry would also apply to messages that this call does not have.
-		return true
-	}
 	for _, m := range b.messages {
 		switch {
 		case m.moved: // It would be doubled.

@@ -72,19 +72,6 @@ func TestWhichMessagesAreRescued(t *testing.T) {
 			batchOf(noHandler.onRetry(testRetries)), rescuePlan{action: resend, level: 8},
 		},
 		"a message without a handler stays if it may not move": {batchOf(noHandler).notFromClient(), nothing},
-
-		"a wait that a deadline has ended uses no retry": {
-			batchOf(busyUntil(6)).afterTimeout(), rescuePlan{action: resend, level: 6},
-		},
-		"a deadline on the last delivery resends instead of republishing": {
-			batchOf(lastBusy).afterTimeout(), rescuePlan{action: resend, level: 8},
-		},
-		"after a deadline, a message that may not move does not run here": {
-			batchOf(lastBusy).afterTimeout().notFromClient(), nothing,
-		},
-		"a deadline after the claim uses a retry":          {batchOf(busy.claimed()).afterTimeout(), nothing},
-		"a deadline does not excuse a missing key":         {batchOf(cannotRun(ErrKey)).afterTimeout(), nothing},
-		"a deadline does not resend an operator's message": {batchOf(busy.fromOperator()).afterTimeout(), nothing},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := planRescue(c.batch, c.batch.messages[0]); got != c.want {
@@ -150,7 +137,6 @@ func TestWhichMessagesLeaveTheirBatch(t *testing.T) {
 		"a delayed message does not delay the others": {
 			batchOf(failed(), delayedTo(7)), alone(sendBack{0, 0}, sendBack{1, 7}),
 		},
-		"a regrouped batch is always split": {batchOf(ran(), failed()).afterRegrouping(), alone(sendBack{1, 0})},
 
 		"nothing leaves if the call is not the client's": {batchOf(dead(), delayedTo(7)).notFromClient(), together(7)},
 		"nothing leaves in a shutdown":                   {batchOf(dead(), delayedTo(7)).inShutdown(), together(7)},
@@ -339,11 +325,6 @@ func (b batchState) afterRegrouping() batchState {
 
 func (b batchState) ofOtherGroup() batchState {
 	b.otherGroup = true
-	return b
-}
-
-func (b batchState) afterTimeout() batchState {
-	b.timedOut = true
 	return b
 }
 

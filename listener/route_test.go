@@ -71,36 +71,23 @@ func TestTheOnlyCallbackOfAPlainConsumerTakesEveryTopic(t *testing.T) {
 
 func TestAHandlerGetsNoRetryOfAnotherTopic(t *testing.T) {
 	t.Parallel()
-	for name, subscribe := range map[string]func(*testing.T, *fixture) listener.Callback{
-		"Wrap with ConsumerOptions": func(t *testing.T, r *fixture) listener.Callback {
-			newPushConsumer(t, r.ConsumerOptions(unstarted()...)...)
-			return r.Wrap(r.callback())
-		},
-		"Subscribe": func(t *testing.T, r *fixture) listener.Callback {
-			cb := r.Each(r.handler())
-			if err := consumerOf(t, r, unstarted()...).Subscribe("orders", consumer.MessageSelector{}, cb); err != nil {
-				t.Error(err)
-			}
-			return cb
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newFixture(t, listener.Options{BatchSize: 8})
-			p := new(producer)
-			cb := subscribe(t, r)
-			r.sendingTo(p)
-			want(t, cb, success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
-			want(t, cb, success, 0, delivered("orders", "3", 1), delivered("refunds", "on its last retry", 16))
-			r.wantRan(t, "1", "3")
-			if len(p.sent) != 2 {
-				t.Errorf("got %d retries, want one for each refund", len(p.sent))
-			}
-			for _, m := range p.sent {
-				if m.Topic != "%RETRY%billing" || m.GetProperty(primitive.PropertyRetryTopic) != "refunds" {
-					t.Errorf("got %q, want a retry of a refund", m)
-				}
-			}
-		})
+	r := newFixture(t, listener.Options{BatchSize: 8})
+	cb := r.Each(r.handler())
+	if err := consumerOf(t, r, unstarted()...).Subscribe("orders", consumer.MessageSelector{}, cb); err != nil {
+		t.Error(err)
+	}
+	p := new(producer)
+	r.sendingTo(p)
+	want(t, cb, success, 0, delivered("orders", "1", 1), delivered("refunds", "2", 1))
+	want(t, cb, success, 0, delivered("orders", "3", 1), delivered("refunds", "on its last retry", 16))
+	r.wantRan(t, "1", "3")
+	if len(p.sent) != 2 {
+		t.Errorf("got %d retries, want one for each refund", len(p.sent))
+	}
+	for _, m := range p.sent {
+		if m.Topic != "%RETRY%billing" || m.GetProperty(primitive.PropertyRetryTopic) != "refunds" {
+			t.Errorf("got %q, want a retry of a refund", m)
+		}
 	}
 }
 

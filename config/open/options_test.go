@@ -54,9 +54,10 @@ func clientOptions(t *testing.T, c config.Config) reflect.Value {
 	must(t, err)
 	l, err := open.Listener(c, records, open.Options{})
 	must(t, err)
-	client, err := consumer.NewPushConsumer(l.ConsumerOptions(open.ConsumerOptions(c)...)...)
+	own, err := l.NewPushConsumer(open.ConsumerOptions(c)...)
 	must(t, err)
-	option := reflect.ValueOf(client).Elem().FieldByName("option")
+	client := reflect.ValueOf(own).Elem().FieldByName("PushConsumer").Elem()
+	option := client.Elem().FieldByName("option")
 	return reflect.NewAt(option.Type(), option.Addr().UnsafePointer()).Elem()
 }
 
@@ -87,6 +88,10 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		goroutines := c.RocketMQ.ConsumeGoroutines
+		if l.BatchSize == 1 {
+			goroutines *= 2 // The additional callbacks only claim early.
+		}
 		for field, want := range map[string]any{
 			"GroupName":                  strings.TrimPrefix(l.Namespace+"%"+c.RocketMQ.Group, "%"),
 			"Namespace":                  l.Namespace,
@@ -94,7 +99,7 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 			"ConsumeTimeout":             l.ConsumeTimeout,
 			"ConsumeMessageBatchMaxSize": l.BatchSize,
 			"FromWhere":                  consumer.ConsumeFromFirstOffset,
-			"ConsumeGoroutineNums":       c.RocketMQ.ConsumeGoroutines,
+			"ConsumeGoroutineNums":       goroutines,
 			"ConsumeOrderly":             false,
 			"Credentials": primitive.Credentials{
 				AccessKey: c.RocketMQ.AccessKey, SecretKey: c.RocketMQ.SecretKey.Reveal(),

@@ -26,8 +26,7 @@ type Options struct {
 }
 
 // EnsureRetryTopic creates the retry topic of group on every broker that lacks it. It needs an administrator. Call it
-// only if a framework makes the consumer without ConsumerOptions: the first retry of a new group would take 40 seconds
-// otherwise.
+// only if a framework creates the consumer: the first retry of a new group would take 40 seconds otherwise.
 //
 // Any number of processes may call it, at any time; an existing topic is not changed. It
 // returns when the name servers know the topic, and gives up after 30 seconds if ctx has no

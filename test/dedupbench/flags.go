@@ -38,7 +38,7 @@ const (
 	oursName        = "ours"
 	layeredName     = "layered"     // ours, with Redis in front of MySQL
 	compactName     = "compact"     // ours, with compact records in Redis
-	interceptedName = "intercepted" // ours, with an interceptor, which keeps an orderly listener from claiming early
+	interceptedName = "intercepted" // ours, with an interceptor
 	batchTxName     = "batch-tx"    // ours, with one transaction for a batch
 	fullSuffix      = "-full"       // appended to one of these names: the same consumer on a prefilled store
 

@@ -360,7 +360,8 @@ func (d *deployment) startOnRocketMQ(records store.Store, guard dedup.Options) m
 }
 
 func (d *deployment) startInFramework(l listener.Listener) {
-	c, err := rocketmq.NewPushConsumer(l.ConsumerOptions(d.rocketMQOptions()...)...)
+	identity := []consumer.Option{consumer.WithGroupName(d.group), consumer.WithInstance(store.NewOwner().String())}
+	c, err := rocketmq.NewPushConsumer(append(d.rocketMQOptions(), identity...)...)
 	d.must(err)
 	next := l.Wrap(d.callback)
 	middleware := func(ctx context.Context, batch ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

@@ -80,7 +80,7 @@ func TestBrokerAnInFlightDuplicateWaitsInTheRetryTopicAndIsSkipped(t *testing.T)
 func TestBrokerAGroupWithTheListenerOfAnotherRunsNothingAndLosesNothing(t *testing.T) {
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
-		s.ClientConsumer = true // ConsumerOptions would refuse it
+		s.ClientConsumer = true // The listener's NewPushConsumer would reject it.
 		audit := s.Group + "-audit"
 		s.createGroup(audit)
 		s.join(listener.Options{}, succeed)
@@ -116,7 +116,7 @@ func TestBrokerNamespacesWithEqualNamesShareNoKeys(t *testing.T) {
 func TestBrokerAListenerThatWasNotToldItsNamespaceRunsNothing(t *testing.T) {
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		s := newEnvIn(t, on, "tenantA", 1)
-		s.ClientConsumer = true // ConsumerOptions would refuse it
+		s.ClientConsumer = true // The listener's NewPushConsumer would reject it.
 		s.send("order")
 		told := s.deployment.Namespace
 		s.deployment.Namespace = ""

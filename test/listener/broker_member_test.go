@@ -32,7 +32,8 @@ type member struct {
 	left   bool
 }
 
-// newMember joins the group at p. subscribe is called before the start.
+// newMember joins the group at p. subscribe is called before the start. If only the start fails, it returns the member
+// with the error.
 func newMember(
 	p deployment, name string, records store.Store, o listener.Options, subscribe func(*member) error,
 	more ...consumer.Option,
@@ -67,12 +68,9 @@ func newMember(
 	if p.Alone {
 		options = append(options, consumer.WithStrategy(allQueues))
 	}
-	switch {
-	case p.ClientConsumer:
+	if p.ClientConsumer {
 		m.client, err = rocketmq.NewPushConsumer(options...)
-	case p.OwnStart:
-		m.client, err = rocketmq.NewPushConsumer(l.ConsumerOptions(options...)...)
-	default:
+	} else {
 		m.client, err = l.NewPushConsumer(options...)
 	}
 	if err != nil {

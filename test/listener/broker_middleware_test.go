@@ -22,22 +22,20 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 type (
 	message       = *primitive.MessageExt
 	consumeResult = consumer.ConsumeResult
 
-	// middleware is code between the client and the listener's callback, which it gets as next.
+	// middleware is code between the client and the handler.
 	middleware func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error)
 )
 
 // These are the places where middleware can stand.
 const (
-	inInterceptor    = "interceptor"
-	inFramework      = "framework"
-	inPlainFramework = "framework without ConsumerOptions"
+	inInterceptor = "interceptor" // around the handler
+	inFramework   = "framework"   // around the listener's callback
 )
 
 // badOrder is the only order whose handler may fail. Others come before and after it, in its batch and in its queue.
@@ -45,13 +43,14 @@ const badOrder = "queue0-2"
 
 // middlewareCase is what happens to badOrder with one middleware. All other orders must succeed once.
 type middlewareCase struct {
-	middleware  middleware
-	handle      func(ctx context.Context, run int) error // the handler of badOrder; nil succeeds
-	maxAttempts int
-	runs, dead  int  // how often badOrder runs, and how many dead letters there are
-	plainToo    bool // the listener copes with this middleware even without ConsumerOptions
-	unordered   bool // the middleware does not keep order, with any consumer
-	single      bool // the middleware would fail a whole batch with any consumer, so the test uses none
+	middleware       middleware
+	handle           func(ctx context.Context, run int) error // the handler of badOrder; nil succeeds
+	maxAttempts      int
+	runs, dead       int  // how often badOrder runs, and how many dead letters there are
+	inFramework      bool // the listener also copes with this middleware in a framework
+	notInInterceptor bool // an interceptor cannot do this; see the test of late calls
+	unordered        bool // the middleware does not keep order, with any consumer
+	single           bool // the middleware would fail a whole batch with any consumer, so the test uses none
 }
 
 func failsOnce(_ context.Context, run int) error {
@@ -141,11 +140,11 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 		defer cancel()
 		return next(ctx, msgs...)
 	})
-	var panicked atomic.Bool
+	var panicked, failed atomic.Bool
 	return map[string]middlewareCase{
-		"passes on a new context": {middleware: newContext, runs: 1, plainToo: true},
+		"passes on a new context": {middleware: newContext, runs: 1, inFramework: true},
 		"passes on a new context, and an order fails once": {
-			middleware: newContext, handle: failsOnce, runs: 2, plainToo: true,
+			middleware: newContext, handle: failsOnce, runs: 2, inFramework: true,
 		},
 		"passes on a new context and copies, and an error is permanent": {
 			middleware: func(_ context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
@@ -166,7 +165,7 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 			handle: failsOnce, runs: 2,
 		},
 		"answers ConsumeRetryLater":          {middleware: answering(retry), handle: failsOnce, runs: 2},
-		"answers SuspendCurrentQueueAMoment": {middleware: answering(consumer.SuspendCurrentQueueAMoment), handle: failsOnce, runs: 2, plainToo: true},
+		"answers SuspendCurrentQueueAMoment": {middleware: answering(consumer.SuspendCurrentQueueAMoment), handle: failsOnce, runs: 2, inFramework: true},
 		"answers Rollback":                   {middleware: answering(consumer.Rollback), handle: failsOnce, runs: 2},
 		"hides a failure":                    {middleware: answering(success), handle: failsOnce, runs: 2},
 		"answers Commit for a success": {
@@ -177,7 +176,7 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 				}
 				return result, err
 			},
-			runs: 1, plainToo: true,
+			runs: 1, inFramework: true,
 		},
 		"panics once": {
 			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
@@ -192,7 +191,7 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 			middleware: onlyForBadOrder(func(ctx context.Context, _ []message, _ listener.Callback) (consumeResult, error) {
 				return failureOf(ctx), nil
 			}),
-			dead: 1, single: true, plainToo: true,
+			dead: 1, single: true, inFramework: true,
 		},
 		"has a timeout that one order always reaches": {
 			middleware: deadline, handle: waitsForTheContext, maxAttempts: 2, runs: 2, dead: 1, single: true,
@@ -212,20 +211,20 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 			middleware: onlyForBadOrder(abandoning(timeout)), handle: waitsForTheContext, maxAttempts: 2, runs: 2, dead: 1,
 			single: true,
 		},
-		"answers at once, and calls the listener later": {
+		"answers at once, and calls next later": {
 			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 				time.AfterFunc(10*time.Millisecond, func() { _, _ = next(ctx, msgs...) })
 				return success, nil
 			},
-			runs: 1, plainToo: true, unordered: true,
+			runs: 1, inFramework: true, notInInterceptor: true, unordered: true,
 		},
-		"calls the listener for each message, and an error is permanent": {
+		"calls next for each message, and an error is permanent": {
 			middleware: oneByOne, handle: failsPermanently, runs: 1, dead: 1,
 		},
-		"calls the listener for each message, and one always fails": {
+		"calls next for each message, and one always fails": {
 			middleware: oneByOne, handle: failsAlways, runs: 1 + middlewareRetries, dead: 1,
 		},
-		"calls the listener for each message in parallel": {
+		"calls next for each message in parallel": {
 			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 				answers := make(chan consumeResult)
 				for _, m := range msgs {
@@ -240,7 +239,7 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 				}
 				return answer, nil
 			},
-			handle: failsOnce, runs: 2, plainToo: true, unordered: true,
+			handle: failsOnce, runs: 2, inFramework: true, unordered: true,
 		},
 		"commits its own work after a success, and an error is permanent": {
 			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
@@ -290,16 +289,26 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 				defer cancel()
 				return next(ctx, msgs...)
 			}),
-			dead: 1, single: true,
+			handle: waitsForTheContext, runs: 1 + middlewareRetries, dead: 1, single: true,
 		},
-		"calls the listener again after a failure": {
+		"fails once after the handler has succeeded": {
+			middleware: onlyForBadOrder(func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				result, err := next(ctx, msgs...)
+				if !failed.Swap(true) {
+					return result, errBoom
+				}
+				return result, err
+			}),
+			runs: 2,
+		},
+		"calls next again after a failure": {
 			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 				if result, err := next(ctx, msgs...); result == success {
 					return result, err
 				}
 				return next(ctx, msgs...)
 			},
-			handle: failsOnce, runs: 2, plainToo: true,
+			handle: failsOnce, runs: 2, inFramework: true,
 		},
 	}
 }
@@ -312,9 +321,9 @@ func TestBrokerMiddlewareCostsNoOrder(t *testing.T) {
 	skipRacyClient(t, "its orderly loop")
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
 		for name, c := range middlewareCases(t) {
-			for _, place := range []string{inInterceptor, inFramework, inPlainFramework} {
+			for _, place := range []string{inInterceptor, inFramework} {
 				for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
-					if place == inPlainFramework && !c.plainToo {
+					if (place == inFramework && !c.inFramework) || (place == inInterceptor && c.notInInterceptor) {
 						continue
 					}
 					t.Run(name+"/"+place+"/"+kind, func(t *testing.T) {
@@ -359,7 +368,7 @@ func (c middlewareCase) run(s *testEnv, place string, orderly bool) {
 	}
 	wait.Until(s.t, "every order has succeeded or is a dead letter", func() bool {
 		lost, _ := s.tally(succeeding)
-		return lost == 0 && s.dead() >= c.dead
+		return lost == 0 && s.dead() >= c.dead && (s.runs(badOrder) >= c.runs || stalls.Count() > 0)
 	})
 	s.wantRuns(s.t, 1, others...)
 	// After a stall, a timeout can expire before the handler starts.
@@ -368,58 +377,6 @@ func (c middlewareCase) run(s *testEnv, place string, orderly bool) {
 	}
 	if got := s.dead(); got != c.dead {
 		s.t.Errorf("got %d dead letters, want %d", got, c.dead)
-	}
-}
-
-func TestBrokerADeadlineOfMiddlewareUsesNoRetryInAnOutage(t *testing.T) {
-	tier.Require(t, tier.Full)
-	skipRacyClient(t, "its orderly loop")
-	onRmqtest(t, func(t *testing.T, on brokerKind) {
-		for _, place := range []string{inInterceptor, inFramework} {
-			for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
-				t.Run(place+"/"+kind, func(t *testing.T) {
-					t.Parallel()
-					s := newEnv(t, on, 1)
-					records := &downStore{Store: s.records}
-					s.records = records
-					var calls atomic.Int64
-					deadline := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
-						const deliveries = 4 * (1 + middlewareRetries) // more than a message gets, even if it is republished
-						records.down.Store(calls.Add(1) <= deliveries)
-						if records.down.Load() {
-							var cancel context.CancelFunc
-							ctx, cancel = context.WithTimeout(ctx, 50*time.Millisecond)
-							defer cancel()
-						}
-						return next(ctx, msgs...)
-					}
-					s.send("order")
-					s.consumeThrough(deadline, place, orderly, listener.Options{BatchSize: 1}, succeed, s.Topic)
-					wait.Until(t, "the order has run or is a dead letter", func() bool {
-						return s.count(outcome(dedup.Ran))+s.dead() > 0
-					})
-					s.wantRuns(t, 1, "order")
-				})
-			}
-		}
-	})
-}
-
-// downStore is a store that refuses claims while it is down.
-type downStore struct {
-	store.Store
-	down atomic.Bool
-}
-
-func (s *downStore) Unwrap() store.Store { return s.Store }
-
-func (s *downStore) Claim(ctx context.Context, claims []store.Claim) {
-	if !s.down.Load() {
-		s.Store.Claim(ctx, claims)
-		return
-	}
-	for i := range claims {
-		claims[i].Err = &store.Error{Driver: "test", Op: "claim", Class: store.NotApplied, Err: errBoom}
 	}
 }
 
@@ -432,31 +389,96 @@ func TestBrokerRetriesPassTheMiddlewareOfTheirOwnTopic(t *testing.T) {
 		return next(context.WithValue(ctx, tenantKey{}, msgs[0].Topic), msgs...)
 	}
 	onRmqtest(t, func(t *testing.T, on brokerKind) {
-		for _, place := range []string{inInterceptor, inFramework} {
-			t.Run(place, func(t *testing.T) {
+		s := newEnv(t, on, 1)
+		topics := []string{s.Topic, s.Topic + "-refunds"}
+		s.createTopic(topics[1], 1)
+		all := ids("order", 64)
+		for i, id := range all {
+			m := order("%RETRY%"+s.Group, id)
+			m.WithProperty(primitive.PropertyRetryTopic, topics[i%2])
+			m.WithProperty(primitive.PropertyMaxReconsumeTimes, "16")
+			s.deliver(m)
+		}
+		s.consumeThrough(setTenant, inInterceptor, false, listener.Options{BatchSize: 32},
+			func(ctx context.Context, m message) error {
+				if tenant := ctx.Value(tenantKey{}); tenant != m.Topic || m.ReconsumeTimes > 0 {
+					t.Errorf("%s of %s runs for %v after %d retries, want its own topic and none",
+						m.GetKeys(), m.Topic, tenant, m.ReconsumeTimes)
+				}
+				return nil
+			}, topics...)
+		wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) >= len(all) })
+		s.wantRuns(t, 1, all...)
+	})
+}
+
+// An interceptor that passes a message on after it has returned is too late for the claim, and for the acknowledgement.
+func TestBrokerAMessageThatAnInterceptorPassesOnTooLateIsNotLost(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "its orderly loop")
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
+			t.Run(kind, func(t *testing.T) {
 				t.Parallel()
 				s := newEnv(t, on, 1)
-				topics := []string{s.Topic, s.Topic + "-refunds"}
-				s.createTopic(topics[1], 1)
-				all := ids("order", 64)
-				for i, id := range all {
-					m := order("%RETRY%"+s.Group, id)
-					m.WithProperty(primitive.PropertyRetryTopic, topics[i%2])
-					m.WithProperty(primitive.PropertyMaxReconsumeTimes, "16")
-					s.deliver(m)
-				}
-				s.consumeThrough(setTenant, place, false, listener.Options{BatchSize: 32},
-					func(ctx context.Context, m message) error {
-						if tenant := ctx.Value(tenantKey{}); tenant != m.Topic || m.ReconsumeTimes > 0 {
-							t.Errorf("%s of %s runs for %v after %d retries, want its own topic and none",
-								m.GetKeys(), m.Topic, tenant, m.ReconsumeTimes)
+				late := make(chan func(), 1)
+				firstIsLate := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+					if msgs[0].ReconsumeTimes > 0 {
+						return next(ctx, msgs...)
+					}
+					late <- func() {
+						if _, err := next(ctx, msgs...); err == nil {
+							t.Error("got no error from the late call")
 						}
-						return nil
-					}, topics...)
-				wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) >= len(all) })
-				s.wantRuns(t, 1, all...)
+					}
+					return success, nil
+				}
+				s.send("order")
+				s.consumeThrough(firstIsLate, inInterceptor, orderly, listener.Options{BatchSize: 1}, succeed, s.Topic)
+				wait.Until(t, "the order is dropped", func() bool { return s.count(outcome(dedup.Skipped)) == 1 })
+				(<-late)()
+				wait.Until(t, "the order is retried, or a dead letter if orderly", func() bool {
+					return (orderly && s.dead() == 1) || (!orderly && s.count(outcome(dedup.Ran)) == 1)
+				})
 			})
 		}
+	})
+}
+
+func TestBrokerWithTraceReportsEachRun(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "Shutdown")
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
+		traceTopic := s.Topic + "-trace"
+		s.createTopic(traceTopic, 1)
+		var mu sync.Mutex
+		var results []string // "success/code" of each trace record that follows a run
+		reader := &testEnv{t: t, deployment: s.deployment, broker: s.broker, records: s.records}
+		reader.Group += "-trace"
+		reader.createGroup(reader.Group)
+		reader.joinWith(listener.Options{Key: listener.DefaultKey()}, func(m *member) error {
+			return m.client.Subscribe(traceTopic, listener.Tags(), m.Each(func(_ context.Context, m message) error {
+				mu.Lock()
+				defer mu.Unlock()
+				for record := range strings.SplitSeq(string(m.Body), "\x02") {
+					if fields := strings.Split(record, "\x01"); fields[0] == "SubAfter" {
+						results = append(results, fields[4]+"/"+fields[6])
+					}
+				}
+				return nil
+			}))
+		})
+		trace := consumer.WithTrace(&primitive.TraceConfig{
+			TraceTopic: traceTopic, GroupName: s.Group, NamesrvAddrs: []string{s.NameServer},
+		})
+		s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, failingFirst(1)) }, trace)
+		s.send("order")
+		wait.Until(t, "the trace has a failure and a success", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return slices.Contains(results, "false/4") && slices.Contains(results, "true/0")
+		})
 	})
 }
 
@@ -488,17 +510,14 @@ func (s *testEnv) consumeThrough(
 
 	options := []consumer.Option{
 		consumer.WithNameServer([]string{s.NameServer}), consumer.WithGroupName(s.Group),
-		consumer.WithInstance(s.instance(strings.ReplaceAll(place, " ", "-"))), consumer.WithConsumerOrder(orderly),
+		consumer.WithInstance(s.instance(place)), consumer.WithConsumerOrder(orderly),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithMaxReconsumeTimes(middlewareRetries),
 		consumer.WithConsumeMessageBatchMaxSize(o.BatchSize), consumer.WithSuspendCurrentQueueTimeMillis(10 * time.Millisecond),
 	}
 	var c rocketmq.PushConsumer
-	switch place {
-	case inInterceptor:
+	if place == inInterceptor {
 		c, err = l.NewPushConsumer(append(options, consumer.WithInterceptor(m.intercept))...)
-	case inFramework:
-		c, err = rocketmq.NewPushConsumer(l.ConsumerOptions(options...)...)
-	default:
+	} else {
 		c, err = rocketmq.NewPushConsumer(options...)
 	}
 	must(err)

@@ -76,7 +76,6 @@ type deployment struct {
 	Topic, Group      string          // without it
 	Levels            []time.Duration // the broker's delays
 	ClientConsumer    bool            // members use the client's own consumer, not that of their listener
-	OwnStart          bool            // members call the consumer's Start instead of Run, which needs the store
 	Alone             bool            // members take all queues, because a broker may still list one that was killed
 	LongTimeouts      bool            // leases and timeouts outlast the stalls of a slow machine
 }

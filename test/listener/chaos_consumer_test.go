@@ -93,12 +93,18 @@ func (s *chaosWorker) join() (leave func() error, err error) {
 func (s *chaosWorker) register(
 	p deployment, records store.Store, o dedup.Observer, subscribe func(*member) error,
 ) (leave func() error, err error) {
-	p.OwnStart = true // The store may be down.
 	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
 		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, subscribe,
 		consumer.WithConsumeGoroutineNums(8))
-	if err != nil {
+	if m == nil {
 		return nil, err
+	}
+	if err != nil { // The store may be down. The process keeps trying, as it would if a supervisor restarted it.
+		go func() {
+			for m.client.Start() != nil {
+				time.Sleep(100 * time.Millisecond)
+			}
+		}()
 	}
 	return m.drain, nil
 }

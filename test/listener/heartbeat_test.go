@@ -17,7 +17,7 @@ func TestShutdownWaitsForTheAnswerToAHeartbeat(t *testing.T) {
 		t.Skip("the client's Shutdown races with its own rebalance")
 	}
 	t.Parallel()
-	for name, plain := range map[string]bool{"with ConsumerOptions": false, "without": true} {
+	for name, plain := range map[string]bool{"the listener's consumer": false, "a plain consumer": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newEnv(t, inProcess, 1)

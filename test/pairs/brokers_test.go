@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -107,12 +108,7 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 		batchSize, maxReconsumeTimes := b.limits()
 		options = append(options, consumer.WithConsumeMessageBatchMaxSize(batchSize), consumer.WithMaxReconsumeTimes(maxReconsumeTimes))
 	}
-	newPushConsumer := l.NewPushConsumer
-	if b.s.is("push consumer", "framework") {
-		options = l.ConsumerOptions(options...)
-		newPushConsumer = rocketmq.NewPushConsumer
-	}
-	c, err := newPushConsumer(options...)
+	c, err := l.NewPushConsumer(options...)
 	if err != nil {
 		return err
 	}
@@ -121,22 +117,13 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
-	if !b.s.is("push consumer", "framework") {
-		return l.Run(ctx)
-	}
-	if err := l.Attach(context.WithoutCancel(ctx), c); err != nil {
-		return err
-	}
-	if err = c.Start(); err == nil {
-		<-ctx.Done()
-	}
-	return errors.Join(err, l.Close())
+	return l.Run(ctx)
 }
 
 func (b *rocketMQ) intercept(ctx context.Context, request, reply any, next primitive.Invoker) error {
 	call := b.s.record(hookCalls)
 	if call == 1 && b.s.is("client hook", "fails once") {
-		return errFailure
+		return dedup.NotStarted(errFailure) // Without the mark, the failure would count like one of the handler.
 	}
 	if b.s.is("client hook", "replaces the context") {
 		ctx = context.Background()

@@ -29,7 +29,7 @@ var dimensions = space{
 		"any client",
 	},
 	"subject":       {"first in its queue", "claimed early"},
-	"push consumer": {"limits in Options", "limits in the client's options", "framework"},
+	"push consumer": {"limits in Options", "limits in the client's options"},
 	"client hook":   {"none", "passes", "fails once", "replaces the context", "passes one by one"},
 	"BatchSize":     {"1", "8"},
 	"topics":        {"one", "two", "one is added", "one is dropped"},
@@ -182,8 +182,7 @@ func (s space) pairwiseCases() (cases []testCase) {
 func (c testCase) covers() func(pair) bool {
 	runs := len(c.remedies()) == 0 && c.expect().runs > 0
 	inEffect := maps.Clone(c)
-	intercepted := !c.is("client hook", "none") || c.is("push consumer", "framework")
-	if !c.hasPrevious() || c.inTx() || c.shadow() || (c.orderly() && intercepted) {
+	if !c.hasPrevious() || c.inTx() || c.shadow() {
 		inEffect["subject"] = "first in its queue"
 	}
 	return func(p pair) bool { return runs && p.in(inEffect) }

@@ -216,10 +216,14 @@ func (m *Machine) returned(in Input) Action {
 	if m.cancelCause == ErrLeaseLost && !errors.Is(in.Err, ErrLeaseLost) {
 		m.Result.Err = fmt.Errorf("%w: %w", ErrLeaseLost, in.Err)
 	}
-	m.HasRun = in.ErrorKind != NotStarted
-	if !m.HasRun {
+	switch in.ErrorKind {
+	case NotStarted:
 		m.Result.Outcome = Deferred
+	case Dropped:
+		m.Result.Outcome = Skipped
+		m.Result.Err = in.Err
 	}
+	m.HasRun = m.Result.Outcome == Failed
 	m.permanent = in.ErrorKind == PermanentError && !m.Result.Unprotected
 	m.notAtFault = in.Aborted != nil || in.ErrorKind == NotAtFault || m.cancelCause == ErrLeaseLost ||
 		(m.cancelCause == ErrMaxConsumeTime && m.startedLate())

@@ -13,7 +13,7 @@ type callback = func(context.Context, ...*primitive.MessageExt) (consumer.Consum
 
 // SubscribeWrapped subscribes to all tags of a topic with cb, and puts wrap directly below the client, where it sees
 // every call. c is a plain consumer or that of a listener, and must not have started. A listener's own consumer accepts
-// no function around its callback, and an interceptor would turn early claims off.
+// no function around its callback, and an interceptor does not see duplicates.
 func SubscribeWrapped(c rocketmq.PushConsumer, topic string, cb callback, wrap func(callback) callback) error {
 	field := reflect.ValueOf(c).Elem().FieldByName("PushConsumer")
 	if !field.IsValid() {

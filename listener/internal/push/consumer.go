@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -31,14 +30,15 @@ type Consumer struct {
 	brokers  rmq.GroupClient
 	monitor  *monitor
 	log      *slog.Logger
-	current  *atomic.Pointer[Consumer] // the only consumer of the listener that may get queues
 	pulled   pulledMessages
 	last     lastOffsets
 	doubled  bool // the client starts twice as many callbacks as the settings say
 
+	interceptor primitive.Interceptor // the chain of the user's interceptors, or nil
+
 	mu          sync.Mutex // guards the fields below, and is held while a topic is prepared
 	stopMonitor func()     // nil until the consumer has started
-	push        Stopper    // the push consumer; nil until Start or Prepare
+	push        Stopper    // the push consumer; nil until Start
 	stopped     bool
 }
 
@@ -121,22 +121,6 @@ func (c *Consumer) Start(
 	return nil
 }
 
-// Prepare is Start for a consumer that a framework starts, before or after this call. It commits the group's initial
-// offsets and creates its retry topic.
-func (c *Consumer) Prepare(ctx context.Context, push Stopper, topics map[string]consumer.MessageSelector) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.push = push
-	if c.stopped || len(topics) == 0 {
-		return nil
-	}
-	if err := c.prepareAll(ctx, topics); err != nil {
-		return err
-	}
-	c.ensureMonitor()
-	return nil
-}
-
 // CheckNewTopic checks the key setting and the selector of a new subscription, and commits its initial offsets. It does
 // nothing before the start, which does all that for every topic.
 func (c *Consumer) CheckNewTopic(topic string, selector consumer.MessageSelector) error {
@@ -164,7 +148,7 @@ func (c *Consumer) Shutdown(push Stopper) error {
 	return Shutdown(push)
 }
 
-// subscriptions returns the selectors by topic, or nil before Start or Prepare.
+// subscriptions returns the selectors by topic, or nil before Start.
 func (c *Consumer) subscriptions() map[string]consumer.MessageSelector {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -192,28 +176,18 @@ func (c *Consumer) assign(group, id string, all []*primitive.MessageQueue, ids [
 	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
 }
 
-// ensurePrepared commits a topic's initial offsets if Start has not, as when a framework starts the consumer.
+// ensurePrepared commits a topic's initial offsets if the monitor does not have the topic, as when it was
+// subscribed during the start.
 func (c *Consumer) ensurePrepared(topic string) error {
-	if c.current.Load() != c {
-		return ErrSecondConsumer
-	}
 	if _, prepared := c.monitor.topics.Load(topic); prepared {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil || c.stopped {
-		return cmp.Or(c.err, errors.New("the listener was shut down"))
+	if c.stopped {
+		return errors.New("the listener was shut down")
 	}
-	c.ensureMonitor()
 	return c.prepareLater(topic, cmp.Or(Subscriptions(c.push)[topic], allTags))
-}
-
-// ensureMonitor starts the offset monitor unless it is running. The caller must hold mu.
-func (c *Consumer) ensureMonitor() {
-	if c.stopMonitor == nil {
-		c.stopMonitor = c.monitor.start()
-	}
 }
 
 // prepareAll prepares the topics of a start, and then the retry topic. The names have no namespace.

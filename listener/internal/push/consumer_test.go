@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -122,44 +121,12 @@ func TestATopicIsPreparedAgainAfterItsSubscriptionHasEnded(t *testing.T) {
 	})
 }
 
-func TestAConsumerWithUnknownSubscriptionsIsMonitoredAndStopped(t *testing.T) {
-	for name, ownStart := range map[string]bool{"the user starts it": true, "the user wraps it": false} {
-		t.Run(name, func(t *testing.T) {
-			withMember(t, func(t *testing.T, m *member) {
-				wrapper := struct{ rocketmq.PushConsumer }{m.client}
-				if !ownStart {
-					must(t, m.Start(t.Context(), wrapper, map[string]consumer.MessageSelector{"orders": allTags}))
-				}
-				m.wantRebalance(ordersTopic, 0, 1)
-				m.wantPoll()
-				m.setQueue(fakeQueue{offset: 5, oldest: 7, end: 9})
-				m.wantPoll("from=5 to=7")
-				must(t, m.Shutdown(wrapper))
-				wantEqual(t, "shutdowns", m.client.shutdowns, 1)
-			})
-		})
-	}
-}
-
-func TestAConsumerThatMayNotRunGetsNoQueues(t *testing.T) {
-	for log, refuse := range map[string]func(*member){
-		"was shut down": func(m *member) { must(m.t, m.Shutdown(m.client)) },
-		"serves another consumer": func(m *member) {
-			m.run()
-			m.configure()
-		},
-		"broadcasting": func(m *member) {
-			m.configure(consumer.WithConsumerModel(consumer.BroadCasting))
-			wantError(m.t, m.Err(), "broadcasting")
-		},
-	} {
-		withMember(t, func(t *testing.T, m *member) {
-			refuse(m)
-			m.wantRebalance(ordersTopic)
-			m.wantLog(t, log)
-			wantEqual(t, "the client's model", m.applied.ConsumerModel, consumer.Clustering)
-		})
-	}
+func TestAStoppedConsumerGetsNoQueuesOfANewTopic(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		must(t, m.Shutdown(m.client))
+		m.wantRebalance(ordersTopic)
+		m.wantLog(t, "was shut down")
+	})
 }
 
 func TestTheUsersStrategySharesTheQueues(t *testing.T) {

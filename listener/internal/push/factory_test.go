@@ -24,30 +24,25 @@ func TestANewConsumerReplacesOnlyOneThatIsNotRunning(t *testing.T) {
 		m.configure()
 		m.run()
 		m.configure()
-		m.applied.Resolver.Resolve() // The client does this every two minutes.
 		wantEqual(t, "attached consumers", m.attached, 2)
 		must(t, m.Shutdown(m.client))
 		m.configure()
-		m.applied.Resolver.Resolve()
 		wantEqual(t, "attached consumers after a shutdown", m.attached, 3)
 		m.run()
 	})
 }
 
 func TestTheClientsHooksFitTheListener(t *testing.T) {
-	type outcome struct {
-		batchSize, kept, sent, intercepted int
-		result                             consumer.ConsumeResult
-	}
+	type outcome struct{ batchSize, kept, sent, intercepted int }
 	for name, c := range map[string]struct {
 		orderly   bool
 		batchSize int
 		want      outcome
 	}{
-		"single messages": {false, 1, outcome{1, 2, 0, 2, consumer.ConsumeRetryLater}},
-		"batches":         {false, 2, outcome{2, 1, 1, 2, consumer.ConsumeRetryLater}},
-		"orderly":         {true, 1, outcome{1, 1, 1, 2, consumer.SuspendCurrentQueueAMoment}},
-		"orderly batches": {true, 2, outcome{1, 1, 1, 2, consumer.SuspendCurrentQueueAMoment}},
+		"single messages": {false, 1, outcome{1, 2, 0, 2}},
+		"batches":         {false, 2, outcome{2, 1, 1, 2}},
+		"orderly":         {true, 1, outcome{1, 1, 1, 2}},
+		"orderly batches": {true, 2, outcome{1, 1, 1, 2}},
 	} {
 		withMember(t, func(t *testing.T, m *member) {
 			var got outcome
@@ -64,19 +59,11 @@ func TestTheClientsHooksFitTheListener(t *testing.T) {
 			kept, err := m.applied.filterHooks[0](pullOf(retryTopic, ordersTopic, "shop%refunds", ordersTopic))
 			must(t, err)
 			m.wantLog(t, "consumerGroup=billing topic=refunds")
-			var reply consumer.ConsumeResultHolder
-			fail := m.factory.Copies.OnOriginals(func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-				return consumer.ConsumeRetryLater, nil
-			})
-			hideFailure := func(ctx context.Context, request, _ any) error {
-				_, err := fail(ctx, request.(messageList)...)
-				return err
-			}
-			must(t, primitive.ChainInterceptors(m.applied.Interceptors...)(t.Context(), kept, &reply, hideFailure))
+			wantEqual(t, "the interceptors that the client calls", len(m.applied.Interceptors), 0)
+			must(t, m.factory.Interceptor()(t.Context(), kept, nil, func(context.Context, any, any) error { return nil }))
 			got.batchSize = m.applied.ConsumeMessageBatchMaxSize
 			got.kept = len(kept)
 			got.sent = len(m.broker.received(remoting.SendMessage, "topic"))
-			got.result = reply.ConsumeResult
 			wantEqual(t, name, got, c.want)
 		})
 	}
@@ -150,7 +137,7 @@ func TestRequestsUseTheClientsCredentialsAndTLS(t *testing.T) {
 func TestEachConsumerHasItsOwnInstanceName(t *testing.T) {
 	f := &Factory{Listener: rmq.Settings{Group: "billing", Log: discard}, Sender: new(Sender), OnAttach: func() {}}
 	instance := func() string {
-		c, err := consumer.NewPushConsumer(f.OwnOptions([]consumer.Option{consumer.WithNameServer([]string{"127.0.0.1:1"})})...)
+		c, err := consumer.NewPushConsumer(f.Options([]consumer.Option{consumer.WithNameServer([]string{"127.0.0.1:1"})})...)
 		must(t, err)
 		return *PrivateField[string](c, "defaultConsumer", "option", "ClientOptions", "InstanceName")
 	}

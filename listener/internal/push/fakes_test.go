@@ -345,7 +345,6 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 			Listener:      settings,
 			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
 			Sender:        NewSender(settings, 3, func(int32) int { return 3 }),
-			Copies:        new(Copies),
 			Adopt:         func(Limits) (rmq.Settings, error) { return m.factory.Listener, nil },
 			HandledTopics: func() []string { return []string{"orders"} },
 			Decompress:    func(*primitive.MessageExt) error { return nil },
@@ -369,10 +368,9 @@ func (m *member) configure(more ...consumer.Option) {
 		consumer.WithMaxReconsumeTimes(-1), consumer.WithConsumeTimeout(15 * time.Minute),
 		consumer.WithNameServer([]string{m.broker.address}),
 	}
-	for _, o := range slices.Concat(defaults, m.factory.OwnOptions(more)) {
+	for _, o := range slices.Concat(defaults, m.factory.Options(more)) {
 		reflect.ValueOf(o).Call([]reflect.Value{options})
 	}
-	options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver).Resolve()
 	must(m.t, m.applied.copyFrom(options.Elem()))
 	m.Consumer = m.factory.Current()
 	// Even under synctest, a dial times out in real time.

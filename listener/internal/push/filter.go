@@ -13,15 +13,17 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
+// retryPause is how long an orderly consumer waits after the sending of a dead letter has failed.
+const retryPause = time.Second
+
 // pullFilter sees the messages of each pull before the client forms batches of them.
 type pullFilter struct {
-	hooks       []hooks.FilterMessageHook // the user's filter hooks
-	namespace   string
-	orderly     bool
-	batches     bool            // the batch size is above 1
-	intercepted bool            // interceptors or a framework stand between the client and the listener
-	pulled      *pulledMessages // nil unless the listener claims the next message early
-	last        *lastOffsets    // nil unless the consumer is orderly
+	hooks     []hooks.FilterMessageHook // the user's filter hooks
+	namespace string
+	orderly   bool
+	batches   bool            // the batch size is above 1
+	pulled    *pulledMessages // nil unless the consumer is orderly
+	last      *lastOffsets    // nil unless the consumer is orderly
 
 	subscriptions func() map[string]consumer.MessageSelector // returns nil if they are unknown
 	handledTopics func() []string
@@ -57,7 +59,7 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 		f.last.set(*pull.MQ, msgs[len(msgs)-1].QueueOffset)
 	}
 	if pull.MQ.Topic == rmq.RetryPrefix+f.sender.group {
-		return f.separateTopics(f.checkRetries(msgs)), nil
+		return f.checkRetries(msgs), nil
 	}
 	if f.pulled != nil && len(msgs) > 1 {
 		f.pulled.add(*pull.MQ, msgs)
@@ -100,26 +102,6 @@ func (f *pullFilter) checkRetries(msgs []*primitive.MessageExt) (kept []*primiti
 		}
 		sent := f.sender.SendBack(context.Background(), m, 0)
 		if !sent {
-			kept = append(kept, m)
-		}
-	}
-	return kept
-}
-
-// separateTopics returns the retries that have the topic of the first one. It publishes the others again, without a
-// delay and with their retry counts, because middleware may differ between topics. Without middleware or batches, it
-// returns all messages.
-//
-// Client bug: the client passes a whole batch of retries to the callback of its first message
-// (TestClientMixesTopicsInABatchOfRetries).
-func (f *pullFilter) separateTopics(msgs []*primitive.MessageExt) (kept []*primitive.MessageExt) {
-	if !f.intercepted || !f.batches || f.orderly {
-		return msgs
-	}
-	for _, m := range msgs {
-		differs := rmq.OriginalTopic(m, f.namespace) != rmq.OriginalTopic(msgs[0], f.namespace)
-		moved := differs && f.sender.SendRetry(context.Background(), m, 0, m.ReconsumeTimes)
-		if !moved {
 			kept = append(kept, m)
 		}
 	}

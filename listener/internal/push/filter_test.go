@@ -54,7 +54,6 @@ func completeFilter(f pullFilter, sender *Sender, log *slog.Logger) *pullFilter 
 func TestThePullFilterDropsOnlyWhatIsFilteredOrSent(t *testing.T) {
 	const (
 		retry      = "%RETRY%billing retries=2 level=4 republished="
-		again      = "%RETRY%billing retries=1 level=0 republished="
 		deadLetter = "%DLQ%billing retries=2 level= republished="
 	)
 	fail := func(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
@@ -74,10 +73,6 @@ func TestThePullFilterDropsOnlyWhatIsFilteredOrSent(t *testing.T) {
 		"without batches the client sends back": {kept: "refunds orders shop%stock old"},
 		"a retry is sent back alone if it would fail later ones": {
 			filter: pullFilter{batches: true}, kept: "orders shop%stock old", sent: []string{retry},
-		},
-		"with middleware, a batch has one topic": {
-			filter: pullFilter{batches: true, intercepted: true}, kept: "orders",
-			sent: []string{retry, again, again},
 		},
 		"a refused retry is kept": {filter: pullFilter{batches: true}, refusals: 1, kept: "refunds orders shop%stock old"},
 		"a refused dead letter is sent again": {

@@ -98,7 +98,7 @@ func (f *fixture) newConsumer(more ...consumer.Option) plainConsumer {
 }
 
 // start runs a consumer until the test ends. first handles its first call, and all later calls succeed.
-func (f *fixture) start(first push.Callback, more ...consumer.Option) plainConsumer {
+func (f *fixture) start(first listener.Callback, more ...consumer.Option) plainConsumer {
 	var called atomic.Bool
 	callback := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		f.calls <- msgs[0].GetKeys()
@@ -127,7 +127,7 @@ func (f *fixture) stop(c plainConsumer) {
 	f.must(c.Shutdown())
 }
 
-func returning(result consumer.ConsumeResult, err error) push.Callback {
+func returning(result consumer.ConsumeResult, err error) listener.Callback {
 	return func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) { return result, err }
 }
 

@@ -134,7 +134,7 @@ func (m *monitor) poll(ctx context.Context) {
 func (m *monitor) subscribedTopics() (topics []*topicState) {
 	subscriptions := Subscriptions(m.client)
 	for topic, state := range m.topics.Range {
-		if _, subscribed := subscriptions[topic.(string)]; subscribed || subscriptions == nil {
+		if _, subscribed := subscriptions[topic.(string)]; subscribed {
 			topics = append(topics, state.(*topicState))
 		} else {
 			m.topics.Delete(topic)

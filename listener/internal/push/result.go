@@ -10,37 +10,42 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// Callback is the function type that a push consumer subscribes with.
-type Callback = func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)
-
 // DeadLetterLevel is the delay level that sends a message straight to the
 // dead-letter queue.
 const DeadLetterLevel = -1
 
-var errRetryLater = errors.New("listener: the callback did not answer ConsumeSuccess")
+var errRetryLater = errors.New("listener: the callback or an interceptor did not return ConsumeSuccess")
 
 // AsError turns the two results of a client callback into one error. Only a success without an error is nil.
 //
 // Client bug: the client acknowledges a batch whose callback returns an error with the zero result
 // (TestClientAcknowledgesAfterAnError).
 func AsError(r consumer.ConsumeResult, err error, orderly bool) error {
-	if err == nil && !isSuccess(r, orderly) {
+	success := r == consumer.ConsumeSuccess || (orderly && r == consumer.Commit)
+	if err == nil && !success {
 		return errRetryLater
 	}
 	return err
 }
 
-// isSuccess reports whether a callback means its result as a success.
-func isSuccess(r consumer.ConsumeResult, orderly bool) bool {
-	return r == consumer.ConsumeSuccess || (orderly && r == consumer.Commit)
-}
-
-// failure returns the result with which a callback asks for a retry.
-func failure(orderly bool) consumer.ConsumeResult {
-	if orderly {
-		return consumer.SuspendCurrentQueueAMoment
+// SetResult tells interceptors the result of a handler in the ways in which the client tells them that of a callback.
+// It returns the error that they get.
+func SetResult(reply *consumer.ConsumeResultHolder, c *primitive.ConsumeMessageContext, err error, orderly bool) error {
+	c.Success = err == nil
+	if c.Success {
+		reply.ConsumeResult = consumer.ConsumeSuccess
+		c.Properties[primitive.PropCtxType] = string(primitive.SuccessReturn)
+		return nil
 	}
-	return consumer.ConsumeRetryLater
+	reply.ConsumeResult = consumer.ConsumeRetryLater
+	if orderly {
+		reply.ConsumeResult = consumer.SuspendCurrentQueueAMoment
+	}
+	c.Properties[primitive.PropCtxType] = string(primitive.FailedReturn)
+	if err == errRetryLater { // The callback has returned no error.
+		return nil
+	}
+	return err
 }
 
 // HandlersLevel returns the delay level that the handler has set in the client's context. With 0 the broker chooses,
@@ -63,17 +68,13 @@ func Suspend(c *primitive.ConsumeOrderlyContext, msgs []*primitive.MessageExt, d
 		m.ReconsumeTimes = -1 // The client adds one before it delivers the message again.
 	}
 	if c != nil {
-		setPause(c, d)
+		c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
 	}
 	return consumer.SuspendCurrentQueueAMoment
 }
 
-func setPause(c *primitive.ConsumeOrderlyContext, d time.Duration) {
-	c.SuspendCurrentQueueTimeMillis = int((d + time.Millisecond - 1) / time.Millisecond)
-}
-
 // ClientsBatch returns the messages that the client has passed to its callback, or nil if ctx does not have them.
-// Middleware may pass other messages on.
+// A framework's middleware may pass other messages on.
 func ClientsBatch(ctx context.Context) []*primitive.MessageExt {
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		return c.Msgs

@@ -34,3 +34,11 @@ func TestTheConsumeTimeoutCanBeStoppedAndStarted(t *testing.T) {
 	push.StartConsumeTimeout(m)
 	wait.Until(t, "the client sends the message back", sentBack)
 }
+
+func TestAPauseIsRoundedUpToMilliseconds(t *testing.T) {
+	queue := primitive.NewConsumeOrderlyContext()
+	push.Suspend(queue, nil, time.Millisecond+1)
+	if got := queue.SuspendCurrentQueueTimeMillis; got != 2 {
+		t.Errorf("got a pause of %d ms, want 2", got)
+	}
+}

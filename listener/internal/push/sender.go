@@ -102,29 +102,23 @@ func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level in
 
 // SendRetry publishes one message to the retry topic.
 func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
-	return s.publish(ctx, m, reconsumeTimes, func(m *primitive.MessageExt) *primitive.Message {
-		retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-		if TimesRepublished(m) > 0 {
-			retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
-		}
-		return retry
-	})
+	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+	if TimesRepublished(m) > 0 {
+		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
+	}
+	return s.publish(ctx, m.MsgId, retry, reconsumeTimes)
 }
 
 // SendDeadLetter publishes one message to the dead-letter queue.
 func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) bool {
-	return s.publish(ctx, m, reconsumeTimes, func(m *primitive.MessageExt) *primitive.Message {
-		return rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m)
-	})
+	return s.publish(ctx, m.MsgId, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes)
 }
 
 // Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
 func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	return s.publish(ctx, m, 0, func(m *primitive.MessageExt) *primitive.Message {
-		retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-		retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
-		return retry
-	})
+	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
+	retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
+	return s.publish(ctx, m.MsgId, retry, 0)
 }
 
 // sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
@@ -138,29 +132,19 @@ func (s *Sender) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, 
 	return true
 }
 
-// publish sends the retry or dead letter that build makes from a message, and reports whether the original may be
-// acknowledged. Behind middleware, it sends the client's message, and only once.
-func (s *Sender) publish(
-	ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32,
-	build func(*primitive.MessageExt) *primitive.Message,
-) bool {
-	request := s.send.Load()
-	if request == nil {
+// publish sends a retry or a dead letter of the message with the given ID, and reports whether the original may be
+// acknowledged.
+func (s *Sender) publish(ctx context.Context, id string, m *primitive.Message, reconsumeTimes int32) bool {
+	send := s.send.Load()
+	if send == nil {
 		return false
 	}
-	send := func(m *primitive.MessageExt) bool {
-		c := build(m)
-		err := (*request)(context.WithoutCancel(ctx), c, reconsumeTimes)
-		if err != nil {
-			s.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
-				"topic", c.Topic, "msgId", m.MsgId, "error", err)
-		}
-		return err == nil
+	err := (*send)(context.WithoutCancel(ctx), m, reconsumeTimes)
+	if err != nil {
+		s.log.ErrorContext(ctx, "dedup: a retry or a dead letter could not be sent; the message is not acknowledged",
+			"topic", m.Topic, "msgId", id, "error", err)
 	}
-	if call := interceptionOf(ctx); call != nil {
-		return call.move(m, send)
-	}
-	return send(m)
+	return err == nil
 }
 
 func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {

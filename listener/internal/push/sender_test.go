@@ -105,7 +105,7 @@ func TestABatchIsNotAcknowledgedIfOneRetryIsRefused(t *testing.T) {
 
 func TestTheSenderPublishesABatchWithARetryOfAnotherTopic(t *testing.T) {
 	s, sent := recordingSender(0)
-	batch := messageList{retryOf("orders", 0), retryOf("orders", 1)}
+	batch := []*primitive.MessageExt{retryOf("orders", 0), retryOf("orders", 1)}
 	batch[1].Topic = "%DLQ%shipping"
 	wantEqual(t, "the result", s.PrepareSendBack(t.Context(), batch, 7), consumer.ConsumeSuccess)
 	want := []string{"%RETRY%billing retries=1 level=7 republished=", "%RETRY%billing retries=2 level=7 republished="}
@@ -117,7 +117,7 @@ func TestARetryThatIsRefusedAgainBlocksItsQueueForAWhile(t *testing.T) {
 		m.broker.respondWith(remoting.SendMessage, remoting.NoPermission)
 		for id := range 2 {
 			c := &primitive.ConsumeConcurrentlyContext{MQ: primitive.MessageQueue{QueueId: id}}
-			result := m.factory.Sender.SendBackAgain(t.Context(), c, messageList{retryOf(ordersTopic, 1)}, 7)
+			result := m.factory.Sender.SendBackAgain(t.Context(), c, []*primitive.MessageExt{retryOf(ordersTopic, 1)}, 7)
 			wantEqual(t, "the result", result, consumer.ConsumeRetryLater)
 			wantEqual(t, "the level", c.DelayLevelWhenNextConsume, 7)
 			m.wantLog(t, "topic="+retryTopic)
@@ -132,7 +132,7 @@ func TestARetryThatIsRefusedAgainBlocksItsQueueForAWhile(t *testing.T) {
 func TestARetryCountsAsRefusedOnlyAtItsNextDelivery(t *testing.T) {
 	for retries, want := range []bool{false, false, true, false} {
 		m := retryOf("orders", 1)
-		new(Sender).PrepareSendBack(t.Context(), messageList{m}, 7)
+		new(Sender).PrepareSendBack(t.Context(), []*primitive.MessageExt{m}, 7)
 		m.ReconsumeTimes = int32(retries)
 		_, refused := RefusedLevel(m)
 		wantEqual(t, fmt.Sprint("refused at retry ", retries), refused, want)

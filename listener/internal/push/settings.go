@@ -48,7 +48,6 @@ type clientSettings struct {
 	ConsumeTimeout             time.Duration
 	Interceptors               []primitive.Interceptor
 	Limiter                    consumer.Limiter
-	UnitName                   string
 
 	SuspendCurrentQueueTimeMillis time.Duration //nolint:staticcheck // The name must be that of the client's field.
 
@@ -83,27 +82,6 @@ func withSettings(more func(*clientSettings) []consumer.Option) consumer.Option 
 	})
 }
 
-// afterAllOptions is withSettings for the client's final settings. So the listener also sees options that a framework
-// has appended to those of ConsumerOptions.
-//
-// The client has no hook for this, so override runs inside a wrapped name-server resolver, which the client calls
-// after applying all options and before using them.
-func afterAllOptions(override func(*clientSettings) []consumer.Option) consumer.Option {
-	return newOption(func(options reflect.Value) {
-		given, _ := options.Elem().FieldByName("Resolver").Interface().(primitive.NsResolver)
-		nameServers := withHostNames(given)
-		last := withSettings(func(s *clientSettings) []consumer.Option {
-			s.Resolver = nameServers
-			if server, ok := given.(*primitive.HttpResolver); ok { // Our wrapper hides it from a later WithUnitName.
-				server.DomainWithUnit(s.UnitName)
-			}
-			return override(s)
-		})
-		hook := sync.OnceFunc(func() { apply(last, options) })
-		apply(consumer.WithNsResolver(hookedResolver{nameServers, hook}), options)
-	})
-}
-
 // withHostNames replaces a fixed list of name servers by a resolver that looks up their host names. It returns other
 // resolvers unchanged.
 //
@@ -115,22 +93,9 @@ func withHostNames(r primitive.NsResolver) primitive.NsResolver {
 	return r
 }
 
-// withOnlyInterceptor returns an option that replaces all interceptors. The client's own option can only add one.
-func withOnlyInterceptor(i primitive.Interceptor) consumer.Option {
-	return newOption(func(options reflect.Value) {
-		options.Elem().FieldByName("Interceptors").Set(reflect.ValueOf([]primitive.Interceptor{i}))
-	})
-}
-
-// hookedResolver calls a function before it resolves the name servers.
-type hookedResolver struct {
-	primitive.NsResolver
-	before func()
-}
-
-func (r hookedResolver) Resolve() []string {
-	r.before()
-	return r.NsResolver.Resolve()
+// withoutInterceptors returns an option that removes all interceptors. The client's own option can only add one.
+func withoutInterceptors() consumer.Option {
+	return newOption(func(options reflect.Value) { options.Elem().FieldByName("Interceptors").SetZero() })
 }
 
 func (s *clientSettings) copyFrom(options reflect.Value) (err error) {
@@ -200,8 +165,8 @@ func CheckPlain(c any, l rmq.Settings, want Limits) error {
 		return err
 	}
 	if got := s.limits(); got != want {
-		return fmt.Errorf("the consumer has %+v, but the listener has %+v: give your framework the listener's "+
-			"ConsumerOptions, or set these fields in listener.Options", got, want)
+		return fmt.Errorf("the consumer has %+v, but the listener has %+v: set these fields in listener.Options",
+			got, want)
 	}
 	for topic, selector := range Subscriptions(c) {
 		if err := checkSelector(selector); err != nil {
@@ -213,12 +178,11 @@ func CheckPlain(c any, l rmq.Settings, want Limits) error {
 
 // mayDoubleGoroutines reports whether the client may start twice as many callbacks as the user has asked for, provided
 // that the additional ones wait. A single goroutine keeps the order of a queue, which two callbacks would not.
-// Interceptors and a limiter run before a callback could wait.
+// A limiter runs before a callback could wait.
 func (s *clientSettings) mayDoubleGoroutines() bool {
 	const most = 100_000 // the client's limit
 	n := s.ConsumeGoroutineNums
-	hasHooks := len(s.Interceptors) > 0 || s.Limiter != nil
-	return !s.ConsumeOrderly && s.ConsumeMessageBatchMaxSize <= 1 && n > 1 && n <= most/2 && !hasHooks
+	return !s.ConsumeOrderly && s.ConsumeMessageBatchMaxSize <= 1 && n > 1 && n <= most/2 && s.Limiter == nil
 }
 
 // limits returns the client's limits with its defaults filled in.

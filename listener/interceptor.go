@@ -1,0 +1,211 @@
+package listener
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
+)
+
+// The listener takes the interceptors out of the client's options and calls them around the handler, while it holds the
+// claims. They get copies of the messages, and so does the handler.
+
+var (
+	errLateCall = errors.New("listener: an interceptor called next after it had returned, so the handler did not run: " +
+		"wait for next before you return")
+	errChangedBatch = errors.New("listener: an interceptor changed the messages of a batch, so they must run one by one")
+	errRepeatedInTx = errors.New("listener: an interceptor passed a message on twice in one transaction: " +
+		"return an error instead, and the listener retries it")
+)
+
+// batchFunc calls a handler of any kind.
+type batchFunc func(context.Context, []*primitive.MessageExt) error
+
+// callOne calls a handler with a copy of m, through the interceptors if there are any.
+func (l *base) callOne(ctx context.Context, m *primitive.MessageExt, inTx bool, h Handler) error {
+	if l.consumers.Interceptor() == nil {
+		return h(ctx, push.Clone(m))
+	}
+	each := func(ctx context.Context, msgs []*primitive.MessageExt) error {
+		for _, m := range msgs { // An interceptor may have split the message.
+			if err := h(ctx, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return l.callBatch(ctx, []*primitive.MessageExt{m}, inTx, each)
+}
+
+// callBatch is callOne for a handler that takes several messages.
+func (l *base) callBatch(ctx context.Context, msgs []*primitive.MessageExt, inTx bool, h batchFunc) error {
+	chain := l.consumers.Interceptor()
+	if chain == nil {
+		return h(ctx, push.CloneAll(msgs))
+	}
+	c := &interceptedCall{
+		listener: l, ctx: ctx, msgs: msgs, inTx: inTx, handler: h,
+		passed: make([]bool, len(msgs)), failed: map[content]bool{},
+	}
+	return c.run(chain)
+}
+
+// interceptedCall is one call of the interceptors. It watches what they pass to the handler and how the handler ends,
+// because their own result may hide both.
+type interceptedCall struct {
+	listener *base
+	ctx      context.Context // ends with the claims
+	msgs     []*primitive.MessageExt
+	inTx     bool
+	handler  batchFunc
+	delivery primitive.ConsumeMessageContext // for primitive.GetConsumerCtx; WithTrace reads the result from it
+
+	mu      sync.Mutex              // is held while the handler runs, and guards the fields below
+	passed  []bool                  // for each of msgs, whether the handler has got it
+	failed  map[content]bool        // for everything that the handler has got, whether its latest call has failed
+	err     error                   // the errors of those calls; nil if there are none
+	ended   bool                    // the interceptors have returned
+	dropped []*primitive.MessageExt // copies of the messages that are acknowledged without a run
+}
+
+// content identifies a message that an interceptor has passed on. The body tells the parts of a split message apart.
+type content struct{ offsetID, body string }
+
+func contentOf(m *primitive.MessageExt) content { return content{m.OffsetMsgId, string(m.Body)} }
+
+// run calls the interceptors. It returns only after the handler has, even if they leave it running or panic.
+func (c *interceptedCall) run(chain primitive.Interceptor) (err error) {
+	if client, _ := primitive.GetConsumerCtx(c.ctx); client != nil {
+		c.delivery = *client
+	}
+	c.delivery.Msgs = push.CloneAll(c.msgs)
+	c.delivery.Properties = map[string]string{}
+	err = dedup.ErrGoexit // It stays if chain does not return.
+	defer func() { err = c.end(err) }()
+	var reply consumer.ConsumeResultHolder
+	err = chain(primitive.WithConsumerCtx(c.ctx, &c.delivery), slices.Clone(c.delivery.Msgs), &reply, c.next)
+	return push.AsError(reply.ConsumeResult, err, c.listener.options.orderly)
+}
+
+// end returns the result for the engine. err is that of the interceptors.
+func (c *interceptedCall) end(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ended = true
+	switch {
+	case c.err != nil:
+		return c.err
+	case dedup.IsAlreadyDone(err): // Only a handler can say that.
+		return errors.New(err.Error())
+	case err != nil, !slices.Contains(c.passed, false):
+		return err
+	}
+	dropped := new(contract.DroppedError)
+	for i, m := range c.msgs {
+		if !c.passed[i] {
+			dropped.Positions = append(dropped.Positions, i)
+			c.dropped = append(c.dropped, push.Clone(m))
+		}
+	}
+	c.listener.warnedOfDrops.Do(func() {
+		c.listener.core.Log.Warn("dedup: messages that an interceptor does not pass on are acknowledged without a run: "+
+			"return an error to have them retried", "consumerGroup", c.listener.group)
+	})
+	return dropped
+}
+
+// next is the invoker that the last interceptor calls.
+func (c *interceptedCall) next(ctx context.Context, request, reply any) error {
+	msgs := request.([]*primitive.MessageExt)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var err error
+	switch {
+	case c.ended:
+		c.sendDroppedBack()
+		return errLateCall
+	case c.inTx && c.err != nil: // The transaction may have half of the failed call's changes.
+		err = c.err
+	case len(msgs) > 0:
+		err = c.callHandler(ctx, msgs)
+	}
+	return push.SetResult(reply.(*consumer.ConsumeResultHolder), &c.delivery, err, c.listener.options.orderly)
+}
+
+// callHandler calls the handler and notes its result. It turns a panic into an error, because an interceptor may call
+// it in a goroutine of its own.
+func (c *interceptedCall) callHandler(ctx context.Context, msgs []*primitive.MessageExt) (err error) {
+	err = dedup.ErrGoexit // It stays if the handler neither returns nor panics.
+	defer func() {
+		if v := recover(); v != nil {
+			err = &dedup.PanicError{Value: v, Stack: debug.Stack()}
+		}
+		c.noteResult(msgs, err)
+	}()
+	if err := c.notePassed(msgs); err != nil {
+		return err
+	}
+	if ctx.Done() != c.ctx.Done() { // The interceptor may have replaced the context.
+		ctx, _ = cancelledWith(ctx, c.ctx) // The engine cancels c.ctx after the functions passed to AfterTx have run.
+	}
+	return c.handler(ctx, push.CloneAll(msgs))
+}
+
+// notePassed notes that the handler gets msgs, or returns an error if their results could not be recorded correctly.
+func (c *interceptedCall) notePassed(msgs []*primitive.MessageExt) error {
+	for _, m := range msgs {
+		i := slices.IndexFunc(c.msgs, func(original *primitive.MessageExt) bool {
+			return len(c.msgs) == 1 || original.OffsetMsgId == m.OffsetMsgId
+		})
+		if i < 0 {
+			return errChangedBatch
+		}
+		if _, repeated := c.failed[contentOf(m)]; repeated && c.inTx {
+			return errRepeatedInTx
+		}
+		c.passed[i] = true
+	}
+	if c.inTx && slices.Contains(c.passed, false) { // The transaction would commit the records of the whole batch.
+		return errChangedBatch
+	}
+	return nil
+}
+
+// noteResult remembers a failure until the handler succeeds with the same messages, as when an interceptor retries it.
+func (c *interceptedCall) noteResult(msgs []*primitive.MessageExt, err error) {
+	for _, m := range msgs {
+		c.failed[contentOf(m)] = err != nil
+	}
+	switch {
+	case !slices.Contains(slices.Collect(maps.Values(c.failed)), true):
+		c.err = nil
+	case c.err == nil:
+		c.err = err
+	case err != nil:
+		c.err = errors.Join(c.err, err)
+	}
+}
+
+// sendDroppedBack saves the messages that were acknowledged as dropped, but that an interceptor has passed on later.
+func (c *interceptedCall) sendDroppedBack() {
+	l := c.listener
+	level := 0
+	if l.options.orderly { // Later messages of the queue have run, and a retry would have no limit.
+		level = push.DeadLetterLevel
+	}
+	for _, m := range c.dropped {
+		l.core.Log.Error("dedup: a message is sent back", "consumerGroup", l.group, "topic", m.Topic, "msgId", m.MsgId,
+			"error", errLateCall)
+		l.sender.SendBack(c.ctx, m, level)
+	}
+	c.dropped = nil
+}
