@@ -4,14 +4,12 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"log"
 	"os/signal"
 	"syscall"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	_ "github.com/go-sql-driver/mysql" // registers the driver
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
@@ -33,15 +31,8 @@ func main() {
 	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	db, err := sql.Open("mysql", dsn)
-	if err != nil {
-		log.Fatal("the DSN is malformed") // err can contain the password
-	}
-	db.SetMaxOpenConns(16)
-	db.SetMaxIdleConns(16)
-	index, err := mysqlstore.New(db, mysqlstore.Options{}) // works as a store by itself, too
+	index, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{}) // works as a store by itself, too
 	check(err)
-	check(index.Migrate(ctx))
 	client := redis.NewClient(redisstore.ClientOptions("127.0.0.1:6379"))
 	recent, err := redisstore.New(client, redisstore.Options{AllowEviction: true}) // a lost key costs one query
 	check(err)

@@ -79,7 +79,7 @@ var serverErrors = map[uint16]struct {
 	1047:              {store.NotApplied, true},   // a Galera node that is not ready
 	1135:              {store.NotApplied, true},   // no thread for a connection
 	1615:              {store.NotApplied, true},   // the table has changed: the statement must be prepared anew
-	erManyPrepared:    {store.NotApplied, true},   // the next try sends the statement unprepared
+	erManyPrepared:    {store.NotApplied, true},   // too many prepared statements
 	erNoIndex:         {store.NotApplied, true},   // the next try has no index hint
 	1412:              {store.NotApplied, true},   // the table was rebuilt during the transaction
 	1637:              {store.NotApplied, true},   // too many transactions
@@ -214,6 +214,13 @@ func mayRollBack(err error) bool {
 		return true
 	}
 	return false
+}
+
+// isPrepareRefused reports whether the server cannot prepare the statement or has too many prepared
+// statements. Error 1047 (unknown command) does not count if it comes from a Galera node that is not ready.
+func isPrepareRefused(err error) bool {
+	n := errorNumber(err)
+	return n == erCannotPrepare || n == erManyPrepared || (n == 1047 && !strings.Contains(err.Error(), "WSREP"))
 }
 
 // isReadOnly reports whether the server refused a write because it is read-only, as a replica is.

@@ -43,7 +43,7 @@ type place struct{ address, name string }
 
 func newPlace(t testing.TB, address string) place {
 	t.Helper()
-	db := pool(t, address, "innodb_lock_wait_timeout=50&lock_wait_timeout=50")
+	db := pool(t, address, "")
 	name := "test_" + store.NewOwner().String()
 	must(t, db, "CREATE DATABASE "+name)
 	t.Cleanup(func() { drop(t, db, "DATABASE "+name) })
@@ -53,7 +53,7 @@ func newPlace(t testing.TB, address string) place {
 // open connects to the place. params are of the driver's DSN.
 func (p place) open(t testing.TB, params string) *sql.DB {
 	t.Helper()
-	db := opened(t, "root@tcp("+p.address+")/"+p.name+"?innodb_lock_wait_timeout=1&"+params)
+	db := opened(t, "root@tcp("+p.address+")/"+p.name+"?"+params)
 	db.SetMaxOpenConns(16)
 	db.SetMaxIdleConns(16)
 	return db

@@ -16,15 +16,18 @@ import (
 // In a handler's transaction, the wrapper refuses Commit and statements that commit, such as TRUNCATE. If the handler
 // hides a deadlock or a lock wait timeout, its further statements fail and everything is rolled back. Errors that a
 // stored procedure handles stay invisible. The wrapper also makes the server end the transaction after a lease if the
-// consumer's machine vanishes; see "A vanished consumer" in the package comment.
+// consumer's machine vanishes; see "A vanished consumer" in the package comment. It sends statements of its own between
+// those of a handler, so ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS are unreliable there.
+//
+// On MySQL, the wrapper also saves three round trips for most of the Store's own statements.
 //
 // Your other statements and transactions keep their settings. Connecting without a deadline takes at most 15 seconds.
 // The connections behave as those of c, except in [database/sql.Conn.Raw], whose function gets the wrapper.
 func Connector(c driver.Connector) driver.Connector { return txwatch.Connector(c, mayRollBack) }
 
-// CheckTransactions returns an error that wraps [store.ErrInvalid] unless the pool uses a [Connector]. A listener with
-// a transaction handler calls it when it starts. Call it yourself if you use only dedup.StepTx, or package anylistener,
-// whose handlers are not known at the start.
+// CheckTransactions returns an error that wraps [store.ErrInvalid] unless the pool uses a [Connector]. A listener calls
+// it when it starts, and rejects transaction handlers after that error. Call it yourself if you use dedup.StepTx or
+// dedup.Guard.DoTx.
 func (s *Store) CheckTransactions(ctx context.Context) error { return s.pool.checkConnector(ctx) }
 
 // checkConnector returns an error unless a Connector sees all statements, including prepared ones, and their results.

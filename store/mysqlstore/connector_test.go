@@ -228,7 +228,6 @@ func TestACommitThatIsNotAnsweredMayBeApplied(t *testing.T) {
 		b.s.SetTimeouts(ample, 200*time.Millisecond)
 		_, err := b.s.Transact(ctx, r, b.sell(k))
 		fails(t, "transact", err, store.MaybeApplied)
-		awaitBackground(t, b.s) // The connection that has saved the topic's name may still be restoring its timeouts.
 		if n := b.through.Stats().InUse; n != 0 {
 			t.Errorf("%d connections are in use after that", n)
 		}

@@ -221,17 +221,3 @@ func TestACompleteThatReadsAgainReportsWhoHasWritten(t *testing.T) {
 		}
 	})
 }
-
-func TestOnlyTheUsualStatementsForOneRowArePrepared(t *testing.T) {
-	t.Parallel()
-	for keys, want := range map[int]int{1: 3, 2: 0} {
-		replies := script{sqlInsert: {errDuplicate, keys}, sqlComplete: {keys}}
-		onFake(t, fmt.Sprint(keys, " keys"), replies, func(t *testing.T, f *fakeServer) {
-			for range 2 {
-				wantFailure(t, finish(t.Context(), f.s, newKeys(keys), time.Hour), failure{})
-			}
-			f.wantSent("PREPARE", want)
-			f.wantSent("UNHEX(?)", 2*want)
-		})
-	}
-}

@@ -2,18 +2,19 @@
 // MariaDB 10.4 or later, or of a compatible server. Use this when consumers run on
 // several machines and records must survive whatever your database survives.
 //
-// Start with [New]. Give it your service's pool or a new one, with the driver
-// github.com/go-sql-driver/mysql; you close the pool:
+// Start with [Open], which takes a DSN, opens a pool of its own and creates the table. To use your service's pool, with
+// the driver github.com/go-sql-driver/mysql, call [New]; you close that pool:
 //
-//	db, err := sql.Open("mysql", "dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s")
+//	cfg, err := mysql.ParseDSN("dedup:password@tcp(127.0.0.1:3306)/orders?timeout=5s")
+//	connector, err := mysql.NewConnector(cfg)
+//	db := sql.OpenDB(mysqlstore.Connector(connector))
 //	db.SetMaxOpenConns(16)
 //	db.SetMaxIdleConns(16) // the default of 2 would open and close connections all the time
 //	records, err := mysqlstore.New(db, mysqlstore.Options{})
 //	err = records.Migrate(ctx) // makes the table; or run records.Schema() with your own tool
 //	err = records.Check(ctx)   // tests the server and the table
 //
-// [Open] takes a DSN instead, opens a pool of its own and creates the table. [NewSharded] spreads the records over
-// several databases.
+// [NewSharded] spreads the records over several databases.
 //
 // docs/deploy.md lists the tested servers. On others, [Store.Check] runs every statement on test records and reports
 // wrong answers.
@@ -25,10 +26,10 @@
 // without a limit, the Store takes at most 32 connections for messages, 30 of them for transactions. The DSN may set
 // any character set and time zone.
 //
-// The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MySQL, shortening and
-// restoring the timeouts takes two round trips for each transaction, and three for each series of other statements. If
-// only the Store uses the pool, and no handler, innodb_lock_wait_timeout=1&lock_wait_timeout=1 in its DSN saves most
-// of them.
+// The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MariaDB that costs nothing
+// for claims and completes. On MySQL, a [Connector] changes the timeouts with one statement whenever a connection
+// passes between the Store and your code, and twice in a handler's transaction. Without a Connector, the Store reads,
+// sets and restores them around each of its statements, so a single message takes eight round trips instead of two.
 //
 // # Rights
 //
@@ -155,15 +156,15 @@
 //
 // If a consumer's machine is lost, its connections stay open on the server, and so would its transactions. Therefore a
 // handler's transaction sets the session's wait_timeout to the lease, rounded up to whole seconds. The Store's own
-// transactions and Migrate set it to ten seconds. The server then closes the connection and frees its locks.
+// statements and Migrate set it to ten seconds. The server then closes the connection and frees its locks.
 //
 // A live handler keeps its transaction for its whole max consume time: whenever the connection has been silent for a
-// third of the lease, the [Connector] sends DO 0. ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS then refer to that
-// statement. If the handler has open Rows at that moment, the Connector first reads about 16 MB more of them into
-// memory. After the max consume time it sends nothing more, so a handler that hangs frees its locks a lease later.
+// third of the lease, the [Connector] sends DO 0. If the handler has open Rows at that moment, the Connector first
+// reads about 16 MB more of them into memory. After the max consume time it sends nothing more, so a handler that hangs
+// frees its locks a lease later.
 //
 // The connection gets its own wait_timeout back before any other use, or after it has been idle for a third of the
-// lease.
+// shortened one.
 //
 // The wait_timeout does not run while a statement does. So if several handlers of the lost machine were waiting for
 // the same row, each gets it in turn and holds it for a lease, until innodb_lock_wait_timeout ends the other waits.

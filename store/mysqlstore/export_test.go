@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"database/sql"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -24,7 +23,6 @@ func (s *Store) Where(k store.Key) string {
 // What the tests of classify need.
 var (
 	Classify      = classify
-	IsLockTimeout = isLockTimeout
 	ErrContention = errContention
 )
 
@@ -121,14 +119,6 @@ func (o Options) WithRetries(n int) Options {
 // ScopeOf returns the value of the column scope for a key.
 func ScopeOf(k store.Key) string { return scopeOf(k) }
 
-// ExecPrepared executes a prepared statement in the way that the store does.
-func ExecPrepared(ctx context.Context, stmt *sql.Stmt) (sql.Result, error) {
-	return sender{stmt: stmt}.exec(ctx)
-}
-
-// MaxIdle is how long the store keeps a connection for its next statement.
-const MaxIdle = maxIdle
-
 // EndTimeout is the usual limit for a commit or rollback.
 const EndTimeout = endTimeout
 
@@ -140,6 +130,3 @@ func (s *Store) SetTimeouts(end, readBack time.Duration) {
 
 // SetIdleTimeout sets the wait_timeout of the store's own transactions.
 func (s *Store) SetIdleTimeout(d time.Duration) { s.pool.idleTimeout = int64(d.Seconds()) }
-
-// AwaitBackground waits until the store has restored the timeouts of its idle connections.
-func (s *Store) AwaitBackground(ctx context.Context) error { return s.pool.background.Wait(ctx) }

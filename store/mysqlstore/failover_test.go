@@ -129,7 +129,6 @@ func (f *failover) pool(t *testing.T, user, first string) *sql.DB {
 	var primary atomic.Value
 	primary.Store(first)
 	c := mysql.NewConfig()
-	c.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	c.User = user
 	c.Net = "tcp"
 	c.Addr = "primary:3306"
@@ -211,7 +210,7 @@ func failedOver(t *testing.T, server *testserver.SQLServer) {
 			"heartbeat", "get", "scan", "check", "load steps")
 	})
 	t.Run("read_only, and there is no new primary", func(t *testing.T) {
-		s := over(t, opened(t, f.user+"@tcp("+f.oldAddr+")/dedup?innodb_lock_wait_timeout=1"), f.table)
+		s := over(t, opened(t, f.user+"@tcp("+f.oldAddr+")/dedup"), f.table)
 		f.demote(t)
 		everyStep(t, s, store.NotApplied, "read")
 		for _, err := range []error{s.Check(within(t, ample)), s.Migrate(within(t, ample))} {

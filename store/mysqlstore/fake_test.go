@@ -30,6 +30,7 @@ const (
 	sqlScopes   = "GREATEST("
 	sqlWritten  = "SELECT 1 FROM"
 	sqlTimeouts = "SELECT @@innodb_lock_wait_timeout,"
+	sqlSet      = "SET innodb_lock_wait_timeout"
 	sqlSave     = "SET data = CASE"
 )
 
@@ -88,7 +89,6 @@ func onFake(t *testing.T, name string, replies script, test func(*testing.T, *fa
 
 // play replaces the script, clears the log and fills the pool again.
 func (f *fakeServer) play(replies script) {
-	time.Sleep(mysqlstore.MaxIdle) // The store returns the connections that it has kept.
 	synctest.Wait()
 	for range 3 {
 		conn, err := f.db.Conn(f.t.Context())
@@ -107,14 +107,17 @@ func (f *fakeServer) play(replies script) {
 func (f *fakeServer) reply(query string) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if strings.HasPrefix(query, sqlTimeouts) && f.script[sqlTimeouts] == nil { // The pool has short lock timeouts.
-		timeouts := []driver.Value{int64(1), int64(1), int64(28800)}
+	if strings.HasPrefix(query, sqlTimeouts) { // These are MySQL's defaults.
+		timeouts := []driver.Value{int64(50), int64(31536000), int64(28800)}
 		if strings.Contains(query, "VERSION()") {
 			timeouts = append(timeouts, int64(1))
 		}
 		return resultSet{timeouts}
 	}
-	if setsTimeouts(query) && f.script[sqlTimeouts] == nil {
+	if strings.Contains(query, "@@binlog_format") { // MySQL ignores MariaDB's SET STATEMENT.
+		return resultSet{{false}}
+	}
+	if setsTimeouts(query) && f.script[sqlSet] == nil {
 		return 0
 	}
 	f.log = append(f.log, query)
@@ -132,7 +135,7 @@ func (f *fakeServer) reply(query string) any {
 
 // setsTimeouts reports whether a statement only changes the session's timeouts.
 func setsTimeouts(query string) bool {
-	return strings.HasPrefix(query, "SET innodb_lock_wait_timeout") || strings.HasPrefix(query, "SET wait_timeout")
+	return strings.HasPrefix(query, sqlSet) || strings.HasPrefix(query, "SET wait_timeout")
 }
 
 func (f *fakeServer) execute(ctx context.Context, query string) (changed int, _ resultSet, _ error) {
@@ -157,7 +160,6 @@ func (f *fakeServer) execute(ctx context.Context, query string) (changed int, _ 
 // wantSent checks how many statements contained the text. "disconnect" counts the closed connections.
 func (f *fakeServer) wantSent(text string, want int) {
 	f.t.Helper()
-	time.Sleep(mysqlstore.MaxIdle)
 	synctest.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -24,7 +24,8 @@ import (
 //
 // The Connector refuses a handler's Commit and each statement that is known to end a transaction. After such a refusal,
 // a deadlock or a lock wait timeout, it refuses all further statements. An error in rows that the handler has left open
-// counts like any other. So all or nothing is committed:
+// counts like any other, and so does a deadlock in DO, which MariaDB reports as a warning. So all or nothing is
+// committed:
 //
 //	the handler                                  committed  result if the handler returns nil
 //	-------------------------------------------  ---------  ----------------------------------------------
@@ -33,7 +34,7 @@ import (
 //	panics                                       nothing    (the panic goes on)
 //	calls Commit or Rollback                     nothing    NotApplied, ErrRolledBack
 //	sends COMMIT, ROLLBACK, BEGIN or DDL         nothing    NotApplied, ErrRolledBack; a batch: NotApplied
-//	of a batch sends CALL or several statements  nothing    NotApplied
+//	of a batch sends CALL, DO or two statements  nothing    NotApplied
 //	meets a deadlock or a lock wait timeout      nothing    NotApplied
 //	loses its connection, or its context ends    nothing    NotApplied
 //	of a step succeeds, but has lost its claim   nothing    store.ErrNotOwner
@@ -58,8 +59,9 @@ import (
 // The second table also holds if a failure of the first table follows, because the Connector checks right after such a
 // query whether a transaction is open. If the handler calls Commit or Rollback, even a harmless query gets ErrUnknown.
 //
-// One limit remains. If the query begins a new transaction, or itself meets a deadlock, a lock wait timeout, a lost
+// Two limits remain. If the query begins a new transaction, or itself meets a deadlock, a lock wait timeout, a lost
 // connection or the end of its context, then such a failure can hide writes that are committed without the record.
+// And on MariaDB, we do not notice a deadlock in a DO statement inside a stored function or a trigger.
 
 // txState says what has happened to a transaction while its handler ran.
 type txState uint8

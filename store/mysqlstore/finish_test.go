@@ -59,6 +59,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 	returns := func(_ context.Context, _ *sql.Tx, r *txRun) { r.returnsNow = true }
 	cut := func(_ context.Context, _ *sql.Tx, r *txRun) { r.proxy.Cut() }
 	deadlock := func(ctx context.Context, tx *sql.Tx, r *txRun) { r.deadlock(ctx, tx, lastOnes["a text"]) }
+	waitsBriefly := unlessBatch(sends("SET SESSION innodb_lock_wait_timeout = 1"))
 	const locksBoth = "SELECT n FROM @ WHERE id BETWEEN 1 AND 2 ORDER BY id FOR UPDATE"
 	const signalsDeadlock = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213"
 	const failsAtRow2 = "SELECT (SELECT 1 FROM @ b WHERE b.id <= a.id) FROM @ a ORDER BY id"
@@ -86,7 +87,9 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 
 		{"it ignores a deadlock", []txAction{deadlock}, nil, notApplied, notApplied, notApplied},
 		{"it fails after a deadlock", []txAction{deadlock}, errHandler, failed, failed, failed},
-		{"it ignores a lock wait timeout", []txAction{waitsForLock}, nil, notApplied, notApplied, notApplied},
+		{"it ignores a lock wait timeout", []txAction{waitsBriefly, waitsForLock}, nil, notApplied, notApplied, notApplied},
+		{"DO does no harm", []txAction{sends("DO 0")}, nil, success, notApplied, success},
+		{"DO hides a deadlock", []txAction{unlessBatch(deadlockInDo)}, nil, notApplied, success, notApplied},
 		{"its connection is lost", []txAction{cut}, nil, notApplied, notApplied, notApplied},
 		{"its context ends", []txAction{cancel}, nil, notApplied, notApplied, notApplied},
 		{"it has lost its claim", []txAction{losesClaim}, nil, success, success, txResult{nothing, "ErrNotOwner"}},
@@ -108,8 +111,8 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			notApplied, notApplied, notApplied,
 		},
 		{
-			"an open later result holds a lock wait timeout", []txAction{hidesLockTimeout("SELECT 1; " + locksBoth)}, nil,
-			notApplied, notApplied, notApplied,
+			"an open later result holds a lock wait timeout",
+			[]txAction{waitsBriefly, hidesLockTimeout("SELECT 1; " + locksBoth)}, nil, notApplied, notApplied, notApplied,
 		},
 		{
 			"an open later result rolls back and fails", []txAction{leavesOpen(unread, "SELECT 1; ROLLBACK; DO missing")}, nil,
@@ -124,6 +127,10 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 		{"a procedure does no harm, and it fails", []txAction{harmless}, errHandler, failed, failed, failed},
 		{
 			"a procedure commits", []txAction{commits}, nil,
+			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
+		},
+		{
+			"a procedure commits before DO", []txAction{commits, sends("DO 0")}, nil,
 			txResult{all, "ErrCommitted"}, notApplied, txResult{"before after", "ErrInvalid ErrUnknown"},
 		},
 		{
@@ -175,8 +182,9 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			laterOnly, rolledBack, laterOnlyOfStep,
 		},
 		{
-			"a procedure rolls back before a lock wait timeout", []txAction{rollsBack, writesAfter, unlessBatch(waitsForLock)},
-			nil, laterOnly, notApplied, laterOnlyOfStep,
+			"a procedure rolls back before a lock wait timeout",
+			[]txAction{waitsBriefly, rollsBack, writesAfter, unlessBatch(waitsForLock)}, nil,
+			laterOnly, notApplied, laterOnlyOfStep,
 		},
 		{
 			"a procedure rolls back before a cut", []txAction{rollsBack, writesAfter, cut}, nil,
@@ -251,7 +259,7 @@ func sends(statement string) txAction {
 	return func(ctx context.Context, tx *sql.Tx, _ *txRun) { _, _ = tx.ExecContext(ctx, statement) }
 }
 
-// unlessBatch omits an action that needs a working transaction, which a batch no longer has after a CALL.
+// unlessBatch omits an action in a batch, which has a short lock timeout, and no working transaction after a CALL.
 func unlessBatch(act txAction) txAction {
 	return func(ctx context.Context, tx *sql.Tx, r *txRun) {
 		if !r.inBatch {
@@ -274,7 +282,6 @@ func commitsLate(ctx context.Context, tx *sql.Tx, r *txRun) {
 			_ = r.db.QueryRow("SELECT IS_USED_LOCK(" + started + ") IS NOT NULL").Scan(&running) // The loop asks again.
 		}
 	}(r.cancel)
-	sends("SET SESSION innodb_lock_wait_timeout = 50")(ctx, tx, r)
 	calls("DO GET_LOCK("+started+", 0); UPDATE "+r.stock+" SET n = n + 1 WHERE id = 2; COMMIT")(ctx, tx, r)
 	time.AfterFunc(50*time.Millisecond, unlock)
 }
@@ -352,6 +359,14 @@ func hidesDeadlock(leave rowsLeaver, query string) txAction {
 			return leave(ctx, tx, strings.ReplaceAll(query, "@", stock))
 		}, 0)
 	}
+}
+
+// deadlockInDo meets a deadlock in a DO statement, for which MariaDB returns only a warning.
+func deadlockInDo(ctx context.Context, tx *sql.Tx, r *txRun) {
+	r.victim(ctx, tx, func(ctx context.Context, tx *sql.Tx, stock string) error {
+		_, _ = tx.ExecContext(ctx, "DO (SELECT n FROM "+stock+" WHERE id = 2 FOR UPDATE)") // MySQL returns the error.
+		return nil
+	}, 0)
 }
 
 // hidesLockTimeout is leavesOpen for a query that needs a row which stays locked until the transaction has ended.

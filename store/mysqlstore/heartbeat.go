@@ -20,7 +20,7 @@ type heartbeats struct {
 // send writes a heartbeat, and tries again after a deadlock. A heartbeat that reports a loss writes two rows, so it can
 // deadlock with a statement that locks the gap between them.
 func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (reply store.HeartbeatReply, err error) {
-	err = h.pool.withConn(ctx, func(conn *sql.Conn) error {
+	err = h.pool.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		send := func() (err error) {
 			reply, err = h.sendOnce(ctx, conn, p)
 			return err

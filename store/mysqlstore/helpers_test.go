@@ -111,15 +111,10 @@ func fails(t testing.TB, what string, err error, want store.ErrorClass) {
 	}
 }
 
-// executes runs a statement directly on the database, with a lock timeout above the pool's one second.
+// executes runs a statement directly on the database.
 func executes(t testing.TB, db *sql.DB, format string, args ...any) {
 	t.Helper()
-	ctx := within(t, ample)
-	_, err := db.ExecContext(ctx, fmt.Sprintf(format, args...))
-	for mysqlstore.IsLockTimeout(err) {
-		_, err = db.ExecContext(ctx, fmt.Sprintf(format, args...))
-	}
-	if err != nil {
+	if _, err := db.ExecContext(within(t, ample), fmt.Sprintf(format, args...)); err != nil {
 		t.Fatalf("%s: %v", fmt.Sprintf(format, args...), err)
 	}
 }

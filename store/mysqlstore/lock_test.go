@@ -37,11 +37,11 @@ func locked(t *testing.T, db *sql.DB, s *mysqlstore.Store, k store.Key) (unlock 
 	return func() { _ = tx.Rollback() } // it has changed nothing
 }
 
-// countingLockTimeouts returns a connector with short lock timeouts, and a counter of the statements that reach them.
+// countingLockTimeouts returns a connector and a counter of its statements that fail with a lock wait timeout.
 func countingLockTimeouts(t *testing.T, address string) (driver.Connector, *atomic.Int64) {
 	t.Helper()
 	timeouts := new(atomic.Int64)
-	config, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	config, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup")
 	if err != nil {
 		t.Fatal(err)
 	}

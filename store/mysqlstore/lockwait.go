@@ -1,42 +1,21 @@
 package mysqlstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
-// timeouts are the seconds for which a session waits for a lock on a row, for a lock on a table, and for its client's
-// next statement. This file shortens them for the Store's own statements, on any pool. Package txwatch does that inside
-// the transactions of handlers.
-//
 // The server must end the lock waits of our statements. A deadline only closes the client's side of the connection:
 // the statement goes on waiting, while the pool opens another connection, until the server has too many. The server
-// must also end a transaction of ours if our machine vanishes, because it would keep its locks for hours.
-//
-// We read the old values each time, because they can differ between connections. Saving them in user variables would
-// need one round trip less, but ProxySQL then refuses the service's own queries that it would send to a replica.
-type timeouts struct{ row, table, idle int64 }
+// must also end a transaction of ours if our machine vanishes, because it would keep its locks for hours. So the
+// Store's own statements run with short timeouts.
 
 // idleTimeout is the wait_timeout for the Store's own transactions, which send their statements without a pause.
 const idleTimeout = 10
-
-func (t timeouts) setStatement() string {
-	return fmt.Sprintf("SET innodb_lock_wait_timeout = %d, lock_wait_timeout = %d, wait_timeout = %d",
-		t.row, t.table, t.idle)
-}
-
-func readTimeouts(ctx context.Context, from sqlrows.Querier) (t timeouts, err error) {
-	// FOR UPDATE makes proxies ask the primary.
-	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@wait_timeout FOR UPDATE"
-	err = from.QueryRowContext(ctx, query).Scan(&t.row, &t.table, &t.idle)
-	return t, err
-}
 
 // shortLockWaitsFor makes MariaDB shorten the lock timeouts for the statement that follows. It is a comment that only
 // MariaDB executes, because ProxySQL treats a plain SET STATEMENT like a SET with user variables.
@@ -45,91 +24,89 @@ func readTimeouts(ctx context.Context, from sqlrows.Querier) (t timeouts, err er
 // @@autocommit, which the server logs as rows, and not at all with binlog_format=STATEMENT.
 const shortLockWaitsFor = "/*M! SET STATEMENT innodb_lock_wait_timeout = 1, lock_wait_timeout = 1 FOR */ "
 
-// lockWaits describes the connections of a pool.
-type lockWaits struct {
-	long         bool // they wait for a lock for more than a second
-	perStatement bool // long is true, and shortLockWaitsFor can be used
+// acceptsPrefix reports whether shortLockWaitsFor can be used. It asks the server at the first call, and again after
+// the idle connections were closed.
+func (p *pool) acceptsPrefix(ctx context.Context) (bool, error) {
+	if known := p.prefixWorks.Load(); known != nil {
+		return *known, nil
+	}
+	// FOR UPDATE makes proxies ask the primary.
+	const query = shortLockWaitsFor + "SELECT @@innodb_lock_wait_timeout = 1 AND @@lock_wait_timeout = 1" +
+		" AND @@version LIKE '%MariaDB%' AND @@binlog_format <> 'STATEMENT' FOR UPDATE"
+	works := new(bool)
+	err := p.db.QueryRowContext(ctx, query).Scan(works)
+	if err != nil && errorNumber(err) == 0 { // An error with a number is a refusal by the server or a proxy.
+		return false, p.noConn(err)
+	}
+	p.prefixWorks.Store(works)
+	return *works, nil
 }
 
-// knownLockWaits returns the cached lockWaits. It asks the server at the first call, and again after the idle
-// connections were closed.
-func (p *pool) knownLockWaits(ctx context.Context) (*lockWaits, error) {
-	if known := p.lockWaits.Load(); known != nil {
-		return known, nil
-	}
-	own, err := readTimeouts(ctx, p.db)
-	if err != nil {
-		return nil, p.noConn(err)
-	}
-	waits := &lockWaits{long: own.row > 1 || own.table > 1}
-	if waits.long {
-		const query = shortLockWaitsFor + "SELECT @@innodb_lock_wait_timeout = 1 AND @@lock_wait_timeout = 1" +
-			" AND @@binlog_format <> 'STATEMENT' FOR UPDATE"
-		err := p.db.QueryRowContext(ctx, query).Scan(&waits.perStatement)
-		if err != nil && errorNumber(err) == 0 { // An error with a number is a refusal by the server or a proxy.
-			return nil, p.noConn(err)
+// connFunc uses a borrowed connection. It must pass its context to the first statement, and close all its rows.
+type connFunc func(context.Context, *sql.Conn) error
+
+// withConn calls use with a connection that waits at most a second for each lock, and idleTimeout for its client.
+func (p *pool) withConn(ctx context.Context, use connFunc) error {
+	return p.withUnchangedConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		ctx, short := txwatch.WithShortTimeouts(ctx, p.idleTimeout)
+		defer short.End()
+		if !p.hasConnector.Load() {
+			old, err := readTimeouts(ctx, conn)
+			if err != nil {
+				return noConnection{err}
+			}
+			if !short.Applied() {
+				return p.setAndRestore(ctx, conn, old, use)
+			}
+			p.hasConnector.Store(true)
 		}
-	}
-	p.lockWaits.CompareAndSwap(nil, waits)
-	return cmp.Or(p.lockWaits.Load(), waits), nil // All callers need the same pointer; see shortenedConn.
-}
-
-// withSender borrows a connection for one SQL statement, and passes both to the function use, which executes the
-// statement outside a transaction. The server lets it wait at most a second for each lock. If the pool's lock timeouts
-// are longer, they are shortened: by a prefix to the statement where MariaDB allows it, and else on the connection.
-func (p *pool) withSender(ctx context.Context, text string, use func(sender) error) error {
-	waits, err := p.knownLockWaits(ctx)
-	if err != nil {
+		err := use(ctx, conn)
+		if short.Failed() {
+			return noConnection{err}
+		}
 		return err
-	}
-	with := p.withConn
-	switch {
-	case !waits.long:
-		with = p.withUnchangedConn
-	case waits.perStatement && strings.Contains(text, "@@autocommit"):
-		text = shortLockWaitsFor + text
-		with = p.withUnchangedConn
-	}
-	return with(ctx, func(conn *sql.Conn) error { return use(sender{conn: conn, text: text}) })
+	})
 }
 
-func (p *pool) withUnchangedConn(ctx context.Context, use func(*sql.Conn) error) error {
+func (p *pool) withUnchangedConn(ctx context.Context, use connFunc) error {
 	conn, err := p.db.Conn(ctx)
 	if err != nil {
 		return p.noConn(err)
 	}
 	defer conn.Close()
-	return use(conn)
+	return use(ctx, conn)
 }
 
-// withConn calls use with a connection that waits at most a second for each lock, and idleTimeout for its client.
-func (p *pool) withConn(ctx context.Context, use func(*sql.Conn) error) error {
-	waits, err := p.knownLockWaits(ctx)
-	if err != nil {
-		return err
-	}
-	c, err := p.takeShortened(ctx, waits)
-	if err != nil {
-		return err
-	}
-	succeeded := false
+// setAndRestore calls use with short timeouts on a pool without a Connector. If it cannot restore the old ones, it
+// closes the connection.
+func (p *pool) setAndRestore(ctx context.Context, conn *sql.Conn, old timeouts, use connFunc) error {
 	defer func() {
-		if succeeded && p.mayKeep(c) {
-			p.keep(c)
-		} else {
-			c.release(ctx)
+		if err := setTimeouts(ctx, conn, old); err != nil {
+			discard(conn)
 		}
 	}()
-	err = use(c.conn)
-	succeeded = err == nil
-	return err
+	if err := setTimeouts(ctx, conn, timeouts{row: 1, table: 1, idle: p.idleTimeout}); err != nil {
+		return noConnection{err}
+	}
+	return use(ctx, conn)
 }
 
-// restoreOrDiscard restores the timeouts of a connection. If that fails, it closes the connection.
-func restoreOrDiscard(ctx context.Context, conn *sql.Conn, old timeouts) {
-	if _, err := conn.ExecContext(ctx, old.setStatement()); err != nil {
-		discard(conn)
-	}
+// timeouts are the seconds for which a session waits for a lock on a row, for a lock on a table, and for its client's
+// next statement.
+type timeouts struct{ row, table, idle int64 }
+
+// readTimeouts is needed each time, because the values can differ between connections. Saving them in user variables
+// would need one round trip less, but ProxySQL then refuses the service's own queries that it would send to a replica.
+func readTimeouts(ctx context.Context, conn *sql.Conn) (t timeouts, err error) {
+	const query = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@wait_timeout FOR UPDATE"
+	err = conn.QueryRowContext(ctx, query).Scan(&t.row, &t.table, &t.idle)
+	return t, err
+}
+
+func setTimeouts(ctx context.Context, conn *sql.Conn, t timeouts) error {
+	const format = "SET innodb_lock_wait_timeout = %d, lock_wait_timeout = %d, wait_timeout = %d"
+	_, err := conn.ExecContext(ctx, fmt.Sprintf(format, t.row, t.table, t.idle))
+	return err
 }
 
 var errTableLocked = errors.New("the table of records is locked, for example by a backup, LOCK TABLES or ALTER TABLE:" +
@@ -142,7 +119,7 @@ func (p *pool) checkTableLock(ctx context.Context, err error) error {
 	if !isLockTimeout(err) {
 		return err
 	}
-	errProbe := p.withConn(ctx, func(conn *sql.Conn) error {
+	errProbe := p.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		_, err := conn.ExecContext(ctx, p.tableLockProbe)
 		return err
 	})

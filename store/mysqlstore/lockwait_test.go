@@ -5,17 +5,15 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -154,35 +152,105 @@ func TestMariaDBNeedsNoExtraStatementsUnlessReplicasWouldGetTheLockTimeouts(t *t
 	}
 }
 
-func TestConsecutiveStatementsShareAConnectionWithShortenedTimeouts(t *testing.T) {
+func TestAConnectorRestoresTheTimeoutsOfAnIdleConnection(t *testing.T) {
 	t.Parallel()
-	onMySQL := script{sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "SET STATEMENT": {resultSet{{false}}}}
+	const shorten = sqlSet + " = 1, lock_wait_timeout = 1, wait_timeout = 10"
+	const restore = sqlSet + " = 50, lock_wait_timeout = 31536000, wait_timeout = 28800"
 	for name, c := range map[string]struct {
-		pause      time.Duration
-		pool, want int
+		pause time.Duration
+		want  int
 	}{
-		"once a second under load":       {5 * time.Millisecond, 8, 2},
-		"not after a pause":              {20 * time.Millisecond, 8, 300},
-		"not the pool's last connection": {5 * time.Millisecond, 1, 300},
+		"once after a series of calls": {3 * time.Second, 1},
+		"in each long pause":           {4 * time.Second, 20},
 	} {
-		onFake(t, name, onMySQL, func(t *testing.T, f *fakeServer) {
-			f.db.SetMaxOpenConns(c.pool)
-			for range 300 {
+		onFake(t, name, script{sqlSet: {0}}, func(t *testing.T, f *fakeServer) {
+			for range 20 {
+				wantFailure(t, operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["renew"](), failure{})
 				time.Sleep(c.pause)
-				if err := operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["renew"](); err != nil {
-					t.Fatal(err)
-				}
 			}
-			if err := f.s.Wait(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			f.wantSent("SET innodb_lock_wait_timeout = 1,", c.want)
-			f.wantSent("SET innodb_lock_wait_timeout = 50, lock_wait_timeout = 60", c.want)
+			time.Sleep(time.Second)
+			f.wantSent(shorten, c.want)
+			f.wantSent(restore, c.want)
 		})
 	}
 }
 
-func TestTheServiceNeverGetsAConnectionThatTheStoreHasKept(t *testing.T) {
+func TestAStatementIsNotSentIfItsTimeoutsCannotBeSet(t *testing.T) {
+	t.Parallel()
+	onFake(t, "the server is silent", nil, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.claim(t.Context(), 1), failure{})
+		time.Sleep(time.Minute)
+		f.play(script{sqlSet: {silence{}}})
+		wantFailure(t, f.claim(within(t, time.Second), 2), notApplied(context.DeadlineExceeded))
+		f.wantSent(sqlInsert, 0)
+	})
+}
+
+// preparingConnector has connections that accept only prepared statements.
+type preparingConnector struct{ driver.Connector }
+
+func (c preparingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return preparingConn{conn.(mysqlConn)}, nil
+}
+
+type preparingConn struct{ mysqlConn }
+
+func (preparingConn) ExecContext(context.Context, string, []driver.NamedValue) (driver.Result, error) {
+	return nil, driver.ErrSkip
+}
+
+func (preparingConn) QueryContext(context.Context, string, []driver.NamedValue) (driver.Rows, error) {
+	return nil, driver.ErrSkip
+}
+
+func TestOnEveryPoolOnlyTheStoresStatementsHaveShortTimeouts(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		c := connectorTo(t, address, longWaits)
+		for name, connector := range map[string]driver.Connector{
+			"a Connector":                           mysqlstore.Connector(c),
+			"no Connector":                          c,
+			"an outer wrapper prepares everything":  simpleConnector{mysqlstore.Connector(c)},
+			"an inner wrapper prepares everything":  mysqlstore.Connector(preparingConnector{c}),
+			"an inner wrapper hides the connection": mysqlstore.Connector(plainConnector{c}),
+			"an inner wrapper hides the statements": mysqlstore.Connector(bareConnector{c, true}),
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				b := shopOver(t, address, connector)
+				b.through.SetMaxOpenConns(1)
+				executes(t, b.db, "CREATE TRIGGER %[1]s BEFORE INSERT ON %[2]s FOR EACH ROW"+
+					" SET @seen = CONCAT(@@innodb_lock_wait_timeout, ' ', @@lock_wait_timeout)", b.sales, b.s.Table())
+				executes(t, b.db, "CREATE PROCEDURE %s() SET innodb_lock_wait_timeout = 700", b.sales)
+				defer drop(t, b.db, "PROCEDURE "+b.sales)
+				const query = "SELECT CONCAT_WS(' ', @seen, @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@wait_timeout > 10)"
+				stmt, err := b.through.PrepareContext(t.Context(), query)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer stmt.Close()
+				for _, want := range []string{"1 1 5000 6000 1", "1 1 700 6000 1"} {
+					for _, call := range []string{"claim", "heartbeat"} {
+						executes(t, b.through, "SET @seen = NULL")
+						if err := operations(within(t, ample), b.s, request(newKey(), store.NewOwner()))[call](); err != nil {
+							t.Fatalf("%s: %v", call, err)
+						}
+						var got string
+						if err := stmt.QueryRowContext(within(t, ample)).Scan(&got); err != nil || got != want {
+							t.Errorf("%s: got the timeouts of the store and the service %q, %v, want %q", call, got, err, want)
+						}
+					}
+					executes(t, b.through, "CALL %s()", b.sales)
+				}
+			})
+		}
+	})
+}
+
+func TestTheServiceKeepsItsTimeoutsWhileTheStoreIsBusy(t *testing.T) {
 	t.Parallel()
 	db := pool(t, testserver.SharedSQL(t), longWaits)
 	s := migrated(t, db, mysqlstore.Options{})
@@ -193,61 +261,6 @@ func TestTheServiceNeverGetsAConnectionThatTheStoreHasKept(t *testing.T) {
 		}
 		wantTimeouts(t, "beside the store", db)
 	})
-}
-
-func TestAKeptConnectionIsNotUsedAfterAFailure(t *testing.T) {
-	t.Parallel()
-	getMetadata := func(t *testing.T, s *mysqlstore.Store) {
-		t.Helper()
-		wantFailure(t, errorOf(s.GetMetadata(t.Context(), []string{"group"})), failure{})
-	}
-	t.Run("the connection is closed", func(t *testing.T) {
-		address := testserver.SharedSQL(t)
-		name := strings.Trim(migrated(t, pool(t, address, ""), mysqlstore.Options{}).Table(), "`")
-		config, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?" + longWaits)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var socket net.Conn
-		config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
-			socket, err = new(net.Dialer).DialContext(ctx, network, addr)
-			return socket, err
-		}
-		connector, err := mysql.NewConnector(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		s := over(t, poolOver(t, mysqlstore.Connector(connector)), name)
-		for range 5 {
-			getMetadata(t, s)
-			socket.Close()
-		}
-	})
-	slowRestore := script{
-		sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "@@binlog_format": {resultSet{{false}}},
-		"BEGIN": {errReadOnly}, "SET innodb_lock_wait_timeout = 50": {time.Second / 2},
-	}
-	onFake(t, "a failover comes during the restore", slowRestore, func(t *testing.T, f *fakeServer) {
-		getMetadata(t, f.s)
-		time.Sleep(2 * mysqlstore.MaxIdle)
-		wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx("")), notApplied(errReadOnly))
-		time.Sleep(time.Second)
-		f.wantSent("disconnect", 3)
-	})
-	for name, pause := range map[string]time.Duration{"a call follows a failover": 0, "none follows": time.Second} {
-		replies := script{
-			sqlTimeouts: {resultSet{{int64(50), int64(60), int64(70)}}}, "@@binlog_format": {resultSet{{false}}},
-			"BEGIN": {errReadOnly},
-		}
-		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
-			getMetadata(t, f.s)
-			err := f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(""))
-			wantFailure(t, err, notApplied(errReadOnly))
-			time.Sleep(pause)
-			getMetadata(t, f.s)
-			f.wantSent("disconnect", 3)
-		})
-	}
 }
 
 func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
@@ -267,6 +280,10 @@ func TestACancelledHandlerLeavesTheOtherConnectionsOpen(t *testing.T) {
 }
 
 func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
+	withAndWithoutConnector(t, interruptsEachStatement)
+}
+
+func interruptsEachStatement(t *testing.T, wrap func(driver.Connector) driver.Connector) {
 	onSQL(t, func(t *testing.T, address string) {
 		type hookKey struct{}
 		connector := hookedConnector{connectorTo(t, address, longWaits), func(ctx context.Context, _ string) error {
@@ -275,7 +292,7 @@ func TestLockTimeoutsAreRestoredWhereverACallIsInterrupted(t *testing.T) {
 			}
 			return nil
 		}}
-		b := newShop(t, address, connector)
+		b := shopOver(t, address, wrap(connector))
 		b.through.SetMaxOpenConns(1)
 		for _, name := range []string{"renew", "sweep", "heartbeat", "transact", "transact a busy key", "transact step"} {
 			for _, failure := range []error{errTooLong, nil} { // With nil, the context ends.
@@ -393,42 +410,4 @@ func TestAGapLockIsNotReportedAsABusyKey(t *testing.T) {
 		holding(t, b.db, "BEGIN", "SELECT 1 FROM "+b.s.Table()+" WHERE "+b.s.Where(free)+" LOCK IN SHARE MODE")
 		wants(free, "gap lock")
 	})
-}
-
-// BenchmarkLockTimeouts compares a pool with short lock timeouts to one whose timeouts the store must change.
-func BenchmarkLockTimeouts(b *testing.B) {
-	for name, seconds := range map[string]string{"short": "1", "long": "50"} {
-		var trips atomic.Int64
-		config := mysql.NewConfig()
-		config.User = "root"
-		config.Addr = testserver.SharedSQL(b)
-		config.DBName = "dedup"
-		config.Params = map[string]string{"innodb_lock_wait_timeout": seconds, "lock_wait_timeout": seconds}
-		config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return watchedConn{conn, "", func() { trips.Add(1) }}, err
-		}
-		connector, err := mysql.NewConnector(config)
-		if err != nil {
-			b.Fatal(err)
-		}
-		s := migrated(b, poolOver(b, mysqlstore.Connector(connector)), mysqlstore.Options{})
-		transact := operations(b.Context(), s, store.Claim{})["transact"]
-		for mode, call := range map[string]func() error{
-			"claim": func() error { return claimAndComplete(s, newKey()) }, "transact": transact,
-		} {
-			for _, callers := range []int{1, 20} {
-				b.Run(fmt.Sprintf("%s/%d/%s", mode, callers, name), func(b *testing.B) {
-					b.ReportAllocs()
-					trips.Store(0)
-					together(callers, b.N, func() {
-						if err := call(); err != nil {
-							b.Error(err)
-						}
-					})
-					b.ReportMetric(float64(trips.Load())/float64(b.N), "trips/op")
-				})
-			}
-		}
-	}
 }

@@ -1,6 +1,7 @@
 package mysqlstore_test
 
 import (
+	"database/sql"
 	"testing"
 	"time"
 
@@ -13,22 +14,25 @@ import (
 // lossy is a store whose server is behind a proxy. Its pool has a connection.
 func lossy(t *testing.T, address string) (*mysqlstore.Store, *testserver.Proxy) {
 	proxy := testserver.NewProxy(t, address)
-	db := pool(t, proxy.Addr(), "")
-	s := migrated(t, db, mysqlstore.Options{})
+	s := withoutBackground(t, pool(t, proxy.Addr(), ""), mysqlstore.Options{})
 	knows(t, s)
 	return s, proxy
 }
 
-// knows has the pool know every statement, so that the next reply is that of a
-// call.
+// withoutBackground returns a store that sends nothing by itself, which could get a fault that is meant for a call.
+func withoutBackground(t *testing.T, db *sql.DB, o mysqlstore.Options) *mysqlstore.Store {
+	db.SetMaxOpenConns(1) // The store then does not measure the distance to the server.
+	s := migrated(t, db, o)
+	s.SetIdleTimeout(time.Hour)
+	return s
+}
+
+// knows opens a connection and sets its timeouts, so that the next reply is that of a call.
 func knows(t *testing.T, s *mysqlstore.Store) {
 	t.Helper()
-	for range 2 {
-		if err := claimAndComplete(s, newKey()); err != nil {
-			t.Fatal(err)
-		}
+	if err := claimAndComplete(s, newKey()); err != nil {
+		t.Fatal(err)
 	}
-	awaitBackground(t, s)
 }
 
 func TestACallWhoseReplyIsLostIsRepeated(t *testing.T) {
@@ -138,7 +142,8 @@ func TestACallWithoutAnAnswerMayBeAppliedAndCanBeMadeAgain(t *testing.T) {
 				}
 				var deadline lateDeadline
 				proxy := testserver.NewProxy(t, address)
-				s := migrated(t, poolOver(t, deadline.connector(t, proxy.Addr())), mysqlstore.Options{}.WithRetries(-1))
+				db := poolOver(t, mysqlstore.Connector(deadline.connector(t, proxy.Addr())))
+				s := withoutBackground(t, db, mysqlstore.Options{}.WithRetries(-1))
 				k := newKey()
 				token := store.NewOwner()
 				knows(t, s)

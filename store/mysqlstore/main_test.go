@@ -18,7 +18,7 @@ import (
 // ample is time enough for anything that does not hang.
 const ample = wait.Limit
 
-// longWaits are the DSN parameters of a service's own pool. No test lasts as long as they allow.
+// longWaits are DSN parameters with lock timeouts that no test outlasts.
 const longWaits = "innodb_lock_wait_timeout=5000&lock_wait_timeout=6000"
 
 // pool connects to a server. params are of the driver's DSN.
@@ -40,10 +40,7 @@ func connectorTo(t testing.TB, address, params string) driver.Connector {
 	if strings.Contains(params, "tx_isolation") {
 		params = strings.ReplaceAll(params, "tx_isolation", isolationName(t, address))
 	}
-	if params != "" {
-		params = "&" + params
-	}
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" + params)
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?" + params)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,6 +49,13 @@ func connectorTo(t testing.TB, address, params string) driver.Connector {
 		t.Fatal(err)
 	}
 	return connector
+}
+
+// withAndWithoutConnector runs a test for both ways in which the store sets the timeouts of its statements.
+func withAndWithoutConnector(t *testing.T, test func(t *testing.T, wrap func(driver.Connector) driver.Connector)) {
+	t.Parallel()
+	t.Run("with a Connector", func(t *testing.T) { test(t, mysqlstore.Connector) })
+	t.Run("without one", func(t *testing.T) { test(t, func(c driver.Connector) driver.Connector { return c }) })
 }
 
 // isolationName is what the server calls tx_isolation: MySQL 8 has renamed it.
@@ -76,20 +80,9 @@ func table(t testing.TB, db *sql.DB) string {
 	return name
 }
 
-// drop removes something, and waits for others that do so: servers keep
-// statistics of tables in tables. The second that the pool's connections wait for
-// a lock is not enough for that on a busy machine.
 func drop(t testing.TB, db *sql.DB, what string) {
-	conn, err := db.Conn(context.Background())
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	defer conn.Raw(func(any) error { return driver.ErrBadConn }) // nobody else is to wait that long
-	for _, statement := range []string{"SET SESSION innodb_lock_wait_timeout = 50, lock_wait_timeout = 50", "DROP " + what} {
-		if _, err := conn.ExecContext(context.Background(), statement); err != nil {
-			t.Errorf("%s: %v", statement, err)
-		}
+	if _, err := db.ExecContext(within(t, ample), "DROP "+what); err != nil {
+		t.Errorf("DROP %s: %v", what, err)
 	}
 }
 
@@ -107,16 +100,7 @@ func migrated(t testing.TB, db *sql.DB, o mysqlstore.Options) *mysqlstore.Store 
 	if err := s.Migrate(within(t, ample)); err != nil {
 		t.Fatal(err)
 	}
-	awaitBackground(t, s)
 	return s
-}
-
-// awaitBackground keeps a statement that the store sends by itself from getting a fault that a test means for a call.
-func awaitBackground(t testing.TB, s *mysqlstore.Store) {
-	t.Helper()
-	if err := s.AwaitBackground(within(t, ample)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // within is a context for one call.

@@ -31,7 +31,7 @@ func TestATransactionThatWaitsInVainTellsForWhat(t *testing.T) {
 			_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
 			return err
 		}
-		b.answersTx(newKey(), store.Claimed) // which prepares
+		b.answersTx(newKey(), store.Claimed)
 		connected(t, b.through, 2)
 		_, err := b.transact(k, func(ctx context.Context, _ *sql.Tx, _ int) error {
 			wantErrorText(t, sell(deadline.after(t, k.ID, 0), k), "another transaction may have locked the record")
@@ -74,7 +74,7 @@ func TestAMissingStepIsReportedWithItsRemedy(t *testing.T) {
 		err = wrong.Check(within(t, ample))
 		fails(t, "check with a wrong parameter", err, store.NotRetryable)
 		wantErrorText(t, err, "'innodb_lock_wait_time': remove the DSN parameter that this server does not know")
-		nowhere := over(t, opened(t, "root@tcp("+address+")/?innodb_lock_wait_timeout=1"), "any")
+		nowhere := over(t, opened(t, "root@tcp("+address+")/"), "any")
 		err = nowhere.Migrate(within(t, ample))
 		fails(t, "migrate without a database", err, store.NotRetryable)
 		wantErrorText(t, err, "name a database after the / in the DSN")

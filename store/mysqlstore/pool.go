@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -23,15 +24,14 @@ import (
 // that keep reads on the primary are in primary.go, and those that limit lock waits are in lockwait.go.
 type pool struct {
 	db        *sql.DB
-	prepared  preparedStatements
 	resets    neterr.ResetLimiter
 	failovers txwatch.Failovers
 	observe   func(sql.Result, error) (sql.Result, error) // sees the result of each write, and returns it
 
-	tableLockProbe string                    // a statement that waits for locks on the whole table, but for no row
-	lockWaits      atomic.Pointer[lockWaits] // nil if they are not known
-	kept           keptConns
-	shards         atomic.Int64 // how many shards use db; 0 if the Store is not a shard
+	tableLockProbe string               // a statement that waits for locks on the whole table, but for no row
+	prefixWorks    atomic.Pointer[bool] // the result of acceptsPrefix; nil if it is not known
+	hasConnector   atomic.Bool          // a Connector is known to set the timeouts of our statements
+	shards         atomic.Int64         // how many shards use db; 0 if the Store is not a shard
 
 	// Only tests change these timeouts.
 	endTimeout      time.Duration // limits a commit or a rollback
@@ -42,33 +42,29 @@ type pool struct {
 	limiter    atomic.Pointer[batcher.ConnLimiter] // shards with the same db share it
 }
 
-// send calls use with a sender for the statement, and again after a deadlock.
-func (p *pool) send(ctx context.Context, q *statement, use func(sender) error) error {
-	if stmt := p.prepare(ctx, q); stmt != nil {
-		err := retryDeadlocks(ctx, func() error { return use(sender{stmt: stmt, args: q.args}) })
-		if !p.prepared.refused(err) {
-			return p.checkTableLock(ctx, err)
-		}
+// send borrows a connection for one statement outside a transaction. It calls use with the statement's text, and again
+// after a deadlock. The server lets the statement wait at most a second for each lock.
+func (p *pool) send(ctx context.Context, q *statement, use func(context.Context, *sql.Conn, string) error) error {
+	prefixWorks, err := p.acceptsPrefix(ctx)
+	if err != nil {
+		return err
 	}
-	err := p.withSender(ctx, q.String(), func(on sender) error {
-		return retryDeadlocks(ctx, func() error { return use(on) })
+	text := q.String()
+	with := p.withConn
+	if prefixWorks && strings.Contains(text, "@@autocommit") {
+		text = shortLockWaitsFor + text
+		with = p.withUnchangedConn
+	}
+	err = with(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		return retryDeadlocks(ctx, func() error { return use(ctx, conn, text) })
 	})
 	return p.checkTableLock(ctx, err)
 }
 
-// prepare returns the prepared form of q, or nil if the caller must send SQL text. It prepares only in a pool with
-// short lock timeouts, because database/sql chooses the connection of a prepared statement.
-func (p *pool) prepare(ctx context.Context, q *statement) *sql.Stmt {
-	if waits := p.lockWaits.Load(); waits == nil || waits.long {
-		return nil
-	}
-	return p.prepared.get(ctx, p.db, q)
-}
-
 // exec executes a statement and returns the number of rows that it has changed.
 func (p *pool) exec(ctx context.Context, q *statement) (changed int64, err error) {
-	err = p.send(ctx, q, func(on sender) (err error) {
-		changed, err = rowsAffected(p.observe(on.exec(ctx)))
+	err = p.send(ctx, q, func(ctx context.Context, conn *sql.Conn, text string) (err error) {
+		changed, err = rowsAffected(p.observe(conn.ExecContext(ctx, text)))
 		return err
 	})
 	return changed, err
@@ -121,7 +117,7 @@ func (p *pool) closeIdleConns(err error) {
 	if !isConnectionError(err) || (!isReadOnly(err) && !p.resets.Allow(errorNumber(err) != 0)) {
 		return
 	}
-	p.lockWaits.Store(nil) // New connections may have other settings.
+	p.prefixWorks.Store(nil) // New connections may have other settings.
 	for n := p.db.Stats().Idle; n > 0 && p.db.Stats().Idle > 0; n-- {
 		// The call's context may have ended. This timeout ends the wait if others take the idle connections first.
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)

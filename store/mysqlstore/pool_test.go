@@ -187,11 +187,6 @@ type failingConn struct {
 	connector *failingConnector
 }
 
-// PrepareContext refuses, so that all statements come as text.
-func (failingConn) PrepareContext(context.Context, string) (driver.Stmt, error) {
-	return nil, &mysql.MySQLError{Number: 1295}
-}
-
 func (c failingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	if c.connector.fails(query) {
 		return nil, errDiskFull
@@ -258,73 +253,6 @@ func TestAResultThatCannotBeReadIsNotTakenForAMissingRow(t *testing.T) {
 		onFake(t, text, script{sqlRead: {rows}}, func(t *testing.T, f *fakeServer) {
 			wantMentions(t, contract.Single(f.s).Release(t.Context(), newKey(), store.NewOwner(), true), text)
 		})
-	}
-}
-
-func TestAResultDoesNotWaitForTheNextUserOfItsConnection(t *testing.T) {
-	t.Parallel()
-	db := poolOver(t, &fakeServer{t: t})
-	db.SetMaxOpenConns(1)
-	stmt, err := db.PrepareContext(t.Context(), "DO 0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stmt.Close()
-	result, err := mysqlstore.ExecPrepared(t.Context(), stmt)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := db.Conn(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	err = conn.Raw(func(any) error { // Raw locks the connection, as a running statement does.
-		read := make(chan error, 1)
-		go func() { read <- errorOf(result.RowsAffected()) }()
-		select {
-		case err := <-read:
-			return err
-		case <-time.After(ample):
-			return errors.New("RowsAffected waits for the connection")
-		}
-	})
-	if err != nil {
-		t.Error(err)
-	}
-}
-
-// A slow machine can make this test pass wrongly, but cannot make it fail.
-func TestAPlainResultStillWaitsForTheNextUserOfItsConnection(t *testing.T) {
-	t.Parallel()
-	db := poolOver(t, &fakeServer{t: t})
-	db.SetMaxOpenConns(1)
-	stmt, err := db.PrepareContext(t.Context(), "DO 0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stmt.Close()
-	result, err := stmt.ExecContext(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := db.Conn(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	err = conn.Raw(func(any) error {
-		read := make(chan error, 1)
-		go func() { read <- errorOf(result.RowsAffected()) }()
-		select {
-		case <-read:
-			return errors.New("RowsAffected no longer waits: remove withoutConnLock once go.mod requires this Go")
-		case <-time.After(100 * time.Millisecond):
-			return nil
-		}
-	})
-	if err != nil {
-		t.Error(err)
 	}
 }
 

@@ -72,7 +72,7 @@ func readFromPrimary[T any](ctx context.Context, p *pool, read func(*sql.Conn) (
 
 // withPrimary takes a connection from the pool and runs read in a transaction, which proxies send to the primary.
 func (p *pool) withPrimary(ctx context.Context, read func(*sql.Conn) error) error {
-	err := p.withConn(ctx, func(conn *sql.Conn) error {
+	err := p.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		return onPrimary(ctx, conn, func() error { return read(conn) })
 	})
 	return p.checkTableLock(ctx, err)

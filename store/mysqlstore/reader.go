@@ -67,11 +67,12 @@ func (rr *rowReader) read(ctx context.Context, calls []*call) error {
 	}
 	c := calls[0]
 	fragments := rr.table.statements.read
-	q := &statement{prepare: true}
-	q.add(fragments[0])
+	q := newStatement(fragments[0])
 	rr.table.addKey(q, rr.table.keyValues(c))
 	q.add(fragments[1] + " FOR UPDATE")
-	return rr.pool.send(ctx, q, func(on sender) error { return rr.scanRows(ctx, on, calls) })
+	return rr.pool.send(ctx, q, func(ctx context.Context, conn *sql.Conn, text string) error {
+		return rr.scanRows(ctx, conn, text, calls)
+	})
 }
 
 // readUnlocked fetches the row of each call from the primary, without waiting for locks. The suffix is appended
@@ -79,13 +80,13 @@ func (rr *rowReader) read(ctx context.Context, calls []*call) error {
 func (rr *rowReader) readUnlocked(ctx context.Context, calls []*call, suffix string) error {
 	text := rr.readStatement(calls) + suffix
 	return rr.pool.withPrimary(ctx, func(conn *sql.Conn) error {
-		return rr.scanRows(ctx, sender{conn: conn, text: text}, calls)
+		return rr.scanRows(ctx, conn, text, calls)
 	})
 }
 
 // readIn fetches the row of each call in a transaction that has read nothing yet, and so sees the latest rows.
 func (rr *rowReader) readIn(ctx context.Context, tx *sql.Tx, calls []*call) error {
-	return rr.scanRows(ctx, sender{conn: tx, text: rr.readStatement(calls)}, calls)
+	return rr.scanRows(ctx, tx, rr.readStatement(calls), calls)
 }
 
 func (rr *rowReader) readStatement(calls []*call) string {
@@ -100,7 +101,8 @@ func (rr *rowReader) lockedResult(ctx context.Context, c *call) store.ClaimResul
 	q := newStatement("SELECT COUNT(*) = 0 FROM " + rr.table.quotedName() + " WHERE ")
 	rr.table.addKey(q, rr.table.keyValues(c))
 	result := lockedResult()
-	_ = rr.pool.withConn(ctx, func(conn *sql.Conn) error { // After an error the result is only less precise.
+	// After an error the result is only less precise.
+	_ = rr.pool.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		_, err := conn.ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
 		if err == nil {
 			err = onPrimary(ctx, conn, func() error {
@@ -115,8 +117,8 @@ func (rr *rowReader) lockedResult(ctx context.Context, c *call) store.ClaimResul
 	return result
 }
 
-func (rr *rowReader) scanRows(ctx context.Context, query sender, calls []*call) error {
-	rows, err := query.query(ctx)
+func (rr *rowReader) scanRows(ctx context.Context, from sqlrows.Querier, query string, calls []*call) error {
+	rows, err := from.QueryContext(ctx, query)
 	if err != nil {
 		return err
 	}

@@ -141,7 +141,7 @@ func behindSplitter(t *testing.T, primary *testserver.SQLServer) {
 		t.Errorf("%d of %d forgotten keys were granted", granted, len(keys))
 	}
 
-	answers(t, s, keys[0], store.Busy) // A single duplicate is read with a prepared statement.
+	answers(t, s, keys[0], store.Busy) // A single duplicate is read without a transaction.
 	if reads := proxy.reads.Load(); reads > 0 {
 		t.Errorf("claims: got %d reads of the replica, want none", reads)
 	}

@@ -38,15 +38,14 @@ func TestABatchTakesFewStatementsWhateverItsKeysPasts(t *testing.T) {
 				t.Errorf("%s: got %v INSERTs, SELECTs and UPDATEs, want %v", what, got, want)
 			}
 		}
-		// A read of several rows is a transaction, so a second SELECT asks for the timeouts that it restores.
 		ctx := within(t, ample)
 		keys := newKeys(40)
 		claimsAll(t, s, requests(newKeys(1))) // The first claim also saves the names of the scope.
 		old := requests(keys[:30])
 		takes("new keys", 1, 0, 0, func() { claimsAll(t, s, old) })
 		takes("completes", 0, 0, 1, func() { s.Settle(ctx, completesOf(old[:10])) })
-		takes("completes and releases", 0, 2, 2, func() { s.Settle(ctx, settlements(old[10:20])) })
-		takes("new, done, released and running keys", 2, 2, 1, func() { s.Claim(ctx, requests(keys)) })
+		takes("completes and releases", 0, 1, 2, func() { s.Settle(ctx, settlements(old[10:20])) })
+		takes("new, done, released and running keys", 2, 1, 1, func() { s.Claim(ctx, requests(keys)) })
 		takes("a duplicate", 1, 1, 0, func() { answers(t, s, keys[0], store.Done) })
 		takes("a series of duplicates", 0, 1, 0, func() { answers(t, s, keys[1], store.Done) })
 	})

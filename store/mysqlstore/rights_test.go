@@ -28,7 +28,7 @@ func user(t *testing.T, root *sql.DB, address, rights, on string) *sql.DB {
 	executes(t, root, "CREATE USER '%s'@'127.0.0.1' IDENTIFIED BY '%s'", name, password)
 	t.Cleanup(func() { executes(t, root, "DROP USER '%s'@'127.0.0.1'", name) })
 	executes(t, root, "GRANT %s ON %s TO '%s'@'127.0.0.1'", rights, on, name)
-	return opened(t, name+":"+password+"@tcp("+address+")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	return opened(t, name+":"+password+"@tcp("+address+")/dedup")
 }
 
 func opened(t testing.TB, dsn string) *sql.DB {

@@ -197,12 +197,11 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 		b.t.Fatal(err)
 	}
 	defer rival.Rollback() // it is not about the rival
-	heavy := "INSERT INTO " + b.sales + " (what) VALUES ('x')" + strings.Repeat(", ('x')", 100)
-	for _, tx := range []*sql.Tx{tx, rival} {
-		if _, err := tx.ExecContext(ctx, "SET SESSION innodb_lock_wait_timeout = 50"); err != nil {
-			b.t.Fatal(err)
-		}
+	// Otherwise a batch would not wait for the row.
+	if _, err := tx.ExecContext(ctx, "SET SESSION innodb_lock_wait_timeout = 50"); err != nil {
+		b.t.Fatal(err)
 	}
+	heavy := "INSERT INTO " + b.sales + " (what) VALUES ('x')" + strings.Repeat(", ('x')", 100)
 	if _, err := rival.ExecContext(ctx, heavy); err != nil { // so that the other is the victim
 		b.t.Fatal(err)
 	}
@@ -229,7 +228,7 @@ func (b *shop) victim(ctx context.Context, tx *sql.Tx,
 func TestATransactionThatALockWaitTimeoutHasCutIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, connectorTo(t, address, ""))
+		b := newShop(t, address, connectorTo(t, address, "innodb_lock_wait_timeout=1"))
 		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)

@@ -5,11 +5,13 @@ import (
 	"database/sql"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
 // By hand, a message takes four round trips: BEGIN, its record, its work and COMMIT.
@@ -55,6 +57,46 @@ func TestTheRoundTripsOfATransaction(t *testing.T) {
 			for range 5 { // The first transactions also connect, set wait_timeout and save the topic's name.
 				before := proxy.RoundTrips()
 				c.transact(b)
+				got = min(got, proxy.RoundTrips()-before)
+			}
+			want := c.mariaDB
+			if testserver.IsMySQL() {
+				want = c.onMySQL
+			}
+			if got != want {
+				t.Errorf("%s: got %d round trips, want %d", name, got, want)
+			}
+		}
+	})
+}
+
+// By hand, a message takes two statements: its claim and its complete.
+func TestTheRoundTripsOfAMessageWithoutATransaction(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		for name, c := range map[string]struct {
+			connector, queries bool // The handler's query counts, too.
+			mariaDB, onMySQL   int
+		}{
+			"with a Connector":                   {true, false, 2, 2},
+			"with a handler that uses that pool": {true, true, 3, 5},
+			"without a Connector":                {false, false, 2, 8},
+		} {
+			proxy := testserver.NewProxy(t, address)
+			connector := connectorTo(t, proxy.Addr(), "")
+			if c.connector {
+				connector = mysqlstore.Connector(connector)
+			}
+			b := shopOver(t, address, connector)
+			b.through.SetMaxOpenConns(1)
+			got := math.MaxInt
+			for range 5 { // The first message also saves the topic's name.
+				before := proxy.RoundTrips()
+				claim := request(newKey(), store.NewOwner())
+				claims(t, b.s, claim, 1)
+				if c.queries {
+					number(t, b.through, "SELECT 1")
+				}
+				completes(t, b.s, claim.Key, claim.Owner, time.Hour, store.Completed)
 				got = min(got, proxy.RoundTrips()-before)
 			}
 			want := c.mariaDB

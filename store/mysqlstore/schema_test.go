@@ -292,11 +292,11 @@ func TestCheckFindsSettingsThatWouldLoseRecords(t *testing.T) {
 		name := strings.Trim(migrated(t, pool(t, address, ""), mysqlstore.Options{}).Table(), "`")
 		isolation := isolationName(t, address)
 		for what, c := range map[string]struct{ dsn, field, remedy string }{
-			"autocommit off": {"/dedup?innodb_lock_wait_timeout=1&autocommit=0", "autocommit", "autocommit=1"},
-			"few rows":       {"/dedup?innodb_lock_wait_timeout=1&sql_select_limit=100", "sql_select_limit", "sql_select_limit=1000000"},
-			"chained":        {"/dedup?innodb_lock_wait_timeout=1&completion_type=1", "completion_type", "completion_type=0"},
-			"no database":    {"/?innodb_lock_wait_timeout=1", "DSN", "/database"},
-			"no isolation": {"/dedup?innodb_lock_wait_timeout=1&" + isolation + "=%27READ-UNCOMMITTED%27",
+			"autocommit off": {"/dedup?autocommit=0", "autocommit", "autocommit=1"},
+			"few rows":       {"/dedup?sql_select_limit=100", "sql_select_limit", "sql_select_limit=1000000"},
+			"chained":        {"/dedup?completion_type=1", "completion_type", "completion_type=0"},
+			"no database":    {"/", "DSN", "/database"},
+			"no isolation": {"/dedup?" + isolation + "=%27READ-UNCOMMITTED%27",
 				isolation, "READ-COMMITTED"},
 		} {
 			found := problems(over(t, opened(t, "root@tcp("+address+")"+c.dsn), name).Check(within(t, ample)))

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -15,11 +17,12 @@ func ExampleNewSharded() {
 	regions := []string{"north", "south"}
 	var shards []*mysqlstore.Store
 	for _, region := range regions {
-		db, err := sql.Open("mysql", "dedup:password@tcp("+region+".example:3306)/orders")
+		connector, err := mysql.MySQLDriver{}.OpenConnector("dedup:password@tcp(" + region + ".example:3306)/orders")
 		if err != nil {
-			fmt.Println(err)
+			fmt.Println("the DSN is malformed") // err can contain the password
 			return
 		}
+		db := sql.OpenDB(mysqlstore.Connector(connector))
 		defer db.Close()
 		shard, err := mysqlstore.New(db, mysqlstore.Options{})
 		if err != nil {

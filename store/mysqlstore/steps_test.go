@@ -147,7 +147,7 @@ func TestAStepTxIsNeverCommittedTwice(t *testing.T) {
 func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, connectorTo(t, address, ""))
+		b := newShop(t, address, connectorTo(t, address, "innodb_lock_wait_timeout=1"))
 		k := newKey()
 		stock := b.newStock()
 		rival, err := b.db.BeginTx(within(t, ample), nil)
@@ -332,7 +332,7 @@ func TestStepsTakeFewStatements(t *testing.T) {
 	var writes atomic.Int32
 	b := newShop(t, address, watched(t, address, "", func() { writes.Add(1) }))
 	b.through.SetMaxOpenConns(1)
-	if err := claimAndComplete(b.s, newKey()); err != nil { // This prepares the statements.
+	if err := claimAndComplete(b.s, newKey()); err != nil { // This saves the topic's name.
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

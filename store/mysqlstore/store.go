@@ -40,8 +40,9 @@ var (
 )
 
 // New returns a Store that uses db. It can be your service's own pool, whose statements keep their timeouts. For
-// transactions it must use a [Connector]. You close db yourself. New does no I/O and reports all mistakes in o at once.
-// Then call [Store.Migrate] to create the table, and [Store.Check] to test it and the server.
+// transactions it must use a [Connector], and on MySQL it is much slower without one. You close db yourself. New does
+// no I/O and reports all mistakes in o at once. Then call [Store.Migrate] to create the table, and [Store.Check] to
+// test it and the server.
 func New(db *sql.DB, o Options) (*Store, error) {
 	return open(db, o.withDefaults(settings.Table), nativeFormat{}, nativeSchemaRules{})
 }

@@ -119,7 +119,7 @@ func (t *table) addForEach(q *statement, calls []*call, value func(*call) any) {
 
 // completeStatement returns sql/complete.sql for the calls.
 func (t *table) completeStatement(calls []*call) *statement {
-	q := &statement{prepare: len(calls) == 1}
+	q := new(statement)
 	fragments := t.statementsFor(calls).complete
 	for _, fragment := range fragments[:2] {
 		q.add(fragment)
@@ -147,12 +147,11 @@ func (t *table) writeStatement(calls []*call) *statement {
 
 // insertStatement returns sql/insert.sql for the calls.
 func (t *table) insertStatement(calls []*call) *statement {
-	q := &statement{prepare: len(calls) == 1}
 	clock := sqlText(nowIfAutocommit)
 	if calls[0].op == opTransact {
 		clock = nowIfSafeSession
 	}
-	q.add(t.statements.insert[0])
+	q := newStatement(t.statements.insert[0])
 	for i, c := range calls {
 		v := t.format.valuesOf(&c.record)
 		q.separate(i, ",")

@@ -129,9 +129,8 @@ var errRowRead = errors.New("the key has a row")
 // skips this read if the failed INSERT may block other keys; see readsAfterDuplicate.
 func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls []*call) error {
 	q := tr.table.writeStatement(calls)
-	stmt := tr.pool.prepare(ctx, q) // Preparing needs a connection, and the pool may have only one.
 	return x.begin(ctx, func(ctx context.Context) error {
-		err := x.writeRecords(ctx, q, stmt)
+		err := x.writeRecords(ctx, q)
 		if errorNumber(err) == erDuplicate && len(calls) == 1 && !tr.table.key.secondary.Load() {
 			return cmp.Or(tr.reader.readIn(ctx, x.tx.SQL, calls), errRowRead)
 		}

@@ -217,7 +217,6 @@ func wrappedNetwork(t testing.TB, address string, wrap func(net.Conn) net.Conn) 
 	config.Net = "tcp"
 	config.Addr = address
 	config.DBName = "dedup"
-	config.Params = map[string]string{"innodb_lock_wait_timeout": "1", "lock_wait_timeout": "1"}
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return wrap(conn), err
@@ -247,7 +246,7 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 		proxy := testserver.NewProxy(t, address)
 		b := newShop(t, address, connectorTo(t, proxy.Addr(), ""))
 		k := newKey()
-		b.answersTx(newKey(), store.Claimed) // prepares
+		b.answersTx(newKey(), store.Claimed) // This connects.
 		_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			err := b.sell(k)(ctx, tx, attempt)
 			proxy.Cut()

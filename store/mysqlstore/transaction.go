@@ -2,7 +2,6 @@ package mysqlstore
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"time"
 
@@ -25,8 +24,8 @@ type transaction struct {
 	steps  *stepStore // nil unless it is the transaction of a step
 	record call       // the call that inserts the done record, or saves the steps
 
-	tx    *txwatch.Tx
-	waits *lockWaits // those of the pool when the transaction began
+	tx          *txwatch.Tx
+	prefixWorks bool // shortLockWaitsFor can be used
 }
 
 func (x *transaction) isStep() bool { return x.steps != nil }
@@ -35,7 +34,7 @@ func (x *transaction) isStep() bool { return x.steps != nil }
 // fails, begin rolls back. After a deadlock or an unsafe session setting it then tries again.
 func (x *transaction) begin(ctx context.Context, setUp func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
-		x.waits, err = x.pool.knownLockWaits(ctx)
+		x.prefixWorks, err = x.pool.acceptsPrefix(ctx)
 		if err != nil {
 			return err
 		}
@@ -72,24 +71,17 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 }
 
 // writeRecords is write for the done records, which wait at most a second for a lock.
-func (x *transaction) writeRecords(ctx context.Context, q *statement, stmt *sql.Stmt) error {
-	if x.waits.perStatement {
-		return x.write(ctx, newStatement(shortLockWaitsFor+q.String()), nil)
+func (x *transaction) writeRecords(ctx context.Context, q *statement) error {
+	if x.prefixWorks {
+		return x.write(ctx, shortLockWaitsFor+q.String())
 	}
 	x.tx.SetLockWait(txwatch.ShortLockWait)
-	return x.write(ctx, q, stmt)
+	return x.write(ctx, q.String())
 }
 
-// write executes a statement in the transaction; stmt is its prepared form, or nil. It returns errContention
-// if the statement changes no row.
-func (x *transaction) write(ctx context.Context, q *statement, stmt *sql.Stmt) (err error) {
-	var changed int64
-	if stmt != nil {
-		changed, err = rowsAffected(x.pool.observe(x.tx.SQL.StmtContext(ctx, stmt).ExecContext(ctx, q.args...)))
-	}
-	if stmt == nil || x.pool.prepared.refused(err) {
-		changed, err = rowsAffected(x.pool.observe(x.tx.SQL.ExecContext(ctx, q.String())))
-	}
+// write executes a statement in the transaction. It returns errContention if the statement changes no row.
+func (x *transaction) write(ctx context.Context, text string) error {
+	changed, err := rowsAffected(x.pool.observe(x.tx.SQL.ExecContext(ctx, text)))
 	if err == nil && changed == 0 {
 		return errContention
 	}
@@ -115,7 +107,7 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 	}
 	calls := []*call{&x.record}
 	x.tx.SetLockWait(txwatch.ShortLockWait)
-	if err := x.write(ctx, x.steps.saveStatement(calls), nil); err != errContention {
+	if err := x.write(ctx, x.steps.saveStatement(calls).String()); err != errContention {
 		return err
 	}
 	if err := x.steps.readBack(ctx, x.tx.SQL, calls); err != nil {

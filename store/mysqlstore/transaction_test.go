@@ -42,7 +42,6 @@ func TestATransactionBeginsAgainOnlyAfterADeadlockOrAnUnsafeSetting(t *testing.T
 		"endless deadlocks": {[]any{errDeadlock}, 9, notApplied(errDeadlock)},
 		"a killed insert":   {[]any{errKilled}, 1, notApplied(errKilled)},
 		"a missing table":   {[]any{errNoTable}, 1, notRetryable(errNoTable)},
-		"too many prepared": {[]any{&mysql.MySQLError{Number: 1461}, 1}, 1, failure{}},
 	} {
 		onFake(t, name, script{sqlInsert: c.replies, sqlWritten: {written}}, func(t *testing.T, f *fakeServer) {
 			wantFailure(t, f.transact(t.Context(), succeed), c.want)

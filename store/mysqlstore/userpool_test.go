@@ -12,7 +12,7 @@ func TestTheUsersPool(t *testing.T) {
 	for _, name := range []string{"one table", "shards"} {
 		t.Run(name, func(t *testing.T) {
 			pooltest.Run(t, func(t *testing.T, size int) pooltest.Database {
-				db := poolOver(t, mysqlstore.Connector(connectorTo(t, testserver.SharedSQL(t), "innodb_lock_wait_timeout=50")))
+				db := pool(t, testserver.SharedSQL(t), "")
 				db.SetMaxOpenConns(size)
 				first := migrated(t, db, mysqlstore.Options{})
 				d := pooltest.Database{Store: first, DB: db, Stock: table(t, db)}

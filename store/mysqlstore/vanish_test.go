@@ -273,9 +273,13 @@ func TestOnlyOurTransactionsHaveAShortWaitTimeout(t *testing.T) {
 	})
 }
 
-// Each call vanishes just before the statement that would free its locks. The pool needs no Connector for this.
+// Each call vanishes just before the statement that would free its locks.
 func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
 	tier.Require(t, tier.Full)
+	withAndWithoutConnector(t, vanishesInEachCall)
+}
+
+func vanishesInEachCall(t *testing.T, wrap func(driver.Connector) driver.Connector) {
 	onSQL(t, func(t *testing.T, address string) {
 		for name, last := range map[string]string{
 			"heartbeat": "COMMIT", "load steps": "ROLLBACK", "look up": "ROLLBACK", "sweep": "ROLLBACK", "migrate": "DO RELEASE_LOCK",
@@ -296,7 +300,8 @@ func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
 					}
 					return nil
 				}
-				s := over(t, poolOver(t, hookedConnector{connectorTo(t, proxy.Addr(), ""), hook}), strings.Trim(other.Table(), "`"))
+				connector := wrap(hookedConnector{connectorTo(t, proxy.Addr(), ""), hook})
+				s := over(t, poolOver(t, connector), strings.Trim(other.Table(), "`"))
 				s.SetIdleTimeout(shortLease)
 				if err := operations(ctx, s, held)[name](); ctx.Err() == nil {
 					t.Fatalf("got %v, and no %s was sent", err, last)

@@ -150,7 +150,7 @@ func (m *member) run(ctx context.Context, o kafkalistener.Options, h kafkalisten
 }
 
 func openMySQL(address string) (*sql.DB, error) {
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1")
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup")
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func onMariaDB(t testing.TB) (*mysqlstore.Store, *sql.DB, string) {
 
 func atMariaDB(t testing.TB, address string) (*mysqlstore.Store, *sql.DB, string) {
 	t.Helper()
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1")
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,8 +46,7 @@ func (p deployment) openRedis() (*redisstore.Store, *redis.Client, error) {
 
 // openMySQL returns a store and its pool, as the package tells users to make it.
 func (p deployment) openMySQL() (*mysqlstore.Store, *sql.DB, error) {
-	o, err := mysql.ParseDSN("root@tcp(" + p.MySQL +
-		")/dedup?innodb_lock_wait_timeout=1&timeout=5s&readTimeout=5s&writeTimeout=5s")
+	o, err := mysql.ParseDSN("root@tcp(" + p.MySQL + ")/dedup?timeout=5s")
 	if err != nil {
 		return nil, nil, err
 	}

@@ -31,10 +31,10 @@ type orderDB struct {
 	entries string // table: has a unique index and nothing in it
 }
 
-// openOrderDB opens one with this isolation level, or with the server's.
-func openOrderDB(t testing.TB, address, isolation string) *orderDB {
+// openOrderDB opens one with this isolation level, or with the server's, and with more DSN parameters.
+func openOrderDB(t testing.TB, address, isolation string, more ...string) *orderDB {
 	t.Helper()
-	params := orderDBParams
+	params := strings.Join(append(more, orderDBParams), "&")
 	if isolation != "" {
 		params += "&" + isolationName(t, address) + "=%27" + isolation + "%27"
 	}
@@ -55,11 +55,11 @@ func isolationName(t testing.TB, address string) (name string) {
 	return name
 }
 
-const orderDBParams = "&interpolateParams=true"
+const orderDBParams = "interpolateParams=true"
 
 func connectorTo(t testing.TB, address, params string) driver.Connector {
 	t.Helper()
-	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?innodb_lock_wait_timeout=1&lock_wait_timeout=1" + params)
+	o, err := mysql.ParseDSN("root@tcp(" + address + ")/dedup?" + params)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,22 +100,10 @@ func newOrderDB(t testing.TB, db *sql.DB) *orderDB {
 	return m
 }
 
-// drop waits longer than others for a lock: servers keep statistics of tables in
-// tables, which other tests lock, too.
 func (m *orderDB) drop() {
-	conn, err := m.db.Conn(context.Background())
-	if err != nil {
-		m.t.Error(err)
-		return
-	}
-	defer conn.Close() // the pool is closed next
-	for _, statement := range []string{
-		"SET SESSION innodb_lock_wait_timeout = 50",
-		"DROP TABLE IF EXISTS " + m.orders + ", " + m.stock + ", " + m.entries + ", " + m.name + "_r",
-	} {
-		if _, err := conn.ExecContext(context.Background(), statement); err != nil {
-			m.t.Errorf("%s: %v", statement, err)
-		}
+	statement := "DROP TABLE IF EXISTS " + m.orders + ", " + m.stock + ", " + m.entries + ", " + m.name + "_r"
+	if _, err := m.db.ExecContext(context.Background(), statement); err != nil {
+		m.t.Errorf("%s: %v", statement, err)
 	}
 }
 

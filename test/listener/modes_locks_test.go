@@ -36,7 +36,7 @@ func TestADuplicateWaitsForARowLockAndIsRefusedThen(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m := openOrderDB(t, address, "")
+		m := openOrderDB(t, address, "", "innodb_lock_wait_timeout=1")
 		m.expect("a")
 		first := m.begun()
 		m.ok(m.bookLocked(t.Context(), first, "a"))

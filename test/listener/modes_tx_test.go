@@ -58,7 +58,7 @@ func TestAHandlerThatKeepsAnErrorToItselfCommitsNoHalf(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	testserver.OnSQL(t, func(t *testing.T, address string) {
-		m := openOrderDB(t, address, "")
+		m := openOrderDB(t, address, "", "innodb_lock_wait_timeout=1")
 		m.expect("a")
 		other := m.begun()
 		m.ok(m.take(t.Context(), other, "a"))
@@ -158,7 +158,7 @@ func TestARowThatManyShareHoldsThemUpUnlessItIsWrittenLast(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				m := openOrderDB(t, address, "")
+				m := openOrderDB(t, address, "", "innodb_lock_wait_timeout=1")
 				m.expect("a", "b")
 				var meanwhile error
 				d := m.sharing(c.sharedFirst, func(other delivery) { meanwhile = other(context.Background(), "b") })

@@ -32,7 +32,7 @@ func newPrimary(t *testing.T, server *testserver.SQLServer) *primary {
 	p := &primary{}
 	addr := server.Addr()
 	p.addr.Store(&addr)
-	o, err := mysql.ParseDSN(server.DSN("dedup", "innodb_lock_wait_timeout=1", "readTimeout=2s"))
+	o, err := mysql.ParseDSN(server.DSN("dedup"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func newPrimary(t *testing.T, server *testserver.SQLServer) *primary {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.DB = sql.OpenDB(connector)
+	p.DB = sql.OpenDB(mysqlstore.Connector(connector))
 	t.Cleanup(func() { _ = p.Close() }) // nothing is left to lose
 	return p
 }

@@ -6,9 +6,10 @@ import "strings"
 type effect uint8
 
 const (
-	keepsOpen     effect = iota
-	usesSavepoint        // it sets or releases a savepoint, or rolls back to one
-	mayEnd               // its text does not tell, as with CALL
+	keepsOpen       effect = iota
+	usesSavepoint          // it sets or releases a savepoint, or rolls back to one
+	mayHideDeadlock        // DO: MariaDB turns its errors into warnings
+	mayEnd                 // its text does not tell, as with CALL
 	ends
 )
 
@@ -27,8 +28,10 @@ func effectOf(query string) effect {
 func effectOfFirst(query string) effect {
 	verb, rest := cutWord(query)
 	switch {
-	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "DO", "SHOW"):
+	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SHOW"):
 		return keepsOpen
+	case isAny(verb, "DO"):
+		return mayHideDeadlock
 	case isAny(verb, "SAVEPOINT", "RELEASE"):
 		return usesSavepoint
 	case isAny(verb, "COMMIT", "START", "ALTER", "RENAME", "TRUNCATE", "LOCK"),

@@ -69,11 +69,12 @@ type watchedConn struct {
 	// mu guards the fields below and the driver's connection, which the timer of keepalive.go uses, too.
 	mu               sync.Mutex
 	session          session
-	state            *Tx         // the open transaction of Begin, or nil
-	lastReply        time.Time   // when a statement last succeeded
-	timer            *time.Timer // nil before the first transaction of Begin
-	broken           bool        // it is closed, or its transaction or timeouts are in an unknown state
-	hasUnwatchedStmt bool        // it has a prepared statement that bypasses this wrapper
+	state            *Tx            // the open transaction of Begin, or nil
+	short            *ShortTimeouts // set while the store uses the connection for its own statements
+	lastReply        time.Time      // when a statement last succeeded
+	timer            *time.Timer    // nil until it is first needed
+	broken           bool           // it is closed, or its transaction or timeouts are in an unknown state
+	hasUnwatchedStmt bool           // it has a prepared statement that bypasses this wrapper
 }
 
 // errTxAborted is returned to a handler that executes a statement after the server has rolled its transaction back.
@@ -127,7 +128,7 @@ func (c *watchedConn) QueryContext(ctx context.Context, query string, args []dri
 func (c *watchedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	return send(ctx, c, query, func(ctx context.Context) (driver.Stmt, error) {
 		if c.state != nil {
-			c.state.probeDue = false // Preparing executes nothing.
+			c.state.unprobed = keepsOpen // Preparing executes nothing.
 		}
 		stmt, err := c.fullConn.PrepareContext(ctx, query)
 		if err != nil {
@@ -175,9 +176,7 @@ func (c *watchedConn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.broken = true
-	if c.timer != nil {
-		c.timer.Stop()
-	}
+	c.stopTimer()
 	return c.fullConn.Close()
 }
 
@@ -202,7 +201,9 @@ func send[T any](ctx context.Context, c *watchedConn, query string,
 	if err := c.setTimeouts(ctx); err != nil {
 		return result, c.observe(err)
 	}
-	c.session.observe(query, c.state)
+	if c.short == nil {
+		c.session.observe(query, c.state)
+	}
 	result, err = execute(ctx)
 	if err == nil && c.state != nil {
 		c.lastReply = time.Now()
@@ -221,19 +222,25 @@ func send[T any](ctx context.Context, c *watchedConn, query string,
 // prove more, but would also remove those that the handler has set since.
 func (c *watchedConn) probe() {
 	t := c.state
-	if t == nil || !t.probeDue || t.rows.Load() != nil || t.aborted.Load() {
+	if t == nil || t.unprobed == keepsOpen || t.rows.Load() != nil || t.aborted.Load() {
 		return
 	}
-	t.probeDue = false
+	latest := t.unprobed
+	t.unprobed = keepsOpen
 	ctx, cancel := context.WithTimeout(context.Background(), ownTimeout)
 	defer cancel()
 	_, err := c.fullConn.ExecContext(ctx, setProbe, nil)
 	if err == nil {
 		_, err = c.fullConn.ExecContext(ctx, releaseProbe, nil)
 	}
-	if IsNoSavepoint(c.observe(err)) {
-		t.endedByStatement.Store(true)
+	if !IsNoSavepoint(c.observe(err)) {
+		return
 	}
+	if latest == mayHideDeadlock && !t.endedByStatement.Load() { // DO cannot commit, so the server has rolled back.
+		t.aborted.Store(true)
+		return
+	}
+	t.endedByStatement.Store(true)
 }
 
 // guard returns an error if a statement must not be sent. It applies the rules of [Tx.Guard] and [Tx.GuardShared].
@@ -257,9 +264,12 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 		t.refused.Store(true)
 		t.aborted.Store(true)
 		return errEndsTx
+	case mayHideDeadlock:
+		t.unprobed = mayHideDeadlock
+		return nil
 	case mayEnd:
 		t.sentUnknown.Store(true)
-		t.probeDue = true
+		t.unprobed = mayEnd
 	case usesSavepoint: // Our savepoint must come first, because a rollback to an earlier one would remove it.
 	}
 	if t.hasSavepoint.Load() {
@@ -270,8 +280,15 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 	return c.observe(err)
 }
 
-// setTimeouts gives the session the timeouts of the open transaction of Begin, or else its own.
+// setTimeouts gives the session the timeouts of [WithShortTimeouts], those of the open transaction of Begin, or else
+// its own.
 func (c *watchedConn) setTimeouts(ctx context.Context) error {
+	if c.short != nil {
+		return nil
+	}
+	if short, ok := ctx.Value(shortKey{}).(*ShortTimeouts); ok {
+		return short.apply(ctx, c)
+	}
 	if c.state == nil && !c.session.changed() {
 		return nil
 	}

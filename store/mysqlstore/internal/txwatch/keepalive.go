@@ -8,7 +8,7 @@ import (
 // A transaction of Begin sets a short wait_timeout, so the server closes its connection when the client has vanished.
 // A timer keeps that from happening to a client that is alive. Whenever the connection has been silent for a third of
 // the timeout, the timer sends a statement: in the transaction an empty one, and afterwards one that restores the
-// session's own timeouts.
+// session's own timeouts. It also restores them after ShortTimeouts.End.
 
 // keepAliveStatement is used instead of a ping, because a proxy may answer a ping itself.
 const keepAliveStatement = "DO 0"
@@ -28,10 +28,16 @@ func (c *watchedConn) startTimer(idleTimeout int64) {
 	c.timer.Reset(silenceFor(idleTimeout))
 }
 
+func (c *watchedConn) stopTimer() {
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+}
+
 func (c *watchedConn) onTimer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.broken || (c.state == nil && !c.session.changed()) {
+	if c.broken || c.short != nil || (c.state == nil && !c.session.changed()) {
 		return
 	}
 	idleTimeout := c.session.current[idle]
@@ -43,15 +49,20 @@ func (c *watchedConn) onTimer() {
 		return
 	}
 	if c.state == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
-		defer cancel()
-		_ = c.setTimeouts(ctx) // After an error, the pool replaces the connection.
+		c.restoreTimeouts()
 		return
 	}
 	if time.Now().Before(c.state.aliveUntil) {
 		c.keepAlive()
 	}
 	c.startTimer(idleTimeout)
+}
+
+// restoreTimeouts gives an idle connection its own timeouts back. The caller holds c.mu.
+func (c *watchedConn) restoreTimeouts() {
+	ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
+	defer cancel()
+	_ = c.setTimeouts(ctx) // After an error, the pool replaces the connection.
 }
 
 // keepAlive shows the server that the client of the open transaction is alive. No statement can be sent while a result

@@ -38,7 +38,7 @@ const readTimeouts = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@
 	" IF(VERSION() LIKE '%MariaDB%', 0, 1) FOR UPDATE"
 
 // session remembers the timeouts of a connection, so that they are read once, and set only when a statement needs other
-// values than the one before. A series of transactions therefore sets wait_timeout only once.
+// values than the one before.
 type session struct {
 	conn fullConn
 
@@ -58,7 +58,11 @@ func (s *session) changed() bool { return s.current != s.own || s.setIn != nil }
 // observe notes a statement that sets one of the timeouts, whose names all end in wait_timeout. If a handler sets a
 // lock timeout, t keeps that value for its remaining statements.
 func (s *session) observe(query string, t *Tx) {
-	if verb, _ := cutWord(query); !isAny(verb, "SET") || !containsFold(query, "wait_timeout") {
+	verb, _ := cutWord(query)
+	if t == nil && (isAny(verb, "CALL", "EXECUTE") || strings.Contains(query, ";")) { // Its text does not tell.
+		s.known = false
+	}
+	if !isAny(verb, "SET") || !containsFold(query, "wait_timeout") {
 		return
 	}
 	s.known = false
@@ -73,6 +77,14 @@ func (s *session) observe(query string, t *Tx) {
 
 // setFor sets the timeouts for the next statement of t, or the session's own if t is nil.
 func (s *session) setFor(ctx context.Context, t *Tx) error {
+	if err := s.update(ctx, t); err != nil {
+		return err
+	}
+	return s.set(ctx, s.timeoutsFor(t))
+}
+
+// update brings s.own and s.current up to date for the next statement of t, which may be nil.
+func (s *session) update(ctx context.Context, t *Tx) error {
 	if !s.known {
 		if err := s.read(ctx); err != nil {
 			return err
@@ -82,7 +94,11 @@ func (s *session) setFor(ctx context.Context, t *Tx) error {
 		s.own = s.ownBefore
 		s.setIn = nil
 	}
-	wanted := s.timeoutsFor(t)
+	return nil
+}
+
+// set sends one statement for the timeouts that differ from the current ones, if there are any.
+func (s *session) set(ctx context.Context, wanted timeouts) error {
 	if wanted == s.current {
 		return nil
 	}

@@ -1,6 +1,6 @@
 // Package txwatch wraps the MySQL driver to watch transactions in which a user's handler runs. It notices errors that
 // the handler ignores, refuses the handler's own Commit, and lets COMMIT and ROLLBACK time out. It also makes the
-// server end the transaction of a client that has vanished.
+// server end the transaction of a client that has vanished, and sets the timeouts of the store's own statements.
 //
 // Open the pool with [Connector], and start a transaction with [Begin]. The tests here use a fake driver; those of
 // package mysqlstore cause real deadlocks and timeouts on a server.
@@ -52,7 +52,7 @@ type Tx struct {
 	refused      atomic.Bool // the handler's Commit, or a statement that ends the transaction, was refused
 	done         atomic.Bool // database/sql has ended the transaction
 
-	probeDue         bool        // the latest statement may have ended the transaction; guarded by the connection's mutex
+	unprobed         effect      // that of the latest statement if it needs a probe; guarded by the connection's mutex
 	endedByStatement atomic.Bool // the probe after such a statement has found no transaction
 
 	rows atomic.Pointer[watchedRows] // the result that the driver is still reading, or nil

@@ -179,17 +179,20 @@ func TestAConnectionWorksAgainAfterItsDeadlockedTransaction(t *testing.T) {
 func TestAGuardedTransactionRefusesOrChecksStatementsThatCouldEndIt(t *testing.T) {
 	t.Parallel()
 	for want, queries := range map[effect][]string{
-		keepsOpen:     {"SELECT handler, 'commit';", "SET @n = 1"},
-		usesSavepoint: {"SAVEPOINT a", "rollback work to a", "RELEASE SAVEPOINT a"},
-		mayEnd:        {" call p", "BEGIN NOT ATOMIC", "DO 1; rollback", "EXECUTE s", "CREATE TEMPORARY TABLE t", "DROP PREPARE s", "/*! COMMIT */"},
-		ends:          {"commit;", "BEGIN WORK", "ROLLBACK -- TO a", "CREATE /**/ TABLE t", "TRUNCATE`t`"},
+		keepsOpen:       {"SELECT handler, 'commit';", "SET @n = 1"},
+		usesSavepoint:   {"SAVEPOINT a", "rollback work to a", "RELEASE SAVEPOINT a"},
+		mayHideDeadlock: {"DO f()", "do(1)"},
+		mayEnd: {
+			" call p", "BEGIN NOT ATOMIC", "DO 1; rollback", "EXECUTE s", "CREATE TEMPORARY TABLE t", "DROP PREPARE s", "/*! COMMIT */",
+		},
+		ends: {"commit;", "BEGIN WORK", "ROLLBACK -- TO a", "CREATE /**/ TABLE t", "TRUNCATE`t`"},
 	} {
 		for _, query := range queries {
 			inEveryWay(t, query, func(t *testing.T, c *fakeConn, tx *Tx, send func() error) {
 				tx.Guard()
 				wantError(t, send(), map[effect]error{ends: errEndsTx}[want])
 				maybeCommitted := tx.MaybeCommitted()
-				if probed := slices.Contains(c.calls, releaseProbe); probed != (want == mayEnd) {
+				if probed := slices.Contains(c.calls, releaseProbe); probed != (want == mayEnd || want == mayHideDeadlock) {
 					t.Errorf("got the calls %q, want a probe only after a statement that may end the transaction", c.calls)
 				}
 				wantError(t, tx.Release(t.Context()), map[effect]error{ends: ErrEnded}[want])
