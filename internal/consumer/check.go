@@ -32,6 +32,8 @@ func (c *Consumer[M]) CheckTx(topic string) error {
 	switch {
 	case !c.Guard.Transacts():
 		return dedup.ErrTxUnsupported
+	case c.errTx.Load() != nil:
+		return *c.errTx.Load()
 	case c.Rules.of(topic).Policy.Mode == dedup.Shadow:
 		return errors.New("shadow mode has no transactions: use a handler without one, or dedup.Enforce")
 	case c.Rules.of(topic).Policy.OnStoreDown == dedup.RunUnprotected:
@@ -46,7 +48,7 @@ func checkStart[M any](ctx context.Context, c *Consumer[M], topics []string) err
 	if err := checkHandlers(c, topics); err != nil {
 		return err
 	}
-	if err := checkStore(ctx, c.store, &c.Handlers, storeTimeout(c.Rules.Options)); err != nil {
+	if err := checkStore(ctx, c); err != nil {
 		return fmt.Errorf("check the store: %w", err)
 	}
 	if err := c.Keys.Check(ctx, topics...); err != nil {
@@ -78,25 +80,29 @@ func checkHandlers[M any](c *Consumer[M], topics []string) error {
 	return nil
 }
 
-// transactionChecker is a store whose transactions depend on how its pool was opened, as those of package mysqlstore.
+// transactionChecker is a store whose transactions depend on how its pool was opened, as on MySQL and SQLite.
 type transactionChecker interface {
 	CheckTransactions(ctx context.Context) error
 }
 
-// checkStore tests the server, and whether the store can make the transactions that the handlers need.
-func checkStore[M any](ctx context.Context, s store.Store, handlers *Handlers[M], timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// checkStore tests the server, and whether the store can make the transactions that the handlers need. If no handler
+// needs them yet, it keeps a refusal for [Consumer.CheckTx].
+func checkStore[M any](ctx context.Context, c *Consumer[M]) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout(c.Rules.Options))
 	defer cancel()
-	if err := s.Check(ctx); err != nil {
+	if err := c.store.Check(ctx); err != nil {
 		return err
 	}
-	if checker, ok := store.As[transactionChecker](s); ok && handlers.hasTx() {
-		if err := checker.CheckTransactions(ctx); err != nil {
+	if checker, ok := store.As[transactionChecker](c.store); ok {
+		err := checker.CheckTransactions(ctx)
+		if errors.Is(err, store.ErrInvalid) && !c.Handlers.hasTx() {
+			c.errTx.Store(&err)
+		} else if err != nil {
 			return err
 		}
 	}
 	sharesTx := func(h *Handler[M]) bool { return h.TxBatch != nil }
-	if transactor, ok := s.(store.Transactor); ok && handlers.has(sharesTx) {
+	if transactor, ok := c.store.(store.Transactor); ok && c.Handlers.has(sharesTx) {
 		_, err := transactor.TransactBatch(ctx, nil, nil)
 		return err
 	}

@@ -84,6 +84,7 @@ type Consumer[M any] struct {
 	batches    sync.Pool   // of *Batch[M]
 	deadEvents sync.Map    // see DeadEvent.waiting
 	deliveries pool.Slices[dedup.Delivery]
+	errTx      atomic.Pointer[error] // why the store cannot run transactions, if the check at the start has found that
 	selectors  atomic.Pointer[func() map[string]status.Selector]
 }
 

@@ -47,17 +47,29 @@ func (c *call) WaitsFor(consumer.Position) bool {
 	return c.message.HasBacklog == nil || c.message.HasBacklog()
 }
 
-// handle checks the arguments of a call and handles its message. A wrong argument stops the listener.
+// handle checks the arguments of a call and handles its message.
 func (l *Listener) handle(ctx context.Context, c *call) error {
-	if err := l.check(c); err != nil {
-		err = fmt.Errorf("%s: handle: %w", name, err)
-		l.stopCalls(err) // Some clients discard the error, so Run reports it, too.
-		return err
+	err := l.stopIfWrong(c)
+	if err == nil {
+		err = l.whileRunning(ctx, c)
 	}
-	if err := l.whileRunning(ctx, c); err != nil {
-		return fmt.Errorf("%s: handle: %w", name, err)
+	return handleError(err)
+}
+
+// stopIfWrong stops the listener and returns an error if the arguments of a call are wrong.
+func (l *Listener) stopIfWrong(c *call) error {
+	err := l.check(c)
+	if err != nil {
+		l.stopCalls(handleError(err)) // Some clients discard the error, so Run reports it, too.
 	}
-	return nil
+	return err
+}
+
+func handleError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: handle: %w", name, err)
 }
 
 // check returns an error if the arguments of a call are wrong.
@@ -86,6 +98,9 @@ func (l *Listener) whileRunning(ctx context.Context, c *call) error {
 	defer cancel(nil)
 	defer context.AfterFunc(l.stopping, func() { cancel(context.Cause(l.stopping)) })()
 	l.awaitRun(ctx)
+	if err := l.stopIfWrong(c); err != nil { // Only Run finds out whether the store's pool supports transactions.
+		return err
+	}
 	c.message.identity = c.message.ID
 	if c.message.ID == "" {
 		c.message.identity = rand.Text()

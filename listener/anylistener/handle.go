@@ -33,7 +33,8 @@ func (l *Listener) Handle(ctx context.Context, m Message, handler func(context.C
 
 // HandleTx is [Listener.Handle] with a handler that runs in a transaction. Write through tx and return nil: your
 // changes and the record of the key are then committed together. Never commit or roll back yourself. The store must be
-// a store.Transactor. [dedup.Guard.DoTx] tells which fields of the policy count.
+// a store.Transactor, and on MySQL its pool must use mysqlstore.Connector. Otherwise HandleTx fails, and Run ends.
+// [dedup.Guard.DoTx] tells which fields of the policy count.
 func (l *Listener) HandleTx(ctx context.Context, m Message, handler func(context.Context, *sql.Tx) error) error {
 	return l.handle(ctx, &call{message: m, txHandler: handler})
 }

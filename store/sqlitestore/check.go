@@ -24,6 +24,22 @@ func (s *Store) Check(ctx context.Context) error {
 	return *findings
 }
 
+// CheckTransactions returns an error that wraps [store.ErrInvalid] if the driver does not support transaction handlers.
+// A listener calls it when it starts, and rejects transaction handlers after that error.
+func (s *Store) CheckTransactions(ctx context.Context) error {
+	finding := new(error)
+	err := s.queue.do(ctx, &call{op: "check", alone: func(w *writer, _ int64) (changed bool, _ error) {
+		return false, w.conn.Raw(func(driverConn any) error {
+			_, *finding = s.hooks.find(driverConn)
+			return nil
+		})
+	}})
+	if err != nil {
+		return err
+	}
+	return wrapInvalid("check", *finding)
+}
+
 func (w *writer) check(o Options, now int64) error {
 	ctx := context.Background()
 	if err := checkColumns(ctx, w.conn, o.Table); err != nil {

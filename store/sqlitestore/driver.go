@@ -54,20 +54,28 @@ type hookSetter struct {
 	methods sync.Map // the results of hookMethod by type, because looking up a method allocates
 }
 
-// set replaces the commit hook of a driver's connection, which may be inside wrappers. It returns errNoCommitHook if
-// it does not find a connection of the supported driver.
+// set replaces the commit hook of a driver's connection.
 func (h *hookSetter) set(driverConn any, hook commitHook) error {
-	if driverConn == nil {
-		return errNoCommitHook
+	conn, err := h.find(driverConn)
+	if err != nil {
+		return err
 	}
-	if method := h.methodOf(reflect.TypeOf(driverConn)); method.IsValid() {
-		method.Call([]reflect.Value{reflect.ValueOf(driverConn), reflect.ValueOf(hook)})
-		return nil
+	h.methodOf(conn.Type()).Call([]reflect.Value{conn, reflect.ValueOf(hook)})
+	return nil
+}
+
+// find returns the connection of the supported driver, which may be inside wrappers, or else errNoCommitHook.
+func (h *hookSetter) find(driverConn any) (reflect.Value, error) {
+	if driverConn == nil {
+		return reflect.Value{}, errNoCommitHook
+	}
+	if h.methodOf(reflect.TypeOf(driverConn)).IsValid() {
+		return reflect.ValueOf(driverConn), nil
 	}
 	if wrapper, ok := driverConn.(interface{ Raw() driver.Conn }); ok {
-		return h.set(wrapper.Raw(), hook)
+		return h.find(wrapper.Raw())
 	}
-	return h.set(connField(driverConn), hook)
+	return h.find(connField(driverConn))
 }
 
 func (h *hookSetter) methodOf(conn reflect.Type) reflect.Value {

@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -281,5 +282,38 @@ func TestOnMySQLOnlyATransactionHandlerNeedsAConnectorToStart(t *testing.T) {
 		if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), "mysqlstore.Connector(c)")) {
 			t.Errorf("%s: got %v, want a refusal with the remedy: %t", name, err, c.refused)
 		}
+		if !c.inTx {
+			continue
+		}
+		for _, beforeRun := range []bool{false, true} {
+			for _, err := range handleTxOnce(t, c.records, beforeRun) {
+				if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), "mysqlstore.Connector(c)")) {
+					t.Errorf("%s, anylistener: got %v, want a refusal with the remedy: %t", name, err, c.refused)
+				}
+			}
+		}
 	}
+}
+
+// handleTxOnce passes a message to HandleTx of a new anylistener, and returns the errors of HandleTx and Run.
+func handleTxOnce(t *testing.T, records store.Store, beforeRun bool) [2]error {
+	noDeadLetter := func(context.Context, anylistener.Message, error) error { return errors.New("a dead letter") }
+	l, err := anylistener.New("other", records, noDeadLetter, anylistener.Options{Key: key.Keys(), Guard: longTimeouts()})
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+	defer cancel()
+	handled := make(chan error, 1)
+	go func() {
+		defer cancel()
+		if !beforeRun {
+			select {
+			case <-l.Ready():
+			case <-ctx.Done():
+			}
+		}
+		m := anylistener.Message{Topic: "orders", Key: store.NewOwner().String()}
+		handled <- l.HandleTx(ctx, m, func(context.Context, *sql.Tx) error { return nil })
+	}()
+	errRun := l.Run(ctx, nil)
+	return [2]error{<-handled, errRun}
 }

@@ -296,6 +296,11 @@ func TestNoHandlerCommitsThroughADriverWrapper(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { s.Close() })
+		err = s.CheckTransactions(t.Context())
+		rejected := errors.Is(c.want, store.ErrInvalid)
+		if (err != nil) != rejected || (rejected && !errors.Is(err, c.want)) {
+			t.Errorf("%s: the check got %v, want ErrInvalid: %t", name, err, rejected)
+		}
 		k := store.Key{Application: "shop", Topic: "orders", ID: "A1"}
 		r := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
 		_, err = s.Transact(t.Context(), r, func(ctx context.Context, tx *sql.Tx, _ int) error {
