@@ -1,0 +1,172 @@
+package mysqlstore_test
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+)
+
+// sqlStatements are those of which the random programs consist. {t} is a table, {p} is a procedure, and each ? is a
+// small number. Some fail, depending on the data or the earlier statements. ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS
+// are left out, because the manual says that they are unreliable in a handler.
+var sqlStatements = []string{
+	"INSERT INTO {t} (id, n) VALUES (?, ?)",
+	"INSERT INTO {t} (n, note) VALUES (?, 'a;b'), (?, NULL)",
+	"INSERT IGNORE INTO {t} (id, n) VALUES (?, 1), (?, 2)",
+	"INSERT INTO {t} (id, n) VALUES (?, 0) ON DUPLICATE KEY UPDATE n = n + 1",
+	"REPLACE INTO {t} VALUES (?, ?, REPEAT('x', 3000))",
+	"UPDATE {t} SET n = n + ? WHERE id > ?",
+	"UPDATE {t} SET n = IF(id = ?, NULL, 7)",
+	"DELETE FROM {t} WHERE id = ?",
+	"SELECT * FROM {t} WHERE id >= ? ORDER BY id",
+	"SELECT id, n / 3, CONCAT(note, id) FROM {t} ORDER BY id FOR UPDATE",
+	"SELECT (SELECT b.n FROM {t} b WHERE b.id <= a.id) FROM {t} a ORDER BY id", // It fails at the second row.
+	"SELECT missing FROM {t}",
+	"SELECT LAST_INSERT_ID(), @n, @@innodb_lock_wait_timeout, @@lock_wait_timeout",
+	"SET @n = ?",
+	"DO @n := @n + ?",
+	"SET SESSION innodb_lock_wait_timeout = 77",
+	"SAVEPOINT a",
+	"ROLLBACK TO a",
+	"RELEASE SAVEPOINT a",
+	"CALL {p}(?)",
+	"SELECT 1; UPDATE {t} SET n = n + 1; SELECT SUM(n) FROM {t}",
+	"UPDATE {t} SET n = n * 2; SELECT missing",
+}
+
+// The wrapper around a handler's transaction must not change what its statements mean.
+func TestRandomStatementsBehaveInAHandlerAsInAPlainTransaction(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		for _, interpolate := range []bool{false, true} {
+			connector := connectorTo(t, address, fmt.Sprint("multiStatements=true&interpolateParams=", interpolate))
+			b := newShop(t, address, connector)
+			plain := poolOver(t, connector)
+			plain.SetMaxOpenConns(1)
+			names := newProgramTable(b)
+			for seed := range tier.Pick(15, 30, 500) {
+				resetProgramTable(b, names)
+				tx, err := plain.BeginTx(t.Context(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				want, failure := runProgram(within(t, ample), tx, names, seed)
+				if failure == nil {
+					err = tx.Commit()
+				} else {
+					err = tx.Rollback()
+				}
+				executes(t, plain, "SET innodb_lock_wait_timeout = DEFAULT") // A handler's change ends with its transaction.
+				want = append(want, fmt.Sprint("result: ", cmp.Or(err, failure)), committedRows(b, names))
+
+				resetProgramTable(b, names)
+				var got []string
+				_, err = b.transact(newKey(), func(ctx context.Context, tx *sql.Tx, _ int) (failure error) {
+					got, failure = runProgram(ctx, tx, names, seed)
+					return failure
+				})
+				got = append(got, fmt.Sprint("result: ", err), committedRows(b, names))
+				if !slices.Equal(got, want) {
+					t.Fatalf("seed %d, interpolateParams=%t: got\n%s\n\nwant\n%s",
+						seed, interpolate, strings.Join(got, "\n"), strings.Join(want, "\n"))
+				}
+			}
+		}
+	})
+}
+
+// newProgramTable creates the table and the procedure of sqlStatements, and returns a replacer for their names.
+func newProgramTable(b *shop) *strings.Replacer {
+	name := table(b.t, b.db)
+	names := strings.NewReplacer("{t}", name, "{p}", name)
+	executes(b.t, b.db, "CREATE TABLE %s (id INT AUTO_INCREMENT PRIMARY KEY, n INT NOT NULL, note TEXT)", name)
+	executes(b.t, b.db, "%s", names.Replace("CREATE PROCEDURE {p}(k INT) BEGIN SELECT * FROM {t} ORDER BY id;"+
+		" INSERT INTO {t} (id, n) VALUES (k, 0); SELECT COUNT(*) FROM {t}; END"))
+	b.t.Cleanup(func() { drop(b.t, b.db, "PROCEDURE "+name) })
+	return names
+}
+
+func resetProgramTable(b *shop, names *strings.Replacer) {
+	executes(b.t, b.db, "%s", names.Replace("TRUNCATE {t}")) // This also resets AUTO_INCREMENT.
+	executes(b.t, b.db, "%s", names.Replace("INSERT INTO {t} VALUES (1, 1, 'a'), (2, 2, NULL), (3, 3, '')"))
+}
+
+func committedRows(b *shop, names *strings.Replacer) string {
+	rows, err := b.db.QueryContext(b.t.Context(), names.Replace("SELECT * FROM {t} ORDER BY id"))
+	return "committed: " + describeRows(rows, err, math.MaxInt)
+}
+
+// runProgram executes the random statements of a seed, and ignores their errors. It returns a line for each statement,
+// and sometimes an error that asks for a rollback.
+func runProgram(ctx context.Context, tx *sql.Tx, names *strings.Replacer, seed int) (lines []string, failure error) {
+	if _, err := tx.ExecContext(ctx, "SET @n = LAST_INSERT_ID(0)"); err != nil {
+		return nil, err
+	}
+	random := rand.New(rand.NewPCG(uint64(seed), 0))
+	for range 1 + random.IntN(20) {
+		query := names.Replace(sqlStatements[random.IntN(len(sqlStatements))])
+		var args []any
+		for range strings.Count(query, "?") {
+			args = append(args, 1+random.IntN(6))
+		}
+		lines = append(lines, fmt.Sprint(query, " ", args, ": ", sendRandomly(ctx, tx, random, query, args)))
+	}
+	if random.IntN(5) == 0 {
+		return lines, errHandler
+	}
+	return lines, nil
+}
+
+// sendRandomly sends a statement in one of the ways that database/sql offers, and describes its result.
+func sendRandomly(ctx context.Context, tx *sql.Tx, random *rand.Rand, query string, args []any) string {
+	exec := func() (sql.Result, error) { return tx.ExecContext(ctx, query, args...) }
+	read := func() (*sql.Rows, error) { return tx.QueryContext(ctx, query, args...) }
+	if random.IntN(3) == 0 {
+		stmt, err := tx.PrepareContext(ctx, query)
+		if err != nil {
+			return fmt.Sprint("prepare: ", err)
+		}
+		defer stmt.Close()
+		exec = func() (sql.Result, error) { return stmt.ExecContext(ctx, args...) }
+		read = func() (*sql.Rows, error) { return stmt.QueryContext(ctx, args...) }
+	}
+	// On MariaDB, the driver itself can hang in the Exec of a prepared statement that returns rows.
+	returnsRows := strings.HasPrefix(query, "SELECT") || strings.HasPrefix(query, "CALL")
+	if returnsRows || random.IntN(4) == 0 {
+		rows, err := read()
+		return describeRows(rows, err, []int{0, 1, math.MaxInt, math.MaxInt}[random.IntN(4)])
+	}
+	result, err := exec()
+	if err != nil {
+		return fmt.Sprint("exec: ", err)
+	}
+	return fmt.Sprint(fmt.Sprint(result.RowsAffected()), " ", fmt.Sprint(result.LastInsertId()))
+}
+
+// describeRows reads up to limit rows of all result sets, and closes them.
+func describeRows(rows *sql.Rows, err error, limit int) string {
+	if err != nil {
+		return fmt.Sprint("query: ", err)
+	}
+	var parts []any
+	for more := true; more; more = limit > 0 && rows.NextResultSet() {
+		columns, err := rows.Columns()
+		parts = append(parts, columns, err)
+		for ; limit > 0 && rows.Next(); limit-- {
+			values := make([]sql.NullString, len(columns))
+			targets := make([]any, len(columns))
+			for i := range values {
+				targets[i] = &values[i]
+			}
+			parts = append(parts, rows.Scan(targets...), values)
+		}
+	}
+	return fmt.Sprint(append(parts, rows.Err(), rows.Close()))
+}
