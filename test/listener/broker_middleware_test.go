@@ -448,37 +448,36 @@ func TestBrokerAMessageThatAnInterceptorPassesOnTooLateIsNotLost(t *testing.T) {
 func TestBrokerWithTraceReportsEachRun(t *testing.T) {
 	tier.Require(t, tier.Full)
 	skipRacyClient(t, "Shutdown")
-	onBrokers(t, func(t *testing.T, on brokerKind) {
-		s := newEnv(t, on, 1)
-		traceTopic := s.Topic + "-trace"
-		s.createTopic(traceTopic, 1)
-		var mu sync.Mutex
-		var results []string // "success/code" of each trace record that follows a run
-		reader := &testEnv{t: t, deployment: s.deployment, broker: s.broker, records: s.records}
-		reader.Group += "-trace"
-		reader.createGroup(reader.Group)
-		reader.joinWith(listener.Options{Key: listener.DefaultKey()}, func(m *member) error {
-			return m.client.Subscribe(traceTopic, listener.Tags(), m.Each(func(_ context.Context, m message) error {
-				mu.Lock()
-				defer mu.Unlock()
-				for record := range strings.SplitSeq(string(m.Body), "\x02") {
-					if fields := strings.Split(record, "\x01"); fields[0] == "SubAfter" {
-						results = append(results, fields[4]+"/"+fields[6])
-					}
-				}
-				return nil
-			}))
-		})
-		trace := consumer.WithTrace(&primitive.TraceConfig{
-			TraceTopic: traceTopic, GroupName: s.Group, NamesrvAddrs: []string{s.NameServer},
-		})
-		s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, failingFirst(1)) }, trace)
-		s.send("order")
-		wait.Until(t, "the trace has a failure and a success", func() bool {
+	t.Parallel()
+	s := newEnv(t, realBroker, 1) // The client's trace producer is global, so a process can use only one broker.
+	traceTopic := s.Topic + "-trace"
+	s.createTopic(traceTopic, 1)
+	var mu sync.Mutex
+	var results []string // "success/code" of each trace record that follows a run
+	reader := &testEnv{t: t, deployment: s.deployment, broker: s.broker, records: s.records}
+	reader.Group += "-trace"
+	reader.createGroup(reader.Group)
+	reader.joinWith(listener.Options{Key: listener.DefaultKey()}, func(m *member) error {
+		return m.client.Subscribe(traceTopic, listener.Tags(), m.Each(func(_ context.Context, m message) error {
 			mu.Lock()
 			defer mu.Unlock()
-			return slices.Contains(results, "false/4") && slices.Contains(results, "true/0")
-		})
+			for record := range strings.SplitSeq(string(m.Body), "\x02") {
+				if fields := strings.Split(record, "\x01"); fields[0] == "SubAfter" {
+					results = append(results, fields[4]+"/"+fields[6])
+				}
+			}
+			return nil
+		}))
+	})
+	trace := consumer.WithTrace(&primitive.TraceConfig{
+		TraceTopic: traceTopic, GroupName: s.Group, NamesrvAddrs: []string{s.NameServer},
+	})
+	s.joinWith(listener.Options{}, func(m *member) error { return s.subscribe(m, s.Topic, failingFirst(1)) }, trace)
+	s.send("order")
+	wait.Until(t, "the trace has a failure and a success", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Contains(results, "false/4") && slices.Contains(results, "true/0")
 	})
 }
 
