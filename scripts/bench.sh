@@ -8,6 +8,7 @@
 # DEDUP_TEST_ variables, or else those of scripts/services.sh. Some start servers of their own.
 #
 #   far-redis far-mariadb far-postgres        default settings and twice the goroutines, with the store 1 ms away
+#   far-mysql                                 default settings, with MySQL 1 ms away; it needs micromamba
 #   orderly                                   the orderly listener, with Redis 1 ms away
 #   latency cpu                               the added latency and CPU time at a fixed rate
 #   peak-redis                                a local Redis and a handler that does nothing
@@ -28,8 +29,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
-[ $# != 0 ] || set -- far-redis far-mariadb far-postgres orderly latency cpu peak-redis inbox-mariadb inbox-mysql \
-  inbox-postgres batch-tx kafka grpc layers one-of-many filters full-mariadb full-redis comparison
+[ $# != 0 ] || set -- far-redis far-mariadb far-mysql far-postgres orderly latency cpu peak-redis inbox-mariadb \
+  inbox-mysql inbox-postgres batch-tx kafka grpc layers one-of-many filters full-mariadb full-redis comparison
 
 mysql='mysql-8.4' grpc='grpc-5.5.0' # entries of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-2} percent=${DEDUP_BENCH_PERCENT:-100}
@@ -120,6 +121,12 @@ part_orderly() { shared; consume '-distance 1ms -work 1ms -orderly -contenders h
 part_latency() { shared; consume '-distance 1ms -work 1ms -rate 500'; }
 part_cpu() { shared; consume "-callbacks 64 -work 1ms -rate 5000 -turn 200ms -time $((seconds + 1))s $with_plain"; }
 part_peak-redis() { shared; consume '' '-callbacks 1 -messages 40000' '-batch 32 -messages 200000'; }
+
+part_far-mysql() {
+  shared
+  DEDUP_SERVICES_ENTRY=$mysql start MySQL mysql
+  consume "$far -store mysql -mysql $address $with_plain"
+}
 
 part_far-postgres() {
   shared

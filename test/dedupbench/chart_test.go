@@ -13,7 +13,7 @@ import (
 // The chart has a column for each group of loads. Its colors are readable on a light and on a dark page.
 const (
 	columnWidth = 300
-	chartHeight = 570
+	chartHeight = 600
 	loadMargin  = 30 // the height of a load without its bars
 	barHeight   = 16
 	longestBar  = 180 // of the fastest consumer of each load

@@ -69,6 +69,7 @@ var (
 	defaultLoads = []summaryRow{
 		{"far-redis", "| 1 | 20 |", oursName, bilingual{"RocketMQ with Redis", "RocketMQ + Redis"}},
 		{"far-mariadb", "| 1 | 20 |", oursName, bilingual{"RocketMQ with MariaDB", "RocketMQ + MariaDB"}},
+		{"far-mysql", "", oursName, bilingual{"RocketMQ with MySQL", "RocketMQ + MySQL"}},
 		{"far-postgres", "", oursName, bilingual{"RocketMQ with PostgreSQL", "RocketMQ + PostgreSQL"}},
 		{"grpc", "", oursName, bilingual{"RocketMQ over gRPC with Redis", "RocketMQ（gRPC）+ Redis"}},
 		{"kafka", "| 1 to 9ms |", oursName, bilingual{"Kafka with Redis", "Kafka + Redis"}},
@@ -100,7 +101,7 @@ var (
 		{"far-redis", "| 1 | 40 |", oursName, bilingual{"the same, 40 goroutines", "同上，40 个 goroutine"}},
 		defaultLoads[1].with(bilingual{", 20 goroutines", "，20 个 goroutine"}),
 		{"far-mariadb", "| 1 | 40 |", oursName, bilingual{"the same, 40 goroutines", "同上，40 个 goroutine"}},
-		defaultLoads[4].with(bilingual{", 32 goroutines", "，32 个 goroutine"}),
+		defaultLoads[5].with(bilingual{", 32 goroutines", "，32 个 goroutine"}),
 		{"kafka", "twice the workers", oursName, bilingual{"the same, 64 goroutines", "同上，64 个 goroutine"}},
 	}
 	distantInboxLoads = []summaryRow{
