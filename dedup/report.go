@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -78,7 +79,8 @@ func (rp *reporter) report(ctx context.Context, a *attempt, pending *PendingEven
 	if e.Prevented {
 		rp.duplicates.Add(1)
 	}
-	if !e.Outcome.Finished() || e.Conflict {
+	isDroppedRetry := e.Redelivered && contract.IsDropped(e.Err)
+	if !e.Outcome.Finished() || e.Conflict || isDroppedRetry {
 		c := &a.machine.Config
 		rp.tracker.TrackFailure(ctx, Failure{
 			Key: e.Key, Message: a.message, Fingerprint: c.Fingerprint, Retention: c.Retention, Result: e.Result,

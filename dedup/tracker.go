@@ -15,7 +15,8 @@ type Tracker interface {
 	// TrackDelivery gets each event that an [Observer] gets, with the retention of its key.
 	TrackDelivery(e Event, retention time.Duration)
 
-	// TrackFailure gets a delivery that has not finished its message or is a conflict, as soon as it has ended.
+	// TrackFailure gets a delivery that has not finished its message, is a conflict, or is a retry that an interceptor
+	// has dropped. It is called as soon as the delivery has ended.
 	TrackFailure(ctx context.Context, f Failure)
 
 	// TrackDeadLetter gets the message of each [Guard.MarkDead] and of each successful [Guard.RecordDead].

@@ -123,6 +123,16 @@ func (w *Writer) AddRetrying(e Failure, retention time.Duration) {
 	w.slots.addRetrying(e, retention)
 }
 
+// Dismiss queues the note that a retrying message no longer needs attention, although its key is not done.
+func (w *Writer) Dismiss(id FailureID, reason string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if r := w.slots.retrying[id]; r != nil {
+		w.slots.remove(r)
+	}
+	w.queue.add(inventorySection, noteOf(id, Dismissed, reason)) // Another process may have listed the message.
+}
+
 // AddDead queues the entry of a dead letter. Times that are zero become the current time.
 func (w *Writer) AddDead(e Failure) {
 	w.mu.Lock()
@@ -142,9 +152,6 @@ func (w *Writer) SaveTopicEntries(ctx context.Context, entries ...store.Metadata
 	w.queue.add(topicSection, entries...)
 	return w.queue.sendUnlessPaused(ctx, topicSection)
 }
-
-// SendTopicEntries tries again to save the entries of SaveTopicEntries. Send does that, too.
-func (w *Writer) SendTopicEntries(ctx context.Context) error { return w.send(ctx, topicSection) }
 
 // SendReport queues the [Report] if that has changed, and the [Process] if that has changed or is five seconds old.
 // Then it calls Send.

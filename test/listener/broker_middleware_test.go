@@ -19,6 +19,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -440,6 +441,34 @@ func TestBrokerAMessageThatAnInterceptorPassesOnTooLateIsNotLost(t *testing.T) {
 				wait.Until(t, "the order is retried, or a dead letter if orderly", func() bool {
 					return (orderly && s.dead() == 1) || (!orderly && s.count(outcome(dedup.Ran)) == 1)
 				})
+			})
+		}
+	})
+}
+
+func TestBrokerARetryThatAnInterceptorDropsIsNotStuck(t *testing.T) {
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "its orderly loop")
+	onRmqtest(t, func(t *testing.T, on brokerKind) {
+		for kind, orderly := range map[string]bool{"concurrent": false, "orderly": true} {
+			t.Run(kind, func(t *testing.T) {
+				t.Parallel()
+				s := newEnv(t, on, 1)
+				givingUp := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+					if msgs[0].ReconsumeTimes > 0 {
+						return success, nil
+					}
+					return next(ctx, msgs...)
+				}
+				t.Cleanup(func() { // The listener has stopped and saved its list by then.
+					list, err := status.ReadInventory(context.Background(), s.records, s.Group)
+					if err != nil || slices.ContainsFunc(list.Entries, func(e status.Failure) bool { return e.State == status.Open }) {
+						t.Errorf("got %+v, %v; want no open entry", list.Entries, err)
+					}
+				})
+				s.send("order")
+				s.consumeThrough(givingUp, inInterceptor, orderly, listener.Options{BatchSize: 1}, failingFirst(1), s.Topic)
+				wait.Until(t, "the retry is dropped", func() bool { return s.count(outcome(dedup.Skipped)) == 1 })
 			})
 		}
 	})

@@ -35,13 +35,16 @@ func TestWhatTheStoreMissedIsSavedWhenItIsBack(t *testing.T) {
 	}
 	s := &unreachable{Store: memory, down: true}
 	ctx := t.Context()
-	r := health.NewReporter("billing", slog.New(slog.DiscardHandler), s, status.NewWriter(s, "billing", store.NewOwner()), nil)
+	writer := status.NewWriter(s, "billing", store.NewOwner())
+	r := health.NewReporter("billing", slog.New(slog.DiscardHandler), s, writer, nil)
 	r.SaveHistory(ctx, "orders", map[string]string{"state": "old"})
 	r.SaveHistory(ctx, "orders", map[string]string{"state": "new"})
 	r.Reset(ctx, health.Position{Topic: "orders", Queue: "0", Offset: 31}.Recreated())
-	r.Flush(ctx)
+	_ = writer.Send(ctx) // It fails.
 	s.down = false
-	r.Flush(ctx)
+	if err := writer.Send(ctx); err != nil {
+		t.Fatal(err)
+	}
 	if got, err := r.LoadHistory(ctx, "orders"); err != nil || got["state"] != "new" {
 		t.Errorf("got %v, %v; want the latest history", got, err)
 	}

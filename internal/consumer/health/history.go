@@ -58,12 +58,6 @@ func (r *Reporter) save(ctx context.Context, entries ...store.Metadata) {
 	}
 }
 
-// Flush saves the resets and histories that the store has not taken yet. A running consumer does that by itself, but a
-// framework can use the offset monitor of a listener that was never started.
-func (r *Reporter) Flush(ctx context.Context) {
-	_ = r.writer.SendTopicEntries(ctx) // save has logged the first error.
-}
-
 func (r *Reporter) application() string {
 	if r.writer == nil {
 		return r.group

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -26,8 +27,13 @@ func (t *Tracker) TrackDelivery(e dedup.Event, retention time.Duration) {
 	t.Writer.Count(e.Key, countsOf(&e), retention)
 }
 
-// TrackFailure notes the last error of a key, and lists an unfinished message as retrying.
+// TrackFailure notes the last error of a key, and lists an unfinished message as retrying. It takes a dropped retry off
+// that list.
 func (t *Tracker) TrackFailure(ctx context.Context, f dedup.Failure) {
+	if f.Result.Outcome.Finished() && contract.IsDropped(f.Result.Err) {
+		t.Writer.Dismiss(status.FailureIDOf(f.Key, f.Message), "an interceptor dropped it")
+		return
+	}
 	t.addCause(&f)
 	if f.Result.Outcome.Finished() || ctx.Value(noRetryKey{}) != nil {
 		return

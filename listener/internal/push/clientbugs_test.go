@@ -127,6 +127,7 @@ func TestClientFailsABatchThatBeginsWithAnUnknownTopic(t *testing.T) {
 	f.wantNoCall()
 }
 
+// The listener therefore looks up the handler of each message, and the manual warns users of frameworks.
 func TestClientMixesTopicsInABatchOfRetries(t *testing.T) {
 	f := newFixture(t)
 	for _, topic := range []string{"orders", "refunds"} {

@@ -110,9 +110,9 @@ func TestARetryLimitOfMinusOneMeansTheClientsDefault(t *testing.T) {
 
 func TestThePrefetchIsLimitedUnlessTheUserSetsTheLimit(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
-		wantEqual(t, "megabytes by default", m.applied.PullThresholdSizeForTopic, 64)
+		wantEqual(t, "megabytes by default", m.options.FieldByName("PullThresholdSizeForTopic").Int(), 64)
 		m.configure(consumer.WithPullThresholdSizeForTopic(1000))
-		wantEqual(t, "megabytes", m.applied.PullThresholdSizeForTopic, 1000)
+		wantEqual(t, "megabytes", m.options.FieldByName("PullThresholdSizeForTopic").Int(), 1000)
 	})
 }
 

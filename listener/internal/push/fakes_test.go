@@ -325,6 +325,8 @@ type member struct {
 	factory  *Factory
 	attached int            // calls of Factory.OnAttach
 	applied  clientSettings // the options that the client ends up with
+	options  reflect.Value  // the struct from which applied is copied
+	writer   *status.Writer
 }
 
 // withMember runs a test in a bubble. The group has read 5 of the 9 messages in queue 1 of ordersTopic, and the
@@ -339,8 +341,8 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		m.client.subscribe(ordersTopic, "*")
 		settings := rmq.Settings{Group: "billing", Namespace: "shop", Log: m.logger()}
 		settings.Keys = keycheck.New(m.records, "app", func(string) keycheck.Setting { return keycheck.Setting{Name: m.keyName} }, settings.Log)
-		writer := status.NewWriter(m.records, "app", store.NewOwner())
-		settings.Health = health.NewReporter("billing", settings.Log, m.records, writer, settings.Keys)
+		m.writer = status.NewWriter(m.records, "app", store.NewOwner())
+		settings.Health = health.NewReporter("billing", settings.Log, m.records, m.writer, settings.Keys)
 		m.factory = &Factory{
 			Listener:      settings,
 			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
@@ -371,7 +373,8 @@ func (m *member) configure(more ...consumer.Option) {
 	for _, o := range slices.Concat(defaults, m.factory.Options(more)) {
 		reflect.ValueOf(o).Call([]reflect.Value{options})
 	}
-	must(m.t, m.applied.copyFrom(options.Elem()))
+	m.options = options.Elem()
+	must(m.t, m.applied.copyFrom(m.options))
 	m.Consumer = m.factory.Current()
 	// Even under synctest, a dial times out in real time.
 	m.brokers.Timeout = wait.Limit

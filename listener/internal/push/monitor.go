@@ -124,7 +124,6 @@ func (m *monitor) poll(ctx context.Context) {
 		}
 	}
 	m.storeMoves(ctx)
-	m.brokers.Health.Flush(ctx)
 	if ctx.Err() == nil {
 		m.brokers.Health.SetProblems(findings)
 	}

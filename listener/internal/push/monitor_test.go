@@ -110,7 +110,7 @@ func TestTheFirstMessageOfAQueueIsRemembered(t *testing.T) {
 		m.records.down.Store(true)
 		m.wantPoll("the store could not save")
 		m.records.down.Store(false)
-		m.wantPoll()
+		must(t, m.writer.Send(t.Context())) // A running listener does that by itself.
 		m.wantStoreTime(300)
 	})
 }

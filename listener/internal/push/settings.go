@@ -32,7 +32,6 @@ var (
 // clientSettings is a copy of the RocketMQ client's unexported options, filled by reflection on field names.
 type clientSettings struct {
 	GroupName                  string
-	InstanceName               string
 	Namespace                  string
 	Resolver                   primitive.NsResolver
 	Credentials                primitive.Credentials
@@ -43,7 +42,6 @@ type clientSettings struct {
 	Strategy                   consumer.AllocateStrategy
 	ConsumeMessageBatchMaxSize int
 	ConsumeGoroutineNums       int
-	PullThresholdSizeForTopic  int
 	MaxReconsumeTimes          int32
 	ConsumeTimeout             time.Duration
 	Interceptors               []primitive.Interceptor
