@@ -126,10 +126,10 @@ func Example_maxAttemptsAndDeadLetter() {
 		Policy: dedup.Policy{MaxAttempts: 3}, // the first run and two retries
 	}
 	options.Guard.Observer = dedup.ObserverFunc(func(ctx context.Context, e dedup.Event) {
-		switch e.Outcome {
-		case dedup.Dead:
+		switch {
+		case e.Outcome == dedup.Dead:
 			fmt.Println("gave up on", e.Key.ID)
-		case dedup.Skipped:
+		case e.Duplicate():
 			fmt.Println("skipped a duplicate of", e.Key.ID)
 		}
 	})

@@ -1,8 +1,10 @@
 package listener
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"runtime/debug"
 	"slices"
@@ -20,9 +22,9 @@ import (
 // claims. They get copies of the messages, and so does the handler.
 
 var (
-	errLateCall = errors.New("listener: an interceptor called next after it had returned, so the handler did not run: " +
+	errLateCall = errors.New("listener: an interceptor returned before it called next, so the handler did not run: " +
 		"wait for next before you return")
-	errChangedBatch = errors.New("listener: an interceptor changed the messages of a batch, so they must run one by one")
+	errChangedBatch = errors.New("listener: an interceptor changed a batch, so its messages are retried one by one")
 	errRepeatedInTx = errors.New("listener: an interceptor passed a message on twice in one transaction: " +
 		"return an error instead, and the listener retries it")
 )
@@ -77,10 +79,9 @@ type interceptedCall struct {
 	dropped []*primitive.MessageExt // copies of the messages that are acknowledged without a run
 }
 
-// content identifies a message that an interceptor has passed on. The body tells the parts of a split message apart.
-type content struct{ offsetID, body string }
-
-func contentOf(m *primitive.MessageExt) content { return content{m.OffsetMsgId, string(m.Body)} }
+// content identifies a message that an interceptor has passed on. The body or the properties tell the parts of a split
+// message apart.
+type content struct{ offsetID, body, properties string }
 
 // run calls the interceptors. It returns only after the handler has, even if they leave it running or panic.
 func (c *interceptedCall) run(chain primitive.Interceptor) (err error) {
@@ -101,12 +102,12 @@ func (c *interceptedCall) end(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = true
-	switch {
-	case c.err != nil:
-		return c.err
-	case dedup.IsAlreadyDone(err): // Only a handler can say that.
+	err = cmp.Or(c.err, err)
+	// Only the handler can say that the work is done, and not if it has got the message in several parts.
+	if dedup.IsAlreadyDone(err) && (c.err == nil || len(c.failed) > 1) {
 		return errors.New(err.Error())
-	case err != nil, !slices.Contains(c.passed, false):
+	}
+	if err != nil || !slices.Contains(c.passed, false) {
 		return err
 	}
 	dropped := new(contract.DroppedError)
@@ -169,8 +170,10 @@ func (c *interceptedCall) notePassed(msgs []*primitive.MessageExt) error {
 		if i < 0 {
 			return errChangedBatch
 		}
-		if _, repeated := c.failed[contentOf(m)]; repeated && c.inTx {
-			return errRepeatedInTx
+		for earlier := range c.failed { // A retry may differ in its properties, such as a trace ID.
+			if c.inTx && earlier.offsetID == m.OffsetMsgId && earlier.body == string(m.Body) {
+				return errRepeatedInTx
+			}
 		}
 		c.passed[i] = true
 	}
@@ -183,7 +186,7 @@ func (c *interceptedCall) notePassed(msgs []*primitive.MessageExt) error {
 // noteResult remembers a failure until the handler succeeds with the same messages, as when an interceptor retries it.
 func (c *interceptedCall) noteResult(msgs []*primitive.MessageExt, err error) {
 	for _, m := range msgs {
-		c.failed[contentOf(m)] = err != nil
+		c.failed[content{m.OffsetMsgId, string(m.Body), fmt.Sprint(m.GetProperties())}] = err != nil
 	}
 	switch {
 	case !slices.Contains(slices.Collect(maps.Values(c.failed)), true):
@@ -195,7 +198,7 @@ func (c *interceptedCall) noteResult(msgs []*primitive.MessageExt, err error) {
 	}
 }
 
-// sendDroppedBack saves the messages that were acknowledged as dropped, but that an interceptor has passed on later.
+// sendDroppedBack requeues the messages that were acknowledged as dropped, but that an interceptor has passed on later.
 func (c *interceptedCall) sendDroppedBack() {
 	l := c.listener
 	level := 0
@@ -203,9 +206,9 @@ func (c *interceptedCall) sendDroppedBack() {
 		level = push.DeadLetterLevel
 	}
 	for _, m := range c.dropped {
-		l.core.Log.Error("dedup: a message is sent back", "consumerGroup", l.group, "topic", m.Topic, "msgId", m.MsgId,
-			"error", errLateCall)
-		l.sender.SendBack(c.ctx, m, level)
+		requeued := l.sender.SendBack(c.ctx, m, level)
+		l.core.Log.Error("dedup: a message was acknowledged without a run", "consumerGroup", l.group, "topic", m.Topic,
+			"msgId", m.MsgId, "requeued", requeued, "error", errLateCall)
 	}
 	c.dropped = nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore/internal/txwatch"
 )
 
-// The server must end the lock waits of our statements. A deadline only closes the client's side of the connection:
+// Our lock waits must time out on the server. A deadline only closes the client's side of the connection:
 // the statement goes on waiting, while the pool opens another connection, until the server has too many. The server
 // must also end a transaction of ours if our machine vanishes, because it would keep its locks for hours. So the
 // Store's own statements run with short timeouts.
@@ -45,7 +45,8 @@ func (p *pool) acceptsPrefix(ctx context.Context) (bool, error) {
 // connFunc uses a borrowed connection. It must pass its context to the first statement, and close all its rows.
 type connFunc func(context.Context, *sql.Conn) error
 
-// withConn calls use with a connection that waits at most a second for each lock, and idleTimeout for its client.
+// withConn calls use with a connection that waits at most a second for each lock, and that the server closes after
+// idleTimeout seconds of silence.
 func (p *pool) withConn(ctx context.Context, use connFunc) error {
 	return p.withUnchangedConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		ctx, short := txwatch.WithShortTimeouts(ctx, p.idleTimeout)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// statement builds SQL text. The store prepares no statements, because that would cost two more round trips.
+// statement builds SQL text. The store prepares no statements; DECISIONS.md says why.
 type statement struct{ text []byte }
 
 func newStatement(text string) *statement { return &statement{text: []byte(text)} }

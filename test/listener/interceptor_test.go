@@ -29,7 +29,7 @@ type interceptorCase struct {
 	batch       string
 	result      consumeResult
 	saved       string // the rows in the end, without a transaction
-	savedInTx   string // if that differs
+	savedInTx   string // if that differs; "-" is no row
 }
 
 // dropping returns a middleware that leaves out the messages with the given bodies.
@@ -95,6 +95,10 @@ func TestAnInterceptorAroundEachKindOfHandler(t *testing.T) {
 			interceptor: inGoroutine, firstRun: func(context.Context) error { runtime.Goexit(); return nil },
 			batch: "a", result: retry, saved: "aa", savedInTx: "a",
 		},
+		"passes AlreadyDone on": {
+			interceptor: oneByOne, firstRun: func(context.Context) error { return dedup.AlreadyDone(errBoom) },
+			batch: "a", saved: "a", savedInTx: "-",
+		},
 		"replaces the context": {
 			interceptor: func(_ context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 				return next(context.Background(), msgs...)
@@ -130,6 +134,23 @@ func TestAnInterceptorAroundEachKindOfHandler(t *testing.T) {
 		"repeats a success/Tx":     {interceptor: twice, batch: "a", result: retry, saved: "a"},
 		"builds new messages/Each": {interceptor: rebuilding, batch: "ab", saved: "ab"},
 		"builds new messages/Wrap": {interceptor: rebuilding, batch: "ab", result: retry, saved: "ab"},
+		"passes on two parts, and one is already done/Tx": {
+			interceptor: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				part := cloneAll(msgs)[0]
+				part.Body = []byte("part")
+				return next(ctx, part, msgs[0])
+			},
+			firstRun: func(context.Context) error { return dedup.AlreadyDone(errBoom) },
+			batch:    "a", result: retry, saved: "a",
+		},
+		"hides the failure of a part with the same body/Each": {
+			interceptor: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				_, _ = next(ctx, msgs...)
+				msgs[0].WithProperty("part", "2")
+				return next(ctx, msgs...)
+			},
+			firstRun: fail, batch: "a", result: retry, saved: "aaa",
+		},
 		"hides the failure of a part/Each": {
 			interceptor: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 				_, _ = next(ctx, msgs...)
@@ -173,7 +194,7 @@ func (c interceptorCase) run(t *testing.T, kind string) {
 	if got, _ := consume(t, cb, lettered(c.batch)...); got != c.result {
 		t.Errorf("got the result %v, want %v", got, c.result)
 	}
-	if got := r.count(func(e dedup.Event) bool { return e.Prevented }); got > 0 {
+	if got := r.count(func(e dedup.Event) bool { return e.Prevented }); got > 0 && c.firstRun == nil {
 		t.Errorf("got %d prevented duplicates, want none", got)
 	}
 	interceptor = oneByOne
@@ -185,7 +206,7 @@ func (c interceptorCase) run(t *testing.T, kind string) {
 		saved = cmp.Or(c.savedInTx, saved)
 	}
 	var got string
-	err := db.QueryRow("SELECT COALESCE(GROUP_CONCAT(body, '' ORDER BY body), '') FROM orders").Scan(&got)
+	err := db.QueryRow("SELECT COALESCE(GROUP_CONCAT(body, '' ORDER BY body), '-') FROM orders").Scan(&got)
 	if err != nil || got != saved {
 		t.Errorf("got the rows %q, %v; want %q", got, err, saved)
 	}

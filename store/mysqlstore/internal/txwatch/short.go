@@ -45,7 +45,7 @@ func (s *ShortTimeouts) End() {
 	c.short = nil
 	switch {
 	case c.broken:
-	case c.hasUnwatchedStmt: // That statement would run with the short timeouts.
+	case c.hasUnwatchedStmt: // A statement that bypasses the wrapper would inherit the short timeouts.
 		c.restoreTimeouts()
 	default:
 		c.lastReply = time.Now()
