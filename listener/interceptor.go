@@ -170,10 +170,8 @@ func (c *interceptedCall) notePassed(msgs []*primitive.MessageExt) error {
 		if i < 0 {
 			return errChangedBatch
 		}
-		for earlier := range c.failed { // A retry may differ in its properties, such as a trace ID.
-			if c.inTx && earlier.offsetID == m.OffsetMsgId && earlier.body == string(m.Body) {
-				return errRepeatedInTx
-			}
+		if c.inTx && c.hasRun(m) {
+			return errRepeatedInTx
 		}
 		c.passed[i] = true
 	}
@@ -181,6 +179,16 @@ func (c *interceptedCall) notePassed(msgs []*primitive.MessageExt) error {
 		return errChangedBatch
 	}
 	return nil
+}
+
+// hasRun reports whether the handler has got m before. It ignores the properties, because a retry may have a new trace.
+func (c *interceptedCall) hasRun(m *primitive.MessageExt) bool {
+	for earlier := range c.failed {
+		if earlier.offsetID == m.OffsetMsgId && earlier.body == string(m.Body) {
+			return true
+		}
+	}
+	return false
 }
 
 // noteResult remembers a failure until the handler succeeds with the same messages, as when an interceptor retries it.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type chaosWorkerTask struct {
 // chaosWorker is that consumer.
 type chaosWorker struct {
 	chaosWorkerTask
+	leaving  context.Context // ends with the standard input
 	diary    eventLog
 	runs     atomic.Int64
 	bookings atomic.Int64
@@ -57,6 +59,12 @@ func (s *chaosWorker) serve() (err error) {
 	if s.diary, err = openEventLog(s.Diary); err != nil {
 		return err
 	}
+	leaving, stop := context.WithCancel(context.Background())
+	s.leaving = leaving
+	go func() {
+		defer stop()
+		_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
+	}()
 	join := s.join
 	if s.Place.Next != "" {
 		join = s.joinChain
@@ -68,7 +76,7 @@ func (s *chaosWorker) serve() (err error) {
 	if err := os.NewFile(readyDescriptor, "ready").Close(); err != nil {
 		return err
 	}
-	_, _ = io.Copy(io.Discard, os.Stdin) // its end is all that matters
+	<-leaving.Done()
 	return leave()
 }
 
@@ -93,8 +101,15 @@ func (s *chaosWorker) join() (leave func() error, err error) {
 func (s *chaosWorker) register(
 	p deployment, records store.Store, o dedup.Observer, subscribe func(*member) error,
 ) (leave func() error, err error) {
+	var drain func() error
+	prepare := func(m *member) error {
+		err := subscribe(m)
+		drain = sync.OnceValue(m.drain)
+		context.AfterFunc(s.leaving, func() { _ = drain() }) // It also ends a start. The caller gets the error.
+		return err
+	}
 	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
-		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, subscribe,
+		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, prepare,
 		consumer.WithConsumeGoroutineNums(8))
 	if m == nil {
 		return nil, err
@@ -106,7 +121,7 @@ func (s *chaosWorker) register(
 			}
 		}()
 	}
-	return m.drain, nil
+	return drain, nil
 }
 
 func (s *chaosWorker) note(kind byte, run int, key string) {

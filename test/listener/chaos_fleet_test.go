@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -133,7 +134,7 @@ func (f *fleet) leave(p *process) {
 		case <-p.ended:
 		case <-over.C:
 			f.t.Errorf("process %d did not leave within %v", p.number, drainLimit)
-			_ = p.Process.Kill()
+			_ = p.Process.Signal(syscall.SIGQUIT) // It prints its goroutines and ends.
 			<-p.ended
 		}
 		if p.err != nil {
