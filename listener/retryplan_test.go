@@ -282,11 +282,6 @@ func (m messageState) inOutage() messageState {
 	return m
 }
 
-func (m messageState) claimed() messageState {
-	m.result.Attempt = 1
-	return m
-}
-
 func (m messageState) unrecorded() messageState {
 	m.result.Unrecorded = true
 	return m

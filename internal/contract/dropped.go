@@ -1,8 +1,8 @@
 package contract
 
-// DroppedError is returned in place of a handler's success if an interceptor has withheld messages from the handler. The
-// engine releases their keys and skips them without a done record, so a later message with the same key still runs. The
-// other messages of the call count as succeeded. The error has this effect only if it is not wrapped.
+// DroppedError is returned in place of a handler's success if an interceptor has withheld messages from the handler.
+// The engine releases their keys and skips them without a done record, so a later message with the same key still runs.
+// The other messages of the call count as succeeded. The error has this effect only if it is not wrapped.
 type DroppedError struct {
 	Positions []int // of the dropped messages in the call
 }

@@ -159,7 +159,7 @@ const (
 	NotStarted                          // the handler did not start its work
 	AlreadyDone                         // the handler found that its work was done before
 	NotAtFault                          // the handler ran, but the cause may be another message of its batch, or the store
-	Dropped                             // an interceptor has left the message out, so it is acknowledged without a done record
+	Dropped                             // an interceptor dropped the message: acknowledge it without a done record
 )
 
 // ActionKind names what the caller of Step must do next. Renew, Cancel and Orphan go to the lease scheduler;
