@@ -29,7 +29,7 @@ var (
 		"return an error instead, and the listener retries it")
 )
 
-// batchFunc calls a handler of any kind.
+// batchFunc passes messages to the user's function, whether that came from Each, Wrap, Tx or TxBatch.
 type batchFunc func(context.Context, []*primitive.MessageExt) error
 
 // callOne calls a handler with a copy of m, through the interceptors if there are any.
@@ -48,7 +48,7 @@ func (l *base) callOne(ctx context.Context, m *primitive.MessageExt, inTx bool, 
 	return l.callBatch(ctx, []*primitive.MessageExt{m}, inTx, each)
 }
 
-// callBatch is callOne for a handler that takes several messages.
+// callBatch calls a handler with copies of msgs, through the interceptors if there are any.
 func (l *base) callBatch(ctx context.Context, msgs []*primitive.MessageExt, inTx bool, h batchFunc) error {
 	chain := l.consumers.Interceptor()
 	if chain == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// retryPause is how long an orderly consumer waits after the sending of a dead letter has failed.
+// retryPause is how long an orderly consumer waits before it tries again to publish a dead letter.
 const retryPause = time.Second
 
 // pullFilter sees the messages of each pull before the client forms batches of them.

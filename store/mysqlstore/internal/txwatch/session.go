@@ -83,7 +83,7 @@ func (s *session) setFor(ctx context.Context, t *Tx) error {
 	return s.set(ctx, s.timeoutsFor(t))
 }
 
-// update brings s.own and s.current up to date for the next statement of t, which may be nil.
+// update refreshes the cached timeouts before the next statement of t, which is nil outside a transaction.
 func (s *session) update(ctx context.Context, t *Tx) error {
 	if !s.known {
 		if err := s.read(ctx); err != nil {
