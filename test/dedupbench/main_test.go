@@ -111,8 +111,12 @@ func TestEveryConsumerWaitsForADistantStore(t *testing.T) {
 				t.Fatalf("got exit code %d, want 0\n%s", code, log)
 			}
 			for name := range strings.SplitSeq(flags[1], ",") {
-				if added := number(strings.ReplaceAll(rows[name][p50], ",", "")); added < 20_000 {
-					t.Errorf("%s: got %v µs added, want two round trips or more", name, added)
+				roundTrips := 2.0
+				if name == interceptedName { // An ordered consumer claims a key while it records the previous success.
+					roundTrips = 1
+				}
+				if added := number(strings.ReplaceAll(rows[name][p50], ",", "")); added < roundTrips*10_000 {
+					t.Errorf("%s: got %v µs added, want at least %v round trips", name, added, roundTrips)
 				}
 			}
 		})
