@@ -27,8 +27,8 @@ const (
 	// The pause after a failure starts at firstPause and doubles up to maxPause.
 	firstPause = time.Second
 	maxPause   = 30 * time.Second
-	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still holds the queue's
-	// lock. After this consumer has lost a queue, at least 40 seconds pass before another one can lock it.
+	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still has the queue. The
+	// lock of a lost queue lasts until its callback returns, but at worst only for 40 seconds.
 	maxQueueWait = 10 * time.Second
 	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
 	// checks the queue's lock. Only a framework's consumer has batches.
@@ -78,6 +78,7 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 	if err := l.init(group, s, o, l.newCallback); err != nil {
 		return nil, err
 	}
+	l.consumers.ReleaseQueue = l.queues.release
 	return l, nil
 }
 

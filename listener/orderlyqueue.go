@@ -83,8 +83,8 @@ func (s *orderedQueues) enter(name primitive.MessageQueue) *orderedQueue {
 	return q
 }
 
-// leave ends a callback. The client does not report that it has lost a queue, so a queue that gets no callback for
-// twice maxQueueWait no longer counts as blocked.
+// leave ends a callback. A framework's consumer does not report that it has lost a queue, so a queue that gets no
+// callback for twice maxQueueWait no longer counts as blocked.
 func (s *orderedQueues) leave(q *orderedQueue) {
 	if q.temporary {
 		q.reset()
@@ -94,6 +94,23 @@ func (s *orderedQueues) leave(q *orderedQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q.inUse = false
+}
+
+// release forgets a queue that the consumer has lost, so that only its next owner reports it as blocked. It returns
+// false, and does nothing, while a callback of the queue is running.
+func (s *orderedQueues) release(name primitive.MessageQueue) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.byName[name]
+	if q == nil {
+		return true
+	}
+	if q.inUse {
+		return false
+	}
+	q.reset()
+	delete(s.byName, name)
+	return true
 }
 
 // noteFailures remembers how often the head of a queue has failed. m is its message.

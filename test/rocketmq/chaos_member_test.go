@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
@@ -36,12 +37,16 @@ type process struct {
 	Credentials     primitive.Credentials
 	Lease, Work     time.Duration // Work is how long the handler takes
 	Killtest        bool          // it prints the lines of package killtest instead of events
+	Plain           bool          // it is a consumer of the plain client, without a listener
 }
 
 func runProcess(settings string) error {
 	var p process
 	if err := json.Unmarshal([]byte(settings), &p); err != nil {
 		return err
+	}
+	if p.Plain {
+		return p.runPlain()
 	}
 	client := redis.NewClient(&redis.Options{Addr: p.Redis})
 	defer client.Close()
@@ -64,9 +69,7 @@ func runProcess(settings string) error {
 	if err != nil {
 		return err
 	}
-	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{p.Endpoint}),
-		consumer.WithCredentials(p.Credentials), consumer.WithInstance(p.Instance), consumer.WithStrategy(p.share),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+	c, err := l.NewPushConsumer(p.options()...)
 	if err != nil {
 		return err
 	}
@@ -85,6 +88,33 @@ func runProcess(settings string) error {
 		}
 	}()
 	return l.Run(ctx)
+}
+
+func (p *process) options() []consumer.Option {
+	return []consumer.Option{
+		consumer.WithNameServer([]string{p.Endpoint}), consumer.WithCredentials(p.Credentials),
+		consumer.WithGroupName(p.Name), consumer.WithInstance(p.Instance), consumer.WithConsumerOrder(true),
+		consumer.WithStrategy(p.share), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+	}
+}
+
+func (p *process) runPlain() error {
+	c, err := rocketmq.NewPushConsumer(p.options()...)
+	if err != nil {
+		return err
+	}
+	callback := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		return consumer.ConsumeSuccess, p.handle(ctx, msgs[0])
+	}
+	if err := c.Subscribe(p.Name, listener.Tags(), callback); err != nil {
+		return err
+	}
+	if err := c.Start(); err != nil {
+		return err
+	}
+	event{what: ready, instance: p.Instance}.print(os.Stdout)
+	_, _ = io.Copy(io.Discard, os.Stdin) // An error ends the process, too.
+	return c.Shutdown()
 }
 
 // longCheck lets the check at a consumer's start take wait.Limit instead of 10 seconds. The check makes many round trips

@@ -89,6 +89,67 @@ func TestOrderSurvivesChaos(t *testing.T) {
 	})
 }
 
+// TestRollingDeploys replaces each of three ordered consumers five times under steady traffic. It does the same with
+// the plain client, to compare the pauses.
+func TestRollingDeploys(t *testing.T) {
+	t.Parallel()
+	tier.Require(t, tier.Long)
+	on := underTest()
+	for name, plain := range map[string]bool{"listener": false, "plain client": true} {
+		t.Run(on.name+"/"+name, func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(newDriver(t, on, false), chaosPlan{work: 100 * time.Millisecond})
+			f.process.Plain = plain
+			for i := range 3 {
+				f.join(fmt.Sprint("v0-", i))
+			}
+			f.catchUp()
+			var pauses []time.Duration
+			for version := 1; version <= 5; version++ {
+				before := len(f.events())
+				f.deploy(version)
+				pauses = append(pauses, longestStall(f.sent, f.events()[before:]).Round(time.Second))
+			}
+			f.awaitCommits()
+			for instance := range f.running {
+				f.leave(instance)
+			}
+			f.Logf("figure: the longest pause of a queue in each deploy: %v", pauses)
+			if got := judge(f.sent, f.events()); !plain && (got != verdict{} || slices.Max(pauses) >= oldLock) {
+				f.Errorf("got %+v and the pauses %v, want no fault and no wait for an old lock", got, pauses)
+			}
+		})
+	}
+}
+
+// deploy replaces one consumer after the other. The new one starts ten seconds before the old one stops.
+func (f *fleet) deploy(version int) {
+	for i := range 3 {
+		f.sendFor(5 * time.Second)
+		f.join(fmt.Sprintf("v%d-%d", version, i))
+		f.sendFor(10 * time.Second)
+		f.leave(fmt.Sprintf("v%d-%d", version-1, i))
+	}
+	f.catchUp()
+}
+
+// sendFor sends to every queue once a second.
+func (f *fleet) sendFor(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
+		f.send(shardingKeys)
+	}
+}
+
+// catchUp keeps sending until every queue is consumed again.
+func (f *fleet) catchUp() {
+	f.sendFor(2 * time.Second)
+	before := len(f.events())
+	f.Await("a run in every queue", func() bool {
+		f.sendFor(time.Second)
+		return f.activeQueues(before) == chaosQueues
+	})
+}
+
 // The handlers are quick, so kills also hit early claims. Each process has the same name, and so gets the queues at once.
 func TestAKillRepeatsOnlyTheRunningMessageOfAQueue(t *testing.T) {
 	t.Parallel()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -34,6 +35,11 @@ func TestWhatUsersReportOfOrderedConsumers(t *testing.T) {
 		{"a shutdown in the middle of a handler lets nobody overtake", false, shutdownInHandler},
 		{"a queue survives more failures than the client caches messages", false, manyFailures},
 		{"the next message is claimed while a success is recorded", false, func(o *ordered) { brokertest.ClaimNextEarly(o.Fixture) }},
+		{"a queue moves as soon as its handler has returned", false, movingQueue},
+		{"the same in shadow mode, where only the lock keeps the order", false, movingQueueInShadowMode},
+		{"a failing message is listed only by the new owner of its queue", false, movingFailure},
+		{"the queues of a healthy master continue when the other master dies", false, oneMasterDies},
+		{"a dead letter does not depend on another master", false, deadLetterOnEachMaster},
 		{"a topic gets more queues", true, moreQueues},
 		{"a handler outlasts the lock and the pull expiry while its queue moves", true, slowHandler},
 	} {
@@ -57,6 +63,8 @@ type ordered struct {
 	*brokertest.Fixture
 	d      *driver
 	handle func(ctx context.Context, id string, run int) error // nil: success
+
+	moved atomic.Bool // see toSuccessor
 
 	mu       sync.Mutex // guards returned
 	returned []string
@@ -161,6 +169,140 @@ func shutdownInHandler(o *ordered) {
 	o.Consume()
 	o.Must(first.Stop())
 	o.want(0, "a slow b c", 0)
+}
+
+// oldLock is the shortest time for which a broker keeps the lock of a lost queue unless it is unlocked. The lock lasts
+// for 60 seconds, and the client renews it every 20.
+const oldLock = 40 * time.Second
+
+// wantNoWaitForTheOldLock fails if a queue that has paused since began may have waited for its old lock to expire.
+func (o *ordered) wantNoWaitForTheOldLock(began time.Time) {
+	o.Helper()
+	if pause := time.Since(began); pause >= oldLock {
+		o.Errorf("the queue has paused for %v, want less than %v", pause.Round(time.Second), oldLock)
+	}
+}
+
+// takeOver starts another consumer, and returns when the group's earlier consumer has lost all its queues to it.
+func (o *ordered) takeOver() {
+	o.d.more = []consumer.Option{consumer.WithInstance(o.d.Group + "-successor"), consumer.WithStrategy(o.toSuccessor)}
+	o.Consume()
+	o.Await("the rebalance", o.moved.Load)
+}
+
+// toSuccessor is a strategy that gives all queues to the consumer of takeOver once it has joined.
+func (o *ordered) toSuccessor(_, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+	isSuccessor := func(id string) bool { return strings.HasSuffix(id, "-successor") }
+	if isSuccessor(id) || !slices.ContainsFunc(ids, isSuccessor) {
+		return all
+	}
+	if all[0].Topic == o.d.Group {
+		o.moved.Store(true)
+	}
+	return nil
+}
+
+// rocketmq-client-go#1220: a queue pauses until the lock of its previous owner has expired.
+func movingQueue(o *ordered) {
+	moveDuringAHandler(o)
+	o.want(0, "slow b c", 0)
+}
+
+// The client does not commit a message of a lost queue, so it runs again, as it does without the listener.
+func movingQueueInShadowMode(o *ordered) {
+	o.Options.Policy.Mode = dedup.Shadow
+	moveDuringAHandler(o)
+	o.want(0, "slow slow b c", 0)
+}
+
+func moveDuringAHandler(o *ordered) {
+	o.handle = func(_ context.Context, id string, run int) error {
+		if id != "slow" || run > 1 {
+			return nil
+		}
+		for !o.moved.Load() && o.Context().Err() == nil {
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(8 * time.Second) // The successor would start within this time if it got the lock.
+		return nil
+	}
+	o.d.more = []consumer.Option{consumer.WithStrategy(o.toSuccessor)}
+	o.Consume()
+	o.send(0, "slow b c")
+	o.AwaitRuns(1, "slow")
+	o.takeOver()
+	began := time.Now()
+	o.AwaitRuns(1, "b")
+	o.wantNoWaitForTheOldLock(began)
+}
+
+func movingFailure(o *ordered) {
+	o.Options.Retries = 0
+	o.handle = func(context.Context, string, int) error { return brokertest.ErrHandler }
+	o.d.more = []consumer.Option{consumer.WithStrategy(o.toSuccessor)}
+	first := o.Consume()
+	o.send(0, "failing behind")
+	o.Await("two failures", func() bool { return o.Runs()["failing"] >= 2 })
+	o.takeOver()
+	runs := o.Runs()["failing"]
+	o.Await("failures in the successor", func() bool { return o.Runs()["failing"] >= runs+2 })
+	for _, g := range first.Gauges() {
+		if g.Name == "queue_blocked_seconds" && g.Value > 0 {
+			o.Errorf("the previous owner reports a queue that has been blocked for %.0f s, want none", g.Value)
+		}
+	}
+}
+
+// oneMasterDies gives broker-a's two queues to one member, and broker-b's to another. When the name server no longer
+// lists broker-b, one of broker-a's queues moves.
+func oneMasterDies(o *ordered) {
+	if o.d.on == proxy {
+		o.Skip("SKIPPED: the routes of a proxy do not have the addresses of the masters")
+	}
+	o.Resize(orders, 2)
+	o.d.Broker = "broker-b"
+	o.Create(orders, 2)
+	o.d.Broker = "broker-a"
+	kill := mortalBrokerB(o.d)
+	var members sync.Map // the number of queues in the latest rebalance of each member with the whole group
+	strategy := func(group, id string, all []*primitive.MessageQueue, ids []string) []*primitive.MessageQueue {
+		if all[0].Topic == o.d.Group && len(ids) == 2 {
+			members.Store(id, len(all))
+		}
+		return consumer.AllocateByAveragely(group, id, all, ids)
+	}
+	bothDivide := func(queues int) bool {
+		n := 0
+		for _, divided := range members.Range {
+			n += count(divided == queues)
+		}
+		return n == 2
+	}
+	o.d.more = []consumer.Option{consumer.WithStrategy(strategy)}
+	o.Consume()
+	o.Consume()
+	o.Await("both members", func() bool { return bothDivide(4) })
+	o.AwaitRuns(1, o.SendOrders("before", 2, 0, 1)...)
+	kill()
+	for round, moved := 0, false; !moved; round++ {
+		moved = bothDivide(2)
+		began := time.Now()
+		o.AwaitRuns(1, o.SendOrders(fmt.Sprint("round-", round), 2, 0, 1)...)
+		o.wantNoWaitForTheOldLock(began)
+	}
+}
+
+// If a dead letter went to the first master of the route, that master could hold up the queues of the others.
+func deadLetterOnEachMaster(o *ordered) {
+	o.d.Broker = "broker-b"
+	o.Create(orders, 1)
+	o.handle = func(context.Context, string, int) error { return dedup.Permanent(brokertest.ErrHandler) }
+	o.Consume()
+	for _, broker := range []string{"broker-a", "broker-b"} {
+		o.d.Broker = broker
+		o.send(0, broker)
+		o.AwaitDeadLetter(broker)
+	}
 }
 
 // rocketmq-client-go#575: each suspension counted as a cached message, and at 1,024 the client stopped pulling.

@@ -24,6 +24,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -384,21 +385,31 @@ func masterVanishes(f *brokertest.Fixture, d *driver) {
 	f.Create(orders, 1)
 	d.Broker = "broker-a"
 	f.Create(orders, 1)
+	kill := mortalBrokerB(d)
+	c := f.Consume()
+	kill()
+	f.AwaitLog("level=ERROR", "the master of broker-b", "removed on purpose")
+	f.Must(c.Stop())
+	f.WantProblem("the master of broker-b")
+}
+
+// mortalBrokerB returns a function after which broker-b seems dead to the consumers that start from now on: it refuses
+// connections, and the name server does not list it.
+func mortalBrokerB(d *driver) (kill func()) {
 	var down atomic.Bool
-	master := relay(f.T, d.Masters["broker-b"], func(*remoting.Command) bool { return !down.Load() }, nil)
+	master := testserver.NewProxy(d.T, d.Masters["broker-b"])
 	entry := regexp.MustCompile(`\{"brokerName":"broker-b","perm"[^}]*\}`)
-	d.Endpoint = relay(f.T, d.NameServer, nil, func(answer *remoting.Command) {
-		answer.Body = bytes.ReplaceAll(answer.Body, []byte(d.Masters["broker-b"]), []byte(master))
+	d.Endpoint = relay(d.T, d.NameServer, nil, func(answer *remoting.Command) {
+		answer.Body = bytes.ReplaceAll(answer.Body, []byte(d.Masters["broker-b"]), []byte(master.Addr()))
 		if down.Load() {
 			answer.Body = entry.ReplaceAll(answer.Body, nil)
 			answer.Body = []byte(strings.NewReplacer("[,", "[", ",]", "]").Replace(string(answer.Body)))
 		}
 	})
-	c := f.Consume()
-	down.Store(true)
-	f.AwaitLog("level=ERROR", "the master of broker-b", "removed on purpose")
-	f.Must(c.Stop())
-	f.WantProblem("the master of broker-b")
+	return func() {
+		down.Store(true)
+		master.Refuse(true)
+	}
 }
 
 func moves(f *brokertest.Fixture, d *driver) {

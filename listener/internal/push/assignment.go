@@ -25,6 +25,7 @@ type assignment struct {
 
 	mu    sync.Mutex                           // guards what follows
 	own   map[string][]*primitive.MessageQueue // by topic
+	total map[string]int                       // the number of queues that the group has divided, by topic
 	moves map[primitive.MessageQueue]move
 }
 
@@ -37,7 +38,9 @@ type move struct {
 }
 
 func newAssignment() *assignment {
-	return &assignment{own: map[string][]*primitive.MessageQueue{}, moves: map[primitive.MessageQueue]move{}}
+	return &assignment{
+		own: map[string][]*primitive.MessageQueue{}, total: map[string]int{}, moves: map[primitive.MessageQueue]move{},
+	}
 }
 
 // assign records the queues of a topic that a rebalance gives to this consumer. It returns them without the queues
@@ -52,6 +55,7 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 		}
 	}
 	a.own[topic] = own
+	a.total[topic] = len(all)
 	for q, m := range a.moves {
 		if q.Topic == topic && m.released.IsZero() {
 			m.released = time.Now()
@@ -62,6 +66,21 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 		_, moving := a.moves[*q]
 		return moving
 	})
+}
+
+// isOutdated reports whether the latest rebalance of a topic has divided a different number of queues than its route
+// has now. It returns false before the first rebalance, and if no queue is readable.
+func (a *assignment) isOutdated(topic string, route []rmq.QueueSet) bool {
+	readable := 0
+	for _, s := range route {
+		if s.Readable {
+			readable += s.Read
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	total, known := a.total[topic]
+	return known && readable > 0 && readable != total
 }
 
 // of returns the queues of a topic that are assigned to this consumer.

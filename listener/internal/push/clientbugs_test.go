@@ -239,6 +239,27 @@ func TestClientIgnoresTheLimiterIfOrderly(t *testing.T) {
 	f.wantCalls("a")
 }
 
+func TestClientKeepsTheLockOfALostQueue(t *testing.T) {
+	f := newFixture(t, "a")
+	var lost atomic.Bool
+	strategy := func(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+		if lost.Load() {
+			return nil
+		}
+		return all
+	}
+	c := f.start(succeed, orderly, consumer.WithStrategy(strategy))
+	f.wantCalls("a")
+	lost.Store(true)
+	c.Rebalance()
+	brokers, queues := f.brokers()
+	locked, err := brokers.Lock(t.Context(), queues.Master, "another member", []primitive.MessageQueue{queues.Queue(0)})
+	f.must(err)
+	if len(locked) > 0 {
+		t.Error("another member has got the lock")
+	}
+}
+
 func TestClientSkipsTheMessagesOfANewQueue(t *testing.T) {
 	f := newFixture(t, "a")
 	f.must(f.broker.CreateTopic("orders", 2))

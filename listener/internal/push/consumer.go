@@ -16,6 +16,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -29,6 +30,7 @@ type Consumer struct {
 	err      error // lists the settings that the listener cannot work with
 	brokers  rmq.GroupClient
 	monitor  *monitor
+	locks    *queueLocks // nil unless the consumer is orderly
 	log      *slog.Logger
 	pulled   pulledMessages
 	last     lastOffsets
@@ -117,8 +119,26 @@ func (c *Consumer) Start(
 	}
 	c.push = push
 	c.monitor.client = push
-	c.stopMonitor = c.monitor.start()
+	c.stopMonitor = c.startMonitor(newRebalancer(push))
 	return nil
+}
+
+// startMonitor starts the background work, and returns a function that stops it. r may be nil.
+func (c *Consumer) startMonitor(r *rebalancer) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running backport.WaitGroup
+	if r != nil {
+		c.monitor.onRouteChange = r.refreshRoutes
+		go r.run(ctx)
+		if c.locks != nil {
+			running.Go(func() { c.locks.run(ctx, r) })
+		}
+	}
+	running.Go(func() { c.monitor.run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // CheckNewTopic checks the key setting and the selector of a new subscription, and commits its initial offsets. It does
@@ -168,12 +188,17 @@ func (c *Consumer) assign(group, id string, all []*primitive.MessageQueue, ids [
 	if len(all) == 0 {
 		return nil
 	}
-	if err := c.ensurePrepared(all[0].Topic); err != nil {
+	topic := all[0].Topic
+	if err := c.ensurePrepared(topic); err != nil {
 		c.log.Error("dedup: the consumer gets no messages of this topic; the next rebalance tries again",
-			"topic", all[0].Topic, "error", err)
+			"topic", topic, "error", err)
 		return nil
 	}
-	return c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
+	own := c.monitor.queues.assign(all, c.settings.Strategy(group, id, all, ids))
+	if c.locks == nil {
+		return own
+	}
+	return c.locks.assign(topic, own)
 }
 
 // ensurePrepared commits a topic's initial offsets if the monitor does not have the topic, as when it was

@@ -31,6 +31,10 @@ type Factory struct {
 	OnAttach      func()                            // is called when a new consumer becomes the current one
 	Stopped       <-chan struct{}                   // is closed when the push consumer has been shut down
 
+	// ReleaseQueue is called before an orderly consumer unlocks a queue that it has lost. It returns false while a
+	// callback of that queue is running.
+	ReleaseQueue func(primitive.MessageQueue) bool
+
 	current atomic.Pointer[Consumer]
 }
 
@@ -120,6 +124,9 @@ func (f *Factory) attach(given *clientSettings) []consumer.Option {
 	c := &Consumer{
 		settings: given, err: err, brokers: brokers, monitor: newMonitor(brokers), log: log,
 		doubled: given.mayDoubleGoroutines(), interceptor: primitive.ChainInterceptors(given.Interceptors...),
+	}
+	if f.Listener.Orderly {
+		c.locks = newQueueLocks(brokers, f.ReleaseQueue)
 	}
 	if earlier := f.Current(); earlier == nil || !earlier.IsRunning() {
 		f.current.Store(c)

@@ -212,6 +212,8 @@ func (b *fakeBroker) respond(code int, fields map[string]string) remoting.Comman
 	case remoting.UpdateOffset:
 		q.offset, _ = strconv.ParseInt(fields["commitOffset"], 10, 64) // Commit always sends a number.
 		queues[id] = q
+	case remoting.LockQueues:
+		return remoting.Command{Body: []byte(`{"lockOKMQSet":[{"brokerName":"a","queueId":0}]}`)}
 	case remoting.SendBack:
 		b.topics[rmq.RetryPrefix+fields["group"]] = map[int]fakeQueue{}
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -45,7 +44,8 @@ type monitor struct {
 	topics   sync.Map     // of *topicState, by name
 	watched  atomic.Int64 // how many topics were added
 
-	client any // the push consumer; nil if the user has started it
+	client        any    // the push consumer; nil if the user has started it
+	onRouteChange func() // is called if a topic has more or fewer queues than in its latest rebalance
 }
 
 // topicState is what the offset monitor remembers of a topic between polls. Only the poll of that topic uses it.
@@ -67,7 +67,7 @@ func (t *topicState) forgetChecks(broker string) {
 func newMonitor(brokers rmq.GroupClient) *monitor {
 	brokers = brokers.Caching()
 	brokers.Timeout = monitorTimeout
-	return &monitor{brokers: brokers, queues: newAssignment(), activity: newActivity()}
+	return &monitor{brokers: brokers, queues: newAssignment(), activity: newActivity(), onRouteChange: func() {}}
 }
 
 // watch adds a topic to those that the monitor polls. Call it after the topic's initial offsets are committed.
@@ -83,28 +83,20 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 	}
 }
 
-// start polls in the background, and returns a function that stops it. That function commits any pending offset
-// corrections again, because the RocketMQ client overwrites them with its cached offsets when it shuts down.
-func (m *monitor) start() (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running backport.WaitGroup
-	running.Go(func() {
-		ticker := time.NewTicker(monitorInterval)
-		defer ticker.Stop()
-		for ctx.Err() == nil {
-			m.poll(ctx)
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-			}
+// run polls until ctx ends. It then commits any pending offset corrections again, because the RocketMQ client
+// overwrites them with its cached offsets when it shuts down.
+func (m *monitor) run(ctx context.Context) {
+	defer m.brokers.Pool.Close()
+	ticker := time.NewTicker(monitorInterval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		m.poll(ctx)
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
 		}
-	})
-	return func() {
-		cancel()
-		running.Wait()
-		m.storeMoves(context.Background())
-		m.brokers.Pool.Close()
 	}
+	m.storeMoves(context.WithoutCancel(ctx))
 }
 
 func (m *monitor) poll(ctx context.Context) {
@@ -162,6 +154,9 @@ func (m *monitor) pollTopic(ctx context.Context, state *topicState) {
 			state.forgetChecks(s.Broker)
 			state.problems = append(state.problems, p)
 		}
+	}
+	if m.queues.isOutdated(state.name, sets) {
+		m.onRouteChange()
 	}
 	if !maps.Equal(before, state.masters) {
 		m.brokers.SaveHistory(ctx, state.name, rmq.History{Masters: state.masters})

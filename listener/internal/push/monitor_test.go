@@ -230,6 +230,19 @@ func TestUnreadableMessagesAreFoundAfterAChangeOfTheRoute(t *testing.T) {
 	})
 }
 
+func TestTheClientRebalancesWhenARouteHasOtherQueues(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		var changes atomic.Int64
+		m.monitor.onRouteChange = func() { changes.Add(1) }
+		m.wantPoll()
+		wantEqual(t, "the changes with the same queues", changes.Load(), 0)
+		m.applied.Strategy("billing", "me", []*primitive.MessageQueue{{Topic: ordersTopic, BrokerName: "a"}}, []string{"me"})
+		m.wantPoll()
+		wantEqual(t, "the changes with another queue", changes.Load(), 1)
+	})
+}
+
 func TestALostMarkerIsRestoredUnlessAnotherProcessIsStarting(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
 		m.run()

@@ -22,6 +22,7 @@ import (
 func CopyTo(topic string, m *primitive.MessageExt) *primitive.Message {
 	c := primitive.NewMessage(topic, m.Body)
 	c.Flag = m.Flag
+	c.Queue = m.Queue
 	SetOrigin(m)
 	c.WithProperties(m.GetProperties())
 	for _, name := range slices.Concat(DelayProperties, []string{
@@ -73,6 +74,11 @@ func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTi
 	sets, err := g.QueueSets(ctx, RetryPrefix+g.Group)
 	if IsTopicMissing(err) { // a broker creates the retry topic when a message is sent to it
 		sets, err = g.QueueSets(ctx, m.GetProperty(primitive.PropertyRetryTopic))
+	}
+	// The broker that has delivered m is tried first, because another one may hang until the request times out.
+	hasDelivered := func(s QueueSet) bool { return m.Queue != nil && s.Broker == m.Queue.BrokerName }
+	if own := slices.IndexFunc(sets, hasDelivered); own > 0 {
+		sets[0], sets[own] = sets[own], sets[0]
 	}
 	for _, s := range sets {
 		answer, failure := g.Request(ctx, remoting.SendMessage, s, 0, fields, body)
