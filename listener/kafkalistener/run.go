@@ -22,7 +22,7 @@ type run struct {
 	*Listener
 	scheduler   *scheduler
 	fetchSizer  *fetchSizer
-	sending     sync.RWMutex // A first send takes the read lock. A repeated send takes the write lock to go alone.
+	sending     sync.RWMutex // A send takes the read lock, or the write lock to go alone; see sendLockAfter.
 	otherGroups sync.Map     // has the groups whose skipped retries were logged
 }
 

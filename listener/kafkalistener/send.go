@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -35,10 +36,11 @@ func (r *run) forward(it *item, c *kgo.Record, event *consumer.DeadEvent) {
 	}
 	for released := false; err != nil && !released; {
 		time.Sleep(requestPause)
-		r.sending.Lock() // Kafka refuses a whole batch that is too large, so a repeated send goes alone
+		lock := r.sendLockAfter(err)
+		lock.Lock()
 		released = r.scheduler.released(p)
 		err = send(p.client, c)
-		r.sending.Unlock()
+		lock.Unlock()
 	}
 	event.Report(err == nil)
 	if err != nil {
@@ -46,6 +48,15 @@ func (r *run) forward(it *item, c *kgo.Record, event *consumer.DeadEvent) {
 		return
 	}
 	r.scheduler.finish(it)
+}
+
+// sendLockAfter returns the lock for repeating a send that has failed with err. Kafka rejects a whole batch because of
+// one record, so a rejected record is sent alone. After a timeout, that would make all sends wait for a silent broker.
+func (r *run) sendLockAfter(err error) sync.Locker {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return r.sending.RLocker()
+	}
+	return &r.sending
 }
 
 func send(client *kgo.Client, r *kgo.Record) error {

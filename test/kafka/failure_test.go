@@ -545,6 +545,39 @@ func TestAReplayGivesUpOnASilentKafka(t *testing.T) {
 	}
 }
 
+func TestASilentBrokerDoesNotHoldUpTheDeadLettersOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var cluster *kfake.Cluster
+		r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })
+		dead := r.group + "-dead"
+		r.must(cluster.CreateTopic(dead, 2, nil))
+		silent, _, err := cluster.AddNode(1, 9093)
+		r.must(err)
+		r.must(cluster.MoveTopicPartition(r.orders, 0, 0))
+		r.must(cluster.MoveTopicPartition(dead, 0, 0))
+		r.must(cluster.MoveTopicPartition(dead, 1, silent))
+		var recovered atomic.Bool
+		cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			cluster.KeepControl()
+			return nil, nil, cluster.CurrentNode() == silent && !recovered.Load()
+		})
+		r.start(kafkalistener.Options{}, func(context.Context, *kgo.Record) error { return dedup.Permanent(errTry) })
+		r.send("a1", "b1", "c1", "d1", "e1", "f1")
+		time.Sleep(35 * time.Second) // The sends to the silent broker have timed out, and are being repeated.
+		healthy := r.end(dead)
+		if healthy == 0 || healthy == 6 {
+			t.Fatalf("got %d of 6 dead letters, want some on each broker", healthy)
+		}
+		r.send("a2", "b2", "c2", "d2", "e2", "f2")
+		r.eventuallyIn(5*time.Second, "the healthy broker has more dead letters", func() bool { return r.end(dead) == 2*healthy })
+		recovered.Store(true)
+		r.eventuallyIn(5*time.Minute, "all is committed", func() bool {
+			time.Sleep(time.Second)
+			return r.lag() == 0
+		})
+	})
+}
+
 func TestAnOrderedRecordWaitsUntilThePreviousOneIsRecorded(t *testing.T) {
 	tier.Require(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
