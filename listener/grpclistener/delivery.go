@@ -2,6 +2,7 @@ package grpclistener
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,13 +52,22 @@ func newDelivery(p *poller, m *pb.Message) *delivery {
 	return d
 }
 
-// awaitWorker takes a worker, and returns false if the listener stops first. A last delivery still runs during the
-// drain, because RocketMQ 5.3 would make it a dead letter if it were given back.
+// awaitWorker takes a slot in unanswered and then a worker. It takes neither, and returns false, if the listener stops
+// first. A last delivery still runs during the drain, because RocketMQ 5.3 would make it a dead letter if it were given
+// back.
 func (d *delivery) awaitWorker() bool {
+	ctx := d.stopping
 	if d.last {
-		return acquire(d.drained, d.workers)
+		ctx = d.drained
 	}
-	return acquire(d.stopping, d.workers)
+	if !acquire(ctx, d.unanswered) {
+		return false
+	}
+	if !acquire(ctx, d.workers) {
+		<-d.unanswered
+		return false
+	}
+	return true
 }
 
 // finish processes the message if it has a worker, and answers the broker.
@@ -67,24 +77,45 @@ func (d *delivery) finish(hasWorker bool) {
 		return
 	}
 	action, pause := d.process()
-	d.answering <- struct{}{}
 	<-d.workers
 	d.answer(action, pause)
-	<-d.answering
+	<-d.unanswered
 }
 
-// process tries the message until the broker has to act, or the listener stops. While its key is busy or the store is
-// down, the message stays here, because the proxy counts every delivery and would make it a dead letter without a run.
+// process tries the message until the broker has to act, or the listener stops. While the store is down, the message
+// stays here, because the proxy may count every delivery and would make it a dead letter without a run.
+//
+// A message whose key is busy goes back to the broker, so that the duplicates of one hung order do not take all
+// workers. It stays only if that would leave it no more than half of its deliveries.
 func (d *delivery) process() (consumer.Action, time.Duration) {
 	pool.Stack()
 	batch := d.consumer.NewBatch([]*delivery{d})
 	defer d.consumer.Release(batch)
+	it := batch.Items[0]
+	warned := false
 	for {
-		action, pause := d.try(batch.Items[0])
+		action, pause := d.try(it)
+		r := &it.Result
+		busy := action == consumer.Wait && r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded
+		if busy && 2*d.message.DeliveryAttempt < d.settings.deliveries {
+			return action, max(pause, d.busyPause(r.RetryAfter))
+		}
 		if action != consumer.Wait || d.overdue.Load() || !sleep.For(d.stopping, pause) {
 			return action, pause
 		}
+		if busy && !warned {
+			warned = true
+			d.warn("a message keeps its worker until its key is free, because it has too few retries left to go back "+
+				"to the broker; if other messages wait, raise the group's retryMaxTimes", r.Err)
+		}
 	}
+}
+
+// busyPause returns how long the broker hides a message whose key is busy. The group's pauses grow, so that the message
+// outlasts a long run even if each delivery counts. The retentions are validated only for them and Options.Invisible.
+func (d *delivery) busyPause(leaseLeft time.Duration) time.Duration {
+	retry := min(max(d.message.DeliveryAttempt, 1), len(d.settings.pauses)) - 1
+	return max(d.settings.pauses[retry], min(leaseLeft, d.options.Invisible))
 }
 
 func (d *delivery) try(it *consumer.Item[*delivery]) (consumer.Action, time.Duration) {

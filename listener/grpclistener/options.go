@@ -51,8 +51,9 @@ type Options struct {
 	MissingKey key.Missing // what happens to a message without a business key; zero: it is retried
 
 	// Policy has the lease, the retention and other limits. Its BusyWait is 1 s if it is 0, and its MaxAttempts is the
-	// number of deliveries that the consumer group allows. While a key is busy or the store is down, the listener keeps
-	// the message and tries again, also after BusyWait and StoreWait and with dedup.RetryLater.
+	// number of deliveries that the consumer group allows. After BusyWait, a message whose key is busy goes back to the
+	// broker, unless it has few retries left. While the store is down, the listener keeps the message and tries again,
+	// also after StoreWait and with dedup.RetryLater.
 	Policy dedup.Policy
 
 	// Topics overrides the fields above for single topics. A topic inherits each field that it leaves zero.
@@ -68,8 +69,8 @@ type Options struct {
 	// ignores it.
 	Namespace string
 
-	// Parallel is how many messages are handled at once, for all topics together; 0: 20. For each topic and broker, up to
-	// that many more wait in memory, but at most 32.
+	// Parallel is how many messages of each topic are handled at once; 0: 20. The handlers of different topics run
+	// concurrently even if it is 1. For each topic and broker, at most three times that many messages are in memory.
 	Parallel int
 
 	// Invisible is how long the broker hides a received message from other consumers, from 10 s to 12 h; 0: 30 s. The

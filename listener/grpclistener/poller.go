@@ -29,6 +29,12 @@ type poller struct {
 	*run
 	subscription
 
+	workers chan struct{} // those of its topic
+
+	// unanswered is a semaphore for the messages that have got a worker and whose answer the broker has not accepted yet.
+	// A broker that accepts no answers thus stops only its own messages, and cannot fill the memory.
+	unanswered chan struct{}
+
 	queue      *pb.MessageQueue
 	session    *session
 	stop       context.CancelFunc
@@ -36,11 +42,14 @@ type poller struct {
 	firstError chan error // gets the result of the first poll
 }
 
-func startPoller(r *run, s subscription, queue *pb.MessageQueue) *poller {
-	ctx, stop := context.WithCancel(r.stopping)
-	p := &poller{run: r, subscription: s, queue: queue, stop: stop, firstError: make(chan error, 1)}
-	r.polling.Add(1)
-	r.tasks.Go(func() { p.pollUntilStopped(ctx) })
+func startPoller(t *topic, queue *pb.MessageQueue) *poller {
+	ctx, stop := context.WithCancel(t.stopping)
+	p := &poller{
+		run: t.run, subscription: t.subscription, workers: t.workers, unanswered: make(chan struct{}, 2*t.options.Parallel),
+		queue: queue, stop: stop, firstError: make(chan error, 1),
+	}
+	t.polling.Add(1)
+	t.tasks.Go(func() { p.pollUntilStopped(ctx) })
 	return p
 }
 

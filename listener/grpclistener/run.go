@@ -82,11 +82,6 @@ type run struct {
 	tries    *consumer.OneTry[*delivery]
 	topics   []*topic
 
-	// These semaphores limit the handlers, and the answers that are on their way to the broker, to Options.Parallel each.
-	// A message enters answering before it frees its worker.
-	workers   chan struct{}
-	answering chan struct{}
-
 	stopping context.Context // ends when the listener takes no more messages
 	drained  context.Context // ends when no handler may start any more
 	closing  context.Context // ends when requests to the proxies are given up
@@ -108,10 +103,7 @@ func (l *Listener) connect(ctx context.Context, server Server) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &run{
-		Listener: l, access: access, problems: map[any]diag.Finding{},
-		workers: make(chan struct{}, l.options.Parallel), answering: make(chan struct{}, l.options.Parallel),
-	}
+	r := &run{Listener: l, access: access, problems: map[any]diag.Finding{}}
 	if err := r.prepare(ctx); err != nil {
 		access.release()
 		return nil, err
@@ -133,7 +125,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	selectors := map[string]status.Selector{}
 	for _, s := range r.subscriptions {
-		t := &topic{run: r, subscription: s, pollers: map[string]*poller{}}
+		t := &topic{run: r, subscription: s, workers: make(chan struct{}, r.options.Parallel), pollers: map[string]*poller{}}
 		if t.route, err = t.findRoute(ctx); err != nil {
 			return fmt.Errorf("topic %s: %w", s.topic, err)
 		}
@@ -193,9 +185,11 @@ func (r *run) drain() error {
 	idle := make(chan struct{})
 	r.tasks.Go(func() {
 		r.polling.Wait()
-		for range r.options.Parallel { // When it has all the workers, no handler is running.
-			if !acquire(r.drained, r.workers) {
-				return
+		for _, t := range r.topics {
+			for range r.options.Parallel { // When it has all the workers, no handler is running.
+				if !acquire(r.drained, t.workers) {
+					return
+				}
 			}
 		}
 		close(idle)

@@ -20,6 +20,7 @@ type topic struct {
 	*run
 	subscription
 
+	workers chan struct{} // a semaphore that limits the topic's handlers to Options.Parallel
 	route   route
 	pollers map[string]*poller // with the keys of route
 }
@@ -77,7 +78,7 @@ func (t *topic) updatePollers() {
 	}
 	for broker, queue := range t.route {
 		if t.pollers[broker] == nil {
-			t.pollers[broker] = startPoller(t.run, t.subscription, queue)
+			t.pollers[broker] = startPoller(t, queue)
 		}
 	}
 }

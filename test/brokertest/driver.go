@@ -14,12 +14,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Topic is one of the three topics of a scenario.
+// Topic is one of the topics of a scenario.
 type Topic string
 
 // The topics of a scenario.
 const (
 	Orders      Topic = "orders" // the one that the group subscribes to
+	Mails       Topic = "mails"  // a second one; see Options.WithMails
 	Retries     Topic = "retries"
 	DeadLetters Topic = "dead letters"
 )
@@ -44,6 +45,8 @@ type Options struct {
 	Guard       dedup.Options
 	Retries     int // how often a failed message runs again, through the retry topic and after one to five seconds
 	Parallel    int // how many handlers run at once; 0: the listener's default
+
+	WithMails bool // the handler also gets the topic Mails; never set if Broker has UsersClient or SharedWorkers
 }
 
 // Consumer is a running member of the group.
@@ -106,6 +109,9 @@ type Broker struct {
 	// WaitsForDeadRecord says that the listener keeps a message until the store has a record of it as a dead letter. It
 	// does not warn if the business key lacks the mark.
 	WaitsForDeadRecord bool
+	// SharedWorkers says that all topics share the listener's workers, so that a slow topic holds up the others. The
+	// scenario about a slow topic is left out.
+	SharedWorkers bool
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

@@ -39,7 +39,10 @@ func limitScenarios() []scenario {
 
 // parallelScenarios need several handlers to run at once for one queue.
 func parallelScenarios() []scenario {
-	all := []scenario{{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry}}
+	all := []scenario{
+		{name: "an outage of the store on the last try makes no dead letter", run: outageOnLastTry},
+		{name: "a hung order with 150 resends does not hold up other orders", short: true, run: hungOrder},
+	}
 	for _, n := range []int{1, 4, 32} {
 		all = append(all, scenario{name: fmt.Sprintf("Parallel %d bounds the handlers", n), run: parallelBounds(n)})
 	}
@@ -305,6 +308,67 @@ func parallelBounds(n int) func(*Fixture) {
 			f.Errorf("%d handlers started while %d others were running, want none", got, n)
 		}
 	}
+}
+
+// hangOn has the handlers of all keys with this prefix wait until release is called or the test ends.
+func hangOn(f *Fixture, prefix string) (release func()) {
+	released, release := context.WithCancel(f.Context())
+	f.Handle = func(_ context.Context, m Message, _ int) error {
+		if strings.HasPrefix(m.Headers[IDHeader], prefix) {
+			<-released.Done()
+		}
+		return nil
+	}
+	return release
+}
+
+// hungOrder sends more duplicates of a running order than any listener has workers by default. All of them must be
+// skipped in the end, so none has become a dead letter.
+func hungOrder(f *Fixture) {
+	const resends = 150
+	var skipped atomic.Int64
+	f.Options.Guard.Observer = dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
+		if e.Outcome == dedup.Skipped {
+			skipped.Add(1)
+		}
+	})
+	f.Options.Retries = 16
+	release := hangOn(f, "hung")
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, Order("hung"))
+	f.AwaitRuns(1, "hung")
+	f.Send(Orders, slices.Repeat([]Message{Order("hung")}, resends)...)
+	f.AwaitRuns(1, f.SendOrders("other", 100)...)
+	release()
+	f.Await("the duplicates to be skipped", func() bool { return skipped.Load() >= resends })
+	f.AwaitRuns(1, "hung")
+}
+
+func slowTopic(f *Fixture) {
+	workers := 20 // the default of the RocketMQ listeners
+	if f.Ordered {
+		workers = 1
+	}
+	f.Options.WithMails = true
+	release := hangOn(f, "mail")
+	f.Create(Orders, 1)
+	f.Create(Mails, 1)
+	f.Cleanup(func() { f.Delete(Mails) })
+	f.Consume()
+	mails := make([]Message, 400)
+	for i := range mails {
+		mails[i] = Order(fmt.Sprint("mail-", i))
+	}
+	f.Send(Mails, mails...)
+	f.Await("the mails to take all workers", func() bool { return len(f.Runs()) >= workers })
+	orders := f.SendOrders("order", 20)
+	f.AwaitRuns(1, orders...)
+	if got := len(f.Runs()) - len(orders); got != workers {
+		f.Errorf("got %d running mails, want %d", got, workers)
+	}
+	release()
+	f.Await("all mails to run", func() bool { return len(f.Runs()) == len(orders)+len(mails) })
 }
 
 // runByCustomer sets up the tests of a changed business key. It consumes one order keyed by customer instead of

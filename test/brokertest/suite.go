@@ -41,6 +41,9 @@ func Run(t *testing.T, b Broker) {
 	} else {
 		all = append(all, scenario{name: "an operator frees a blocked queue", short: true, run: FreeBlockedQueue})
 	}
+	if !b.UsersClient && !b.SharedWorkers {
+		all = append(all, scenario{name: "a slow topic does not hold up another topic", short: true, run: slowTopic})
+	}
 	if b.Ordered && !b.UsersClient {
 		all = append(all, scenario{name: "a message that fails alone blocks no queue", short: true, run: FailAlone})
 	}

@@ -76,6 +76,32 @@ func TestEveryBrokerIsRead(t *testing.T) {
 	})
 }
 
+// TestAFrozenBrokerHoldsUpNoOther lets the frozen broker go on delivering, which is the worst case for memory.
+func TestAFrozenBrokerHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	const parallel = 4
+	f, d := newFixture(t, 1)
+	r := d.useRelay()
+	d.change = func(o *grpclistener.Options) { o.Invisible = time.Hour } // The listener gives up no acknowledgement.
+	f.Options.Parallel = parallel
+	d.Broker = "broker-b"
+	f.Create(orders, 1)
+	f.Consume()
+	r.holdAcksToB.Lock()
+	thaw := sync.OnceFunc(r.holdAcksToB.Unlock)
+	defer thaw()
+	frozen := f.SendOrders("frozen", 50)
+	f.Await("the unanswered messages to pile up", func() bool { return len(f.Runs()) >= 2*parallel })
+	d.Broker = "broker-a"
+	healthy := f.SendOrders("healthy", 50)
+	f.AwaitRuns(1, healthy...)
+	if held := int(r.deliveries.Load()) - len(healthy); held > 3*parallel {
+		t.Errorf("got %d messages of the frozen broker in memory, want at most %d", held, 3*parallel)
+	}
+	thaw()
+	f.AwaitRuns(1, frozen...)
+}
+
 func TestATopicSpreadsToAnotherBroker(t *testing.T) {
 	tier.Require(t, tier.Long)
 	t.Parallel()
@@ -154,6 +180,47 @@ func TestWaitingCostsNoDelivery(t *testing.T) {
 				f.AwaitRuns(1, ids...)
 			})
 		}
+	}
+}
+
+// TestOnlyABusyKeySendsAMessageBack uses a group with three deliveries, of which only the first may go back.
+func TestOnlyABusyKeySendsAMessageBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		block      func(*brokertest.Fixture) (end func())
+		counted    bool  // the broker counts the delivery of a message that has gone back
+		deliveries int64 // until the block ends
+		stays      bool  // the last of them waits in the consumer
+	}{
+		"an outage":         {block: beginOutage, deliveries: 1, stays: true},
+		"a busy key on 5.3": {block: claimOrder, counted: true, deliveries: 2, stays: true},
+		"a busy key on 5.5": {block: claimOrder, deliveries: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, d := newFixture(t, 2)
+			r := d.useRelay()
+			r.dropSuspend.Store(c.counted)
+			d.change = useShortInvisible
+			f.Options.Policy.StoreWait = time.Second
+			if !c.counted {
+				f.Handle = wantFirstDelivery(f)
+			}
+			end := c.block(f)
+			f.Consume()
+			ids := f.SendOrders("order", 1)
+			r.awaitDeliveries(f, c.deliveries)
+			if c.counted {
+				f.AwaitLog("level=WARN", "keeps its worker")
+			}
+			if c.stays {
+				time.Sleep(pastInvisible)
+				r.wantDeliveries(f, c.deliveries)
+			}
+			end()
+			f.AwaitRuns(1, ids...)
+			wantNoDeadLetter(f)
+		})
 	}
 }
 

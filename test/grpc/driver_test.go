@@ -90,7 +90,7 @@ func newGroup(t *testing.T) *driver {
 		Endpoint:   testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
 	})}
 	t.Cleanup(func() { d.DeleteTopic(d.retryTopicOf(d.Group)) })
-	account := d.Account("consumer", "*", "*")
+	account := d.Account("consumer", "*,*-mails", "*")
 	d.server = grpclistener.Server{
 		Endpoint: endpoint, AccessKey: account.AccessKey, SecretKey: account.SecretKey, NoTLS: true,
 	}
@@ -145,6 +145,9 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*grpclistener.Li
 		Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
+	if o.WithMails {
+		options.Topics = append(options.Topics, key.Topic{Name: d.Name(brokertest.Mails), Key: o.Key})
+	}
 	if d.change != nil {
 		d.change(&options)
 	}
@@ -159,13 +162,18 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if err != nil {
 		return nil, err
 	}
-	err = l.Subscribe(d.Group, d.filter, func(ctx context.Context, m *grpclistener.Message) error {
+	handle := func(ctx context.Context, m *grpclistener.Message) error {
 		headers := map[string]string{deliveryHeader: strconv.Itoa(m.DeliveryAttempt)}
 		maps.Copy(headers, m.Properties)
 		return h(ctx, brokertest.Message{Body: m.Body, Headers: headers})
-	})
-	if err != nil {
+	}
+	if err := l.Subscribe(d.Group, d.filter, handle); err != nil {
 		return nil, err
+	}
+	if o.WithMails {
+		if err := l.Subscribe(d.Name(brokertest.Mails), d.filter, handle); err != nil {
+			return nil, err
+		}
 	}
 	if err := l.Start(d.Context(), d.server); err != nil {
 		return nil, err

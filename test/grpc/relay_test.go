@@ -1,6 +1,7 @@
 package grpc
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -21,10 +23,14 @@ import (
 type relay struct {
 	*testserver.Proxy // in front of the relay, for faults of the network
 
+	server     *grpc.Server
 	upstream   *grpc.ClientConn
 	deliveries atomic.Int64 // how many messages the proxy has delivered
 
 	holdMessages sync.RWMutex // while a test has locked it, messages wait in the relay
+	holdAcksToB  sync.RWMutex // likewise for the acknowledgements to broker-b
+
+	dropSuspend atomic.Bool // makes the broker count every delivery, as RocketMQ 5.3 does
 
 	refuseAcks atomic.Int64 // how many acknowledgements the relay still refuses
 	acks       atomic.Int64 // how many it has passed on
@@ -39,9 +45,9 @@ func (d *driver) useRelay(options ...grpc.ServerOption) *relay {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	d.Must(err)
 	r := &relay{Proxy: testserver.NewProxy(d.T, l.Addr().String()), upstream: upstream}
-	server := grpc.NewServer(append(options, grpc.UnknownServiceHandler(r.forward))...)
-	go func() { _ = server.Serve(l) }() // It ends with Stop.
-	d.Cleanup(server.Stop)
+	r.server = grpc.NewServer(append(options, grpc.UnknownServiceHandler(r.forward))...)
+	go func() { _ = r.server.Serve(l) }() // It ends with Stop.
+	d.Cleanup(r.server.Stop)
 	d.server.Endpoint = r.Addr()
 	return r
 }
@@ -64,7 +70,7 @@ func (r *relay) forward(_ any, client grpc.ServerStream) error {
 	}
 	go func() {
 		for request := new(emptypb.Empty); client.RecvMsg(request) == nil; request = new(emptypb.Empty) {
-			_ = proxy.SendMsg(request) // RecvMsg below returns the reason of a failure.
+			_ = proxy.SendMsg(r.intercept(method, request)) // RecvMsg below returns the reason of a failure.
 		}
 		_ = proxy.CloseSend() // It always returns nil.
 	}()
@@ -75,6 +81,21 @@ func (r *relay) forward(_ any, client grpc.ServerStream) error {
 		return nil
 	}
 	return err
+}
+
+// intercept returns the request that the proxy gets in place of the client's. It may wait first.
+func (r *relay) intercept(method string, request *emptypb.Empty) proto.Message {
+	fields := request.ProtoReflect().GetUnknown()
+	switch {
+	case path.Base(method) == "AckMessage" && bytes.Contains(fields, []byte("broker-b")): // It is in the receipt handle.
+		r.holdAcksToB.RLock()
+		defer r.holdAcksToB.RUnlock()
+	case path.Base(method) == "ChangeInvisibleDuration" && r.dropSuspend.Load():
+		known := new(pb.ChangeInvisibleDurationRequest)
+		_ = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(fields, known) // The proxy rejects a damaged request.
+		return known
+	}
+	return request
 }
 
 func (r *relay) forwardResponse(method string, proxy grpc.ClientStream, client grpc.ServerStream) error {

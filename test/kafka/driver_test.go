@@ -34,7 +34,7 @@ func TestTheScenariosOfEveryBroker(t *testing.T) {
 	testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	brokertest.Run(t, brokertest.Broker{
 		New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) },
-		EmptyBodies: true, MaxBody: maxBody, MaxHeaders: 1_000_000,
+		EmptyBodies: true, SharedWorkers: true, MaxBody: maxBody, MaxHeaders: 1_000_000,
 	})
 }
 

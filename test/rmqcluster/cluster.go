@@ -196,6 +196,9 @@ func (c *Cluster) Await(what string, ok func() bool) {
 
 // Name returns the name under which the brokers know a topic.
 func (c *Cluster) Name(t brokertest.Topic) string {
+	if t == brokertest.Mails {
+		return c.Group + "-mails"
+	}
 	return map[brokertest.Topic]string{brokertest.Retries: "%RETRY%", brokertest.DeadLetters: "%DLQ%"}[t] + c.Group
 }
 

@@ -10,7 +10,7 @@ import (
 type rights struct{ name, topics, groups string }
 
 var (
-	leastRights     = rights{"consumer", "*", "*"}
+	leastRights     = rights{"consumer", "*,*-mails", "*"}
 	withDeadLetters = rights{"operator", "*,%DLQ%*", "*"}
 	withToolsGroup  = rights{"operator", "*,%DLQ%*", "*,TOOLS_CONSUMER"}
 	withoutTopic    = rights{"no-topic", "other", "*"}

@@ -136,6 +136,9 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listene
 	for level := range 18 {
 		options.DelayLevels = append(options.DelayLevels, time.Duration(level+1)*time.Second)
 	}
+	if o.WithMails {
+		options.Topics = append(options.Topics, key.Topic{Name: d.Name(brokertest.Mails), Key: o.Key})
+	}
 	if o.Parallel > 0 {
 		options.BatchSize = 32
 	}
@@ -169,6 +172,11 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	}
 	if err := c.Subscribe(d.Group, d.selector, l.Each(handle)); err != nil {
 		return nil, err
+	}
+	if o.WithMails {
+		if err := c.Subscribe(d.Name(brokertest.Mails), d.selector, l.Each(handle)); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
