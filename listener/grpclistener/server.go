@@ -22,7 +22,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
-	"google.golang.org/grpc/resolver/manual"
 )
 
 const (
@@ -104,23 +103,35 @@ func addressesOf(endpoints *pb.Endpoints) (addresses []string) {
 	return addresses
 }
 
-// dial returns a connection to the first of the addresses that answers. It connects at its first call, and again
-// whenever it breaks.
-func (s Server) dial(addresses []string, headers signer) (*grpc.ClientConn, error) {
-	var state resolver.State
+// lookUp returns the IP addresses of all hosts. If gRPC got a host name, it would only ever try the first IP address
+// that accepts connections, even if that one is silent.
+func lookUp(ctx context.Context, addresses []string) (state resolver.State) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
+	defer cancel()
 	for _, address := range addresses {
-		state.Addresses = append(state.Addresses, resolver.Address{Addr: address, ServerName: address})
+		host, port, _ := net.SplitHostPort(address) // It comes from addressesOf.
+		found, err := net.DefaultResolver.LookupHost(ctx, host)
+		if err != nil {
+			found = []string{host} // The attempt to connect looks it up again, and reports the error.
+		}
+		for _, ip := range found {
+			state.Addresses = append(state.Addresses, resolver.Address{Addr: net.JoinHostPort(ip, port), ServerName: address})
+		}
 	}
-	fixed := manual.NewBuilderWithScheme("rocketmq")
-	fixed.InitialState(state)
+	return state
+}
+
+// dial returns a connection to the first of the resolver's addresses that answers. It connects at its first call, and
+// again whenever it breaks.
+func (s Server) dial(addresses resolver.Builder, headers signer) (*grpc.ClientConn, error) {
 	transport := credentials.NewTLS(s.TLS)
 	if s.NoTLS {
 		transport = insecure.NewCredentials()
 	}
 	reconnect := backoff.DefaultConfig
 	reconnect.MaxDelay = 3 * time.Second // With the default, it could take two minutes to notice a restarted proxy.
-	return grpc.NewClient("rocketmq:///proxy",
-		grpc.WithResolvers(fixed),
+	return grpc.NewClient(addresses.Scheme()+":///proxy",
+		grpc.WithResolvers(addresses),
 		grpc.WithNoProxy(), // HTTPS_PROXY is meant for the web, and would apply to the made-up name above.
 		grpc.WithTransportCredentials(transport),
 		grpc.WithPerRPCCredentials(headers),

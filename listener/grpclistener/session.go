@@ -15,6 +15,8 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -45,6 +47,7 @@ type session struct {
 
 	addresses string
 	users     int
+	resolver  *manual.Resolver // tells conn the IP addresses
 	conn      *grpc.ClientConn
 	stop      context.CancelFunc
 	tasks     backport.WaitGroup
@@ -98,22 +101,22 @@ func (c *client) proxyOf(queue *pb.MessageQueue) *pb.Endpoints {
 
 // open returns the session for the endpoints, and starts it if nobody uses it yet. Call release when you are done.
 func (c *client) open(endpoints *pb.Endpoints) (*session, error) {
-	addresses := addressesOf(endpoints)
-	joined := strings.Join(addresses, ";")
+	joined := strings.Join(addressesOf(endpoints), ";")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.sessions[joined]; s != nil {
 		s.users++
 		return s, nil
 	}
-	conn, err := c.server.dial(addresses, c.headers)
+	resolver := manual.NewBuilderWithScheme("rocketmq")
+	conn, err := c.server.dial(resolver, c.headers)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s := &session{
 		client: c, rpc: pb.NewMessagingServiceClient(conn), addresses: joined, users: 1, conn: conn, stop: stop,
-		failed: make(chan struct{}, 1), registered: make(chan struct{}),
+		resolver: resolver, failed: make(chan struct{}, 1), registered: make(chan struct{}),
 	}
 	c.sessions[joined] = s
 	s.tasks.Go(func() { s.stayRegistered(ctx) })
@@ -214,6 +217,9 @@ type telemetry struct {
 
 // register opens a stream, sends the client's settings, and returns the settings with which the proxy answers.
 func (s *session) register(ctx context.Context) (t telemetry, answer *pb.Settings, err error) {
+	if s.conn.GetState() != connectivity.Ready { // The proxy may have moved.
+		s.resolver.UpdateState(lookUp(ctx, strings.Split(s.addresses, ";")))
+	}
 	t.ctx, t.close = context.WithCancel(ctx)
 	timeout := time.AfterFunc(callTimeout, t.close)
 	command, err := s.exchangeSettings(&t)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net"
 	"strconv"
 	"sync"
 	"testing"
@@ -34,6 +35,7 @@ const deliveryHeader = "delivery"
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialDNS}
 	pushtest.Main(m, 48)
 }
 
