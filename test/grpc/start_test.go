@@ -128,6 +128,9 @@ func TestTLSVerifiesTheCertificate(t *testing.T) {
 		pushtest.WantError(t, err, "put the authority of the proxy's certificate into Server.TLS")
 	}
 	wantRefusal() // The proxy has made up a certificate.
+	unverified := start{Server: d.server, group: d.Group, topic: d.Group}
+	unverified.TLS = &tls.Config{InsecureSkipVerify: true}
+	f.Must(unverified.try(f))
 	ca := testserver.NewCA(t)
 	files := ca.Issue(t, "127.0.0.1", time.Now().Add(time.Hour))
 	serverTLS, err := credentials.NewServerTLSFromFile(files.CertFile, files.KeyFile)
