@@ -46,11 +46,11 @@ func TestAnObserverThatPanicsChangesNoOutcome(t *testing.T) {
 	var out bytes.Buffer
 	g := guardWith(t, dedup.Options{
 		Logger:   slog.New(slog.NewTextHandler(&out, nil)),
-		Observer: dedup.ObserverFunc(func(context.Context, dedup.Event) { panic("boom") }),
+		Observer: dedup.ObserverFunc(func(context.Context, dedup.Event) { panic("https://chat/SECRET: 502") }),
 	})
 	deliverBothWays(t, g, dedup.Ran)
-	if n := strings.Count(out.String(), "observer panicked"); n != 3 || !strings.Contains(out.String(), "boom") {
-		t.Errorf("the log tells of %d panics, want 3:\n%s", n, out.String())
+	if n := strings.Count(out.String(), `observer panicked" panic="https://chat: 502"`); n != 3 {
+		t.Errorf("the log has %d panics without the URL's path, want 3:\n%s", n, out.String())
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -159,7 +160,7 @@ func (rp *reporter) callObserver(ctx context.Context, observe func()) {
 	defer func() {
 		if v := recover(); v != nil {
 			rp.logger.log(ctx, slog.LevelError, "dedup: observer panicked",
-				slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+				slog.String("panic", errortext.Of(v)), slog.String("stack", string(debug.Stack())))
 		}
 	}()
 	observe()

@@ -3,6 +3,7 @@ package listener_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -185,9 +186,12 @@ func TestHooksOfTheClient(t *testing.T) {
 		f.awaitLog("acknowledged without a run")
 	})
 	onBothListeners(t, "a filter hook fails", func(f *clientFixture) {
-		fail := func(*hooks.FilterMessageContext) ([]*primitive.MessageExt, error) { return nil, errBoom }
+		fail := func(*hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
+			return nil, errors.New("https://chat/SECRET: 502")
+		}
 		f.awaitSuccess(0, consumer.WithFilterMessageHook([]hooks.FilterMessageHook{fail}))
 		f.awaitLog("WithFilterMessageHook")
+		f.awaitLog("https://chat: 502")
 	})
 }
 

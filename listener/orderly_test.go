@@ -369,7 +369,7 @@ func TestADeadLetterThatTheStoreDoesNotMarkIsLoggedWithoutSecrets(t *testing.T) 
 		var log strings.Builder
 		q := newOrderedQueue(t)
 		q.options.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
-		q.handle = func(string, int) error { return dedup.Permanent(errors.New("https://u:SECRET@bank?k=SECRET: 402")) }
+		q.handle = func(string, int) error { return dedup.Permanent(errors.New("https://u:SECRET@bank/SECRET: 402")) }
 		q.published = func() {
 			q.store.down.Store(true)
 			time.AfterFunc(time.Minute, func() { q.store.down.Store(false) })

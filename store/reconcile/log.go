@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -21,7 +22,7 @@ func (p *pass) reportUnresolved(ctx context.Context, rec *store.Record, counter 
 	n.warned = true
 	p.options.Logger.LogAttrs(ctx, level, "reconcile: a key is still not done",
 		slog.String("key", rec.Key.String()), slog.Duration("age", age), slog.Int("attempts", rec.Attempt),
-		slog.Any("reason", reason))
+		errortext.Attr("reason", reason))
 }
 
 // logPass logs the counts of a scan that found overdue keys. It also logs when the error changes or goes away.
@@ -46,7 +47,7 @@ func (r *Reconciler) logPass(ctx context.Context, before, s stats) {
 			level = slog.LevelError
 		}
 		r.options.Logger.LogAttrs(ctx, level, "reconcile: overdue claims cannot be handled",
-			slog.Any("error", s.Err), slog.String("class", class.String()))
+			errortext.Attr("error", s.Err), slog.String("class", class.String()))
 	}
 }
 

@@ -190,6 +190,33 @@ func TestAnUndecidedKeyIsReportedWithItsWholeAgeAndWarnedOfOnce(t *testing.T) {
 	})
 }
 
+func TestTheErrorsOfTheVerifierAndOfRetryAreLoggedWithoutSecrets(t *testing.T) {
+	failure := errors.New(`Post "https://chat/SECRET": EOF`)
+	for name, verifier := range map[string]store.Verifier{
+		"Verifier": finds(store.VerdictUnknown, failure),
+		"Retry":    finds(store.NotHappened, nil),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := memory(t)
+			var log bytes.Buffer
+			r, err := reconcile.New(s, reconcile.Options{
+				Verifier: verifier,
+				Retry:    func(context.Context, store.Key) error { return failure },
+				Logger:   slog.New(slog.NewTextHandler(&log, nil)),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			abandon(t, s, "A1")
+			time.Sleep(lease + time.Hour)
+			_ = r.Pass(t.Context()) // Only the log matters here.
+			if got := log.String(); !strings.Contains(got, "https://chat") || strings.Contains(got, "SECRET") {
+				t.Errorf("%s: got the log\n%swant the URL without its path", name, got)
+			}
+		})
+	}
+}
+
 func TestAKeyThatIsKnownByItsDigestIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memory(t)

@@ -112,7 +112,7 @@ func errorTexts(f *Fixture) {
 	const secret = "S3CR3T"
 	body := `{"amount":1,"card":"` + secret + `"}`
 	cases := map[string]struct{ body, want string }{
-		"url":       {body, `Post "https://bank/pay": 503`},
+		"url":       {body, `Post "https://bank": 503`},
 		"panic":     {body, "a value of type"},
 		"step":      {body, "does not decode"},
 		"conflict":  {`{"amount":"` + secret + `"}`, "fingerprint"},
@@ -124,7 +124,8 @@ func errorTexts(f *Fixture) {
 	f.Handle = func(ctx context.Context, m Message, _ int) (err error) {
 		switch m.Headers[IDHeader] {
 		case "url":
-			return &url.Error{Op: "Post", URL: "https://u:" + secret + "@bank/pay?k=" + secret, Err: errors.New("503")}
+			address := fmt.Sprintf("https://u:%s@bank/%[1]s?k=%[1]s", secret)
+			return &url.Error{Op: "Post", URL: address, Err: errors.New("503")}
 		case "panic":
 			panic(struct{ body string }{string(m.Body)})
 		case "step": // The error of package time quotes the value that it cannot parse.
@@ -156,8 +157,8 @@ func errorTexts(f *Fixture) {
 			f.Errorf("got the secret in the headers %s", headers)
 		}
 	}
-	for line := range strings.Lines(f.Logged()) { // The log has the handler's own error in full.
-		if strings.Contains(line, secret) && !strings.Contains(line, "@bank/pay") {
+	for line := range strings.Lines(f.Logged()) {
+		if strings.Contains(line, secret) {
 			f.Errorf("got the secret in the log line %s", line)
 		}
 	}

@@ -19,7 +19,8 @@ const (
 )
 
 // Of returns the first [MaxLength] characters of an error or another value, as one line of valid UTF-8. Before it cuts
-// the text, it removes the credentials, queries and fragments of URLs and DSNs, and repeated blanks.
+// the text, it shortens URLs to their scheme and host, and removes the credentials and queries of other DSNs, and
+// repeated blanks.
 func Of(v any) string {
 	text := usercode.Printable(fmt.Sprintf("%.*s", maxSearched, fmt.Sprint(v)))
 	words := strings.Fields(withoutSecrets(text))
@@ -52,6 +53,9 @@ const (
 	twiceQuotedURL = `\\"` + scheme + `(?:[^"\\]|\\\\\\.|\\[^"])*`
 	// Any other URL has blanks only in its password. Chinese text puts no blank after a URL.
 	plainURL = scheme + `(?:[^\s/:@\[]*:[^\s@\d][^@]*@)?[^\s，；：。）]*`
+	// The errors of packages http and url also quote URLs that lack a scheme or a host.
+	requestBeforePath = `(?:Get|Head|Post|Put|Patch|Delete|Options|parse) \\?"(?:(?:[^"/]*:)?//)?[^"/]*`
+	requestPath       = `(?:/[^/"]|\b//)(?:[^"]|\\")*?`
 
 	parameter = `&[\w.%\[\]-]+=` // begins a part of a query other than the first
 	// The password in user:password@host may have any character if a port or a bracket shows that a host follows.
@@ -76,6 +80,7 @@ var (
 		// user:password@tcp(host)/database
 		{"@", regexp.MustCompile(`[\w.-]*(?::\S*)?@((?:\w+\([^)\s]*\))?/)`), "$1"},
 		{"@", regexp.MustCompile(userAndPassword), omitted + "@$1"},
+		{`": `, regexp.MustCompile(`(` + requestBeforePath + `)` + requestPath + `(\\?": )`), "$1/" + omitted + "$2"},
 		// a query without a scheme, and the rest of a query whose end was not recognized
 		{"?", regexp.MustCompile(`(/[\w.$-]*)\?[\w.%-]+=[^\s"]*`), "$1"},
 		{"&", regexp.MustCompile(parameter + `[^\s"]*`), ""},
@@ -100,8 +105,9 @@ func withoutSecrets(text string) string {
 	return text
 }
 
-// cleanURL removes the credentials, the query and the fragment of a URL, or of several without a blank between them.
-// It does not parse the URL, because a password may have characters such as / and ? that nobody has escaped.
+// cleanURL keeps only the scheme and the host of a URL, or of several without a blank between them. The path goes too,
+// because bot APIs and webhooks have their token there. It does not parse the URL, because a password may have
+// characters such as / and ? that nobody has escaped.
 func cleanURL(match string) string {
 	url := strings.TrimRight(match, `:,;.)'`)
 	punctuation := match[len(url):]
@@ -115,23 +121,24 @@ func cleanURL(match string) string {
 	if strings.Contains(query, "@") && !hostAndPath.MatchString(parts[last]) { // The query may be part of a password.
 		parts[last] = omitted
 	}
-	for i := 1; i <= last; i++ {
-		parts[i] = withoutCredentials(parts[i])
+	for i := 1; i < len(parts); i++ {
+		if strings.Contains(parts[i], "/") { // The remaining parts may belong to this URL's path.
+			parts = parts[:i+1]
+		}
+		parts[i] = hostOf(parts[i])
 	}
 	return strings.Join(parts, "://") + punctuation
 }
 
-// withoutCredentials takes the part of a URL between its scheme and its query.
-func withoutCredentials(address string) string {
-	beforePath, _, _ := strings.Cut(address, "/")
-	at := strings.LastIndex(address, "@")
+// hostOf takes the part of a URL between its scheme and its query. It omits the host too if that may be a secret.
+func hostOf(address string) string {
+	authority, path, _ := strings.Cut(address, "/")
+	at := strings.LastIndex(authority, "@")
 	switch {
-	case at >= 0 && at < len(beforePath):
-		return address[at+1:]
-	case at >= 0 && strings.ContainsAny(beforePath, ":@"): // Either the password has a slash, or the path has an @.
-		return omitted + address[at:]
-	case cutPassword.MatchString(address):
+	case strings.Contains(path, "@") && strings.ContainsAny(authority, ":@"): // The password may have a slash.
+		return omitted
+	case at < 0 && cutPassword.MatchString(authority):
 		return omitted
 	}
-	return address
+	return authority[at+1:]
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -44,7 +45,7 @@ func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.Messa
 		kept, err := hook(pull)
 		if err != nil {
 			f.log.Error("dedup: a hook of WithFilterMessageHook has failed, so its messages are not filtered",
-				"topic", pull.MQ.Topic, "error", err)
+				"topic", pull.MQ.Topic, errortext.Attr("error", err))
 			continue
 		}
 		msgs = kept
