@@ -27,7 +27,7 @@ func newDoctorCommand(t *tool) *cobra.Command {
 	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers", o.run)
 	o.olderThanFlag(c)
 	c.Long = c.Short + ".\nIt exits with 1 if there is a problem, else with 4 if something is unknown, else with 0.\n" +
-		"All that the command stuck lists is a problem. It writes test records, so it needs the account of a consumer."
+		"All that the command stuck lists is a problem. It writes test records, unless its account may only read."
 	return c
 }
 

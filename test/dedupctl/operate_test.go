@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -168,9 +169,15 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 		} {
 			call(t, env, append(strings.Fields(line), "-c", f)...).exits(t, code)
 		}
+		doctor := call(t, env, "doctor", "-c", f)
+		doctor.exits(t, 4)
+		matches(t, doctor.stdout.String(), `unknown +\w+: not checked: whether consumers can write`)
+		if got := doctor.stdout.String(); strings.Contains(got, "GRANT") {
+			t.Errorf("got\n%s\nwant no advice to grant permissions", got)
+		}
 	}
 	redis := testserver.Redis(t, strings.Fields(
-		"--user oncall on >password ~dedup:* +ping +info +time +scan +get +pttl +hgetall +eval +evalsha")...)
+		"--user oncall on >password ~dedup:* +ping +info +time +scan +get +pttl +hgetall +hmget +eval +evalsha")...)
 	f, s := inUse(t, "redis: {addrs: ['"+redis.Addr()+"']}")
 	reads(f, s, "DEDUP_STORE_REDIS_USERNAME=oncall", "DEDUP_STORE_REDIS_PASSWORD=password")
 
@@ -184,6 +191,16 @@ func TestAnAccountThatOnlyReadsIsEnoughForReading(t *testing.T) {
 	section, reader := inPostgres(t)
 	f, s = inUse(t, "type: postgres, "+section)
 	reads(f, s, reader)
+
+	// An account that may write only one of the two tables is a consumer's account with a problem.
+	user = regexp.MustCompile(`ctl_\w+`).FindString(reader)
+	db := openPostgres(t, testserver.Shared(t, "DEDUP_TEST_POSTGRES"))
+	if _, err := db.Exec("GRANT ALL ON " + user + ".inbox TO " + user); err != nil {
+		t.Fatal(err)
+	}
+	doctor := call(t, []string{reader}, "doctor", "-c", f)
+	doctor.exits(t, 1)
+	matches(t, doctor.stdout.String(), `GRANT INSERT, UPDATE, DELETE ON \S+_metadata`)
 }
 
 // withDeadKeys returns the file of a store with so many dead keys of the application g.

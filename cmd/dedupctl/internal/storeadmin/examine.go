@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +22,8 @@ import (
 )
 
 // Examine makes the checks of the store that a consumer makes at its start, and looks at the clocks,
-// persistence and replicas of its servers. It creates no table. It writes test records, so it needs the
-// rights of a consumer. Pass the result of Open as records, which may be nil.
+// persistence and replicas of its servers. It creates no table. It writes test records, unless the account
+// may only read. Pass the result of Open as records, which may be nil.
 func Examine(ctx context.Context, c config.Store, records store.Store) (all []diag.Finding) {
 	examine := func(kind string, check func(context.Context) []diag.Finding) {
 		if !c.Uses(kind) {
@@ -276,12 +277,33 @@ type storeServer struct {
 const storeUnusable = "consumers cannot use this store"
 
 // findings turns the error of a store's start-up checks into one problem for each cause, or one "ok" if it is nil.
+// A read-only account is no problem, because the consumers may have a different one.
 func (s storeServer) findings(err error) (all []diag.Finding) {
 	if err == nil {
 		return []diag.Finding{diag.Passed(s.check, "passes the checks that a consumer makes at its start")}
+	}
+	if readOnlyAccount.MatchString(err.Error()) {
+		err = errors.Join(slices.DeleteFunc(connect.SplitErrors(err), isWriteDenied)...)
+		unchecked := diag.Found(s.check, "not checked: whether consumers can write records, because this account may not")
+		all = append(all, unchecked.If(true, diag.Unknown, "a missing permission of the consumers would go unnoticed",
+			"run doctor with the consumers' account; if this is their account, see the permissions in docs/stores.md"))
 	}
 	for _, d := range connect.Diagnose(s.name, err) {
 		all = append(all, diag.Found(s.check, "%s", d.What).If(true, diag.Problem, s.why, d.Fix))
 	}
 	return all
 }
+
+// These patterns match the errors of an account that may read but not write.
+const (
+	postgresDenied = `GRANT INSERT, UPDATE, DELETE ON ` // Each of the store's two tables has its own error.
+	mysqlDenied    = `INSERT[A-Z, ]* command denied`
+	redisDenied    = `refuses the command SET |run the 'set' command`
+)
+
+var (
+	readOnlyAccount = regexp.MustCompile(`(?s:` + postgresDenied + `.*){2}|` + mysqlDenied + `|` + redisDenied)
+	writeDenied     = regexp.MustCompile(postgresDenied + `|` + mysqlDenied + `|` + redisDenied)
+)
+
+func isWriteDenied(err error) bool { return writeDenied.MatchString(err.Error()) }
