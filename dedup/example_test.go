@@ -18,9 +18,13 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	go func() { _ = guard.Watch(ctx, "billing") }() // It fails only if the application is empty.
+
 	key := dedup.Key{Application: "billing", Topic: "orders", ID: "order-7"}
 	for range 2 { // the broker delivers a copy
-		outcome, err := guard.Do(context.Background(), key, dedup.Policy{}, func(context.Context) error {
+		outcome, err := guard.Do(ctx, key, dedup.Policy{}, func(context.Context) error {
 			fmt.Println("charge order 7")
 			return nil
 		})

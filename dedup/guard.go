@@ -165,7 +165,7 @@ type Delivery struct {
 // The context of fn is cancelled with cause [ErrLeaseLost] or [ErrMaxConsumeTime] when the claim ends early. Do still
 // waits for fn then. fn runs in its own goroutine, and its panics and runtime.Goexit become errors. It does not start
 // if ctx has ended. A new or idle guard waits five seconds before it takes over the key of a crashed consumer, so a
-// deadline of ctx must leave that much time.
+// deadline of ctx must leave that much time. A guard is never idle while [Guard.Watch] runs.
 //
 // If ctx is cancelled, as in a shutdown, a failure of fn does not count towards Policy.MaxAttempts. If the deadline of
 // ctx expires in fn, it counts, unless more than half of the time had passed before fn started.

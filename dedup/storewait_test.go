@@ -295,6 +295,32 @@ func TestOwnersGetTimeAfterAnOutage(t *testing.T) {
 	}
 }
 
+func TestAShortDeadlineTakesOverADeadOwnersKeyOnlyWithWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newLossy(t, losses["refused"])
+		k := key("1")
+		if _, err := b.one.Claim(t.Context(), claimOf(dedup.Delivery{Key: k})); err != nil {
+			t.Fatal(err)
+		}
+		requestLater := func() (dedup.Outcome, error) {
+			time.Sleep(70 * time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			return b.Do(ctx, k, dedup.Policy{}, succeed)
+		}
+		for _, guard := range []string{"new", "idle"} {
+			_, err := requestLater()
+			if !errors.Is(err, dedup.ErrBusy) || !strings.Contains(err.Error(), "or run Guard.Watch") {
+				t.Errorf("%s guard: got %v, want a busy key with the reason and the remedy", guard, err)
+			}
+		}
+		go func() { _ = b.Watch(t.Context(), k.Application) }() // It fails only without an application.
+		if outcome, err := requestLater(); outcome != dedup.Ran {
+			t.Errorf("with Watch: got %v, %v, want %v", outcome, err, dedup.Ran)
+		}
+	})
+}
+
 func TestADeadOwnersKeyIsTakenOverAfterOneGracePeriodAtMost(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(b *fixture, l *lossy) // called each second

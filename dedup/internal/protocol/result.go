@@ -54,7 +54,6 @@ var (
 	ErrLeaseLost      = errors.New("dedup: lease lost")
 	ErrMaxConsumeTime = errors.New("dedup: max consume time exceeded")
 	ErrBusy           = errors.New("dedup: key is busy")
-	ErrGrace          = fmt.Errorf("%w: its lease has expired, but its owner may return from an outage", ErrBusy)
 	ErrDeadLettered   = errors.New("dedup: the message is a dead letter")
 	ErrConflict       = errors.New("dedup: conflict: another message with this key has a different fingerprint")
 	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or its message goes to the " +
@@ -63,6 +62,8 @@ var (
 	ErrUnverified = errors.New("dedup: the Verifier could not tell whether the work is done")
 	ErrNoResult   = errors.New("dedup: the store returned neither a result nor an error")
 	ErrTooLate    = errors.New("dedup: the store was too slow: two thirds of the lease are over")
+	ErrGrace      = fmt.Errorf("%w: its lease has expired, but a guard that is new, idle or back from an outage waits "+
+		"about five seconds before it takes the key over: use a longer deadline, or run Guard.Watch", ErrBusy)
 )
 
 // ErrGapLocked says that a database lock has blocked the insert of a key that no consumer holds. It wraps ErrBusy, and
