@@ -25,8 +25,11 @@ func openGORM(pool *sql.DB) (*gorm.DB, error) {
 // Begin, with a transaction that has already begun. GORM then begins none for its writes, and
 // its Transaction uses a savepoint. Do not open a new gorm.DB for each transaction: it would
 // parse every model again.
+//
+// Without SkipDefaultTransaction, a plugin such as gorm.io/sharding makes GORM call Commit after each write.
 func GORM(ctx context.Context, g *gorm.DB, tx *sql.Tx) *gorm.DB {
-	session := g.Session(&gorm.Session{NewDB: true, Context: ctx}) // setting Context clones the Statement
+	// Setting Context clones the Statement.
+	session := g.Session(&gorm.Session{NewDB: true, Context: ctx, SkipDefaultTransaction: true})
 	session.Statement.ConnPool = &gormTx{tx}
 	return session
 }

@@ -113,6 +113,34 @@ func TestGORMStaysInTheTransaction(t *testing.T) {
 	}
 }
 
+// pluginPool wraps the connection of a statement, as gorm.io/sharding does. Its BeginTx succeeds even inside a
+// transaction, so GORM later calls its Commit, which commits the wrapped transaction.
+type pluginPool struct {
+	gorm.ConnPool
+	gorm.TxCommitter
+}
+
+func (p *pluginPool) BeginTx(context.Context, *sql.TxOptions) (gorm.ConnPool, error) { return p, nil }
+
+func TestGORMSavesThroughAPluginThatWrapsTheConnection(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	g := must(gorm.Open(mysql.New(mysql.Config{Conn: w.pool}), &gorm.Config{Logger: logger.Discard}))
+	err := g.Callback().Create().Before("*").Register("plugin", func(db *gorm.DB) {
+		db.Statement.ConnPool = &pluginPool{db.Statement.ConnPool, db.Statement.ConnPool.(gorm.TxCommitter)}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	handler := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+		return orm.GORM(ctx, g, tx).Table(w.shop.Orders).Create(&orm.Order{No: m.GetKeys(), Item: orm.Item}).Error
+	}
+	if !w.deliver(handler, "A1001") {
+		t.Error("it was not acknowledged")
+	}
+	w.want(1, items)
+}
+
 // workWithGORM writes an order, three in batches, and one in a transaction of its own
 // that fails. It reads them back.
 func workWithGORM(t *testing.T, g *gorm.DB, orders string, savepoints bool) {
