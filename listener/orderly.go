@@ -28,7 +28,7 @@ const (
 	firstPause = time.Second
 	maxPause   = 30 * time.Second
 	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still has the queue. The
-	// lock of a lost queue lasts until its callback returns, but at worst only for 40 seconds.
+	// lock of a lost queue is kept until its callback returns, but may expire after 40 seconds.
 	maxQueueWait = 10 * time.Second
 	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
 	// checks the queue's lock. Only a framework's consumer has batches.

@@ -96,8 +96,8 @@ func (s *orderedQueues) leave(q *orderedQueue) {
 	q.inUse = false
 }
 
-// release forgets a queue that the consumer has lost, so that only its next owner reports it as blocked. It returns
-// false, and does nothing, while a callback of the queue is running.
+// release stops reporting a lost queue as blocked, because its next owner will do that. It returns false, and does
+// nothing, while a callback of the queue is running.
 func (s *orderedQueues) release(name primitive.MessageQueue) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,8 +108,7 @@ func (s *orderedQueues) release(name primitive.MessageQueue) bool {
 	if q.inUse {
 		return false
 	}
-	q.reset()
-	delete(s.byName, name)
+	q.head.ExpireAt(time.Now())
 	return true
 }
 

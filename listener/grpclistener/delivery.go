@@ -86,7 +86,7 @@ func (d *delivery) finish(hasWorker bool) {
 // stays here, because the proxy may count every delivery and would make it a dead letter without a run.
 //
 // A message whose key is busy goes back to the broker, so that the duplicates of one hung order do not take all
-// workers. It stays only if that would leave it no more than half of its deliveries.
+// workers. It stays here if it would otherwise have no more than half of its deliveries left.
 func (d *delivery) process() (consumer.Action, time.Duration) {
 	pool.Stack()
 	batch := d.consumer.NewBatch([]*delivery{d})
@@ -97,8 +97,8 @@ func (d *delivery) process() (consumer.Action, time.Duration) {
 		action, pause := d.try(it)
 		r := &it.Result
 		busy := action == consumer.Wait && r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded
-		if busy && 2*d.message.DeliveryAttempt < d.settings.deliveries {
-			return action, max(pause, d.busyPause(r.RetryAfter))
+		if attempt := max(d.message.DeliveryAttempt, 1); busy && 2*attempt < d.settings.deliveries {
+			return action, max(pause, d.busyPause(attempt, r.RetryAfter))
 		}
 		if action != consumer.Wait || d.overdue.Load() || !sleep.For(d.stopping, pause) {
 			return action, pause
@@ -112,9 +112,10 @@ func (d *delivery) process() (consumer.Action, time.Duration) {
 }
 
 // busyPause returns how long the broker hides a message whose key is busy. The group's pauses grow, so that the message
-// outlasts a long run even if each delivery counts. The retentions are validated only for them and Options.Invisible.
-func (d *delivery) busyPause(leaseLeft time.Duration) time.Duration {
-	retry := min(max(d.message.DeliveryAttempt, 1), len(d.settings.pauses)) - 1
+// outlasts a long run even if each delivery counts. It never exceeds both that pause and Options.Invisible, because the
+// key's record could expire in a longer one. attempt counts from 1.
+func (d *delivery) busyPause(attempt int, leaseLeft time.Duration) time.Duration {
+	retry := min(attempt, len(d.settings.pauses)) - 1
 	return max(d.settings.pauses[retry], min(leaseLeft, d.options.Invisible))
 }
 

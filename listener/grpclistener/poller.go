@@ -29,10 +29,10 @@ type poller struct {
 	*run
 	subscription
 
-	workers chan struct{} // those of its topic
+	workers chan struct{} // shared by the pollers of its topic
 
-	// unanswered is a semaphore for the messages that have got a worker and whose answer the broker has not accepted yet.
-	// A broker that accepts no answers thus stops only its own messages, and cannot fill the memory.
+	// unanswered is a semaphore for the messages that are next for a worker, run, or wait for the broker to accept their
+	// answer. A broker that accepts no answers thus stops only its own messages, and cannot fill the memory.
 	unanswered chan struct{}
 
 	queue      *pb.MessageQueue

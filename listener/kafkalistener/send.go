@@ -51,7 +51,8 @@ func (r *run) forward(it *item, c *kgo.Record, event *consumer.DeadEvent) {
 }
 
 // sendLockAfter returns the lock for repeating a send that has failed with err. Kafka rejects a whole batch because of
-// one record, so a rejected record is sent alone. After a timeout, that would make all sends wait for a silent broker.
+// one record, so the record is sent alone. A timeout is the exception, because all sends would then wait for the broker
+// that does not respond.
 func (r *run) sendLockAfter(err error) sync.Locker {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return r.sending.RLocker()

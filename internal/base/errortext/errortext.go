@@ -130,7 +130,7 @@ func cleanURL(match string) string {
 	return strings.Join(parts, "://") + punctuation
 }
 
-// hostOf takes the part of a URL between its scheme and its query. It omits the host too if that may be a secret.
+// hostOf returns the host in the part of a URL between its scheme and its query, unless it may be part of a password.
 func hostOf(address string) string {
 	authority, path, _ := strings.Cut(address, "/")
 	at := strings.LastIndex(authority, "@")

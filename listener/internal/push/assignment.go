@@ -25,7 +25,7 @@ type assignment struct {
 
 	mu    sync.Mutex                           // guards what follows
 	own   map[string][]*primitive.MessageQueue // by topic
-	total map[string]int                       // the number of queues that the group has divided, by topic
+	total map[string]int                       // the number of queues that the group has distributed, by topic
 	moves map[primitive.MessageQueue]move
 }
 
@@ -68,8 +68,8 @@ func (a *assignment) assign(all, own []*primitive.MessageQueue) []*primitive.Mes
 	})
 }
 
-// isOutdated reports whether the latest rebalance of a topic has divided a different number of queues than its route
-// has now. It returns false before the first rebalance, and if no queue is readable.
+// isOutdated reports whether the latest rebalance of a topic has distributed a different number of queues than its
+// route has now. It returns false before the first rebalance, and if no queue is readable.
 func (a *assignment) isOutdated(topic string, route []rmq.QueueSet) bool {
 	readable := 0
 	for _, s := range route {

@@ -32,7 +32,7 @@ type Factory struct {
 	Stopped       <-chan struct{}                   // is closed when the push consumer has been shut down
 
 	// ReleaseQueue is called before an orderly consumer unlocks a queue that it has lost. It returns false while a
-	// callback of that queue is running.
+	// callback of that queue is running. It must not block.
 	ReleaseQueue func(primitive.MessageQueue) bool
 
 	current atomic.Pointer[Consumer]

@@ -71,7 +71,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// consumes reports whether the client has a queue in its table. It then holds and renews the lock of that queue.
+// consumes reports whether the client has a queue in its table. It then renews the lock of that queue itself.
 func (r *rebalancer) consumes(q primitive.MessageQueue) bool {
 	_, found := r.processQueues.Load(q)
 	return found

@@ -284,7 +284,7 @@ func (s storeServer) findings(err error) (all []diag.Finding) {
 	}
 	if readOnlyAccount.MatchString(err.Error()) {
 		err = errors.Join(slices.DeleteFunc(connect.SplitErrors(err), isWriteDenied)...)
-		unchecked := diag.Found(s.check, "not checked: whether consumers can write records, because this account may not")
+		unchecked := diag.Found(s.check, "not checked: whether consumers can write, because this account is read-only")
 		all = append(all, unchecked.If(true, diag.Unknown, "a missing permission of the consumers would go unnoticed",
 			"run doctor with the consumers' account; if this is their account, see the permissions in docs/stores.md"))
 	}
