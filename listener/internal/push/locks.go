@@ -9,6 +9,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -74,13 +75,10 @@ func (l *queueLocks) assign(topic string, own []*primitive.MessageQueue) []*prim
 // the client unlocks only those in its table, and may lock one of them again while it stops.
 func (l *queueLocks) run(ctx context.Context, c *rebalancer) {
 	defer l.brokers.Pool.Close()
-	for ctx.Err() == nil {
-		select {
-		case <-time.After(lockInterval):
-		case <-ctx.Done():
-		}
-		l.check(c, ctx.Err() != nil)
+	for sleep.For(ctx, lockInterval) {
+		l.check(c, false)
 	}
+	l.check(c, true)
 }
 
 // check sends the pending requests. A shutdown does not cancel them, because the broker could still grant a lock after

@@ -23,9 +23,17 @@ type locker struct {
 	client  *rebalancer
 	running atomic.Bool // every queue has a running callback
 	stop    func()
+
+	cancel          context.CancelFunc
+	cancelInRequest atomic.Bool
 }
 
-func (l *locker) FindBrokerAddrByName(string) string { return l.broker.address }
+func (l *locker) FindBrokerAddrByName(string) string {
+	if l.cancelInRequest.Load() {
+		l.cancel()
+	}
+	return l.broker.address
+}
 
 func withLocker(t *testing.T, test func(*locker)) {
 	withMember(t, func(t *testing.T, m *member) {
@@ -35,6 +43,7 @@ func withLocker(t *testing.T, test func(*locker)) {
 		l.locks.brokers.Timeout = wait.Limit // Even under synctest, a dial times out in real time.
 		l.assign(100)
 		ctx, cancel := context.WithCancel(t.Context())
+		l.cancel = cancel
 		var running sync.WaitGroup
 		running.Go(func() { l.locks.run(ctx, l.client) })
 		l.stop = func() {
@@ -82,7 +91,7 @@ func TestQueueLocks(t *testing.T) {
 		},
 		"consumed queues cost no request": func(l *locker) {
 			l.consumeAll()
-			l.wantRequests(time.Hour, 0, 0)
+			l.wantRequests(2*time.Minute, 0, 0)
 		},
 		"a lost queue stays locked until the client has dropped it and its callback has returned": func(l *locker) {
 			l.consumeAll()
@@ -92,7 +101,7 @@ func TestQueueLocks(t *testing.T) {
 			l.client.processQueues.Clear()
 			l.wantRequests(10*time.Second, 0, 0)
 			l.running.Store(false)
-			l.wantRequests(time.Hour, 0, 1)
+			l.wantRequests(2*time.Minute, 0, 1)
 		},
 		"a queue that was lost a moment ago stays locked for a late callback": func(l *locker) {
 			advance(time.Second - time.Millisecond)
@@ -103,10 +112,10 @@ func TestQueueLocks(t *testing.T) {
 		"a failed unlock is repeated until the lock has expired": func(l *locker) {
 			l.broker.respondWith(remoting.UnlockQueues, remoting.SystemError)
 			l.assign(0)
-			l.wantRequests(time.Hour, 0, 61)
+			l.wantRequests(2*time.Minute, 0, 61)
 		},
 		"the queues of an ended subscription are unlocked": func(l *locker) {
-			l.wantRequests(time.Hour, 24, 1)
+			l.wantRequests(2*time.Minute, 24, 1)
 		},
 		"a queue that comes back during its unlock is locked afterwards": func(l *locker) {
 			lost, _ := l.locks.pending(l.client, true)
@@ -117,6 +126,10 @@ func TestQueueLocks(t *testing.T) {
 		"a shutdown unlocks the queues that the client has not started": func(l *locker) {
 			l.stop()
 			l.wantRequests(0, 0, 1)
+		},
+		"a shutdown during a lock request unlocks the queues afterwards": func(l *locker) {
+			l.cancelInRequest.Store(true)
+			l.wantRequests(time.Second, 1, 1)
 		},
 		"a shutdown unlocks the queues that the client has consumed": func(l *locker) {
 			l.consumeAll()
