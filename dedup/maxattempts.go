@@ -81,7 +81,7 @@ func (l *attemptLimiter) begin(ctx context.Context, r *run) {
 		return
 	}
 	l.checkAndCount(ctx, r, nil, false)
-	if r.action.Kind == protocol.Isolate && l.uncountRun(ctx, r) {
+	if r.action.Kind == protocol.Isolate && !r.counter.IsZero() && l.uncountRun(ctx, r) {
 		r.counter = store.Owner{}
 	}
 }
@@ -101,7 +101,9 @@ func (l *attemptLimiter) isolate(ctx context.Context, r *run) {
 // needed. aborted is a reason not to start, or nil. hasTurn says that no other crash suspect is running.
 func (l *attemptLimiter) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
 	r.started = l.now()
-	r.action, _ = r.step(protocol.Input{Kind: protocol.Begin, Now: r.started, Aborted: cmp.Or(aborted, ctx.Err())})
+	r.action, _ = r.step(protocol.Input{
+		Kind: protocol.Begin, Now: r.started, Turn: hasTurn, Aborted: cmp.Or(aborted, ctx.Err()),
+	})
 	for r.action.Kind == protocol.CountRun {
 		sleep.For(&r.ctx, r.action.After)
 		l.countRun(ctx, r, hasTurn)

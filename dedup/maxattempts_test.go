@@ -357,12 +357,52 @@ func TestACountThatIsNotGivenBackCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, fault := range []flakystore.Fault{flakystore.CutBefore, flakystore.CutAfter} {
 			b, f := newFlaky(t)
-			d := sent(1, 1)
-			abandon(t, b.store, []dedup.Delivery{d}, false)
+			d := sent(1, 2)
+			abandon(t, b.store, []dedup.Delivery{d}, true)
 			f.Next(flakystore.Release, fault)
 			want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
-			b.wantCounts(t, d, 1)
+			b.wantCounts(t, d, 2)
 		}
+	})
+}
+
+// delayedCount holds back the first claim of a counter, and applies it after the third, whose reply is then lost.
+type delayedCount struct {
+	store.Store
+	counter store.Key
+	claims  []store.Claim
+}
+
+func (s *delayedCount) Claim(ctx context.Context, claims []store.Claim) {
+	if claims[0].Key != s.counter {
+		s.Store.Claim(ctx, claims)
+		return
+	}
+	s.claims = append(s.claims, claims[0])
+	switch len(s.claims) {
+	case 1:
+	case 3:
+		s.Store.Claim(ctx, claims)
+		time.Sleep(time.Millisecond)
+		s.Store.Claim(ctx, s.claims[:1])
+	default:
+		s.Store.Claim(ctx, claims)
+		return
+	}
+	claims[0].Err = simStoreError(store.MaybeApplied)
+}
+
+// If a message were counted before and after its wait for isolation, the two owner IDs could take the counter over
+// from each other, and each takeover would count as a run.
+func TestADelayedCountMakesNoDeadLetterOfAMessageThatHasNotRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := sent(1, 1)
+		b := newFixture(t, func(s store.Store) store.Store {
+			return &delayedCount{Store: s, counter: d.Key.OfMessage(d.Message)}
+		})
+		abandon(t, b.store, []dedup.Delivery{d}, false)
+		want(t, b.Deliver(t.Context(), d, succeed), dedup.Ran, nil)
+		b.wantCounts(t, d, 1)
 	})
 }
 

@@ -174,7 +174,7 @@ const (
 	Abandon      // release a claim that the store may have granted without our knowledge
 	Verify
 	CountRun // count this run by claiming the message's attempt record
-	Isolate  // undo the count, and wait until no other isolated handler runs
+	Isolate  // undo the count if there is one, and wait until no other isolated handler runs
 	Run
 	Complete
 	Release

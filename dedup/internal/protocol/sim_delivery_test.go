@@ -97,7 +97,7 @@ func (d *simDelivery) next(in Input) Action {
 	in.Now = d.p.clock()
 	in.Jitter = s.rng.Float64()
 	in.Aborted = d.p.leaving
-	in.Turn = in.Turn || (in.Kind == RunCounted && d.alone)
+	in.Turn = in.Turn || ((in.Kind == Begin || in.Kind == RunCounted) && d.alone)
 	if in.StoreDown = d.p.failing; in.Kind == Settled {
 		in.StoreDown = d.p.writeBack.stuck
 	}
@@ -139,7 +139,7 @@ func (d *simDelivery) perform(a Action) {
 		d.alone = true
 		arrives := !s.faults || s.chance(80)
 		answered := !s.faults || s.chance(80)
-		if arrives {
+		if arrives && d.counter != 0 {
 			d.settleCount(false, false, d.counter)
 		}
 		if arrives && answered {

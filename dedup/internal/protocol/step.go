@@ -142,6 +142,10 @@ func (m *Machine) begin(in Input) Action {
 	m.phase = running
 	m.handlerStart = in.Now
 	if in.Kind == Begin && m.CountsBeforeRun() && !m.Counted {
+		// A known suspect is counted only in its turn. A delayed request for an earlier count could add two more.
+		if m.needsIsolation() && !in.Turn {
+			return Action{Kind: Isolate}
+		}
 		m.retries = 0
 		m.retryUntil = in.Now + m.Config.ClaimTimeout
 		return Action{Kind: CountRun}
