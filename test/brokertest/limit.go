@@ -310,7 +310,7 @@ func parallelBounds(n int) func(*Fixture) {
 	}
 }
 
-// hangOn has the handlers of all keys with this prefix wait until release is called or the test ends.
+// hangOn blocks the handler for every key with this prefix, until release is called or the test ends.
 func hangOn(f *Fixture, prefix string) (release func()) {
 	released, release := context.WithCancel(f.Context())
 	f.Handle = func(_ context.Context, m Message, _ int) error {

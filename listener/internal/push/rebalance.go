@@ -71,7 +71,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// consumes reports whether the client has a queue in its table. It then renews the lock of that queue itself.
+// consumes reports whether the client is consuming a queue. The client renews the locks of such queues itself.
 func (r *rebalancer) consumes(q primitive.MessageQueue) bool {
 	_, found := r.processQueues.Load(q)
 	return found
