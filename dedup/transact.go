@@ -44,9 +44,9 @@ type transaction struct {
 func (g *Guard) Transacts() bool { return g.transactor != nil }
 
 // DoTx runs fn in a transaction, unless the key is done or another consumer is running
-// it. The changes that fn makes through tx and the record are committed together. After the
-// outcome Ran both are there, after Failed, Deferred or Dead neither is, even if the process or
-// the database crashes. The store must be a [store.Transactor].
+// it. The changes that fn makes through tx and the record are committed together. After the outcome Ran both are saved.
+// After Failed, Deferred or Dead neither is, unless the reply to the commit was lost: then the outcome is Deferred, and
+// the next call finds out. The store must be a [store.Transactor].
 //
 // There is no lease: the record's row is locked while fn runs. Duplicates wait for that lock as long as the server
 // allows, and are then deferred.
@@ -218,7 +218,7 @@ type TxEnd uint8
 
 // The ends of a transaction.
 const (
-	TxUnknown    TxEnd = iota // the database has not answered: both may be saved, or neither
+	TxUnknown    TxEnd = iota // the database has not confirmed the commit: both may be saved, or neither
 	TxCommitted               // the handler's changes and the record are saved
 	TxRolledBack              // neither is saved
 )

@@ -69,6 +69,12 @@ func isConflict(err error) bool { return hasState(err, "40001", "40P01", "55P03"
 // READ WRITE of lib/pq, and to any statement under SERIALIZABLE.
 func isReadOnly(err error) bool { return hasState(err, "25006", "0A000") }
 
+// isRejection reports whether the server has answered a COMMIT with an error after which it has rolled back, such as
+// one that a trigger raises. Errors of the connection, the operator or the system can also follow a commit.
+func isRejection(err error) bool {
+	return sqlState(err) != "" && !hasState(err, "08", "40003", "57", "58", "XX")
+}
+
 // isStale reports whether an open connection has failed in a way that a new one might avoid.
 func isStale(err error) bool {
 	if err == nil || neterr.IsNotSent(err) || neterr.IsContext(err) {

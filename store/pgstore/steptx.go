@@ -128,10 +128,8 @@ func (s *stepTx) run(ctx context.Context, x *transaction,
 	case uncommittedEnd(err) == contract.ErrUnknown:
 		err = fmt.Errorf("%w: %w", store.ErrInvalid, err)
 	case neterr.As[unknownOutcome](err) && steps != "":
-		// Finding our steps proves the commit. Finding anything else does not disprove it, because a new owner may have
-		// taken over since.
 		isOurs := func(found *row) bool { return found.Owner == s.owner && found.Steps == steps }
-		if committed, _ := s.store.readBack(ctx, s.key, isOurs); committed {
+		if s.store.readBack(ctx, s.key, isOurs) {
 			return nil
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -34,7 +33,7 @@ const (
 // The transaction has the session's default isolation level. do must not end it, or use tx after returning. The attempt
 // counts from 1. If do fails or ctx ends, the transaction is rolled back; an error of do is returned unchanged. If the
 // reply to COMMIT is lost, Transact spends up to five seconds, even after ctx has ended, on reading the record. The
-// error has the class [store.MaybeApplied] if the outcome is still unknown then.
+// error has the class [store.MaybeApplied] if it does not find the record.
 //
 // If do ends the transaction, the error says so. A commit by do marks the key as done, even if do then fails.
 //
@@ -148,22 +147,17 @@ func (s *Store) writeDone(ctx context.Context, tx *sql.Tx, rows ...*row) error {
 // confirm turns the result of a commit into the error that the user gets. If the outcome is unknown, it reads the
 // record of r to find out whether the commit has happened.
 func (s *Store) confirm(ctx context.Context, r store.TxRequest, err error) error {
-	unknown, ok := backport.AsType[unknownOutcome](err)
-	if !ok {
-		return commitError(err)
-	}
-	committed, known := s.readBack(ctx, r.Key, func(found *row) bool {
-		return found.Status == rule.Consumed && found.Owner == r.Owner
-	})
-	if committed {
+	isOurs := func(found *row) bool { return found.Status == rule.Consumed && found.Owner == r.Owner }
+	if neterr.As[unknownOutcome](err) && s.readBack(ctx, r.Key, isOurs) {
 		return nil
 	}
-	return commitError(markUnknown(unknown.error, !known))
+	return commitError(err)
 }
 
-// readBack finds out whether a transaction that has written the record of k was committed. That transaction may still
-// be committing, so a missing record counts only if the key's lock was free before the read.
-func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) bool) (committed, known bool) {
+// readBack reports whether it finds the record of k that a transaction has written. It keeps looking while the key is
+// locked, because that transaction may still be committing. A missing record does not prove a rollback: during a
+// failover, the read can reach another server than the COMMIT did.
+func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) bool) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
 	defer cancel()
 	for try := 0; backoff(ctx, try); try++ {
@@ -181,10 +175,10 @@ func (s *Store) readBack(ctx context.Context, k store.Key, isOurs func(*row) boo
 			return s.table.awaitStandby(ctx, conn, []*row{found})
 		})
 		if err == nil && (unlocked || isOurs(found)) {
-			return isOurs(found), true
+			return isOurs(found)
 		}
 	}
-	return false, false
+	return false
 }
 
 // TransactBatch is like [Store.Transact] for up to 64 keys in one transaction. It calls do once, with the indexes of

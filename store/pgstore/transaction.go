@@ -266,7 +266,7 @@ func (x *transaction) commit(ctx context.Context, prepare func() error) error {
 		x.closed.Do(x.release)
 		return nil
 	}
-	return markUnknown(err, sent.Load() && classify(err) == store.MaybeApplied)
+	return markUnknown(err, sent.Load() && classify(err) == store.MaybeApplied && !isRejection(err))
 }
 
 // allowCommit undoes forbidCommit.

@@ -238,7 +238,7 @@ func TestOnlyABatchGivesUpAtALock(t *testing.T) {
 	})
 }
 
-func TestTheRecordDecidesAfterALostCommitReply(t *testing.T) {
+func TestAFailedCommitIsUnknownUnlessItIsFoundOrRejected(t *testing.T) {
 	t.Parallel()
 	Each(t, Direct, func(t *testing.T, r Route) {
 		proxy := testserver.NewProxy(t, r.Addr(t))
@@ -250,10 +250,18 @@ func TestTheRecordDecidesAfterALostCommitReply(t *testing.T) {
 				t.Errorf("%s: no reply was lost", kind)
 			}
 		}
-		proxy.CutRepliesWith("23505\x00", 1)
-		b.want(refused, "inbox", "lost refusal", b.script("order!, order!"))
-		proxy.CutRepliesWith("23505\x00", 1)
-		b.want("outcome unknown, 0 orders, 0 records", "step", "lost refusal", b.script("order!, order!"))
+		for _, kind := range txKinds { // The store cannot tell this from a commit that its read does not see.
+			proxy.CutRepliesWith("23505\x00", 1)
+			b.want("outcome unknown, 0 orders, 0 records", kind, "lost refusal", b.script("order!, order!"))
+		}
+
+		Exec(t, b.admin, b.sql(`CREATE FUNCTION @.reject() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			RAISE SQLSTATE 'U0001'; END $$;
+			CREATE CONSTRAINT TRIGGER reject AFTER INSERT ON @.orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @.reject()`))
+		for _, kind := range txKinds {
+			b.want(refused, kind, "the user's own error code", b.script("order!"))
+		}
+		Exec(t, b.admin, b.sql("DROP TRIGGER reject ON @.orders"))
 
 		// The connection breaks at the notice, while the server goes on committing.
 		Exec(t, b.admin, b.sql(`CREATE FUNCTION @.slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
