@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -221,7 +220,7 @@ func (e *Event) level() slog.Level {
 		return slog.LevelDebug
 	case e.Unrecorded && !e.Unprotected, e.ExpiryRestored, errors.Is(e.Err, ErrCorrupt), errors.Is(e.Err, ErrExhausted):
 		return slog.LevelError
-	case e.Outcome == Failed, e.Outcome == Dead, e.Unprotected, e.Cancelled, errors.Is(e.Err, protocol.ErrGapLocked),
+	case e.Outcome == Failed, e.Outcome == Dead, e.Unprotected, e.Cancelled,
 		e.Outcome == Deferred && !errors.Is(e.Err, ErrBusy):
 		return slog.LevelWarn
 	}

@@ -28,7 +28,6 @@ type ClaimResult struct {
 	State          State
 	ExpiryRestored bool          // the record had lost its expiry and was given a new one
 	OtherMessage   bool          // Busy: only Claim.SameMessageOnly has kept the claim from being granted
-	GapLocked      bool          // Busy: the key has no record, but a lock has kept the store from inserting one
 	LeaseLeft      time.Duration // Busy: the other owner's remaining lease; see also Claim.NoTakeOver
 	Attempt        int           // Claimed: the number of this attempt; above 1, an earlier one may have run
 	Runs           int           // Claimed: how many earlier attempts were released after a run

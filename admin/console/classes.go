@@ -23,7 +23,6 @@ var classes = map[string]string{
 	"cannot be decoded":    "无法解码",
 	"moved by an operator": "人工转为死信",
 	status.ClassBusy:       "幂等键被占用",
-	status.ClassGapLock:    "间隙锁",
 	status.ClassStoreError: "存储出错",
 	status.ClassCrashed:    "崩溃次数过多",
 }

@@ -298,8 +298,6 @@ func whyUnfinished(d *dedup.Delivery, r *dedup.Result) string {
 		return status.WhyCannotRun
 	case r.HandlerFailed:
 		return status.WhyFails
-	case errors.As(r.Err, new(interface{ GapLocked() })): // No handler holds the key.
-		return status.WhyDeferred
 	case errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded:
 		return status.WhyBusy
 	case errors.Is(r.Err, dedup.ErrCorrupt):

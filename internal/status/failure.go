@@ -26,7 +26,6 @@ const (
 // The classes of error of deliveries whose handler did not run.
 const (
 	ClassBusy       = "key busy"
-	ClassGapLock    = "gap lock"
 	ClassStoreError = "store error"
 	ClassCrashed    = "crashed too often" // MaxAttempts is used up; an earlier error of the handler replaces this class
 )
@@ -96,7 +95,7 @@ func Merge(a, b Failure) Failure {
 	if a.Expires.After(b.Expires) {
 		b.Expires = a.Expires
 	}
-	handlerFailed := a.Error != "" && a.Error != ClassBusy && a.Error != ClassGapLock && a.Error != ClassStoreError
+	handlerFailed := a.Error != "" && a.Error != ClassBusy && a.Error != ClassStoreError
 	if b.Error == "" || (b.Error == ClassCrashed && handlerFailed) {
 		b.Error = a.Error
 		b.ErrorText = a.ErrorText

@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -56,48 +57,65 @@ func TestForgetDeletesAClaimThatEndsDuringTheCall(t *testing.T) {
 	})
 }
 
-func TestAHeartbeatNamesItsServerOrItsGaleraCluster(t *testing.T) {
+func TestAHeartbeatNamesItsServerOrItsCluster(t *testing.T) {
 	t.Parallel()
-	for cluster, run := range map[string]string{"": "7 db:3306", "0000-00": "7 db:3306", "0a1b-20": "0a1b-20"} {
+	for name, c := range map[string]struct{ variable, value, uuid, run string }{
+		"one server":        {run: "7 db:3306"},
+		"Galera is off":     {"wsrep_cluster_address", "gcomm://", "0000-00", "7 db:3306"},
+		"Galera":            {"wsrep_cluster_address", "gcomm://", "0a1b-20", "0a1b-20"},
+		"Group Replication": {"group_replication_group_name", "3c4d-50", "", "3c4d-50"},
+	} {
 		replies := script{
-			"@@hostname": {resultSet{{1234, "7", "db", "3306", 41, -5}}}, // The clock has gone back since a loss.
-			"wsrep":      {resultSet{{"name", cluster}}},
+			"@@hostname":       {resultSet{{1234, "7", "db", "3306", 41, -5}}}, // The clock has gone back since a loss.
+			"GLOBAL VARIABLES": {resultSet{{c.variable, c.value}}},
+			"GLOBAL STATUS":    {resultSet{{"name", c.uuid}}},
 			".STATISTICS": {resultSet{
 				{"PRIMARY", true, "scope", true, true, nil},
 				{"PRIMARY", true, "tag", true, true, nil},
 				{"PRIMARY", true, "id", true, true, nil},
 			}},
 		}
-		onFake(t, "cluster "+cluster, replies, func(t *testing.T, f *fakeServer) {
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
 			got := sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 42})
-			want := store.HeartbeatReply{Server: "db:3306", Before: 41, Run: run, Time: time.UnixMicro(1234)}
+			want := store.HeartbeatReply{Server: "db:3306", Before: 41, Run: c.run, Time: time.UnixMicro(1234)}
 			if got != want {
 				t.Errorf("got %+v, want %+v", got, want)
+			}
+			f.wantSent("SELECT fencing_token FROM `records` WHERE expire_time", 0)
+
+			// The node applies heartbeat 42 between the first read and the locking one.
+			replies["`records` WHERE expire_time"] = []any{resultSet{{42}}}
+			f.play(replies)
+			got = sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: store.NewOwner(), Number: 43})
+			if got.Before != 42 {
+				t.Errorf("got the previous number %d from a lagging node, want 42", got.Before)
 			}
 		})
 	}
 }
 
-func TestMigrateWorksOnlyWithItsLockAndLeavesNoChangedSession(t *testing.T) {
+func TestMigrateLocksOnlyForAnUpgradeAndLeavesNoChangedSession(t *testing.T) {
 	t.Parallel()
-	granted := []any{resultSet{{1}}}
 	for name, c := range map[string]struct {
-		replies                   script
-		text                      string
-		creates, releases, closed int
+		replies                  script
+		text                     string
+		alters, releases, closed int
 	}{
-		"it succeeds":        {script{"GET_LOCK": granted}, "<nil>", 1, 1, 1},
+		"it succeeds":        {nil, "<nil>", 1, 1, 1},
+		"there is no table":  {script{".TABLES": {resultSet{}}, "GET_LOCK": {errKilled}}, "<nil>", 0, 0, 1},
 		"the lock is taken":  {script{"GET_LOCK": {resultSet{{0}}}}, "still migrating", 0, 0, 1},
-		"strict mode fails":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}}, "1213", 0, 1, 1},
-		"the creation fails": {script{"GET_LOCK": granted, "CREATE": {errDeadlock}}, "in: CREATE TABLE", 1, 1, 1},
-		"the deadline comes": {script{"GET_LOCK": granted, "STRICT": {silence{}}}, "deadline", 0, 1, 3},
-		"the release hangs":  {script{"GET_LOCK": granted, "STRICT": {errDeadlock}, "DO ": {silence{}}}, "1213", 0, 1, 1},
+		"strict mode fails":  {script{"STRICT": {errDeadlock}}, "1213", 0, 1, 1},
+		"the upgrade fails":  {script{"ALTER": {errDeadlock}}, "in: ALTER TABLE", 1, 1, 1},
+		"the deadline comes": {script{"STRICT": {silence{}}}, "deadline", 0, 1, 3},
+		"the release hangs":  {script{"STRICT": {errDeadlock}, "DO ": {silence{}}}, "1213", 0, 1, 1},
 	} {
-		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
-			if err := f.s.Migrate(within(t, ample)); !strings.Contains(fmt.Sprint(err), c.text) {
+		replies := javaTable("utf8")
+		maps.Copy(replies, c.replies)
+		onFake(t, name, replies, func(t *testing.T, f *fakeServer) {
+			if err := openCompat(t, f.db, 0).Migrate(within(t, ample)); !strings.Contains(fmt.Sprint(err), c.text) {
 				t.Errorf("got %v, want %s", err, c.text)
 			}
-			f.wantSent("CREATE TABLE", c.creates)
+			f.wantSent("ALTER TABLE", c.alters)
 			f.wantSent("RELEASE_LOCK", c.releases)
 			f.wantSent("disconnect", c.closed)
 		})

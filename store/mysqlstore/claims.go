@@ -112,10 +112,6 @@ func (w *claimWriter) insertOrSwap(ctx context.Context, calls []*call) (pending 
 		defer release()
 	}
 	pending, err = w.pool.update(ctx, w.table.writeStatement(calls), calls)
-	if isLockTimeout(err) && len(calls) == 1 && calls[0].op == opClaim {
-		calls[0].claim.Result = w.reader.lockedResult(ctx, calls[0])
-		return nil, nil
-	}
 	if errorNumber(err) == erDuplicate {
 		pending = calls
 	} else if err != nil {

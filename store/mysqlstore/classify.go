@@ -64,6 +64,7 @@ var serverErrors = map[uint16]struct {
 	1021:              {store.NotApplied, false},  // disk full
 	1114:              {store.NotApplied, false},  // table full
 	1180:              {store.MaybeApplied, true}, // error during commit
+	3101:              {store.MaybeApplied, true}, // Group Replication: a conflict, or the member has left its group
 	1037:              {store.NotApplied, false},  // out of memory
 	1041:              {store.NotApplied, false},
 	1038:              {store.NotApplied, false}, // out of sort memory
@@ -199,6 +200,12 @@ func errorNumber(err error) uint16 {
 
 func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
 func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
+
+// isRejection reports whether the server has answered with an error that is known to leave the data unchanged.
+func isRejection(err error) bool {
+	r, known := serverErrors[errorNumber(err)]
+	return known && r.class != store.MaybeApplied
+}
 
 // isMultiRowRefusal reports whether the server has refused a statement that would work for a single row. That happens
 // if its index hint is out of date, and to sql/swap.sql and sql/sweep.sql with sql_safe_updates.

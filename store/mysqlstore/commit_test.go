@@ -44,7 +44,7 @@ func (c *slowCommitConn) Write(b []byte) (int, error) {
 		c.network.finish.Store(&finish)
 		return len(b), nil
 	}
-	if bytes.Contains(b, []byte("ROLLBACK AND NO CHAIN")) { // The store sends this after every read.
+	if bytes.Contains(b, []byte("ROLLBACK /*! AND NO CHAIN")) { // The store sends this after every read.
 		c.network.endTransaction()
 	}
 	return c.Conn.Write(b)
@@ -115,7 +115,7 @@ func TestTheStoreWaitsForACommitThatIsStillInFlight(t *testing.T) {
 					t.Fatalf("no COMMIT was sent: %v", err)
 				}
 				if !c.arrives {
-					fails(t, "transact", err, store.NotApplied)
+					fails(t, "transact", err, store.MaybeApplied)
 					b.sold(k, 0)
 					return
 				}

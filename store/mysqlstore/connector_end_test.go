@@ -63,7 +63,7 @@ func TestAContextThatEndsRightBeforeTheCommitLeavesNoTransactionOpen(t *testing.
 				k := newKey()
 				b.through.SetMaxOpenConns(1)
 				_, err := b.s.Transact(ctx, store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}, b.sell(k))
-				fails(t, "transact", err, store.NotApplied)
+				fails(t, "transact", err, store.MaybeApplied) // The driver does not say that it has sent nothing.
 				b.awaitEnd(k)
 				b.sold(k, 0)
 				b.answersTx(k, store.Claimed)

@@ -64,8 +64,8 @@
 //
 // Every read runs in a transaction or is a SELECT … FOR UPDATE, so a proxy that splits reads from
 // writes sends it to the primary. When a call finds the server read-only or silent, the Store closes the idle
-// connections of the pool, and the next call connects anew. Galera and group replication
-// need one writer, because row locks do not reach other nodes.
+// connections of the pool, and the next call connects anew. For Galera, Group Replication and OceanBase, see
+// "When one database is not enough" in docs/stores.md.
 //
 // For ProxySQL, set transaction_persistent=1, and add a rule that sends ^SELECT.*FOR UPDATE to the primary. A proxy
 // must keep the error numbers 1062, 1205 and 1213; Check tests the first. If it shares server connections between

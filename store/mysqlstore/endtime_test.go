@@ -78,7 +78,7 @@ func TestNoConnectionIsUsedAgainOnWhichATransactionIsOpen(t *testing.T) {
 					}
 					return errHandler
 				})
-				if (text == "ROLLBACK" && err != errHandler) || (text == "COMMIT" && store.ErrorClassOf(err) != store.NotApplied) {
+				if (text == "ROLLBACK" && err != errHandler) || (text == "COMMIT" && !errors.Is(err, context.DeadlineExceeded)) {
 					t.Errorf("got %v", err)
 				}
 				_, err = b.transact(newKey(), func(context.Context, *sql.Tx, int) error {

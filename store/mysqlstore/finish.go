@@ -39,7 +39,7 @@ import (
 //	loses its connection, or its context ends    nothing    NotApplied
 //	of a step succeeds, but has lost its claim   nothing    store.ErrNotOwner
 //	succeeds, but the reply to COMMIT is lost    all        nil
-//	succeeds, but our COMMIT is lost             nothing    NotApplied; a step: MaybeApplied
+//	succeeds, but our COMMIT is lost             nothing    MaybeApplied
 //	either, and the record cannot be read        unknown    MaybeApplied
 //
 // Outside a batch, the Connector lets through a query whose text does not tell its effect: a CALL, or several
@@ -58,6 +58,7 @@ import (
 //
 // The second table also holds if a failure of the first table follows, because the Connector checks right after such a
 // query whether a transaction is open. If the handler calls Commit or Rollback, even a harmless query gets ErrUnknown.
+// If it then loses its connection and returns nil, the result is MaybeApplied unless we find the record.
 //
 // Two limits remain. If the query begins a new transaction, or itself meets a deadlock, a lock wait timeout, a lost
 // connection or the end of its context, then such a failure can hide writes that are committed without the record.
@@ -166,6 +167,8 @@ func (x *transaction) errorAfterRollback(state txState, failure, cause error) er
 		return contract.JoinTxEnd(failure, end)
 	case state == txUnknown && x.isStep(): // A retry could commit the step's writes a second time.
 		return fmt.Errorf("mysqlstore: transact: %w: %w", store.ErrInvalid, end)
+	case state == txFailed && !x.isStep() && x.tx.MaybeCommitted() && isConnectionError(cause):
+		return x.pool.transactFailed(cause, store.MaybeApplied) // We may have looked for the record on a node that lags.
 	}
 	return x.pool.transactFailed(cmp.Or(end, cause), store.NotApplied)
 }
@@ -217,6 +220,9 @@ func (x *transaction) commitLaterWrites(ctx context.Context) error {
 }
 
 // readBackCommit reads the record after our COMMIT has failed. It returns nil if the commit has happened.
+//
+// A missing record does not prove a rollback: the read may have reached a node that lags, or overtaken the COMMIT. So
+// the outcome stays unknown unless the server has rejected the COMMIT.
 func (x *transaction) readBackCommit(ctx context.Context, errCommit error) error {
 	x.pool.closeIdleConns(errCommit)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.pool.readBackTimeout)
@@ -226,10 +232,10 @@ func (x *transaction) readBackCommit(ctx context.Context, errCommit error) error
 		switch {
 		case err == nil && found:
 			return nil
-		case err == nil && x.isStep(): // Another owner may have taken over after the commit.
-			return x.pool.transactFailed(errCommit, store.MaybeApplied)
-		case err == nil:
+		case err == nil && isRejection(errCommit):
 			return x.pool.transactFailed(errCommit, store.NotApplied)
+		case err == nil:
+			return x.pool.transactFailed(errCommit, store.MaybeApplied)
 		}
 		x.pool.closeIdleConns(err)
 		if !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
@@ -245,28 +251,26 @@ func (x *transaction) rollback(ctx context.Context) {
 	x.tx.Rollback(ctx)
 }
 
-// checkRecord returns an error if the done record is gone, because the server has rolled the transaction back. It uses
-// a locking read, so that proxies send it to the primary even if the transaction has ended.
+// checkRecord returns an error if the done record is gone, because the server has rolled the transaction back.
 func (x *transaction) checkRecord(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, x.pool.endTimeout)
 	defer cancel()
-	found, err := x.hasWritten(ctx, x.tx.SQL, " FOR UPDATE")
+	found, err := x.hasWritten(ctx, x.tx.SQL)
 	if err == nil && !found {
 		return txwatch.ErrRolledBack
 	}
 	return err
 }
 
-// committed does the check of hasWritten outside the transaction. Its locking read first waits for the transaction to
-// end on the server.
+// committed does the check of hasWritten outside the transaction. On a single server, its locking read first waits
+// for the transaction to end.
 func (x *transaction) committed(ctx context.Context) (bool, error) {
-	return readFromPrimary(ctx, x.pool, func(conn *sql.Conn) (bool, error) {
-		return x.hasWritten(ctx, conn, " LOCK IN SHARE MODE")
-	})
+	return readFromPrimary(ctx, x.pool, func(conn *sql.Conn) (bool, error) { return x.hasWritten(ctx, conn) })
 }
 
-// hasWritten reports whether the record has the owner ID of this transaction, and is done or has its steps.
-func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lockingClause string) (bool, error) {
+// hasWritten reports whether the record has the owner ID of this transaction, and is done or has its steps. It uses a
+// locking read, so that proxies send it to the primary even if the transaction has ended.
+func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier) (bool, error) {
 	q := newStatement("SELECT 1 FROM " + x.table.quotedName() + " WHERE ")
 	x.table.addOwned(q, &x.record)
 	if x.isStep() {
@@ -274,7 +278,7 @@ func (x *transaction) hasWritten(ctx context.Context, from sqlrows.Querier, lock
 	} else {
 		q.add(" AND status = 'CONSUMED'")
 	}
-	err := from.QueryRowContext(ctx, q.String()+lockingClause).Scan(new(int))
+	err := from.QueryRowContext(ctx, q.String()+" FOR UPDATE").Scan(new(int))
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}

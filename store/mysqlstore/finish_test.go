@@ -63,6 +63,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 	const locksBoth = "SELECT n FROM @ WHERE id BETWEEN 1 AND 2 ORDER BY id FOR UPDATE"
 	const signalsDeadlock = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213"
 	const failsAtRow2 = "SELECT (SELECT 1 FROM @ b WHERE b.id <= a.id) FROM @ a ORDER BY id"
+	lost := txResult{nothing, "MaybeApplied"}
 	cutReply := func(r *txRun) { r.proxy.CutReplies(1) }
 	cases := []struct {
 		name                string
@@ -163,7 +164,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 			"a procedure does no harm before a deadlock", []txAction{harmless, unlessBatch(deadlock)}, nil,
 			notApplied, notApplied, notApplied,
 		},
-		{"a procedure does no harm before a cut", []txAction{harmless, cut}, nil, notApplied, notApplied, notApplied},
+		{"a procedure does no harm before a cut", []txAction{harmless, cut}, nil, lost, notApplied, notApplied},
 		{
 			"a procedure does no harm before the context ends", []txAction{harmless, cancel}, nil,
 			notApplied, notApplied, notApplied,
@@ -225,7 +226,7 @@ func TestWhatIsCommittedForEachWayATransactionEnds(t *testing.T) {
 		{"the reply to our COMMIT is lost", []txAction{atCommit(cutReply)}, nil, success, success, success},
 		{
 			"our COMMIT is lost", []txAction{atCommit(func(r *txRun) { r.proxy.Cut() })}, nil,
-			notApplied, notApplied, txResult{nothing, "MaybeApplied"},
+			lost, lost, lost,
 		},
 		{
 			"the reply to our COMMIT is lost, and the record cannot be read",

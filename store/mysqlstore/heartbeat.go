@@ -1,12 +1,13 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
-	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/mysqlcluster"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -48,13 +49,19 @@ func (h *heartbeats) sendOnce(
 	if err := h.readReply(ctx, conn, own, loss, &b); err != nil {
 		return b, err
 	}
+	if b.Before < p.Number-1 {
+		b.Before, err = h.lockedNumber(ctx, conn, own)
+		if err != nil {
+			return b, err
+		}
+	}
 	if err := h.table.checkUniqueKey(ctx, conn); err != nil {
 		return b, err
 	}
 	if err := h.write(ctx, conn, own, p.Number, settings.HeartbeatRetention); err != nil {
 		return b, err
 	}
-	_, err = conn.ExecContext(ctx, "COMMIT AND NO CHAIN NO RELEASE")
+	_, err = conn.ExecContext(ctx, "COMMIT"+noChain)
 	return b, err
 }
 
@@ -122,14 +129,21 @@ func (h *heartbeats) readReply(ctx context.Context, conn *sql.Conn, own, loss *c
 		b.SinceLossSuspected = time.Duration(max(0, since.Int64)) * time.Millisecond
 	}
 	b.Server = host + ":" + port
-	b.Run = id + " " + b.Server
-	var name, cluster string
-	err := conn.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(&name, &cluster)
-	switch {
-	case err == nil && strings.Trim(cluster, "0-") != "": // All nodes of a Galera cluster have the same records.
-		b.Run = cluster
-	case err != nil && !errors.Is(err, sql.ErrNoRows):
-		return err
+	cluster, err := mysqlcluster.Find(ctx, conn)
+	b.Run = cmp.Or(cluster.ID, id+" "+b.Server) // All nodes of a cluster have the same records.
+	return err
+}
+
+// lockedNumber returns the sequence number in a heartbeat row, or 0, and locks the row.
+//
+// A node of a cluster may not have applied the previous heartbeat yet, which looks like a loss. The lock makes the
+// transaction conflict with that heartbeat, so it commits only if the number is up to date.
+func (h *heartbeats) lockedNumber(ctx context.Context, conn *sql.Conn, c *call) (number int64, err error) {
+	q := newStatement("SELECT fencing_token FROM " + h.table.quotedName() + " WHERE expire_time > " + now + " AND ")
+	h.table.addKey(q, h.table.keyValues(c))
+	err = conn.QueryRowContext(ctx, q.String()+" FOR UPDATE").Scan(&number)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil
 	}
-	return nil
+	return number, err
 }

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -376,38 +375,5 @@ func TestALockedTableIsAnOutageThatCostsNoConnections(t *testing.T) {
 				}
 			})
 		}
-	})
-}
-
-func TestAGapLockIsNotReportedAsABusyKey(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		b := newShop(t, address, connectorTo(t, address, ""))
-		g, err := dedup.New(b.s, dedup.Options{CallTimeout: ample})
-		if err != nil {
-			t.Fatal(err)
-		}
-		wants := func(k store.Key, text string) {
-			p := dedup.Policy{Lease: 5 * ample}
-			_, errTx := g.DoTx(t.Context(), k, p, func(context.Context, *sql.Tx) error { return nil })
-			_, errClaim := g.Do(t.Context(), k, p, func(context.Context) error { return nil })
-			for _, err := range []error{errTx, errClaim} {
-				if !errors.Is(err, dedup.ErrBusy) || !strings.Contains(err.Error(), text) {
-					t.Errorf("got %v, want ErrBusy with %q", err, text)
-				}
-			}
-		}
-		running := newKey()
-		_, err = b.transact(running, func(context.Context, *sql.Tx, int) error {
-			wants(running, "key is busy")
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		// This is the lock that a waiting duplicate inherits when the transaction before it rolls back.
-		free := newKey()
-		holding(t, b.db, "BEGIN", "SELECT 1 FROM "+b.s.Table()+" WHERE "+b.s.Where(free)+" LOCK IN SHARE MODE")
-		wants(free, "gap lock")
 	})
 }

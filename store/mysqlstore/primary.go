@@ -14,6 +14,10 @@ import (
 // read would also reach the primary, but would wait for other transactions.
 const beginOnPrimary = "START TRANSACTION READ WRITE"
 
+// noChain keeps the session's completion_type from applying to a COMMIT or ROLLBACK. OceanBase has neither that setting
+// nor this syntax, which it accepts only inside an executable comment.
+const noChain = " /*! AND NO CHAIN NO RELEASE */"
+
 // onPrimary calls read inside a transaction on conn, so that proxies send the queries of read to the primary.
 // The transaction is rolled back afterwards.
 func onPrimary(ctx context.Context, conn *sql.Conn, read func() error) error {
@@ -35,7 +39,7 @@ func inTransaction(ctx context.Context, conn *sql.Conn, begin string, do func() 
 		return err
 	}
 	err = do()
-	if _, errEnd := conn.ExecContext(ctx, "ROLLBACK AND NO CHAIN NO RELEASE"); errEnd != nil {
+	if _, errEnd := conn.ExecContext(ctx, "ROLLBACK"+noChain); errEnd != nil {
 		discard(conn) // Later statements would otherwise run inside the open transaction.
 	}
 	return err

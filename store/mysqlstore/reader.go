@@ -95,28 +95,6 @@ func (rr *rowReader) readStatement(calls []*call) string {
 	return q.String() + rr.table.statements.read[1]
 }
 
-// lockedResult returns the result of a claim whose write has timed out waiting for a lock. If the key has no row, not
-// even an uncommitted one, then the lock was not on the key.
-func (rr *rowReader) lockedResult(ctx context.Context, c *call) store.ClaimResult {
-	q := newStatement("SELECT COUNT(*) = 0 FROM " + rr.table.quotedName() + " WHERE ")
-	rr.table.addKey(q, rr.table.keyValues(c))
-	result := lockedResult()
-	// After an error the result is only less precise.
-	_ = rr.pool.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
-		_, err := conn.ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
-		if err == nil {
-			err = onPrimary(ctx, conn, func() error {
-				return conn.QueryRowContext(ctx, q.String()).Scan(&result.GapLocked)
-			})
-		}
-		if err != nil {
-			discard(conn) // The user's next transaction could otherwise get this isolation level.
-		}
-		return err
-	})
-	return result
-}
-
 func (rr *rowReader) scanRows(ctx context.Context, from sqlrows.Querier, query string, calls []*call) error {
 	rows, err := from.QueryContext(ctx, query)
 	if err != nil {

@@ -27,22 +27,23 @@ func (s *schema) migrate(ctx context.Context) error {
 		return s.pool.noConn(err)
 	}
 	defer discard(conn) // The changed session settings must not return to the pool.
-	// If this machine vanishes, the server ends the session, and so frees the lock for which other instances wait.
-	if _, err := conn.ExecContext(ctx, "SET wait_timeout = "+strconv.FormatInt(s.pool.idleTimeout, 10)); err != nil {
-		return err
-	}
-	release, err := s.lock(ctx, conn)
-	if err != nil {
-		return err
-	}
-	defer release()
 	var info *tableInfo
-	err = onPrimary(ctx, conn, func() (err error) {
+	inspect := func() (err error) {
 		info, err = s.inspect(ctx, conn)
 		return err
-	})
-	if err != nil {
+	}
+	if err := onPrimary(ctx, conn, inspect); err != nil {
 		return err
+	}
+	if info != nil && s.rules.needsUpgrade(info) { // Only an upgrade takes the lock, which some clusters lack.
+		release, err := s.lock(ctx, conn)
+		if err != nil {
+			return err
+		}
+		defer release()
+		if err := onPrimary(ctx, conn, inspect); err != nil { // Another instance may have upgraded the table.
+			return err
+		}
 	}
 	if !s.migrates(info) {
 		return s.problems(info)
@@ -87,9 +88,13 @@ var errLocked = errors.New("another instance is still migrating the table; try a
 // unlockTimeout is the time allowed for releasing the named lock, even after the caller's context has ended.
 const unlockTimeout = time.Second
 
-// lock takes a named server lock (GET_LOCK) for migrating this table. The server also releases the lock when the
+// lock takes a named server lock (GET_LOCK) for upgrading this table. The server also releases the lock when the
 // connection ends.
 func (s *schema) lock(ctx context.Context, conn *sql.Conn) (release func(), err error) {
+	// If this machine vanishes, the server ends the session, and so frees the lock for which other instances wait.
+	if _, err := conn.ExecContext(ctx, "SET wait_timeout = "+strconv.FormatInt(s.pool.idleTimeout, 10)); err != nil {
+		return nil, err
+	}
 	name := "CONCAT('dedup.schema.', LEFT(SHA2(CONCAT(COALESCE(DATABASE(), ''), '." +
 		s.table.name + "'), 256), 32))"
 	var got sql.NullInt64

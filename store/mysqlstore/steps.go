@@ -41,7 +41,8 @@ func (s *stepStore) saveStatement(calls []*call) *statement {
 	for i, c := range calls {
 		q.separate(i, " OR ")
 		s.table.addOwned(q, c)
-		q.add(" AND IFNULL(LEFT(data, 8), X'') < ?", []byte(c.steps[:8])) // The first eight digits are the version.
+		// The first eight digits are the version. OceanBase's optimizer would drop an IFNULL here.
+		q.add(" AND (data IS NULL OR LEFT(data, 8) < ?)", []byte(c.steps[:8]))
 	}
 	q.add(fragments[2])
 	return q

@@ -28,8 +28,8 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 }
 
 // Migrate creates the table, or upgrades that of the Java library for [NewJavaCompatible]. Any number of instances may
-// call it at once: one works while the others wait, for as long as ctx allows. The server copies a table to upgrade it,
-// so for a large one, run the statements of [Store.Plan] with a tool for online schema changes.
+// call it at once. One of them upgrades the table while the others wait, for as long as ctx allows. The server copies a
+// table to upgrade it, so for a large one, run the statements of [Store.Plan] with a tool for online schema changes.
 //
 // Migrate alters no other table. If somebody has changed the columns or keys so that the Store cannot work, the error
 // has a [*store.Problem] with the statement that repairs them.
@@ -94,7 +94,7 @@ func (s *Store) Sweep(ctx context.Context, after string, limit int) (store.Sweep
 	return result, nil
 }
 
-// Heartbeat returns one reply for the server, or for the whole Galera cluster. Heartbeats are committed like
+// Heartbeat returns one reply for the server, or for its whole cluster. Heartbeats are committed like
 // records, so a failover that loses records also loses heartbeats. A restart alone is not reported, because it
 // loses no committed records. Heartbeat retries only after a deadlock.
 //

@@ -41,7 +41,7 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 	tr.initTxCall(&x.record, r)
 	if len(tr.scopes.register(ctx, []*call{&x.record})) == 0 {
 		if isLockTimeout(x.record.err) { // Another consumer may be saving the names of the same scope.
-			return tr.reader.lockedResult(ctx, &x.record), nil
+			return lockedResult(), nil
 		}
 		return store.ClaimResult{}, tr.pool.transactFailed(x.record.err, store.NotApplied)
 	}
@@ -88,7 +88,7 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 		case written:
 			return c.claim.Result, nil
 		case isLockTimeout(err):
-			return tr.reader.lockedResult(ctx, c), nil
+			return lockedResult(), nil
 		case err != nil && ctx.Err() != nil:
 			return store.ClaimResult{}, fmt.Errorf("%w: another transaction may have locked the record;"+
 				" give this call at least 3 s to find out", err)

@@ -241,7 +241,7 @@ func (c watchedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
+func TestATransactionThatIsCutOffBeforeItsCommitSavesNothing(t *testing.T) {
 	onSQL(t, func(t *testing.T, address string) {
 		proxy := testserver.NewProxy(t, address)
 		b := newShop(t, address, connectorTo(t, proxy.Addr(), ""))
@@ -252,7 +252,7 @@ func TestATransactionThatIsCutOffBeforeItsCommitHasNotHappened(t *testing.T) {
 			proxy.Cut()
 			return err
 		})
-		fails(t, "transact", err, store.NotApplied)
+		fails(t, "transact", err, store.MaybeApplied) // The store notices the cut only when its COMMIT fails.
 		b.awaitEnd(k)
 		b.sold(k, 0)
 		b.answersTx(k, store.Claimed)

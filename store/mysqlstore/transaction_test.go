@@ -50,29 +50,35 @@ func TestATransactionBeginsAgainOnlyAfterADeadlockOrAnUnsafeSetting(t *testing.T
 	}
 }
 
-func TestTheRecordDecidesWhetherAFailedCommitHasHappened(t *testing.T) {
+func TestAFailedCommitIsUnknownUnlessItIsFoundOrRejected(t *testing.T) {
 	t.Parallel()
 	lost := mysql.ErrInvalidConn
+	errProxy := &mysql.MySQLError{Number: 2013}
+	errLeftGroup := &mysql.MySQLError{Number: 3101}
 	for name, c := range map[string]struct {
-		commit        any
-		reads         []any
-		handler, step failure
+		commit any
+		reads  []any
+		want   failure
 	}{
-		"the record is there":     {lost, []any{written}, failure{}, failure{}},
-		"the record is missing":   {lost, []any{unwritten}, notApplied(lost), maybeApplied(lost)},
-		"the second read works":   {lost, []any{errKilled, written}, failure{}, failure{}},
-		"no read works":           {lost, []any{errKilled}, maybeApplied(lost), maybeApplied(lost)},
-		"the read gets no reply":  {lost, []any{silence{}}, maybeApplied(lost), maybeApplied(lost)},
-		"the commit times out":    {silence{}, []any{written}, failure{}, failure{}},
-		"the server is read-only": {errReadOnly, []any{errReadOnly}, notApplied(errReadOnly), notApplied(errReadOnly)},
+		"the record is there":     {lost, []any{written}, failure{}},
+		"the record is missing":   {lost, []any{unwritten}, maybeApplied(lost)},
+		"the second read works":   {lost, []any{errKilled, written}, failure{}},
+		"no read works":           {lost, []any{errKilled}, maybeApplied(lost)},
+		"the read gets no reply":  {lost, []any{silence{}}, maybeApplied(lost)},
+		"the commit times out":    {silence{}, []any{written}, failure{}},
+		"the commit is killed":    {errKilled, []any{unwritten}, maybeApplied(errKilled)},
+		"a proxy loses the reply": {errProxy, []any{unwritten}, maybeApplied(errProxy)},
+		"a member leaves":         {errLeftGroup, []any{unwritten}, maybeApplied(errLeftGroup)},
+		"the commit conflicts":    {errDeadlock, []any{unwritten}, notApplied(errDeadlock)},
+		"the server is read-only": {errReadOnly, []any{errReadOnly}, notApplied(errReadOnly)},
 	} {
-		replies := script{"FOR UPDATE": {written}, "COMMIT": {c.commit}, "SHARE MODE": c.reads}
+		replies := script{"COMMIT": {c.commit}, sqlWritten: c.reads}
 		onFake(t, name+" for a handler", replies, func(t *testing.T, f *fakeServer) {
-			wantFailure(t, f.transact(t.Context(), succeed), c.handler)
+			wantFailure(t, f.transact(t.Context(), succeed), c.want)
 			f.wantSent("COMMIT", 1)
 		})
 		onFake(t, name+" for a step", replies, func(t *testing.T, f *fakeServer) {
-			wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(store.NewSteps(1, "a"))), c.step)
+			wantFailure(t, f.s.TransactStep(t.Context(), newKey(), store.NewOwner(), savesTx(store.NewSteps(1, "a"))), c.want)
 		})
 	}
 	onFake(t, "the step saves nothing", script{"COMMIT": {lost}}, func(t *testing.T, f *fakeServer) {

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
@@ -282,7 +284,7 @@ func TestTheStoresOwnLocksAreFreedWhenItVanishes(t *testing.T) {
 func vanishesInEachCall(t *testing.T, wrap func(driver.Connector) driver.Connector) {
 	onSQL(t, func(t *testing.T, address string) {
 		for name, last := range map[string]string{
-			"heartbeat": "COMMIT", "load steps": "ROLLBACK", "look up": "ROLLBACK", "sweep": "ROLLBACK", "migrate": "DO RELEASE_LOCK",
+			"heartbeat": "COMMIT", "load steps": "ROLLBACK", "look up": "ROLLBACK", "sweep": "ROLLBACK",
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -290,18 +292,8 @@ func vanishesInEachCall(t *testing.T, wrap func(driver.Connector) driver.Connect
 				other := migrated(t, db, mysqlstore.Options{})
 				held := request(newKey(), store.NewOwner())
 				claims(t, other, held, 1)
-				proxy := testserver.NewProxy(t, address)
-				ctx, vanished := context.WithCancel(t.Context())
-				defer vanished()
-				hook := func(_ context.Context, statement string) error {
-					if strings.HasPrefix(statement, last) {
-						proxy.Vanish()
-						vanished()
-					}
-					return nil
-				}
-				connector := wrap(hookedConnector{connectorTo(t, proxy.Addr(), ""), hook})
-				s := over(t, poolOver(t, connector), strings.Trim(other.Table(), "`"))
+				ctx, connector := vanishingBefore(t, last, address, "dedup")
+				s := over(t, poolOver(t, wrap(connector)), strings.Trim(other.Table(), "`"))
 				s.SetIdleTimeout(shortLease)
 				if err := operations(ctx, s, held)[name](); ctx.Err() == nil {
 					t.Fatalf("got %v, and no %s was sent", err, last)
@@ -309,12 +301,46 @@ func vanishesInEachCall(t *testing.T, wrap func(driver.Connector) driver.Connect
 				if _, err := db.ExecContext(within(t, ample), "TRUNCATE "+other.Table()); err != nil {
 					t.Errorf("a statement that needs the whole table: %v", err)
 				}
-				if err := other.Migrate(within(t, ample)); err != nil {
-					t.Errorf("the start of another consumer: %v", err)
-				}
 			})
 		}
+		t.Run("upgrade", func(t *testing.T) {
+			t.Parallel()
+			p := newPlace(t, address)
+			db := p.open(t, "")
+			must(t, db, originalTable)
+			ctx, connector := vanishingBefore(t, "ALTER TABLE", address, p.name)
+			s := openCompat(t, poolOver(t, wrap(connector)), 0)
+			s.SetIdleTimeout(shortLease)
+			if err := s.Migrate(ctx); ctx.Err() == nil {
+				t.Fatalf("got %v, and no ALTER TABLE was sent", err)
+			}
+			if err := openCompat(t, db, 0).Migrate(within(t, ample)); err != nil {
+				t.Errorf("the start of another consumer: %v", err)
+			}
+		})
 	})
+}
+
+// vanishingBefore returns a connector whose machine vanishes just before the given statement. The context ends then.
+func vanishingBefore(t *testing.T, last, address, database string) (context.Context, driver.Connector) {
+	proxy := testserver.NewProxy(t, address)
+	c := mysql.NewConfig()
+	c.User = "root"
+	c.Addr = proxy.Addr()
+	c.DBName = database
+	connector, err := mysql.NewConnector(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, vanished := context.WithCancel(t.Context())
+	t.Cleanup(vanished)
+	return ctx, hookedConnector{connector, func(_ context.Context, statement string) error {
+		if strings.HasPrefix(statement, last) {
+			proxy.Vanish()
+			vanished()
+		}
+		return nil
+	}}
 }
 
 // switchable connects to another server once next is set.

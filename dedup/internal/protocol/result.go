@@ -65,19 +65,3 @@ var (
 	ErrGrace      = fmt.Errorf("%w: its lease has expired, but a guard that is new, idle or back from an outage waits "+
 		"about five seconds before it takes the key over: use a longer deadline, or run Guard.Watch", ErrBusy)
 )
-
-// ErrGapLocked says that a database lock has blocked the insert of a key that no consumer holds. It wraps ErrBusy, and
-// the delivery is deferred in the same way.
-var ErrGapLocked error = gapLockedError{}
-
-type gapLockedError struct{}
-
-// GapLocked lets the listeners recognize the error, although they cannot import this package.
-func (gapLockedError) GapLocked() {}
-
-func (gapLockedError) Unwrap() error { return ErrBusy }
-
-func (gapLockedError) Error() string {
-	return "dedup: no consumer has this key, but another transaction kept its record from being inserted," +
-		" probably with a gap lock after a rollback: keep transactions short"
-}

@@ -30,9 +30,6 @@ func (m *Machine) claimed(in Input) Action {
 			return m.leaseExpired(in)
 		}
 		m.Result.RetryAfter = in.ClaimResult.LeaseLeft
-		if in.ClaimResult.GapLocked {
-			return m.end(Deferred, ErrGapLocked)
-		}
 		return m.end(Deferred, ErrBusy)
 	case store.DeadLettered:
 		return m.end(Deferred, ErrDeadLettered)

@@ -18,7 +18,9 @@ const (
 // a query. The variables of the DSN override them. It sets no timeout, because handlers use the pool, too.
 func MySQLSession(fromDSN map[string]string) map[string]string {
 	variables := map[string]string{
-		"autocommit": "1", "completion_type": "0", "sql_select_limit": strconv.FormatUint(math.MaxUint64, 10),
+		"autocommit":       "1",
+		"completion_type":  "0",
+		"sql_select_limit": strconv.FormatInt(math.MaxInt64, 10), // OceanBase rejects a higher value.
 	}
 	for name, value := range fromDSN {
 		delete(variables, strings.ToLower(name))

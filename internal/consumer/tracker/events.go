@@ -157,8 +157,6 @@ func resultClass(r *dedup.Result) string {
 		return status.ClassCrashed
 	case errors.Is(r.Err, dedup.ErrCorrupt):
 		return "damaged record"
-	case errors.As(r.Err, new(interface{ GapLocked() })):
-		return status.ClassGapLock
 	case errors.Is(r.Err, dedup.ErrBusy):
 		return status.ClassBusy
 	case ofStore:

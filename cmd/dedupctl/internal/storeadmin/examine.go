@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/mysqlcluster"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -197,11 +198,27 @@ func examineMySQL(ctx context.Context, c config.MySQL) []diag.Finding {
 	if db.PingContext(ctx) != nil {
 		return all
 	}
-	return append(all, checkClock(address, func() (time.Time, error) {
+	all = append(all, checkClock(address, func() (time.Time, error) {
 		var seconds float64
 		err := db.QueryRowContext(ctx, "SELECT UNIX_TIMESTAMP(NOW(3))").Scan(&seconds)
 		return time.UnixMilli(int64(seconds * 1000)), err
-	}), checkFlushing(ctx, db), checkBinaryLog(ctx, db), checkReplication(ctx, db))
+	}))
+	return append(all, checkDurability(ctx, db)...)
+}
+
+// checkDurability checks those settings that decide on this engine whether a commit can be lost.
+func checkDurability(ctx context.Context, db *sql.DB) []diag.Finding {
+	cluster, err := mysqlcluster.Find(ctx, db)
+	replicas := diag.Passed("replicas", "%s replicates each commit", cluster.Engine)
+	switch {
+	case err != nil:
+		return []diag.Finding{checkFlushing(ctx, db), checkBinaryLog(ctx, db), diag.Unchecked("replicas", err)}
+	case cluster.Engine == "":
+		return []diag.Finding{checkFlushing(ctx, db), checkBinaryLog(ctx, db), checkSemiSync(ctx, db)}
+	case cluster.Engine == mysqlcluster.OceanBase: // It ignores MySQL's settings.
+		return nil
+	}
+	return []diag.Finding{checkFlushing(ctx, db), replicas}
 }
 
 // lostCommits ends a sentence about commits that a database can lose.
@@ -230,13 +247,13 @@ func checkBinaryLog(ctx context.Context, db *sql.DB) diag.Finding {
 			"if you have such handlers: set log_bin and sync_binlog = 1")
 }
 
-func checkReplication(ctx context.Context, db *sql.DB) diag.Finding {
+func checkSemiSync(ctx context.Context, db *sql.DB) diag.Finding {
 	var name, value string
 	err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS WHERE Value = 'ON' AND Variable_name IN "+
-		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status', 'wsrep_ready')").Scan(&name, &value)
+		"('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')").Scan(&name, &value)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return diag.Found("replicas", "neither semi-synchronous replication nor Galera is on").
+		return diag.Found("replicas", "semi-synchronous replication is off").
 			If(true, diag.Warning, "a failover to a replica can lose the latest "+lostCommits,
 				"if you fail over: SET GLOBAL rpl_semi_sync_source_enabled = 1 (MariaDB: rpl_semi_sync_master_enabled)")
 	case err != nil:

@@ -23,7 +23,7 @@ func (c *fakeConn) call(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if name == readTimeouts || strings.HasPrefix(name, "SET wait_timeout") {
+	if strings.Contains(name, engineIndex) || strings.HasPrefix(name, "SET wait_timeout") {
 		return c.errs[name]
 	}
 	c.calls = append(c.calls, name)
@@ -59,7 +59,7 @@ func (c *fakeConn) ExecContext(ctx context.Context, query string, _ []driver.Nam
 }
 
 func (c *fakeConn) QueryContext(ctx context.Context, query string, _ []driver.NamedValue) (driver.Rows, error) {
-	if query == readTimeouts {
+	if strings.Contains(query, engineIndex) {
 		return timeoutsRow{}, c.call(ctx, query)
 	}
 	var rows driver.Rows = fakeRows{conn: c}
@@ -112,7 +112,7 @@ func (r fakeRows) Next([]driver.Value) error {
 	return io.EOF
 }
 
-// timeoutsRow is the result of readTimeouts, with the types that servers and proxies use.
+// timeoutsRow is what session.read gets, with the types that servers and proxies use.
 type timeoutsRow struct{}
 
 func (timeoutsRow) Columns() []string { return make([]string, 4) }

@@ -20,7 +20,7 @@ const (
 	ShortestLockWait                 // for a row not at all on MariaDB; otherwise one second
 )
 
-// timeouts holds the values of the session variables in timeoutNames, in seconds.
+// timeouts holds the values of the session variables that an engine names.
 type timeouts [3]int64
 
 // These are the indexes of timeouts.
@@ -30,22 +30,31 @@ const (
 	idle
 )
 
-var timeoutNames = [...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}
+// engine describes how a kind of server limits its waits.
+type engine struct {
+	names           [3]string // the session variables of timeouts
+	shortRowLock    int64     // one second, in the unit of names[rowLock]; the other variables count seconds
+	shortestRowLock int64
+}
 
-// readTimeouts returns the timeouts, and the lowest row lock timeout that the server accepts. FOR UPDATE makes proxies
-// ask the primary.
-const readTimeouts = "SELECT @@innodb_lock_wait_timeout, @@lock_wait_timeout, @@wait_timeout," +
-	" IF(VERSION() LIKE '%MariaDB%', 0, 1) FOR UPDATE"
+var engines = [...]engine{
+	{[...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}, 1, 0}, // MariaDB
+	{[...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}, 1, 1}, // MySQL
+	{[...]string{"ob_trx_lock_timeout", "lock_wait_timeout", "wait_timeout"}, 1e6, 1e6},  // OceanBase
+}
+
+// engineIndex is an SQL expression for the server's index in engines.
+const engineIndex = "IF(VERSION() LIKE '%MariaDB%', 0, IF(VERSION() LIKE '%OceanBase%', 2, 1))"
 
 // session remembers the timeouts of a connection, so that they are read once, and set only when a statement needs other
 // values than the one before.
 type session struct {
 	conn fullConn
 
-	known         bool     // current is up to date
-	own           timeouts // what the server, the DSN or the user has set
-	current       timeouts
-	lowestRowLock int64
+	known   bool     // current is up to date
+	own     timeouts // what the server, the DSN or the user has set
+	current timeouts
+	engine  int64 // an index of engines
 
 	// A handler may save a timeout that we have set, and restore it later. So its changes end with its transaction.
 	setIn     *Tx // the transaction whose handler has set a timeout, or nil
@@ -55,14 +64,19 @@ type session struct {
 // changed reports whether the session has other timeouts than its own.
 func (s *session) changed() bool { return s.current != s.own || s.setIn != nil }
 
-// observe notes a statement that sets one of the timeouts, whose names all end in wait_timeout. If a handler sets a
+// observe notes a statement that sets one of the timeouts. If a handler sets a
 // lock timeout, t keeps that value for its remaining statements.
 func (s *session) observe(query string, t *Tx) {
 	verb, _ := cutWord(query)
 	if t == nil && (isAny(verb, "CALL", "EXECUTE") || strings.Contains(query, ";")) { // Its text does not tell.
 		s.known = false
 	}
-	if !isAny(verb, "SET") || !containsFold(query, "wait_timeout") {
+	if !isAny(verb, "SET") {
+		return
+	}
+	names := &engines[s.engine].names
+	setsLockWait := containsFold(query, names[rowLock]) || containsFold(query, names[tableLock])
+	if !setsLockWait && !containsFold(query, names[idle]) {
 		return
 	}
 	s.known = false
@@ -70,7 +84,7 @@ func (s *session) observe(query string, t *Tx) {
 		s.setIn = t
 		s.ownBefore = s.own
 	}
-	if t != nil && containsFold(query, "lock_wait_timeout") {
+	if t != nil && setsLockWait {
 		t.SetLockWait(OwnLockWait)
 	}
 }
@@ -103,9 +117,9 @@ func (s *session) set(ctx context.Context, wanted timeouts) error {
 		return nil
 	}
 	var assignments []string
-	for i, seconds := range wanted {
-		if seconds != s.current[i] {
-			assignments = append(assignments, timeoutNames[i]+" = "+strconv.FormatInt(seconds, 10))
+	for i, value := range wanted {
+		if value != s.current[i] {
+			assignments = append(assignments, engines[s.engine].names[i]+" = "+strconv.FormatInt(value, 10))
 		}
 	}
 	if _, err := s.conn.ExecContext(ctx, "SET "+strings.Join(assignments, ", "), nil); err != nil {
@@ -124,10 +138,10 @@ func (s *session) timeoutsFor(t *Tx) timeouts {
 	switch LockWait(t.lockWait.Load()) {
 	case OwnLockWait:
 	case ShortLockWait:
-		wanted[rowLock] = 1
+		wanted[rowLock] = engines[s.engine].shortRowLock
 		wanted[tableLock] = 1
 	case ShortestLockWait:
-		wanted[rowLock] = s.lowestRowLock
+		wanted[rowLock] = engines[s.engine].shortestRowLock
 		wanted[tableLock] = 1
 	}
 	return wanted
@@ -135,22 +149,31 @@ func (s *session) timeoutsFor(t *Tx) timeouts {
 
 // read asks the server for the timeouts. A value that differs from the one we have set is the user's, and is kept.
 func (s *session) read(ctx context.Context) error {
-	rows, err := s.conn.QueryContext(ctx, readTimeouts, nil)
+	names := engines[s.engine].names
+	// FOR UPDATE makes proxies ask the primary.
+	rows, err := s.conn.QueryContext(ctx, "SELECT @@"+strings.Join(names[:], ", @@")+", "+engineIndex+" FOR UPDATE", nil)
 	if err != nil {
 		return err
 	}
-	defer rows.Close() // If it fails, so does the next statement.
-	numbers, err := scanNumbers(rows, len(s.current)+1)
+	numbers, err := scanNumbers(rows, len(names)+1)
+	_ = rows.Close() // If it fails, so does the next statement.
 	if err != nil {
 		return err
 	}
-	for i, seconds := range s.current {
-		if numbers[i] != seconds {
+	index := numbers[len(names)]
+	if index < 0 || index >= int64(len(engines)) {
+		return errTimeouts
+	}
+	s.engine = index
+	if engines[index].names != names { // The first read of a connection cannot know the engine.
+		return s.read(ctx)
+	}
+	for i, value := range s.current {
+		if numbers[i] != value {
 			s.own[i] = numbers[i]
 			s.current[i] = numbers[i]
 		}
 	}
-	s.lowestRowLock = numbers[len(s.current)]
 	s.known = true
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 // statement with the context of [WithShortTimeouts] until [ShortTimeouts.End]. Only one goroutine may use it, on one
 // sql.Conn.
 type ShortTimeouts struct {
-	timeouts timeouts
-	conn     *watchedConn // nil until a connection has set the timeouts
-	failed   bool
+	idleTimeout int64
+	conn        *watchedConn // nil until a connection has set the timeouts
+	failed      bool
 }
 
 // shortKey is the context key under which ShortTimeouts passes through database/sql to the connection.
@@ -22,7 +22,7 @@ type shortKey struct{}
 // WithShortTimeouts returns a context whose statements wait at most a second for each lock. The server also closes
 // their connection if it hears nothing from this process for idleTimeout seconds.
 func WithShortTimeouts(ctx context.Context, idleTimeout int64) (context.Context, *ShortTimeouts) {
-	s := &ShortTimeouts{timeouts: timeouts{rowLock: 1, tableLock: 1, idle: idleTimeout}}
+	s := &ShortTimeouts{idleTimeout: idleTimeout}
 	return context.WithValue(ctx, shortKey{}, s), s
 }
 
@@ -49,7 +49,7 @@ func (s *ShortTimeouts) End() {
 		c.restoreTimeouts()
 	default:
 		c.lastReply = time.Now()
-		c.startTimer(s.timeouts[idle])
+		c.startTimer(s.idleTimeout)
 	}
 }
 
@@ -60,7 +60,8 @@ func (s *ShortTimeouts) apply(ctx context.Context, c *watchedConn) error {
 		return nil
 	}
 	if err == nil {
-		err = c.session.set(ctx, s.timeouts)
+		oneSecond := engines[c.session.engine].shortRowLock
+		err = c.session.set(ctx, timeouts{rowLock: oneSecond, tableLock: 1, idle: s.idleTimeout})
 	}
 	if err != nil {
 		c.broken = true
