@@ -12,6 +12,6 @@
 // skipped by name. For each case there is a deliberately wrong store that fails it: run
 // TestWrongStores of this package with -v to see them.
 //
-// The suite runs on one machine. Test in your driver that clocks of clients are never
-// compared, and what happens when the server restarts or fails over.
+// The suite runs on one machine, and passing it proves nothing about failovers. Test in your driver that the clocks of
+// clients are never compared, and what happens when the server restarts or fails over.
 package storetest
