@@ -31,9 +31,10 @@
 #
 # The servers write only to .services/ in this tree, and listen on loopback. Their ports begin at
 # DEDUP_SERVICES_PORT (name server +0, broker +9 +11 +12, Redis +20, cluster +30 to +35, master and
-# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, PostgreSQL +55, PgBouncer +56, Kafka +60 +61,
-# RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its proxy +90 +91), or at the first free block
-# from 21000 if that is not set. Servers that are already there are never touched.
+# replica +40 +41, sentinels +42 to +44, MariaDB +50, MySQL +51, SQL nodes +52 to +54, PostgreSQL +55,
+# PgBouncer +56, Galera +57 to +59 and +62 to +64, Kafka +60 +61, RocketMQ 4 +70 to +78, RocketMQ 5 +80 to +88, its
+# proxy +90 +91), or at the first free block from 21000 if that is not set. Servers that are already there are
+# never touched.
 set -euo pipefail
 if [ "$(uname)" = Linux ]; then export LC_ALL=C.UTF-8; else export LC_ALL=C; fi
 
@@ -67,6 +68,8 @@ unavailable() { say "$@"; exit 69; } # EX_UNAVAILABLE of sysexits.h
 . "$conf/mysql.sh"
 # shellcheck source=scripts/services/postgres.sh
 . "$conf/postgres.sh"
+# shellcheck source=scripts/services/clusters.sh
+. "$conf/clusters.sh"
 # shellcheck source=scripts/services/entry.sh
 . "$conf/entry.sh"
 
@@ -117,6 +120,8 @@ ports() {
   case $1 in
     cluster) seq $((base + 30)) $((base + 32)) ;;
     sentinel) seq $((base + 42)) $((base + 44)) ;;
+    galera | group) seq $((base + 52)) $((base + 54)) ;;
+    oceanbase) echo "$mysql_port" ;;
     # A broker also takes the port two below its own and the port above.
     broker4) printf '%s\n' $((namesrv4_port + 3)) $((namesrv4_port + 7)) ;;
     broker5) printf '%s\n' $((namesrv5_port + 3)) $((namesrv5_port + 7)) ;;
@@ -129,7 +134,8 @@ addresses() { ports "$1" | sed 's/^/127.0.0.1:/' | paste -s -d , -; }
 # members SERVICE prints the names of the service's processes. Each process has a data folder of that name.
 members() {
   case $1 in
-    cluster) echo cluster-{1,2,3} ;;
+    cluster | galera | group) echo "$1"-{1,2,3} ;;
+    oceanbase) echo seekdb relay ;;
     sentinel) echo master replica sentinel-{1,2,3} ;;
     broker4 | broker5) echo "$1"-{a,b} ;;
     *) echo "$1" ;;
@@ -155,7 +161,7 @@ works() { "works_${1%[0-9]}" "$1"; }
 reset_if_stopped() {
   local member
   case $1 in
-    cluster | sentinel | broker4 | broker5) ! any_alive "$1" || return 0 ;;
+    cluster | sentinel | broker4 | broker5 | galera | group | oceanbase) ! any_alive "$1" || return 0 ;;
     *) return 0 ;;
   esac
   for member in $(members "$1"); do rm -rf "${data:?}/$member"; done
@@ -177,7 +183,7 @@ within() {
 
 block_is_free() {
   local offset
-  for offset in 0 9 11 12 20 {30..35} {40..44} 50 51 55 56 60 61 {70..78} {80..88} 90 91; do
+  for offset in 0 9 11 12 20 {30..35} {40..44} {50..64} {70..78} {80..88} 90 91; do
     ! listening $(($1 + offset)) || return 1
   done
 }
@@ -376,7 +382,7 @@ down() {
   lock
   # The sentinels stop before the Redis master, so that they do not start a failover during the shutdown.
   ! is_selected redis-sentinel || stop sentinel-{1,2,3}
-  stop_selected kafka proxy5 broker broker{4,5} mariadb mysql pgbouncer
+  stop_selected kafka proxy5 broker broker{4,5} mariadb mysql galera group oceanbase pgbouncer
   stop_selected namesrv namesrv{4,5} sentinel cluster redis postgres
 }
 
@@ -433,8 +439,9 @@ pids() {
 # variables_of SERVICE prints the variables through which tests find the service, as NAME=VALUE without the prefix.
 variables_of() {
   case $1 in
-    redis | namesrv | kafka | mariadb | pgbouncer)
+    redis | namesrv | kafka | mariadb | pgbouncer | galera | oceanbase)
       echo "$1=$(addresses "$1")" | tr '[:lower:]' '[:upper:]' ;;
+    group) echo "GROUP_REPLICATION=$(addresses "$1")" ;;
     cluster) echo "REDIS_CLUSTER=$(addresses "$1")" ;;
     sentinel) printf '%s\n' "REDIS_SENTINEL=$(addresses "$1")" "REDIS_MASTER=$master_name" ;;
     broker) printf 'JAVA=%q\nJAVA_JARS=%q\n' "$(find_java)" "$open_lib" ;;
@@ -478,6 +485,9 @@ version_of() {
     postgres) echo "PostgreSQL $(postgres_version "$postgres_port")" ;;
     pgbouncer) [ -n "$entry" ] || "$pgbouncer" --version | sed -n 1p ;;
     mysql) echo "MySQL $(sql_version "$mysql_port" | cut -d - -f 1)" ;;
+    galera) echo "Galera ${entry#*-} on MariaDB $(sql_version "$(node_port 1)" | cut -d - -f 1)" ;;
+    group) echo "Group Replication on MySQL $(sql_version "$(node_port 1)")" ;;
+    oceanbase) echo "OceanBase seekdb $(sql_version "$mysql_port" | sed 's/.*-v//')" ;;
   esac
 }
 

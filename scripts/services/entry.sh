@@ -1,17 +1,20 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # this file shares its variables with services.sh
 # The servers of the version matrix for services.sh, which reads this file. An entry is named PRODUCT-VERSION.
 # RocketMQ comes from its makers' Maven artifacts, and MySQL, PostgreSQL, Redis and Valkey come from conda-forge.
+# clusters.sh has Galera, Group Replication and OceanBase.
 
 # select_entry ENTRY replaces the usual services with those of the entry, which get a folder and ports of their own.
 select_entry() {
-  [[ $1 =~ ^((mysql|redis|valkey|rocketmq|proxy|grpc)-[0-9]+\.|postgres-)[0-9]+(\.[0-9]+)*$ ]] ||
-    die "got '$1', want mysql, postgres, redis, valkey, rocketmq, proxy or grpc with a version, such as mysql-8.4"
+  local products='mysql|group-replication|oceanbase|redis|valkey|rocketmq|proxy|grpc'
+  [[ $1 =~ ^(($products)-[0-9]+\.|postgres-|galera-)[0-9]+(\.[0-9]+)*$ ]] ||
+    die "got '$1', want one of $products|postgres|galera with a version, such as mysql-8.4"
   data=$downloads/matrix/$1
-  conda_prefix=$downloads/$1
+  conda_prefix=$downloads/${1/group-replication/mysql}
   PATH=$conda_prefix/bin:$PATH
   unset DEDUP_SERVICES_PORT # that block of ports belongs to the usual services
   case $1 in
     mysql-*) services=(mysql) ;;
+    galera-* | group-* | oceanbase-*) services=("${1%%-*}") ;;
     postgres-*) services=(postgres pgbouncer) ;;
     redis-* | valkey-*) services=(redis cluster sentinel) ;;
     rocketmq-4.*) services=(namesrv4 broker4) managed_lib=$downloads/$1 ;;
@@ -23,6 +26,8 @@ select_entry() {
 fetch_entry() {
   case $entry in
     mysql-5.*) fetch_conda mysql ;;
+    group-*) fetch_conda mysql-server ;;
+    galera-* | oceanbase-*) "fetch_${entry%-*}" ;;
     postgres-*) fetch_conda postgresql; fetch_pgbouncer ;;
     rocketmq-*) fetch_rocketmq "$managed_lib" ;;
     proxy-* | grpc-*) fetch_rocketmq "$managed_lib" -Pproxy ;;
@@ -38,7 +43,7 @@ fetch_conda() {
     unavailable 'micromamba is not in PATH; get it as https://mamba.readthedocs.io describes under "Installation"'
   say "fetching $entry (once)"
   rm -rf "$conda_prefix"
-  download "$1 ${entry#*-} from conda-forge" \
-    micromamba create --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "$1=${entry#*-}"
+  download "$1 ${entry##*-} from conda-forge" \
+    micromamba create --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "$1=${entry##*-}"
   touch "$conda_prefix/complete"
 }

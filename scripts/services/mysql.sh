@@ -16,7 +16,8 @@ sql_user() { [ "$(id -u)" != 0 ] || echo --user=root; }
 launch_sql() {
   local name=$1 port=$2
   shift 2
-  echo 'CREATE DATABASE IF NOT EXISTS dedup;' >"$data/$name/init.sql"
+  # A node cannot join a group if its binary log has a transaction that the group does not know.
+  printf '%s\n' 'SET sql_log_bin = 0;' 'CREATE DATABASE IF NOT EXISTS dedup;' >"$data/$name/init.sql"
   # shellcheck disable=SC2046 # an empty result must not become an argument
   launch "$name" "$@" --bind-address=127.0.0.1 --port="$port" --socket= --skip-name-resolve $(sql_user) \
     --datadir="$data/$name/data" --tmpdir="$data/$name" --secure-file-priv="$data/$name" \
@@ -24,16 +25,20 @@ launch_sql() {
     --max-connections=500
 }
 
+# initialize_mariadb NAME creates the data folder of a server.
+initialize_mariadb() {
+  local part=$data/$1/data.part
+  [ ! -d "$data/$1/data" ] || return 0
+  rm -rf "$part"
+  # The path is relative, because mariadb-install-db cannot handle a space in it.
+  # shellcheck disable=SC2046 # an empty result must not become an argument
+  (cd "$data/$1" && logged mariadb-install mariadb-install-db --no-defaults --datadir=./data.part $(sql_user) \
+    --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve)
+  mv "$part" "$data/$1/data"
+}
+
 start_mariadb() {
-  local part=$data/mariadb/data.part
-  if [ ! -d "$data/mariadb/data" ]; then
-    rm -rf "$part"
-    # The path is relative, because mariadb-install-db cannot handle a space in it.
-    # shellcheck disable=SC2046 # an empty result must not become an argument
-    (cd "$data/mariadb" && logged mariadb-install mariadb-install-db --no-defaults --datadir=./data.part $(sql_user) \
-      --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve)
-    mv "$part" "$data/mariadb/data"
-  fi
+  initialize_mariadb mariadb
   launch_sql mariadb "$mariadb_port" mariadbd --no-defaults
 }
 
@@ -50,26 +55,34 @@ initialize_mysql() {
   mv "$part" "$conda_prefix/data"
 }
 
-start_mysql() {
-  [[ $entry == mysql-* ]] || die 'set DEDUP_SERVICES_ENTRY to a version of MySQL, such as mysql-8.4'
-  local part=$data/mysql/data.part
+# launch_mysql NAME PORT starts a server of the entry's version of MySQL.
+launch_mysql() {
+  local part=$data/$1/data.part
   local mysqld=("$conda_prefix/bin/mysqld" --no-defaults --lc-messages-dir="$conda_prefix/share/mysql")
   installed mariadb || install_packages mariadb-client-core
   initialize_mysql "${mysqld[@]}"
-  if [ ! -d "$data/mysql/data" ]; then
+  if [ ! -d "$data/$1/data" ]; then
     rm -rf "$part"
     cp -r "$conda_prefix/data" "$part"
-    mv "$part" "$data/mysql/data"
+    rm "$part/auto.cnf" # It has the server's UUID, which must be unique in a group.
+    mv "$part" "$data/$1/data"
   fi
-  launch_sql mysql "$mysql_port" "${mysqld[@]}" --loose-mysqlx=OFF
+  launch_sql "$1" "$2" "${mysqld[@]}" --loose-mysqlx=OFF
+}
+
+start_mysql() {
+  [[ $entry == mysql-* ]] || die 'set DEDUP_SERVICES_ENTRY to a version of MySQL, such as mysql-8.4'
+  launch_mysql mysql "$mysql_port"
+}
+
+# sql PORT STATEMENTS [DATABASE] prints the rows of the result. Newer clients require TLS unless they get --skip-ssl.
+sql() {
+  within "${sql_timeout:-5}" mariadb --no-defaults --protocol=tcp --host=127.0.0.1 --port="$1" --user=root --skip-ssl \
+    --batch --skip-column-names --execute="$2" "${@:3}"
 }
 
 # sql_version PORT prints the server's version, and fails until the database "dedup" exists.
-# Newer clients require TLS unless they get --skip-ssl.
-sql_version() {
-  within 5 mariadb --no-defaults --protocol=tcp --host=127.0.0.1 --port="$1" --user=root --skip-ssl \
-    --batch --skip-column-names --execute='SELECT VERSION()' dedup 2>/dev/null
-}
+sql_version() { sql "$1" 'SELECT VERSION()' dedup 2>/dev/null; }
 
 works_mariadb() { [[ $(sql_version "$mariadb_port") == *-MariaDB* ]]; }
 
