@@ -31,7 +31,7 @@ func (in *inspector) get(ctx context.Context, k store.Key) (store.Record, error)
 	where := newStatement("WHERE ")
 	in.table.addKey(where, in.table.keyValues(&c))
 	entries, err := readFromPrimary(ctx, in.pool, func(conn *sql.Conn) ([]entry, error) {
-		return in.readEntries(ctx, conn, "IFNULL(data, X'')", where.String())
+		return in.readEntries(ctx, conn, "IF(data IS NULL, X'', data)", where.String())
 	})
 	switch {
 	case err != nil:
