@@ -58,7 +58,7 @@ import (
 //
 // The second table also holds if a failure of the first table follows, because the Connector checks right after such a
 // query whether a transaction is open. If the handler calls Commit or Rollback, even a harmless query gets ErrUnknown.
-// If it then loses its connection and returns nil, the result is MaybeApplied unless we find the record.
+// A handler that loses its connection after such a query and returns nil gets MaybeApplied, unless we find its record.
 //
 // Two limits remain. If the query begins a new transaction, or itself meets a deadlock, a lock wait timeout, a lost
 // connection or the end of its context, then such a failure can hide writes that are committed without the record.

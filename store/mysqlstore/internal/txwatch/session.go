@@ -64,8 +64,8 @@ type session struct {
 // changed reports whether the session has other timeouts than its own.
 func (s *session) changed() bool { return s.current != s.own || s.setIn != nil }
 
-// observe notes a statement that sets one of the timeouts. If a handler sets a
-// lock timeout, t keeps that value for its remaining statements.
+// observe notes a statement that sets one of the timeouts. If a handler sets a lock timeout, t keeps that value for
+// its remaining statements.
 func (s *session) observe(query string, t *Tx) {
 	verb, _ := cutWord(query)
 	if t == nil && (isAny(verb, "CALL", "EXECUTE") || strings.Contains(query, ";")) { // Its text does not tell.
