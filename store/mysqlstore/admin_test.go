@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -91,6 +92,32 @@ func TestAHeartbeatNamesItsServerOrItsCluster(t *testing.T) {
 				t.Errorf("got the previous number %d from a lagging node, want 42", got.Before)
 			}
 		})
+	}
+}
+
+// It runs in real time, because fake time stops while the keep-alive timer waits for the connection.
+func TestAStatementEndsAfterAnotherNodeOfTheClusterHasTakenOver(t *testing.T) {
+	t.Parallel()
+	f := &fakeServer{t: t, used: map[string]int{}, script: script{
+		"UPDATE orders":    {silence{}},
+		"@@hostname":       {resultSet{{1, "7", "first", "3306", 0, nil}}, resultSet{{2, "8", "second", "3306", 1, nil}}},
+		"GLOBAL VARIABLES": {resultSet{{"group_replication_group_name", "3c4d-50"}}},
+		".STATISTICS": {resultSet{
+			{"PRIMARY", true, "scope", true, true, nil},
+			{"PRIMARY", true, "tag", true, true, nil},
+			{"PRIMARY", true, "id", true, true, nil},
+		}},
+	}}
+	f.s = over(t, poolOver(t, mysqlstore.Connector(f)), "records")
+	node := store.NewOwner()
+	sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: node, Number: 1})
+	ctx := contract.WithTxInfo(within(t, ample), contract.TxInfo{Lease: time.Second}) // It sends no keep-alive.
+	err := f.transact(ctx, func(tx *sql.Tx) error {
+		sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: node, Number: 2})
+		return errorOf(tx.ExecContext(ctx, "UPDATE orders"))
+	})
+	if want := "another server has taken over"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 

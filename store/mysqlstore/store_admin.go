@@ -110,7 +110,7 @@ func (s *Store) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store.Heart
 		}
 		return nil, s.pool.storeError("heartbeat", err)
 	}
-	s.pool.failovers.Observe(b.Run)
+	s.pool.failovers.Observe(b.Run + " " + b.Server) // Run is the same on all nodes of a cluster.
 	return []store.HeartbeatReply{b}, nil
 }
 
