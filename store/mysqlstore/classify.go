@@ -201,10 +201,11 @@ func errorNumber(err error) uint16 {
 func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
 func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
 
-// isRejection reports whether the server has answered with an error that is known to leave the data unchanged.
+// isRejection reports whether the server has answered with an error that is known to leave the data unchanged. A
+// deadlock does not count: Galera can also report one after it has lost contact with nodes that go on to commit.
 func isRejection(err error) bool {
 	r, known := serverErrors[errorNumber(err)]
-	return known && r.class != store.MaybeApplied
+	return known && r.class != store.MaybeApplied && !isDeadlock(err)
 }
 
 // isMultiRowRefusal reports whether the server has refused a statement that would work for a single row. That happens

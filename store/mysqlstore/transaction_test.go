@@ -69,7 +69,8 @@ func TestAFailedCommitIsUnknownUnlessItIsFoundOrRejected(t *testing.T) {
 		"the commit is killed":    {errKilled, []any{unwritten}, maybeApplied(errKilled)},
 		"a proxy loses the reply": {errProxy, []any{unwritten}, maybeApplied(errProxy)},
 		"a member leaves":         {errLeftGroup, []any{unwritten}, maybeApplied(errLeftGroup)},
-		"the commit conflicts":    {errDeadlock, []any{unwritten}, notApplied(errDeadlock)},
+		"the commit conflicts":    {errDeadlock, []any{unwritten}, maybeApplied(errDeadlock)},
+		"a backup blocks it":      {errLockWait, []any{unwritten}, notApplied(errLockWait)},
 		"the server is read-only": {errReadOnly, []any{errReadOnly}, notApplied(errReadOnly)},
 	} {
 		replies := script{"COMMIT": {c.commit}, sqlWritten: c.reads}
