@@ -123,7 +123,7 @@ func (x *transaction) observe(ctx context.Context) (_ txState, cause error) {
 func (x *transaction) observeRecord(ctx context.Context, state txState, cause error) (txState, error) {
 	switch {
 	case x.isStep(): // It has not written its record yet, and it always has a savepoint.
-	case state == txOpen && x.tx.MaybeRolledBack(): // The handler has ignored an error that we take for harmless.
+	case state == txOpen && x.tx.MaybeRolledBack(): // For example, the handler has ignored an error.
 		if err := x.checkRecord(ctx); err != nil {
 			return txFailed, err
 		}

@@ -88,6 +88,18 @@ func TestAFailedCommitIsUnknownUnlessItIsFoundOrRejected(t *testing.T) {
 	})
 }
 
+// On Group Replication, a savepoint can restart a transaction that another node has rolled back.
+func TestATransactionIsNotCommittedIfItsRecordIsGoneAfterASavepoint(t *testing.T) {
+	t.Parallel()
+	for _, statement := range []string{"SAVEPOINT mine", "DO 1", "CALL p()"} {
+		onFake(t, statement, script{sqlWritten: {unwritten}}, func(t *testing.T, f *fakeServer) {
+			err := f.transact(t.Context(), func(tx *sql.Tx) error { return errorOf(tx.Exec(statement)) })
+			fails(t, "transact", err, store.NotApplied)
+			f.wantSent("COMMIT", 0)
+		})
+	}
+}
+
 func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -98,7 +110,7 @@ func TestATransactionThatMeetsAFailoverClosesAllConnections(t *testing.T) {
 		"after the handler's error": {script{"RELEASE SAVEPOINT": {errReadOnly}, sqlWritten: {errReadOnly}}, errHandler, errHandler},
 		"before the commit":         {script{"RELEASE SAVEPOINT": {errReadOnly}}, nil, errReadOnly},
 		"in the commit":             {script{sqlWritten: {written}, "COMMIT": {mysql.ErrInvalidConn}}, nil, nil},
-		"after the commit":          {script{sqlWritten: {errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
+		"after the commit":          {script{sqlWritten: {written, errReadOnly, written}, "COMMIT": {errDeadlock}}, nil, nil},
 	} {
 		onFake(t, name, c.replies, func(t *testing.T, f *fakeServer) {
 			err := f.transact(t.Context(), func(tx *sql.Tx) error { return cmp.Or(call(tx), c.handler) })

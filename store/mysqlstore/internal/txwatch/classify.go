@@ -104,9 +104,3 @@ func containsFold(query, word string) bool {
 	}
 	return false
 }
-
-// leavesTxOpen reports whether a statement is known to leave the transaction open.
-func leavesTxOpen(query string) bool {
-	e := effectOf(query)
-	return e == keepsOpen || e == usesSavepoint
-}

@@ -251,27 +251,33 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 		return nil
 	case t.aborted.Load():
 		return errTxAborted
-	case t.shared.Load() && !leavesTxOpen(query):
-		t.aborted.Store(true)
-		return errMayEndTx
-	case !t.guarded.Load():
+	case !t.guarded.Load() && !t.shared.Load():
 		return nil
 	}
-	switch effectOf(query) {
-	case keepsOpen:
+	effect := effectOf(query)
+	switch {
+	case effect == keepsOpen:
 		return nil
-	case ends:
+	case t.shared.Load() && effect != usesSavepoint:
+		t.aborted.Store(true)
+		return errMayEndTx
+	case effect == ends:
 		t.refused.Store(true)
 		t.aborted.Store(true)
 		return errEndsTx
-	case mayHideDeadlock:
+	}
+	t.maybeRolledBack.Store(true) // Each remaining statement uses a savepoint, or makes us set one.
+	switch {
+	case t.shared.Load():
+		return nil
+	case effect == mayHideDeadlock:
 		t.unprobed = mayHideDeadlock
 		return nil
-	case mayEnd:
+	case effect == mayEnd:
 		t.sentUnknown.Store(true)
 		t.unprobed = mayEnd
-	case usesSavepoint: // Our savepoint must come first, because a rollback to an earlier one would remove it.
 	}
+	// Our savepoint must come before the handler's, because a rollback to an earlier one would remove it.
 	if t.hasSavepoint.Load() {
 		return nil
 	}
@@ -311,7 +317,7 @@ func (c *watchedConn) observe(err error) error {
 	if err == nil || c.state == nil || errors.Is(err, driver.ErrSkip) || err == io.EOF {
 		return err
 	}
-	c.state.failed.Store(true)
+	c.state.maybeRolledBack.Store(true)
 	if c.mayRollBack(err) {
 		c.state.aborted.Store(true)
 	}

@@ -41,9 +41,9 @@ type Tx struct {
 	aliveUntil  time.Time    // when the keep-alive statements end
 	lockWait    atomic.Int32 // a LockWait
 
-	watched atomic.Bool // the connection comes from Connector and reports errors here
-	failed  atomic.Bool // a statement has failed, so a rollback is possible
-	aborted atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
+	watched         atomic.Bool // the connection comes from Connector and reports errors here
+	maybeRolledBack atomic.Bool // see MaybeRolledBack
+	aborted         atomic.Bool // an error such as a deadlock has rolled back all or part of the transaction
 
 	guarded      atomic.Bool // Guard was called, and Release was not
 	shared       atomic.Bool // several messages share the transaction
@@ -138,14 +138,13 @@ func (t *Tx) Release(ctx context.Context) error {
 	if _, err := t.SQL.ExecContext(ctx, releaseSavepoint); err != nil {
 		return err
 	}
-	// The savepoint has proved that no statement has ended the transaction.
-	t.failed.Store(false)
-	t.sentUnknown.Store(false)
+	t.sentUnknown.Store(false) // The savepoint has proved that no statement has committed.
 	return nil
 }
 
-// MaybeRolledBack reports whether a statement has failed, and Release could not confirm that the transaction is open.
-func (t *Tx) MaybeRolledBack() bool { return t.failed.Load() }
+// MaybeRolledBack reports whether a statement has failed, or a savepoint was set. If Group Replication has rolled a
+// transaction back because of a conflict, a savepoint can silently start it again, without its earlier writes.
+func (t *Tx) MaybeRolledBack() bool { return t.maybeRolledBack.Load() }
 
 // MaybeCommitted reports whether the handler has sent a statement that can commit, such as CALL, and Release could not
 // confirm that the transaction is open.

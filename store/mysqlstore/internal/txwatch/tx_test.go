@@ -344,7 +344,8 @@ func TestASharedTransactionRefusesStatementsThatCouldEndIt(t *testing.T) {
 				if sent := slices.Contains(c.calls, query); !errors.Is(err, want) || sent != (want == nil) {
 					t.Errorf("%q: got %v and the calls %q, want %v", query, err, c.calls, want)
 				}
-				wantState(t, tx, state{aborted: want != nil})
+				usesSavepoint := want == nil && containsFold(query, "mine")
+				wantState(t, tx, state{maybeRolledBack: usesSavepoint, aborted: want != nil})
 			})
 		}
 	}
