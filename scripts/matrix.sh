@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Runs the version matrix: the tests that depend on a server or a driver, with other versions than test.sh uses.
 # The entry grpc-5.5.0 has the tests of the gRPC listener, which need RocketMQ's proxy and its SDK.
-# An entry that cannot be downloaded is "not run", and the others go on. Any other error is a failure. The last
-# lines have the verdict of each entry, and bin/matrix-results has the output of "go test -json".
+# The entries galera-4, group-replication-8.4 and oceanbase-1.4.0 run test/clusters, one engine at a time.
+# An entry that cannot be downloaded or isolated is "not run", and the others go on. Any other error is a failure. The
+# last lines have the verdict of each entry, and bin/matrix-results has the output of "go test -json".
 #
 #   scripts/matrix.sh                         all entries; those of the stores need micromamba
 #   scripts/matrix.sh mysql-8.0 redis-7.4     only these entries, which may name any version
@@ -23,7 +24,7 @@ if [[ ${1:-} = -* && $* != -write ]]; then
 fi
 
 entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
-  grpc-5.5.0)
+  grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 
@@ -49,6 +50,7 @@ usual_servers() {
   case $entry in
     mysql-*) if runs_everything_on_mysql; then echo "$stores rocketmq kafka"; else echo mariadb; fi ;;
     postgres-*) echo redis ;;
+    galera-* | group-* | oceanbase-*) echo rocketmq ;;
     lowest-drivers) echo "$stores rocketmq" ;;
     rocketmq-* | proxy-* | grpc-*) echo redis mariadb postgres prometheus ;;
   esac
@@ -132,6 +134,7 @@ test_entry() (
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
     postgres-*) run_tests TestContract go_test -parallel 4 ./test/postgres ;;
+    galera-* | group-* | oceanbase-*) run_tests 'TestContract/[^"]*/contract' go_test ./test/clusters ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
@@ -150,7 +153,7 @@ fetch_entries() {
     # shellcheck disable=SC2046 # one word for each server
     [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
-      mysql-* | grpc-* | lowest-drivers) busy_entries+=("$entry") ;;
+      mysql-* | grpc-* | lowest-drivers | galera-* | group-* | oceanbase-*) busy_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;
     esac
   done

@@ -41,6 +41,8 @@ func TestTheMatrixExcusesOnlyAFailedDownload(t *testing.T) {
 			`not run +redis-0.1 .*\n.*every entry must run`},
 		{"a server is downloaded and does not start", "scripts/matrix.sh redis-1.0 redis-0.1", false,
 			`not run +redis-0.1 .*\n(    .*\n)+FAIL +redis-1.0 .*`},
+		{"OceanBase cannot be isolated", "unshare() { false; }; export -f unshare; scripts/matrix.sh oceanbase-1.0", true,
+			`not run +oceanbase-1.0 .*network namespace.*`},
 		{"an entry is misspelt", "scripts/matrix.sh rdis-1.0", false, `FAIL +rdis-1.0 .*such as mysql-8.4`},
 	} {
 		t.Run(row.name, func(t *testing.T) {

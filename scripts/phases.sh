@@ -10,6 +10,7 @@ command -v go >/dev/null || { echo 'Go 1.26 or newer is not in PATH; see https:/
 
 # Each of these variables points the tests at a server of the version matrix. Only the entry for it may set it.
 unset DEDUP_TEST_MYSQL DEDUP_TEST_ROCKETMQ4 DEDUP_TEST_ROCKETMQ5_PROXY DEDUP_SERVICES_ENTRY
+unset DEDUP_TEST_GALERA DEDUP_TEST_GROUP_REPLICATION DEDUP_TEST_OCEANBASE
 
 # The drivers for PostgreSQL read variables such as PGOPTIONS, which are not meant for tests.
 # shellcheck disable=SC2086 # one word for each variable

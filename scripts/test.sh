@@ -14,6 +14,7 @@
 #     long brokers          the listeners on RocketMQ and Kafka
 #     long tool             dedupctl in every incident, and the test of pairs
 #     long mysql            every test that depends on the SQL server, on MySQL 8.4
+#     long clusters         the MySQL store on Galera, Group Replication and OceanBase, with kills of their nodes
 #     long versions         other versions of the stores and the drivers; see matrix.sh
 #     long rocketmq-4       the listener and dedupctl on RocketMQ 4.9
 #     long proxy            the same through RocketMQ 5's proxy

@@ -16,9 +16,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [engine, stores, chaos, transactions, kills, brokers, tool, mysql, versions, rocketmq-4, proxy, grpc, stalls]
+        part: [engine, stores, chaos, transactions, kills, brokers, tool, mysql, clusters, versions, rocketmq-4, proxy, grpc, stalls]
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      options: ${{ matrix.part == 'clusters' && '--privileged' || '' }} # for OceanBase's network namespace
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y ca-certificates

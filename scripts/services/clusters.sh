@@ -74,9 +74,12 @@ isolated=(unshare --map-root-user --net bash -ec 'ip link set lo up; ip link add
 
 fetch_oceanbase() {
   local folder=${seekdb_files%/*}
+  local reason='cannot create the network namespace that keeps OceanBase off the network'
+  unshare --map-root-user --net true || unavailable "$reason" # before anything is installed
   installed mariadb ip socat || install_packages mariadb-client-core iproute2 socat
-  "${isolated[@]}" true || unavailable 'cannot create the network namespace that keeps OceanBase off the network'
+  "${isolated[@]}" true || unavailable "$reason"
   [ ! -d "$folder" ] || return 0
+  python3 -m pip --version &>/dev/null || install_packages python3-pip
   say "fetching $entry (about 150 MB, once)"
   rm -rf "$folder.part"
   download "pylibseekdb ${entry#*-} from PyPI" \

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # test.sh, phases.sh and full.sh set what is not set here
 # The long tier of test.sh, which reads this file. Each part takes at most 45 minutes on two cores.
 
-long_parts='engine stores chaos transactions kills brokers tool mysql versions rocketmq-4 proxy grpc stalls'
+long_parts='engine stores chaos transactions kills brokers tool mysql clusters versions rocketmq-4 proxy grpc stalls'
 
 # The first seven parts run the long forms of the tests. A package belongs to the first part whose pattern it matches.
 part_of_package() {
@@ -19,6 +19,7 @@ part_of_package() {
 entries_of_part() {
   case $1 in
     mysql) echo mysql-8.4 ;;
+    clusters) echo galera-4 group-replication-8.4 oceanbase-1.4.0 ;;
     versions) echo mysql-5.7 mysql-9.6 lowest-drivers redis-8.8 valkey-9.1 postgres-18 ;;
     rocketmq-4) echo rocketmq-4.9.5 ;;
     proxy) echo proxy-5.5.0 ;;

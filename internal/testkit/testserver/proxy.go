@@ -28,11 +28,12 @@ type Proxy struct {
 
 	roundTrips atomic.Int64
 
-	mu     sync.Mutex // guards all below
-	target string
-	listen net.Listener
-	conns  map[net.Conn]struct{}
-	faults faults
+	mu      sync.Mutex // guards all below
+	targets []string   // New connections take them in turn.
+	dialed  int
+	listen  net.Listener
+	conns   map[net.Conn]struct{}
+	faults  faults
 }
 
 type faults struct {
@@ -51,7 +52,7 @@ type faults struct {
 func NewProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
 	p := &Proxy{
-		t: t, addr: loopback(freePort(t)), target: target,
+		t: t, addr: loopback(freePort(t)), targets: []string{target},
 		done: make(chan struct{}), conns: map[net.Conn]struct{}{},
 	}
 	p.open()
@@ -83,11 +84,12 @@ func (p *Proxy) CutRepliesWith(text string, n int) {
 // CutsLeft returns how many replies the proxy has yet to cut.
 func (p *Proxy) CutsLeft() int { return p.current().cut }
 
-// Redirect sends new connections to another server, as a load balancer does after a failover.
-func (p *Proxy) Redirect(target string) {
+// Redirect sends new connections to another server, as a load balancer does after a failover. Several servers get them
+// in turn.
+func (p *Proxy) Redirect(targets ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.target = target
+	p.targets = targets
 }
 
 // BreakReplies cuts the next n replies in the middle: the client gets the first half, then
@@ -206,7 +208,8 @@ func (p *Proxy) serve(client net.Conn) {
 		return
 	}
 	p.mu.Lock()
-	target := p.target
+	target := p.targets[p.dialed%len(p.targets)]
+	p.dialed++
 	p.mu.Unlock()
 	server, err := net.Dial("tcp", target)
 	if err != nil {

@@ -1,0 +1,131 @@
+//go:build unix
+
+package clusters
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/storetest"
+)
+
+func TestContract(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		onUserPool, db := d.onUserPool(d.node(0), func(*mysql.Config) {})
+		for name, s := range map[string]store.Store{"Open": d.open(d.node(0)), "the user's pool": onUserPool} {
+			t.Run(name, func(t *testing.T) {
+				storetest.Run(t, storetest.Harness{New: func(testing.TB) store.Store { return s }, Hooks: hooks(db)})
+			})
+		}
+	})
+}
+
+// hooks find the row of a key with the query for scopes from the package comment of mysqlstore.
+func hooks(db *sql.DB) storetest.Hooks {
+	set := func(change string) func(context.Context, store.Store, store.Key) error {
+		return func(ctx context.Context, _ store.Store, k store.Key) error {
+			var scope string
+			err := db.QueryRowContext(ctx, "SELECT id FROM dedup_record WHERE scope = X'0000000000000000' AND data = ?",
+				fmt.Sprintf("%q %q", k.Application, k.Topic)).Scan(&scope)
+			if err != nil {
+				return err
+			}
+			_, err = db.ExecContext(ctx, "UPDATE dedup_record SET "+change+" WHERE scope = UNHEX(?) AND tag = ? AND id = ?",
+				scope, k.Tag, k.ID)
+			return err
+		}
+	}
+	return storetest.Hooks{Corrupt: set("status = 'METADATA'"), Persist: set("expire_time = 9223372036854775807")}
+}
+
+func TestConsumersStartAtTheSameMoment(t *testing.T) {
+	start := func(ctx context.Context, dsn, table string) error {
+		ctx, cancel := context.WithTimeout(ctx, wait.Limit)
+		defer cancel()
+		s, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{Table: table})
+		if err != nil {
+			return err
+		}
+		return errors.Join(s.Check(ctx), s.Close())
+	}
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		for round := range 6 {
+			table := fmt.Sprint("records_", round)
+			var consumers sync.WaitGroup
+			for i := range 6 {
+				node := i * (round % 2) // Every other round uses only the first node.
+				consumers.Go(func() {
+					if err := start(t.Context(), d.dsn(d.node(node)), table); err != nil {
+						t.Errorf("round %d, consumer %d: %v", round, i, err)
+					}
+				})
+			}
+			consumers.Wait()
+			must(t, start(t.Context(), d.dsn(d.node(round)), table))
+		}
+	})
+}
+
+// heartbeatCounter counts the heartbeats that each server has answered.
+type heartbeatCounter struct {
+	*mysqlstore.Store
+	servers tally
+}
+
+func (c *heartbeatCounter) Heartbeat(ctx context.Context, h store.Heartbeat) ([]store.HeartbeatReply, error) {
+	replies, err := c.Store.Heartbeat(ctx, h)
+	for _, reply := range replies {
+		c.servers.add(reply.Server, 1)
+	}
+	return replies, err
+}
+
+func TestOnlyARealLossRaisesAnAlarmBehindALoadBalancer(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		d.createTable("lagging", "n INT PRIMARY KEY")
+		balancer := testserver.NewProxy(t, d.node(0))
+		s, db := d.onUserPool(balancer.Addr(), func(*mysql.Config) {})
+		balancer.Redirect(d.nodes...)
+		db.SetMaxIdleConns(0) // Each heartbeat gets a new connection, and so the next node.
+		counter := &heartbeatCounter{Store: s}
+		g, err := dedup.New(counter, dedup.Options{Logger: slog.New(slog.DiscardHandler), CallTimeout: 3 * time.Second})
+		must(t, err)
+		var watcher sync.WaitGroup
+		watcher.Go(func() { _ = g.Watch(t.Context(), "shop") }) // It fails only without an application.
+		t.Cleanup(watcher.Wait)
+
+		staysHealthy := func(nodes, heartbeats int) {
+			wait.Until(t, fmt.Sprint(nodes, " nodes have answered ", heartbeats, " heartbeats"), func() bool {
+				must(t, g.Healthy())
+				return counter.servers.keys(heartbeats) >= nodes
+			})
+		}
+		staysHealthy(len(d.nodes), 2)
+		if len(d.nodes) > 1 {
+			release := d.holdBack(1)
+			staysHealthy(1, 5)
+			release()
+		}
+		staysHealthy(len(d.nodes), 6)
+
+		admin := d.connect(0)
+		wait.Until(t, "the loss is noticed", func() bool {
+			_, _ = admin.Exec("DELETE FROM dedup_record") // It may conflict with a heartbeat on another node.
+			var loss dedup.Loss
+			return errors.As(g.Healthy(), &loss) && loss.Certain()
+		})
+	})
+}
