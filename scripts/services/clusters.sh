@@ -43,6 +43,13 @@ works_galera() {
   on_every_node galera "SHOW STATUS LIKE 'wsrep_local_state_comment'" $'wsrep_local_state_comment\tSynced'
 }
 
+# is_in_group PORT reports whether a running node lists the node with this port as a member.
+is_in_group() {
+  local port query="SELECT 1 FROM performance_schema.replication_group_members WHERE member_port = $1"
+  for port in $(ports group); do [ -z "$(sql "$port" "$query" 2>/dev/null)" ] || return 0; done
+  return 1
+}
+
 # start_group NODE starts a node of Group Replication, and lets it create the group if no node runs, or else join it.
 start_group() {
   local port bootstrap=ON until=$((SECONDS + start_timeout))
@@ -54,6 +61,8 @@ start_group() {
     --group-replication-{enforce-update-everywhere-checks=ON,communication-stack=MYSQL,recovery-get-public-key=ON}
     --group-replication-{local-address="127.0.0.1:$port",group-seeds="$(addresses group)"}
     --group-replication-message-cache-size=128M)
+  # If a killed node returns before the others have expelled it, they can block each other forever.
+  while is_in_group "$port" && [ $SECONDS -lt $until ]; do sleep 0.5; done
   launch_mysql "$1" "$port"
   until sql_version "$port" >/dev/null; do
     if ! alive "$1" || [ $SECONDS -ge $until ]; then return 0; fi # await reports it
