@@ -276,12 +276,12 @@ func (s *shop) ship() {
 }
 
 // wantOneRowEach checks that every node has exactly one row for each of the orders.
-func (s *shop) wantOneRowEach(orders int) {
-	for i := range s.nodes {
-		rows := count(s.t, s.connect(i), "SELECT COUNT(*) FROM orders")
-		different := count(s.t, s.connect(i), "SELECT COUNT(DISTINCT id) FROM orders")
+func (d *database) wantOneRowEach(orders int) {
+	for i := range d.nodes {
+		rows := count(d.t, d.connect(i), "SELECT COUNT(*) FROM orders")
+		different := count(d.t, d.connect(i), "SELECT COUNT(DISTINCT id) FROM orders")
 		if rows != orders || different != orders {
-			s.t.Errorf("node %d: got %d rows for %d orders, want %d of both", i, rows, different, orders)
+			d.t.Errorf("node %d: got %d rows for %d orders, want %d of both", i, rows, different, orders)
 		}
 	}
 }
@@ -326,7 +326,9 @@ func (c *tally) total() (n int) {
 
 func execute(t *testing.T, db *sql.DB, statement string) {
 	t.Helper()
-	_, err := db.Exec(statement)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit) // A broken cluster blocks every write.
+	defer cancel()
+	_, err := db.ExecContext(ctx, statement)
 	must(t, err)
 }
 

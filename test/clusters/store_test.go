@@ -129,3 +129,39 @@ func TestOnlyARealLossRaisesAnAlarmBehindALoadBalancer(t *testing.T) {
 		})
 	})
 }
+
+// A write through another node aborts an open transaction. After a harmless statement, Group Replication would commit
+// the rest of that transaction, and the other nodes would leave the group. So this test comes late.
+func TestATransactionThatAnotherNodeHasAbortedIsNotCommitted(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		if len(d.nodes) == 1 {
+			t.Skip("SKIPPED: there is no other node")
+		}
+		d.createTable("accounts", "n INT PRIMARY KEY")
+		d.createTable("orders", "n INT AUTO_INCREMENT PRIMARY KEY, id VARCHAR(32) NOT NULL")
+		g, err := dedup.New(d.open(d.node(0)), dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+		must(t, err)
+		runs := 0
+		handler := func(ctx context.Context, tx *sql.Tx) error {
+			runs++
+			if runs == 1 {
+				_, err := tx.ExecContext(ctx, "INSERT INTO accounts VALUES (1)")
+				must(t, err)
+				execute(t, d.connect(1), "INSERT INTO accounts VALUES (1)")
+				count(t, d.connect(0), "SELECT COUNT(*) FROM accounts") // This waits until the node has applied the write.
+				_, _ = tx.ExecContext(ctx, "DO 1")                      // The handler ignores its error, if there is one.
+			}
+			_, err := tx.ExecContext(ctx, "INSERT INTO orders (id) VALUES ('A1')")
+			return err
+		}
+		k := store.Key{Application: "shop", Topic: "orders", ID: "A1"}
+		wait.Until(t, "the order is done", func() bool {
+			outcome, _ := g.DoTx(t.Context(), k, dedup.Policy{}, handler) // The first run fails.
+			return outcome.Finished()
+		})
+		if runs != 2 {
+			t.Errorf("got %d runs, want the aborted one and one more", runs)
+		}
+		d.wantOneRowEach(1)
+	})
+}
