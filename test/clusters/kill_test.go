@@ -80,7 +80,8 @@ var kinds = []struct {
 // Each of three consumers writes through its own node, and gets every order at about the same time as the others. For
 // each kind of handler, another node is killed. Its consumer goes on through the next node.
 func TestNoOrderIsLostWhenANodeIsKilled(t *testing.T) {
-	const orders, consumers = 1000, 3
+	const orders = 1000
+	const consumers = 3
 	for victim, kind := range kinds {
 		t.Run(kind.name, func(t *testing.T) {
 			onEveryEngine(t, func(t *testing.T, d *database) {
