@@ -202,7 +202,7 @@ func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
 func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
 
 // isRejection reports whether the server has answered with an error that is known to leave the data unchanged. A
-// deadlock does not count: Galera can also report one after it has lost contact with nodes that go on to commit.
+// deadlock does not count: a Galera node can report one after losing contact with the others, which may still commit.
 func isRejection(err error) bool {
 	r, known := serverErrors[errorNumber(err)]
 	return known && r.class != store.MaybeApplied && !isDeadlock(err)

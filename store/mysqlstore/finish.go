@@ -262,7 +262,7 @@ func (x *transaction) checkRecord(ctx context.Context) error {
 	return err
 }
 
-// committed does the check of hasWritten outside the transaction. On a single server, its locking read first waits
+// committed is like hasWritten, but runs outside the transaction. On a single server, its locking read first waits
 // for the transaction to end.
 func (x *transaction) committed(ctx context.Context) (bool, error) {
 	return readFromPrimary(ctx, x.pool, func(conn *sql.Conn) (bool, error) { return x.hasWritten(ctx, conn) })

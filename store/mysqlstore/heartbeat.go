@@ -136,8 +136,8 @@ func (h *heartbeats) readReply(ctx context.Context, conn *sql.Conn, own, loss *c
 
 // lockedNumber returns the sequence number in a heartbeat row, or 0, and locks the row.
 //
-// A node of a cluster may not have applied the previous heartbeat yet, which looks like a loss. The lock makes the
-// transaction conflict with that heartbeat, so it commits only if the number is up to date.
+// A node of a cluster may not have applied the previous heartbeat yet, which looks like data loss. With the lock,
+// our transaction conflicts with that heartbeat, so ours commits only if the number that we read is current.
 func (h *heartbeats) lockedNumber(ctx context.Context, conn *sql.Conn, c *call) (number int64, err error) {
 	q := newStatement("SELECT fencing_token FROM " + h.table.quotedName() + " WHERE expire_time > " + now + " AND ")
 	h.table.addKey(q, h.table.keyValues(c))

@@ -14,8 +14,8 @@ import (
 // read would also reach the primary, but would wait for other transactions.
 const beginOnPrimary = "START TRANSACTION READ WRITE"
 
-// noChain keeps the session's completion_type from applying to a COMMIT or ROLLBACK. OceanBase has neither that setting
-// nor this syntax, which it accepts only inside an executable comment.
+// noChain keeps the session's completion_type from applying to a COMMIT or ROLLBACK. OceanBase ignores that setting,
+// and rejects this clause unless it is inside an executable comment.
 const noChain = " /*! AND NO CHAIN NO RELEASE */"
 
 // onPrimary calls read inside a transaction on conn, so that proxies send the queries of read to the primary.

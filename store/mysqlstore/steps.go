@@ -41,7 +41,7 @@ func (s *stepStore) saveStatement(calls []*call) *statement {
 	for i, c := range calls {
 		q.separate(i, " OR ")
 		s.table.addOwned(q, c)
-		// The first eight digits are the version. OceanBase can take the X'' in an IFNULL for three characters.
+		// The first eight digits are the version. Inside IFNULL, OceanBase can misread X'' as three characters.
 		q.add(" AND (data IS NULL OR LEFT(data, 8) < ?)", []byte(c.steps[:8]))
 	}
 	q.add(fragments[2])

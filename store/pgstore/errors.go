@@ -69,8 +69,8 @@ func isConflict(err error) bool { return hasState(err, "40001", "40P01", "55P03"
 // READ WRITE of lib/pq, and to any statement under SERIALIZABLE.
 func isReadOnly(err error) bool { return hasState(err, "25006", "0A000") }
 
-// isRejection reports whether the server has answered a COMMIT with an error after which it has rolled back, such as
-// one that a trigger raises. Errors of the connection, the operator or the system can also follow a commit.
+// isRejection reports whether the server has answered a COMMIT with an error that implies a rollback, such as one
+// that a trigger raises. Connection, operator intervention and system errors do not count: they can follow a commit.
 func isRejection(err error) bool {
 	return sqlState(err) != "" && !hasState(err, "08", "40003", "57", "58", "XX")
 }

@@ -266,7 +266,7 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 		t.aborted.Store(true)
 		return errEndsTx
 	}
-	t.maybeRolledBack.Store(true) // Each remaining statement uses a savepoint, or makes us set one.
+	t.maybeRolledBack.Store(true) // Any statement that gets here uses a savepoint or makes us set one.
 	switch {
 	case t.shared.Load():
 		return nil

@@ -20,7 +20,7 @@ const (
 	ShortestLockWait                 // for a row not at all on MariaDB; otherwise one second
 )
 
-// timeouts holds the values of the session variables that an engine names.
+// timeouts holds one value for each variable in engine.names.
 type timeouts [3]int64
 
 // These are the indexes of timeouts.
@@ -32,7 +32,7 @@ const (
 
 // engine describes how a kind of server limits its waits.
 type engine struct {
-	names           [3]string // the session variables of timeouts
+	names           [3]string // the names of the timeout variables
 	shortRowLock    int64     // one second, in the unit of names[rowLock]; the other variables count seconds
 	shortestRowLock int64
 }
