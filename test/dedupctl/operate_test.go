@@ -135,7 +135,7 @@ func TestTheDoctorFindsBadStoresAndSettings(t *testing.T) {
 		binlog = `ok +binlog: log_bin is true`
 	}
 	fixture{file: f}.answers(t, "doctor --verbose", `problem +mysql: .*no primary key`, "ADD PRIMARY KEY", `ok +clock`,
-		`ok +persistence`, "neither semi", binlog)
+		`ok +persistence`, "semi-synchronous replication is off", binlog)
 }
 
 // inMySQL is inUse with a table of its own, and a way to run statements.
