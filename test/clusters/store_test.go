@@ -79,6 +79,37 @@ func TestConsumersStartAtTheSameMoment(t *testing.T) {
 	})
 }
 
+// OceanBase ignores innodb_lock_wait_timeout, and has a variable of its own.
+func TestOnlyTheStoresStatementsHaveAShortLockTimeout(t *testing.T) {
+	const timeouts = "SHOW VARIABLES WHERE Variable_name IN ('innodb_lock_wait_timeout', 'ob_trx_lock_timeout')" +
+		" AND Value IN ('1', '1000000')"
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		s := d.open(d.node(0))
+		k := store.Key{Application: "shop", Topic: "orders", ID: "A1"}
+		request := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
+		_, err := s.Transact(t.Context(), request, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			var name, value string
+			if err := tx.QueryRowContext(ctx, timeouts).Scan(&name, &value); !errors.Is(err, sql.ErrNoRows) {
+				t.Errorf("in the handler: got %s = %s, %v, want the server's timeout", name, value, err)
+			}
+			ctx, cancel := context.WithTimeout(ctx, 8*time.Second) // OceanBase ends any statement after 10 seconds.
+			defer cancel()
+			duplicate := store.TxRequest{Key: k, Owner: store.NewOwner(), Retention: time.Hour}
+			result, err := s.Transact(ctx, duplicate, func(context.Context, *sql.Tx, int) error { return nil })
+			if err != nil || result.State != store.Busy {
+				t.Errorf("a duplicate's transaction: got %v, %v, want %v", result.State, err, store.Busy)
+			}
+			claims := []store.Claim{{Key: k, Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour}}
+			s.Claim(ctx, claims)
+			if c := claims[0]; c.Err != nil || c.Result.State != store.Busy {
+				t.Errorf("a duplicate's claim: got %v, %v, want %v", c.Result.State, c.Err, store.Busy)
+			}
+			return nil
+		})
+		must(t, err)
+	})
+}
+
 // heartbeatCounter counts the heartbeats that each server has answered.
 type heartbeatCounter struct {
 	*mysqlstore.Store
