@@ -49,6 +49,7 @@ const (
 	erSafeUpdates      = 1175
 	erNoIndex          = 1176
 	erNeedsPrimaryKey  = 3750
+	erGroupRollback    = 3101
 )
 
 // serverErrors classifies MySQL errors by their number. Every statement of this package is its own
@@ -64,7 +65,7 @@ var serverErrors = map[uint16]struct {
 	1021:              {store.NotApplied, false},  // disk full
 	1114:              {store.NotApplied, false},  // table full
 	1180:              {store.MaybeApplied, true}, // error during commit
-	3101:              {store.MaybeApplied, true}, // Group Replication: a conflict, or the member has left its group
+	erGroupRollback:   {store.MaybeApplied, true}, // Group Replication: a conflict, or the member has left its group
 	1037:              {store.NotApplied, false},  // out of memory
 	1041:              {store.NotApplied, false},
 	1038:              {store.NotApplied, false}, // out of sort memory

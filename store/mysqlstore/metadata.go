@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
@@ -33,11 +34,22 @@ func (m *metadataStore) put(ctx context.Context, items []store.Metadata) error {
 		}
 		slices.Sort(rows) // Two statements that lock rows in different orders can deadlock.
 		fragments := m.table.statements.putMetadata
-		if _, err := m.pool.exec(ctx, newStatement(fragments[0]+strings.Join(rows, ",")+fragments[1])); err != nil {
+		if err := m.write(ctx, newStatement(fragments[0]+strings.Join(rows, ",")+fragments[1])); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// write retries conflicts until ctx ends. All consumers write the same items, and Group Replication rejects a write
+// until the node has applied the other nodes' writes to that row.
+func (m *metadataStore) write(ctx context.Context, q *statement) error {
+	for try := 0; ; try++ {
+		_, err := m.pool.exec(ctx, q)
+		if errorNumber(err) != erGroupRollback || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
+			return err
+		}
+	}
 }
 
 func (m *metadataStore) get(ctx context.Context, groups []string) ([]store.Metadata, error) {

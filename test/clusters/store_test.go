@@ -51,16 +51,18 @@ func hooks(db *sql.DB) storetest.Hooks {
 	return storetest.Hooks{Corrupt: set("status = 'METADATA'"), Persist: set("expire_time = 9223372036854775807")}
 }
 
-func TestConsumersStartAtTheSameMoment(t *testing.T) {
-	start := func(ctx context.Context, dsn, table string) error {
-		ctx, cancel := context.WithTimeout(ctx, wait.Limit)
-		defer cancel()
-		s, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{Table: table})
-		if err != nil {
-			return err
-		}
-		return errors.Join(s.Check(ctx), s.Close())
+// start does with the store what a consumer does when it starts.
+func start(ctx context.Context, dsn, table string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.Limit)
+	defer cancel()
+	s, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{Table: table})
+	if err != nil {
+		return err
 	}
+	return errors.Join(s.Check(ctx), s.Close())
+}
+
+func TestConsumersStartAtTheSameMoment(t *testing.T) {
 	onEveryEngine(t, func(t *testing.T, d *database) {
 		for round := range 6 {
 			table := fmt.Sprint("records_", round)
@@ -76,6 +78,24 @@ func TestConsumersStartAtTheSameMoment(t *testing.T) {
 			consumers.Wait()
 			must(t, start(t.Context(), d.dsn(d.node(round)), table))
 		}
+	})
+}
+
+// The first claim in a topic saves the topic's name. A node that lags does not see that row, and writes it again.
+func TestAConsumerStartsOnANodeThatLags(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		if len(d.nodes) == 1 {
+			t.Skip("SKIPPED: there is no other node")
+		}
+		first := d.open(d.node(0))
+		d.createTable("lagging", "n INT PRIMARY KEY")
+		release := d.holdBack(1)
+		for n := range 8 { // These commits occupy all the threads with which the node applies commits.
+			execute(t, d.connect(0), fmt.Sprintf("INSERT INTO lagging VALUES (%d)", n+2))
+		}
+		must(t, first.Check(t.Context()))
+		defer time.AfterFunc(3*time.Second, release).Stop() // A Galera node commits nothing until it has caught up.
+		must(t, start(t.Context(), d.dsn(d.node(1)), ""))
 	})
 }
 
