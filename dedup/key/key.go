@@ -62,7 +62,7 @@ func JSON(path string) *Extractor {
 	}
 	return builtin("json:"+path, func(m *Message) (string, error) {
 		if len(m.Body) > 0 && !validJSON(m.Body) {
-			return "", fmt.Errorf("key.JSON %s: the body is not JSON", path)
+			return "", fmt.Errorf("key.JSON %s: the body is not JSON: fix the producer, or change this setting", path)
 		}
 		return scalar(path, gjson.GetBytes(m.Body, path)) // the result does not point into the body
 	})
