@@ -106,24 +106,42 @@ func TestABusyMessageOnItsLastDeliveryWaitsForItsKey(t *testing.T) {
 
 // The last wait, half of ConsumeTimeout, ends during the grace period before a takeover, and no producer can republish.
 func TestAMessageOnItsLastDeliveryOutlastsTheGracePeriod(t *testing.T) {
-	for name, failing := range map[string]bool{"a healthy store": false, "other calls keep failing": true} {
+	for name, c := range map[string]struct {
+		ids     []string // The orders 1 and 3 have a claim that expires.
+		wrapped bool
+		failing bool
+	}{
+		"a healthy store":                 {ids: []string{"1"}},
+		"other calls keep failing":        {ids: []string{"1"}, failing: true},
+		"a batch":                         {ids: []string{"1", "2", "3"}},
+		"a batch with a wrapped callback": {ids: []string{"1", "2", "3"}, wrapped: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o := listener.Options{MaxReconsumeTimes: 3, ConsumeTimeout: 8 * time.Second}
+				o := listener.Options{MaxReconsumeTimes: 3, ConsumeTimeout: 8 * time.Second, BatchSize: len(c.ids)}
 				o.Policy = dedup.Policy{Lease: 3 * time.Second, MaxConsumeTime: 3 * time.Second, OnStoreDown: dedup.RetryLater}
 				r := newFixtureOn(t, o, func(s *memstore.Store) store.Store { return failsOneKey{s} })
 				claimFor(t, r.store, "1", 2*time.Second)
+				claimFor(t, r.store, "3", 3*time.Second)
 				cb := r.Each(r.handler())
+				if c.wrapped {
+					cb = r.Wrap(r.callback())
+				}
 				others, stop := context.WithCancel(t.Context())
 				defer stop()
 				go func() {
-					for failing && others.Err() == nil {
+					for c.failing && others.Err() == nil {
 						_, _ = cb(others, orders("fails")...)
 						sleep.For(others, time.Second)
 					}
 				}()
+				var batch []*primitive.MessageExt
+				for _, id := range c.ids {
+					batch = append(batch, delivered("orders", id, 2))
+				}
 				start := time.Now()
-				want(t, cb, success, 0, delivered("orders", "1", 2))
+				want(t, cb, success, 0, batch...)
+				r.wantRan(t, c.ids...)
 				if took := time.Since(start); took < 5*time.Second || took > 12*time.Second {
 					t.Errorf("took the key over after %v, want that in the second wait, after the grace period of 5s", took)
 				}
