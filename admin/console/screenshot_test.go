@@ -65,12 +65,14 @@ var runningFor = map[string]time.Duration{
 	order("A55740").String(): 6 * time.Second, order("A55752").String(): 3 * time.Second,
 }
 
-// justReported makes all metadata and leases look new. Otherwise a slow browser would show the consumer as gone.
+// justReported makes all metadata look new, and shows the long leases of the running keys as new default ones.
+// Otherwise a slow browser would show the consumer as gone.
 type justReported struct{ *memstore.Store }
 
 func (s justReported) Get(ctx context.Context, k store.Key) (store.Record, error) {
 	r, err := s.Store.Get(ctx, k)
 	if age, running := runningFor[k.String()]; running {
+		r.Lease = settings.Lease
 		r.LeaseLeft = r.Lease - age
 	}
 	return r, err
@@ -133,7 +135,7 @@ func (s *site) addTraffic(t *testing.T) {
 	})
 	r.Gauges = map[string]float64{"running": 2, "queue_blocked_seconds": 240}
 	for _, id := range []string{"A55740", "A55752"} {
-		claim := store.Claim{Key: order(id), Owner: owner, Lease: settings.Lease, AttemptRetention: time.Hour}
+		claim := store.Claim{Key: order(id), Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour}
 		if _, err := contract.Single(s).Claim(t.Context(), claim); err != nil {
 			t.Fatal(err)
 		}
