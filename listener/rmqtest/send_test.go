@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/admin"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
@@ -129,9 +130,13 @@ func TestAdminCreatesAndDeletesTopics(t *testing.T) {
 	if n := queues(t, b, "orders"); n != 6 {
 		t.Errorf("got %d queues, want 6", n)
 	}
-	list, err := a.FetchAllTopicList(t.Context())
-	if err != nil || len(list.TopicList) != 1 || list.TopicList[0] != "orders" {
-		t.Errorf("got %v, %v, want orders", list, err)
+	var list *admin.TopicList
+	wait.Until(t, "the list arrives within the client's fixed limit of 3 seconds", func() bool {
+		list, err = a.FetchAllTopicList(t.Context())
+		return err == nil
+	})
+	if len(list.TopicList) != 1 || list.TopicList[0] != "orders" {
+		t.Errorf("got %v, want orders", list)
 	}
 	if err := a.DeleteTopic(t.Context(), admin.WithTopicDelete("orders")); err != nil {
 		t.Fatal(err)
