@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"crypto/x509"
 	"database/sql/driver"
 	"errors"
 	"io"
@@ -71,6 +72,9 @@ func explained(section string, err error, hints ...hint) error {
 func reasonOf(err error) string {
 	if noResponse(err) {
 		return "no response"
+	}
+	if errors.As(err, new(x509.CertificateInvalidError)) { // Its text can contain the current time.
+		return "invalid certificate"
 	}
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"crypto/x509"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -99,5 +100,16 @@ func TestStoreReceivesTheConfiguredSettings(t *testing.T) {
 	m.JavaCompatible = true
 	if got, want := storeOptions(m), (mysqlstore.Options{Table: "seen", Skew: 10 * time.Second}); got != want {
 		t.Errorf("never, and beside the original: got %+v, want %+v", got, want)
+	}
+}
+
+// The error for an expired certificate contains the current time, which differs between two checks.
+func TestAnExpiredCertificateIsReportedOnce(t *testing.T) {
+	err := ExplainRedis(errors.Join(
+		x509.CertificateInvalidError{Reason: x509.Expired, Detail: "current time 08:50:07 is after 07:50:07"},
+		x509.CertificateInvalidError{Reason: x509.Expired, Detail: "current time 08:50:08 is after 07:50:07"},
+	), true)
+	if len(SplitErrors(err)) != 1 {
+		t.Errorf("got %v, want one error", err)
 	}
 }
