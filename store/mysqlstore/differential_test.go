@@ -139,6 +139,9 @@ func sendRandomly(ctx context.Context, tx *sql.Tx, random *rand.Rand, query stri
 	}
 	// On MariaDB, the driver itself can hang in the Exec of a prepared statement that returns rows.
 	returnsRows := strings.HasPrefix(query, "SELECT") || strings.HasPrefix(query, "CALL")
+	if !strings.Contains(query, "SELECT") && !returnsRows && random.IntN(4) == 0 {
+		return sendAndLeaveOpen(tx, random, query, args)
+	}
 	if returnsRows || random.IntN(4) == 0 {
 		rows, err := read()
 		return describeRows(rows, err, []int{0, 1, math.MaxInt, math.MaxInt}[random.IntN(4)])
@@ -148,6 +151,16 @@ func sendRandomly(ctx context.Context, tx *sql.Tx, random *rand.Rand, query stri
 		return fmt.Sprint("exec: ", err)
 	}
 	return fmt.Sprint(fmt.Sprint(result.RowsAffected()), " ", fmt.Sprint(result.LastInsertId()))
+}
+
+// sendAndLeaveOpen sends a write as a query, and never closes its empty result. The driver allows that only if the
+// statement's context cannot be canceled.
+func sendAndLeaveOpen(tx *sql.Tx, random *rand.Rand, query string, args []any) string {
+	if random.IntN(2) == 0 {
+		return fmt.Sprint("row: ", tx.QueryRow(query, args...).Err())
+	}
+	_, err := tx.Query(query, args...) //nolint:sqlclosecheck,rowserrcheck // That mistake is under test.
+	return fmt.Sprint("query: ", err)
 }
 
 // describeRows reads up to limit rows of all result sets, and closes them.

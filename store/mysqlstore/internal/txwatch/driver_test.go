@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"io"
+	"reflect"
 	"strings"
 )
 
@@ -100,7 +101,12 @@ type fakeRows struct {
 	conn *fakeConn
 }
 
-func (fakeRows) Columns() []string      { return nil }
+func (fakeRows) ColumnTypeDatabaseTypeName(int) string             { return "INT" }
+func (fakeRows) ColumnTypeScanType(int) reflect.Type               { return nil }
+func (fakeRows) ColumnTypeNullable(int) (_, _ bool)                { return false, false }
+func (fakeRows) ColumnTypePrecisionScale(int) (_, _ int64, _ bool) { return 0, 0, false }
+
+func (fakeRows) Columns() []string      { return []string{"n"} }
 func (fakeRows) HasNextResultSet() bool { return true }
 func (r fakeRows) NextResultSet() error { return cmp.Or(r.conn.errs["next result"], io.EOF) }
 func (r fakeRows) Close() error         { return r.conn.errs["close rows"] }

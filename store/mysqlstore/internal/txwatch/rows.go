@@ -49,6 +49,11 @@ func (c *watchedConn) watchRows(rows driver.Rows, err error) (driver.Rows, error
 	first := &resultSet{columns: columnsOf(source)}
 	watched := &watchedRows{columns: first.columns, tx: c.state, conn: c, source: source, sets: []*resultSet{first}}
 	c.state.rows.Store(watched)
+	// A handler may send a write as a query, and never close the empty result. The driver would keep watching the context
+	// from limit, and reject the next statement.
+	if len(first.columns.names) == 0 {
+		watched.closeSource()
+	}
 	return watched, nil
 }
 
