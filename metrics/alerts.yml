@@ -90,7 +90,18 @@ groups:
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupstuck
 
       - alert: DedupKeyMissing
-        expr: sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
+        expr: >-
+          sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
+          unless sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="ran"}[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Messages have no business key, and nothing in the topic runs
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupkeymissing
+
+      - alert: DedupKeyMissing
+        expr: >-
+          sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
+          and sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="ran"}[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Messages have no business key

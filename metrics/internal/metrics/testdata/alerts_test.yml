@@ -106,6 +106,20 @@ tests:
     promql_expr_test:
       - {expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="DedupKeyMissing"}', value: 1}]}
 
+  - name: a missing key is critical only in a topic where nothing runs
+    interval: 1m
+    input_series:
+      - {series: 'dedup_keyless_total{consumer_group="billing",topic="orders"}', values: 0+0x45 9+9x15}
+      - {series: 'dedup_deliveries_total{consumer_group="billing",topic="orders",outcome="ran"}', values: 0+9x45 405+0x15}
+      - {series: 'dedup_keyless_total{consumer_group="billing",topic="refunds"}', values: 0+9x60}
+      - {series: 'dedup_deliveries_total{consumer_group="billing",topic="refunds",outcome="ran"}', values: 0+9x60}
+    promql_expr_test:
+      - expr: count by (topic, severity) (ALERTS{alertname="DedupKeyMissing",alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{topic="orders",severity="critical"}', value: 1}
+          - {labels: '{topic="refunds",severity="warning"}', value: 1}
+
   - interval: 1m
     input_series:
       - {series: 'dedup_conflicts_total{consumer_group="billing",topic="orders"}', values: 0+0x55 1+0x5}
