@@ -21,12 +21,14 @@ import (
 // the next delivery. The SDK's protocol package does not have it yet, and RocketMQ 5.3 ignores it.
 const suspendField = 7
 
-// delivery is a message from receipt until it is settled with the broker. It is kept invisible the whole time.
+// delivery is a message from receipt until it is settled with the broker. It is kept invisible unless handlers hang.
 type delivery struct {
 	*poller
 	message    Message
 	compressed bool
 	last       bool // The proxy will not deliver it again.
+
+	maxConsumeTime time.Duration // of its topic; set when it is processed
 
 	// overdue means that a handler ignores its context. The message is then no longer kept invisible, so that another
 	// consumer gets it.
@@ -36,6 +38,8 @@ type delivery struct {
 	handle  string      // identifies the delivery in requests; each renewal returns a new one
 	expires time.Time   // when the broker delivers the message again, at the latest
 	renewal *time.Timer // calls renew
+	waiting bool        // It has no worker yet.
+	paused  bool        // The latest renewal was skipped because all workers are hung.
 	settled bool
 }
 
@@ -44,7 +48,7 @@ func newDelivery(p *poller, m *pb.Message) *delivery {
 	d := &delivery{
 		poller: p, message: newMessage(p.topic, m), compressed: properties.GetBodyEncoding() == pb.Encoding_GZIP,
 		last:   int(properties.GetDeliveryAttempt()) >= p.settings.deliveries,
-		handle: properties.GetReceiptHandle(), expires: time.Now().Add(p.options.Invisible),
+		handle: properties.GetReceiptHandle(), expires: time.Now().Add(p.options.Invisible), waiting: true,
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,7 +66,7 @@ func (d *delivery) awaitWorker() bool {
 	if !acquire(ctx, d.unsettled) {
 		return false
 	}
-	if !acquire(ctx, d.workers) {
+	if !acquire(ctx, d.workers.slots) {
 		<-d.unsettled
 		return false
 	}
@@ -75,11 +79,30 @@ func (d *delivery) finish(hasWorker bool) {
 		d.settle(consumer.Wait, consumer.RedeliveryPause)
 		return
 	}
+	defer func() { <-d.unsettled }()
+	if !d.endWait() {
+		<-d.workers.slots
+		return
+	}
 	action, pause := d.process()
-	<-d.workers
+	<-d.workers.slots
 	d.settle(action, pause)
-	<-d.unsettled
 }
+
+// endWait records that the message has a worker. It returns false if the message must not run here any more.
+func (d *delivery) endWait() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting = false
+	if d.paused {
+		d.renewal.Reset(0)
+	}
+	return !d.isAbandoned()
+}
+
+// isAbandoned reports whether the invisible time has expired while all workers were hung, so that the message belongs
+// to the broker again. The caller holds mu.
+func (d *delivery) isAbandoned() bool { return d.paused && time.Now().After(d.expires) }
 
 // process tries the message until the broker has to act, or the listener stops. While the store is down, the message
 // stays here, because the proxy may count every delivery and would dead-letter it unprocessed.
@@ -91,6 +114,14 @@ func (d *delivery) process() (consumer.Action, time.Duration) {
 	batch := d.consumer.NewBatch([]*delivery{d})
 	defer d.consumer.Release(batch)
 	it := batch.Items[0]
+	policy := &it.Delivery.Policy
+	d.maxConsumeTime = policy.MaxConsumeTime
+	if verify := policy.Verifier; verify != nil {
+		policy.Verifier = func(ctx context.Context, k dedup.Key) (dedup.Verdict, error) {
+			defer d.workers.watch(d.maxConsumeTime)()
+			return verify(ctx, k)
+		}
+	}
 	warned := false
 	for {
 		action, pause := d.try(it)
@@ -130,11 +161,17 @@ func longestTry(p dedup.Policy) time.Duration {
 	return p.BusyWait + p.StoreWait + p.MaxConsumeTime + p.StoreWait + p.Lease
 }
 
-// renew keeps the message invisible for another Options.Invisible, and schedules the next renewal.
+// renew keeps the message invisible for another Options.Invisible, and schedules the next renewal. A message that waits
+// for hung workers is not renewed, unless this is its last delivery, after which the proxy would dead-letter it.
 func (d *delivery) renew() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.settled || d.overdue.Load() {
+	if d.settled || d.overdue.Load() || d.isAbandoned() {
+		return
+	}
+	d.paused = d.waiting && d.workers.checkAllHung() && !d.last
+	if d.paused {
+		d.renewal.Reset(failurePause)
 		return
 	}
 	err := d.hide(d.options.Invisible, false)
@@ -155,6 +192,9 @@ func (d *delivery) settle(action consumer.Action, pause time.Duration) {
 	defer d.mu.Unlock()
 	d.settled = true
 	d.renewal.Stop()
+	if d.isAbandoned() {
+		return
+	}
 	err := d.send(action, pause)
 	for err != nil && d.canRepeat() && sleep.For(d.closing, failurePause) {
 		err = d.send(action, pause)

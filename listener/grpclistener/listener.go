@@ -114,7 +114,10 @@ func SQL92(expression string) string { return sqlPrefix + expression }
 func (l *Listener) Subscribe(topic, filter string, h Handler) error {
 	var handler consumer.Handler[*delivery]
 	if h != nil {
-		handler.One = func(ctx context.Context, d *delivery) error { return h(ctx, d.message.clone()) }
+		handler.One = func(ctx context.Context, d *delivery) error {
+			defer d.workers.watch(d.maxConsumeTime)()
+			return h(ctx, d.message.clone())
+		}
 	}
 	return l.subscribe(topic, filter, &handler)
 }
@@ -125,7 +128,10 @@ func (l *Listener) Subscribe(topic, filter string, h Handler) error {
 func (l *Listener) SubscribeTx(topic, filter string, h TxHandler) error {
 	var handler consumer.Handler[*delivery]
 	if h != nil {
-		handler.Tx = func(ctx context.Context, tx *sql.Tx, d *delivery) error { return h(ctx, tx, d.message.clone()) }
+		handler.Tx = func(ctx context.Context, tx *sql.Tx, d *delivery) error {
+			defer d.workers.watch(d.maxConsumeTime)()
+			return h(ctx, tx, d.message.clone())
+		}
 	}
 	return l.subscribe(topic, filter, &handler)
 }

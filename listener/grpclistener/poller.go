@@ -29,7 +29,7 @@ type poller struct {
 	*run
 	subscription
 
-	workers chan struct{} // shared by the pollers of its topic
+	workers *workers // shared by the pollers of its topic
 
 	// unsettled is a semaphore for messages that are next in line for a worker, running, or waiting for the broker to
 	// accept their result. A broker that accepts no results thus blocks only its own messages, and cannot fill memory.
@@ -90,6 +90,10 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 	defer p.polling.Done()
 	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
 	for ctx.Err() == nil {
+		if p.workers.checkAllHung() {
+			sleep.For(ctx, failurePause)
+			continue
+		}
 		messages, err := p.poll()
 		p.report(err)
 		p.dispatch(messages)

@@ -125,7 +125,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	selectors := map[string]status.Selector{}
 	for _, s := range r.subscriptions {
-		t := &topic{run: r, subscription: s, workers: make(chan struct{}, r.options.Parallel), pollers: map[string]*poller{}}
+		t := &topic{run: r, subscription: s, workers: r.newWorkers(s.topic), pollers: map[string]*poller{}}
 		if t.route, err = t.findRoute(ctx); err != nil {
 			return fmt.Errorf("topic %s: %w", s.topic, err)
 		}
@@ -187,7 +187,7 @@ func (r *run) drain() error {
 		r.polling.Wait()
 		for _, t := range r.topics {
 			for range r.options.Parallel { // When it has all the workers, no handler is running.
-				if !acquire(r.drained, t.workers) {
+				if !acquire(r.drained, t.workers.slots) {
 					return
 				}
 			}

@@ -20,7 +20,7 @@ type topic struct {
 	*run
 	subscription
 
-	workers chan struct{} // a semaphore that limits the topic's handlers to Options.Parallel
+	workers *workers
 	route   route
 	pollers map[string]*poller // with the keys of route
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -335,6 +336,99 @@ func TestAHandlerThatIgnoresItsContextLosesItsMessage(t *testing.T) {
 	}
 	f.Consume()
 	f.AwaitRuns(2, f.SendOrders("order", 1)...)
+}
+
+// failingReads is a store that can fail the read with which a listener detects an outage.
+type failingReads struct {
+	store.Store
+	down atomic.Bool
+}
+
+func (s *failingReads) Unwrap() store.Store { return s.Store }
+
+func (s *failingReads) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if s.down.Load() {
+		return nil, &store.Error{Driver: "test", Op: "read", Class: store.NotApplied, Err: errors.New("outage")}
+	}
+	return s.Store.GetMetadata(ctx, groups)
+}
+
+func TestWaitingMessagesLeaveOnlyWhileAllHandlersHang(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		retries         int
+		maxConsumeTime  time.Duration
+		mode            dedup.Mode
+		outage, noReads bool
+		leaves, warns   bool
+	}{
+		"all hang":                  {retries: 3, maxConsumeTime: time.Second, leaves: true, warns: true},
+		"all hang in shadow mode":   {retries: 3, maxConsumeTime: time.Second, mode: dedup.Shadow, leaves: true, warns: true},
+		"a last delivery":           {maxConsumeTime: time.Second, warns: true},
+		"a backlog":                 {retries: 3},
+		"an outage":                 {retries: 3, maxConsumeTime: time.Second, outage: true},
+		"all hang during an outage": {retries: 3, maxConsumeTime: time.Second, noReads: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, d := newFixture(t, c.retries)
+			r := d.useRelay()
+			d.change = useShortInvisible
+			f.Options.Parallel = 1
+			f.Options.Policy = dedup.Policy{Mode: c.mode, Lease: c.maxConsumeTime, MaxConsumeTime: c.maxConsumeTime}
+			released, release := context.WithCancel(f.Context())
+			defer release()
+			reads := &failingReads{Store: f.Store}
+			f.Store = reads
+			f.Handle = func(_ context.Context, m brokertest.Message, _ int) error {
+				if m.Headers[brokertest.IDHeader] == "hung" {
+					reads.down.Store(c.noReads)
+					defer reads.down.Store(false)
+					<-released.Done()
+				}
+				return nil
+			}
+			if c.outage {
+				context.AfterFunc(released, beginOutage(f))
+			}
+			hung := f.Consume()
+			f.Send(orders, brokertest.Order("hung"), brokertest.Order("waiting"))
+			r.awaitDeliveries(f, 2)
+			time.Sleep(pastInvisible)
+			r.wantDeliveries(f, 2)
+			f.Consume()
+			if c.leaves {
+				f.AwaitRuns(1, "waiting")
+			} else {
+				r.wantDeliveries(f, 2)
+			}
+			release()
+			f.AwaitRuns(1, "hung", "waiting")
+			time.Sleep(time.Second) // The first consumer must not run a message that has left it.
+			f.Must(hung.Stop())
+			f.AwaitRuns(1, "hung", "waiting")
+			if got := strings.Count(f.Logged(), "have exceeded MaxConsumeTime"); got > 1 || (got == 1) != c.warns {
+				f.Errorf("got %d warnings, want one: %v", got, c.warns)
+			}
+		})
+	}
+}
+
+func TestAListenerPollsOnlyWhileAHandlerCanStart(t *testing.T) {
+	t.Parallel()
+	f, d := newFixture(t, 1)
+	r := d.useRelay()
+	f.Options.Parallel = 1
+	f.Options.Policy = dedup.Policy{Lease: time.Second, MaxConsumeTime: time.Second}
+	release := holdHandlers(f)
+	f.Consume()
+	f.SendOrders("hung", 1)
+	f.AwaitLog("level=WARN", "have exceeded MaxConsumeTime")
+	ids := f.SendOrders("later", 1)
+	time.Sleep(3 * time.Second)
+	r.wantDeliveries(f, 1)
+	release()
+	f.AwaitRuns(1, ids...)
 }
 
 func TestABacklogStaysOnTheBroker(t *testing.T) {
