@@ -13,16 +13,19 @@ import (
 // dead-letters the message there, unless MissingRetry is set. A custom function can override this per error; see
 // [Func].
 //
+// In package kafkalistener, the zero value has one exception. A tombstone (a record with a nil value) is processed
+// under the default key if the extractor finds no key in it, or fails with an ordinary error.
+//
 // In shadow mode every message is processed.
 type Missing uint8
 
 const (
 	// MissingRun processes the message under the listener's default key. A message that the producer resends is processed
 	// again, so a typo in the key turns deduplication off. A warning is logged once for each topic. Choose it for messages
-	// that never have a key, such as Kafka tombstones.
+	// that never have a key.
 	MissingRun Missing = iota + 1
 	// MissingRetry retries the message, which goes to the dead-letter queue after its last retry. An ordered queue is
-	// blocked meanwhile. MissingRetry differs from the zero value only when the extractor returns an error.
+	// blocked meanwhile. MissingRetry differs from the zero value only for tombstones and the extractor's errors.
 	MissingRetry
 	// MissingDeadLetter sends the message to the dead-letter queue immediately and logs an error. The message does not
 	// block later ones, but a typo in the key turns every message into a dead letter.

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,6 +39,7 @@ type Message struct {
 	Redelivered bool
 	Deliveries  int   // number of deliveries so far, including this one; only for a [OneTry]
 	Last        bool  // the broker has no retry left for it
+	Tombstone   bool  // it is a Kafka record with a nil value
 	Err         error // why it cannot run, such as a body that cannot be decompressed
 
 	// Origin is the original topic if the message is another group's dead letter. It becomes part of the key, because
@@ -113,8 +115,14 @@ func (r *Rules[M]) fillFingerprint(d *dedup.Delivery, m *Message, t *key.Topic) 
 }
 
 // missingKey handles a message whose key function found nothing or failed with err, as the topic's MissingKey
-// setting says. It returns nil if the message may run with a fallback key, such as its message ID.
+// setting says. It returns nil if the message may run with a fallback key, such as its message ID. A tombstone
+// has no body to take a key from, so by default it runs, and is not reported as a message without a key.
 func (r *Rules[M]) missingKey(d *dedup.Delivery, m *Message, t *key.Topic, err error) error {
+	if m.Tombstone && t.MissingKey == 0 && !dedup.IsPermanent(err) && !asksForRetry(err) {
+		d.Key.Tag = keycheck.TombstoneTag
+		d.Key.ID, err = r.broker.DefaultKey.Extract(&m.Fields)
+		return err
+	}
 	dead := m.Last || isFinal(d, t, t.Key, err)
 	if (err == nil && t.MissingKey == key.MissingRun) || t.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
@@ -154,7 +162,7 @@ func isFinal(d *dedup.Delivery, t *key.Topic, f *key.Extractor, err error) bool 
 	switch {
 	case dedup.IsPermanent(err):
 		return true
-	case dedup.IsNotStarted(err), retry.RequestedDelay(err) > 0:
+	case asksForRetry(err):
 		return false
 	case err != nil && d.Ordered && (t.MissingKey == 0 || t.MissingKey == key.MissingRun):
 		// A built-in function fails in the same way each time, so retries would only block the queue.
@@ -163,6 +171,8 @@ func isFinal(d *dedup.Delivery, t *key.Topic, f *key.Extractor, err error) bool 
 	}
 	return t.MissingKey == key.MissingDeadLetter
 }
+
+func asksForRetry(err error) bool { return dedup.IsNotStarted(err) || retry.RequestedDelay(err) > 0 }
 
 // cannotRunError returns the error for a message that cannot run. If dead is set, the error makes it a dead letter.
 func cannotRunError(dead bool, err error) error {

@@ -27,6 +27,7 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	to.Number = r.messageNumber()
 	to.Properties = r
 	to.Origin = r.origin()
+	to.Tombstone = r.Value == nil
 	to.Redelivered = it.retries > 0
 	to.Last = it.retries >= len(l.options.Retries)
 	if r.Topic == l.options.RetryTopic {

@@ -52,7 +52,7 @@ type Options struct {
 	// was completed with a different fingerprint, the record is dead-lettered instead of skipped; see Policy.OnConflict.
 	Fingerprint *key.Extractor
 
-	MissingKey key.Missing  // how to handle a record without a business key; by default it is retried
+	MissingKey key.Missing  // for records without a business key; by default tombstones run, and others are retried
 	Policy     dedup.Policy // the lease, the retention and other limits
 
 	// Topics overrides the fields above for individual topics. Fields that a topic leaves at zero are inherited.

@@ -1,7 +1,9 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
@@ -106,4 +109,91 @@ func TestADeadLetterRequestSparesItsBatchAndReachesTheNextOwner(t *testing.T) {
 	f.Consume()
 	f.AwaitDeadLetter("pauses")
 	f.AwaitRuns(1, "hangs", "neighbor", "pauses")
+}
+
+func TestATombstoneRunsUnlessMissingKeyIsSet(t *testing.T) {
+	t.Parallel()
+	decoding := func(mark func(error) error) *key.Extractor {
+		return key.Func(func(m *key.Message) (string, error) {
+			var body struct{ No string }
+			if err := json.Unmarshal(m.Body, &body); err != nil {
+				return "", mark(err)
+			}
+			return body.No, nil
+		})
+	}
+	for name, c := range map[string]struct {
+		options brokertest.Options
+		value   []byte
+		dead    bool
+	}{
+		"by default":                     {},
+		"in shadow mode":                 {options: brokertest.Options{Policy: dedup.Policy{Mode: dedup.Shadow}}},
+		"with a fingerprint":             {options: brokertest.Options{Fingerprint: key.JSON("no")}},
+		"the key function fails":         {options: brokertest.Options{Key: decoding(func(err error) error { return err })}},
+		"the key function rejects":       {options: brokertest.Options{Key: decoding(dedup.Permanent)}, dead: true},
+		"MissingRetry":                   {options: brokertest.Options{MissingKey: key.MissingRetry}, dead: true},
+		"MissingDeadLetter":              {options: brokertest.Options{MissingKey: key.MissingDeadLetter}, dead: true},
+		"an empty value is no tombstone": {value: []byte{}, dead: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := brokertest.NewFixture(t, newDriver(t))
+			c.options.Guard = f.Options.Guard
+			c.options.Key = cmp.Or(c.options.Key, key.JSON("no"))
+			c.options.Retries = 1
+			f.Options = c.options
+			f.Options.Guard.Observer = dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
+				if keyless := e.Fallback || e.Key.ID == ""; keyless != c.dead {
+					t.Errorf("the delivery counts toward DedupKeyMissing: got %v, want %v", keyless, c.dead)
+				}
+			})
+			f.Handle = func(_ context.Context, m brokertest.Message, run int) error {
+				if m.Body != nil {
+					t.Errorf("run %d: got the value %q, want nil", run, m.Body)
+				}
+				if run == 1 {
+					return brokertest.ErrHandler
+				}
+				return nil
+			}
+			f.Create(orders, 1)
+			f.Consume()
+			f.Send(orders, withValue("first", c.value), withValue("second", c.value))
+			if c.dead {
+				f.AwaitDeadLetter("second")
+				f.AwaitRuns(0, "first", "second")
+				return
+			}
+			f.AwaitRuns(2, "first", "second")
+			if strings.Contains(f.Logged(), "no business key") {
+				t.Error("got a log line about a missing key, want none")
+			}
+		})
+	}
+}
+
+func TestAMistypedKeyCanBeCorrectedAfterATombstoneHasRun(t *testing.T) {
+	t.Parallel()
+	d := newDriver(t)
+	d.order = kafkalistener.OrderPartition
+	f := brokertest.NewFixture(t, d)
+	f.Options.Key = key.JSON("nr")
+	f.Options.Retries = 100
+	f.Create(orders, 1)
+	mistyped := f.Consume()
+	f.Send(orders, withValue("tombstone", nil), withValue("order", []byte(`{"no":1}`)))
+	f.AwaitLog("level=ERROR", "no business key")
+	f.AwaitRuns(1, "tombstone")
+	f.Must(mistyped.Stop())
+	f.AwaitRuns(0, "order")
+	f.Options.Key = key.JSON("no")
+	f.Consume()
+	f.AwaitRuns(1, "tombstone", "order")
+}
+
+func withValue(id string, value []byte) brokertest.Message {
+	m := brokertest.Order(id)
+	m.Body = value
+	return m
 }

@@ -112,10 +112,15 @@ func (k *topicKey) margin() time.Duration {
 	return keyMaxAge + k.Policy.MaxConsumeTime + k.Policy.Lease + k.Policy.StoreWait
 }
 
+// TombstoneTag is the tag in the key of a Kafka tombstone that runs under the default key.
+const TombstoneTag = "dedup.tombstone"
+
 // guards reports whether the setting must be registered before the record of a key is written. That is not needed for
-// the default key, nor for a record about a single message, such as a dead letter: neither can make another order look
-// like a duplicate. So a mistyped setting under which no message has run does not block the corrected one.
-func (k *topicKey) guards(key store.Key) bool { return k.Name != "" && !key.CountsRuns() }
+// the default key, nor for a record about a single message, such as a dead letter or a tombstone: none can make another
+// order look like a duplicate. So a mistyped setting under which no order has run does not block the corrected one.
+func (k *topicKey) guards(key store.Key) bool {
+	return k.Name != "" && !key.CountsRuns() && key.Tag != TombstoneTag
+}
 
 func (k *topicKey) renewedWithin(d time.Duration) bool {
 	at := k.renewed.Load()
