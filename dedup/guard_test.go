@@ -278,7 +278,7 @@ func TestPermanentErrorCausesDeadLetter(t *testing.T) {
 		d := dedup.Delivery{Key: key("1"), Policy: short()}
 		r := b.Deliver(t.Context(), d, func(context.Context) error { return dedup.Permanent(errBoom) })
 		want(t, r, dedup.Dead, errBoom)
-		if !dedup.IsPermanent(r.Err) || dedup.IsPermanent(errBoom) || dedup.Permanent(nil) != nil {
+		if !dedup.IsPermanent(r.Err) || dedup.IsPermanent(errBoom) {
 			t.Error("IsPermanent returned the wrong result")
 		}
 		want(t, b.Deliver(t.Context(), d, mustNotRun(t)), dedup.Dead, dedup.ErrDeadLettered)

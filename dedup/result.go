@@ -171,11 +171,12 @@ type (
 	alreadyDone struct{}
 )
 
-func mark[Mark any](err error) error {
+// orDefault returns err. If that is nil, it returns an error that includes the name of the function that was given nil.
+func orDefault(err error, function string) error {
 	if err == nil {
-		return nil
+		return fmt.Errorf("dedup: %s was called with a nil error", function)
 	}
-	return &marked[Mark]{err}
+	return err
 }
 
 func hasMark[Mark any](err error) bool {
@@ -201,16 +202,16 @@ func allMarked[Mark any](err error) bool {
 }
 
 // Permanent marks a handler's error as not retryable. The message is moved to the dead-letter queue immediately.
-// Permanent(nil) is nil.
-func Permanent(err error) error { return mark[permanent](err) }
+// Permanent never returns nil, even if err is nil, so call it only after a failure.
+func Permanent(err error) error { return &marked[permanent]{orDefault(err, "Permanent")} }
 
 // IsPermanent reports whether err, or an error it wraps, came from [Permanent].
 func IsPermanent(err error) bool { return hasMark[permanent](err) }
 
 // NotStarted marks an error returned before the handler started its work. The message is redelivered, and the run does
 // not count toward Policy.MaxAttempts. With RocketMQ's concurrent listener, the broker still counts it as one of the
-// message's retries. NotStarted(nil) is nil.
-func NotStarted(err error) error { return mark[notStarted](err) }
+// message's retries. NotStarted never returns nil, even if err is nil.
+func NotStarted(err error) error { return &marked[notStarted]{orDefault(err, "NotStarted")} }
 
 // IsNotStarted reports whether err, or an error it wraps, came from [NotStarted].
 // If err joins several errors, all of them must be marked.
@@ -218,7 +219,12 @@ func IsNotStarted(err error) bool { return allMarked[notStarted](err) }
 
 // AlreadyDone marks an error that means the work was already done, such as a unique constraint violation in your own
 // table. The key is recorded as done and the message is not redelivered. AlreadyDone(nil) is nil.
-func AlreadyDone(err error) error { return mark[alreadyDone](err) }
+func AlreadyDone(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &marked[alreadyDone]{err}
+}
 
 // IsAlreadyDone reports whether err, or an error it wraps, came from [AlreadyDone].
 // If err joins several errors, all of them must be marked.
@@ -226,14 +232,16 @@ func IsAlreadyDone(err error) bool { return allMarked[alreadyDone](err) }
 
 // RetryAfter marks a handler's error so that the message is retried no sooner than d, for example when a downstream
 // service asks you to back off. It never shortens the usual delay and does not delay duplicates that arrive later. If
-// an error contains several delays, the longest is used. If err is nil or d is not positive, RetryAfter returns err.
+// an error contains several delays, the longest is used. If d is not positive, the usual delay applies.
+// RetryAfter never returns nil, even if err is nil.
 //
 // The run counts as a failure, even with [NotStarted]. [Permanent] and [AlreadyDone] take precedence.
 //
 // d is capped at 2 hours, or at the broker's longest delay if it has custom delay levels. The cap is lower if records
 // could expire during the retries; see docs/handlers.md. [Result].RetryAfter holds the capped delay.
 func RetryAfter(err error, d time.Duration) error {
-	if err == nil || d <= 0 {
+	err = orDefault(err, "RetryAfter")
+	if d <= 0 {
 		return err
 	}
 	return &retry.DelayedError{Err: err, Delay: d}

@@ -26,7 +26,11 @@ func TestRetryAfterReachesTheResult(t *testing.T) {
 		want     time.Duration
 	}{
 		"a minute":          {err: after(m), outcome: dedup.Failed, want: m},
-		"nil":               {err: dedup.RetryAfter(nil, m), outcome: dedup.Ran},
+		"nil":               {err: dedup.RetryAfter(nil, m), outcome: dedup.Failed, want: m},
+		"nil and zero":      {err: dedup.RetryAfter(nil, 0), outcome: dedup.Failed},
+		"nil, permanent":    {err: dedup.Permanent(nil), outcome: dedup.Dead},
+		"nil, not started":  {err: dedup.NotStarted(nil), outcome: dedup.Deferred},
+		"nil, already done": {err: dedup.AlreadyDone(nil), outcome: dedup.Ran},
 		"zero":              {err: after(0), outcome: dedup.Failed},
 		"negative":          {err: after(math.MinInt64), outcome: dedup.Failed},
 		"huge":              {err: after(huge), outcome: dedup.Failed, want: 2 * time.Hour},

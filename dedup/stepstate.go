@@ -144,8 +144,9 @@ func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err
 	if err := s.save(ctx, steps.Step{State: steps.Started, Name: c.name}); err != nil {
 		return "", err
 	}
-	err = NotStarted(s.ended(ctx)) // the save may have waited for the store for longer than the lease
-	if err == nil {
+	if cause := s.ended(ctx); cause != nil { // the save may have waited for the store for longer than the lease
+		err = NotStarted(cause)
+	} else {
 		result, err = s.runPlain(ctx, c)
 	}
 	switch {

@@ -73,7 +73,10 @@ func Example_keyFunction() {
 			return "", dedup.Permanent(errors.New("the body has no schema prefix"))
 		}
 		no, err := key.JSON("order.no").Extract(&key.Message{Body: m.Body[5:]})
-		return no, dedup.Permanent(err)
+		if err != nil {
+			return "", dedup.Permanent(err)
+		}
+		return no, nil
 	})
 	options := listener.Options{Key: afterPrefix}
 	printKeys(options, "orders", "\x00\x00\x00\x00\x07"+`{"order":{"no":"A1"}}`, `{"order":{"no":"A2"}}`, "")

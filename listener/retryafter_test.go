@@ -93,7 +93,10 @@ func TestDuplicateHonorsRetryAfterOnLastDelivery(t *testing.T) {
 	for _, reconsumed := range []int32{0, 15, 16} {
 		r := newFixture(t, listener.Options{BatchSize: 8})
 		cb := r.Each(func(ctx context.Context, m *primitive.MessageExt) error {
-			return dedup.RetryAfter(r.handler("a")(ctx, m), time.Hour)
+			if err := r.handler("a")(ctx, m); err != nil {
+				return dedup.RetryAfter(err, time.Hour)
+			}
+			return nil
 		})
 		result, level := consume(t, cb, delivered("orders", "a", reconsumed), delivered("orders", "a", reconsumed))
 		if result != retry || level < 17 {

@@ -179,7 +179,10 @@ func TestLongRetryAfterSurvivesRestartAndBlocksNoRetry(t *testing.T) {
 		handle := func(_ context.Context, m *kgo.Record) error {
 			id := string(m.Value)
 			ran.add(id)
-			return dedup.RetryAfter(fail(id), map[string]time.Duration{"slow": 50 * time.Second}[id])
+			if err := fail(id); err != nil {
+				return dedup.RetryAfter(err, map[string]time.Duration{"slow": 50 * time.Second}[id])
+			}
+			return nil
 		}
 		r.send("slow")
 		for life, want := range []int{3, 3, 4} {
