@@ -22,6 +22,7 @@ type attempt struct {
 	message     uint64
 	redelivered bool
 	fallback    bool
+	rejected    bool // the delivery has an Err, such as a missing key
 	ordered     bool // the message may have a dead-letter record of its own
 	uncommitted bool // the handler succeeded, but its transaction was rolled back
 	properties  properties
@@ -81,6 +82,7 @@ func (a *attempt) describe(d *Delivery) {
 	a.key = d.Key
 	a.redelivered = d.Redelivered
 	a.fallback = d.Fallback
+	a.rejected = d.Err != nil
 	a.properties = d.Properties
 	a.message = d.Message
 	a.ordered = d.Ordered

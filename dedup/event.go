@@ -22,6 +22,7 @@ type Event struct {
 	// deferred duplicate counts only when it is finally skipped.
 	Prevented bool
 
+	rejected   bool // see attempt.rejected
 	properties properties
 }
 

@@ -36,6 +36,7 @@ type lineSubject uint8
 
 const (
 	deliveryDeferred lineSubject = iota
+	deliveryRejected
 	deliveryUnprotected
 	storeWaitStarts
 	storeWaitEnds
@@ -109,9 +110,10 @@ func (rp *reporter) logEndedTx(ctx context.Context, k store.Key, end error) {
 		slog.String("key", k.String()), slog.Any("error", end), slog.String("remedy", remedy))
 }
 
-// outageKind returns the rate-limit group for the log line of an event that a store outage caused. It returns false
-// for events that must each be logged, such as a failed handler or a message that is out of retries.
-func (e *Event) outageKind() (lineKind, bool) {
+// limitedKind returns the rate-limit group for the log line of an event that a store outage or a wrong setting, such as
+// a mistyped key, causes for every message. It returns false for events that must each be logged, such as a failed
+// handler or a message that is out of retries.
+func (e *Event) limitedKind() (lineKind, bool) {
 	switch {
 	case e.Conflict:
 		return lineKind{}, false
@@ -119,6 +121,8 @@ func (e *Event) outageKind() (lineKind, bool) {
 		return lineKind{subject: deliveryUnprotected}, true
 	case e.Outcome != Deferred || e.Unrecorded || errors.Is(e.Err, ErrExhausted):
 		return lineKind{}, false
+	case e.rejected:
+		return lineKind{subject: deliveryRejected}, true
 	case errors.Is(e.Err, protocol.ErrTooLate):
 		return lineKind{deliveryDeferred, store.MaybeApplied}, true
 	}

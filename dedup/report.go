@@ -106,7 +106,7 @@ func (a *attempt) event() Event {
 	e := Event{
 		Key: a.key, Redelivered: a.redelivered, Fallback: a.fallback, Result: publicResult(&a.machine.Result),
 		WaitTime: a.waitTime, ClaimTime: a.claimTime, StoreWaitTime: a.storeWaitTime, RunTime: a.runTime,
-		SettleTime: a.settleTime, properties: a.properties,
+		SettleTime: a.settleTime, rejected: a.rejected, properties: a.properties,
 	}
 	e.HandlerFailed = e.Outcome == Failed
 	if e.HandlerFailed && !e.isFinal() {
@@ -184,7 +184,7 @@ func (rp *reporter) withRemedy(k Key, attrs ...slog.Attr) []slog.Attr {
 	return attrs
 }
 
-// logEvent logs an ended delivery. Lines that only say that the store is down are rate-limited.
+// logEvent logs an ended delivery. Lines that an outage or a wrong setting would repeat are rate-limited.
 func (rp *reporter) logEvent(ctx context.Context, e *Event) {
 	defer func() { _ = recover() }() // a panic of the log handler cannot be logged
 	level := e.level()
@@ -192,7 +192,7 @@ func (rp *reporter) logEvent(ctx context.Context, e *Event) {
 		return
 	}
 	text := "dedup: delivery " + e.Outcome.String()
-	if kind, ok := e.outageKind(); ok {
+	if kind, ok := e.limitedKind(); ok {
 		rp.logger.logLimited(ctx, level, kind, text, e.attrs()...)
 		return
 	}

@@ -149,8 +149,20 @@ func shortRetentionIsRejected(f *Fixture) {
 // retried.
 func MistypedKey(f *Fixture) {
 	f.Options.Retries = 100
+	var retries atomic.Int64
+	f.Options.Guard.Observer = dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
+		if e.Redelivered {
+			retries.Add(1)
+		}
+	})
+	start := time.Now()
 	mistyped := consumeWithMistypedKey(f)
-	f.AwaitLog("json:order.nr", "redelivered=true", "correct the topic's Key")
+	f.AwaitLog("level=WARN", "json:order.nr", "correct the topic's Key")
+	f.Await("two retries", func() bool { return retries.Load() >= 2 })
+	warnings := strings.Count(f.Logged(), "correct the topic's Key")
+	if most := 1 + int(time.Since(start)/(10*time.Second)); warnings > most {
+		f.Errorf("got %d warnings about the key, want at most %d", warnings, most)
+	}
 	correctKey(f, mistyped)
 	f.Await("the duplicates to be skipped", func() bool { return f.counts().Skipped >= 3 })
 	awaitEachOrderOnce(f)
