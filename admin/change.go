@@ -40,7 +40,8 @@ func (a Action) Effect() string {
 	return map[Action]string{
 		Forget: "The records are removed (for done keys, only with force). The next delivery runs, even if the work was " +
 			"done. " + sameStepKey,
-		Release:  "The next delivery can run immediately. A running handler is canceled, but the two may overlap.",
+		Release: "The next delivery can run immediately. A running handler is canceled, unless it is a wrapped " +
+			"callback, but the two may overlap.",
 		MarkDone: "The keys are marked as done. Their duplicates are skipped, even if the work never happened.",
 		Replay: "The messages are sent to this consumer group again. A done key runs again only with force, which reruns " +
 			"the whole handler. " + sameStepKey,

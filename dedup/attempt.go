@@ -52,7 +52,7 @@ type run struct {
 	self     [1]*run      // the backing array of ctx.runs, which saves an allocation
 	fencing  fencing
 	counter  store.Owner // the owner ID under which this run is counted in the message's attempt record
-	canFence bool        // the run can have a fencing token: it has a claim and is not in a transaction
+	hasClaim bool        // the run started with a claim, and is not in a transaction
 	isolated bool        // the run has waited for its turn to run apart from other crash suspects
 
 	// scheduler.mu guards the fields below.

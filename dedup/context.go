@@ -89,14 +89,17 @@ func (c *runContext) Err() error {
 	return c.parent.Err()
 }
 
-// Value returns the runContext itself for runKey, its record for the outbox, and otherwise the caller's value. It goes
-// through the cancelable context if there is one, because context.Cause finds the cause that way.
+// Value returns the runContext itself for runKey, the run's data for the keys of package contract, and otherwise the
+// caller's value. It goes through the cancelable context if there is one, because context.Cause finds the cause there.
 func (c *runContext) Value(key any) any {
 	if key == (runKey{}) {
 		return c
 	}
 	if key == (contract.TxRecordKey{}) {
 		return contract.TxRecord{Key: c.runs[0].key, Owner: c.runs[0].owner}
+	}
+	if key == (contract.FailedRunsKey{}) {
+		return c.failedRuns()
 	}
 	c.mu.Lock()
 	ctx := c.parent
@@ -105,6 +108,14 @@ func (c *runContext) Value(key any) any {
 	}
 	c.mu.Unlock()
 	return ctx.Value(key)
+}
+
+// failedRuns returns the int for [contract.FailedRuns], or nil if the number is unknown.
+func (c *runContext) failedRuns() any {
+	if len(c.runs) > 1 || !c.runs[0].hasClaim {
+		return nil
+	}
+	return c.runs[0].machine.FailedRuns
 }
 
 // call runs a function in its own goroutine and waits for it. A panic or runtime.Goexit is returned as an
@@ -207,7 +218,7 @@ type fencing struct {
 // transaction, and in a run without a claim.
 func FencingToken(ctx context.Context) (int64, error) {
 	r := currentRun(ctx)
-	if r == nil || !r.canFence {
+	if r == nil || !r.hasClaim {
 		return 0, errNoFencingToken
 	}
 	f := &r.fencing

@@ -89,7 +89,7 @@ type Policy struct {
 	// renewed every Lease/3, unless Lease equals MaxConsumeTime. The default is 30 s and the minimum is 10 ms.
 	Lease time.Duration
 	// MaxConsumeTime limits how long a handler may run, measured from the claim. When it expires, the handler's context is
-	// canceled. The default is 10 minutes.
+	// canceled, unless it is a RocketMQ callback passed to Wrap. The default is 10 minutes.
 	MaxConsumeTime time.Duration
 	// Retention is how long a done key is remembered. The default is 24 hours.
 	Retention time.Duration

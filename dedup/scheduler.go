@@ -70,7 +70,7 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 		r.guard = s.guard
 		r.ctx.parent = ctx
 		r.ctx.runs = r.self[:]
-		r.canFence = r.tx == nil && !r.machine.Result.Unprotected
+		r.hasClaim = r.tx == nil && !r.machine.Result.Unprotected
 		r.started = r.machine.Granted
 		r.since = r.machine.Granted
 		r.wakeAt = r.machine.Wake()

@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"context"
-	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -65,8 +64,8 @@ func (b *batch) callBatchHandler(ctx context.Context, runs []*run) {
 // errorAt returns what the error of a batch handler means for the message at the given position of the call.
 func errorAt(position int, err error) error {
 	//nolint:errorlint // A wrapped one counts as a failure.
-	if dropped, ok := err.(*contract.DroppedError); ok && !slices.Contains(dropped.Positions, position) {
-		return nil
+	if each, ok := err.(*contract.BatchError); ok {
+		return each.Results[position]
 	}
 	return err
 }

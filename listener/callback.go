@@ -23,6 +23,14 @@ import (
 // effect when cb is called with a single message. With several messages, these errors are treated as ordinary failures
 // because they do not identify a message.
 //
+// Like the plain client, the listener never cancels cb's context. If cb outlasts Policy.MaxConsumeTime, its lease or
+// Options.DrainTimeout, it keeps running and can overlap with another run of its key, but can start no new step.
+//
+// The broker also counts a retry when the listener sends a message back without calling cb, for example because its key
+// is busy. So the concurrent listener lowers the ReconsumeTimes that cb sees to the key's number of failed runs. cb
+// sees the broker's count on the last delivery of a key that has failed before, in a run without a claim, and when it
+// consumes a dead-letter queue.
+//
 // A [DedupOrderlyListener] calls cb with one message at a time, and also treats consumer.Commit as success.
 //
 // If a framework created the consumer and cb is the only callback, cb also receives any retries from other topics that
@@ -39,7 +47,8 @@ func (l *base) Wrap(cb Callback) Callback {
 		return push.AsError(result, err, l.options.orderly)
 	}
 	batch := func(ctx context.Context, msgs ...*primitive.MessageExt) error {
-		return l.callBatch(ctx, msgs, false, call)
+		ctx, msgs = l.hideDeferrals(ctx, msgs)
+		return l.callBatch(l.detach(ctx), msgs, false, call)
 	}
 	return l.accept(&handler{
 		One:   func(ctx context.Context, m *primitive.MessageExt) error { return batch(ctx, m) },

@@ -41,6 +41,9 @@ func (c *callback) call(ctx context.Context, msgs ...*primitive.MessageExt) (con
 	if ctx.Value(insideHandlerKey{c.listener}) != nil {
 		return consumer.ConsumeRetryLater, errNested
 	}
+	if ctx.Done() != nil {
+		ctx = context.WithValue(ctx, callerContextKey{c.listener}, ctx)
+	}
 	return c.consume(ctx, msgs...)
 }
 

@@ -71,6 +71,9 @@ func (g *gate) isStopped() bool {
 
 // canceledWith returns a context that has the values of both contexts, and is canceled when either is.
 func canceledWith(ctx, other context.Context) (context.Context, context.CancelFunc) {
+	if other.Done() == nil {
+		return valuesContext{ctx, other}, func() {}
+	}
 	if ctx.Done() == nil { // The client's own contexts are never canceled, which allows a fast path.
 		return valuesContext{other, ctx}, func() {}
 	}

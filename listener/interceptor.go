@@ -27,6 +27,8 @@ var (
 	errChangedBatch = errors.New("listener: an interceptor modified a batch, so its messages are retried one by one")
 	errRepeatedInTx = errors.New("listener: an interceptor passed the same message to next twice in one transaction: " +
 		"return an error instead, and the listener will retry it")
+	errAfterSuccess = dedup.Permanent(errors.New("listener: the handler succeeded, so a replay repeats it, " +
+		"but an interceptor failed, so its own commit may be missing"))
 )
 
 // batchFunc passes messages to the user's function, whether that came from Each, Wrap, Tx or TxBatch.
@@ -65,11 +67,12 @@ func (l *base) callBatch(ctx context.Context, msgs []*primitive.MessageExt, inTx
 // because the chain's own result may hide both.
 type interceptedCall struct {
 	listener *base
-	ctx      context.Context // canceled when the claims end
+	ctx      context.Context // canceled when the claims end, except with Wrap
 	msgs     []*primitive.MessageExt
 	inTx     bool
 	handler  batchFunc
 	delivery primitive.ConsumeMessageContext // for primitive.GetConsumerCtx; WithTrace reads the result from it
+	replyMu  sync.Mutex                      // guards the reply, which next may set after the interceptors have returned
 
 	mu      sync.Mutex              // held while the handler runs, and guards the fields below
 	passed  []bool                  // for each of msgs, whether the handler received it
@@ -91,29 +94,35 @@ func (c *interceptedCall) run(chain primitive.Interceptor) (err error) {
 	c.delivery.Msgs = push.CloneAll(c.msgs)
 	c.delivery.Properties = map[string]string{}
 	err = dedup.ErrGoexit // Kept if chain does not return.
-	defer func() { err = c.end(err) }()
 	var reply consumer.ConsumeResultHolder
-	err = chain(primitive.WithConsumerCtx(c.ctx, &c.delivery), slices.Clone(c.delivery.Msgs), &reply, c.next)
-	return push.AsError(reply.ConsumeResult, err, c.listener.options.orderly)
+	defer func() { err = c.end(&reply, err) }()
+	defer recoverAsError(&err)
+	return chain(primitive.WithConsumerCtx(c.ctx, &c.delivery), slices.Clone(c.delivery.Msgs), &reply, c.next)
 }
 
-// end returns the result for the engine. err is the interceptors' error.
-func (c *interceptedCall) end(err error) error {
+// end returns the result for the engine. reply and err come from the interceptors.
+func (c *interceptedCall) end(reply *consumer.ConsumeResultHolder, err error) error {
+	c.replyMu.Lock()
+	result := reply.ConsumeResult
+	c.replyMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = true
-	err = cmp.Or(c.err, err)
+	orderly := c.listener.options.orderly
+	err = cmp.Or(c.err, push.AsError(result, err, orderly))
 	// Only the handler can report that the work is done, and not if it received the message in several parts.
 	if dedup.IsAlreadyDone(err) && (c.err == nil || len(c.failed) > 1) {
-		return errors.New(err.Error())
+		err = errors.New(err.Error())
 	}
-	if err != nil || !slices.Contains(c.passed, false) {
+	hadEffect := !c.inTx && c.err == nil && slices.Contains(c.passed, true)
+	switch {
+	case err != nil && hadEffect && !push.ClientRetries(result, orderly):
+		return contract.SplitBatch(c.passed, fmt.Errorf("%w: %w", errAfterSuccess, err), errors.New(err.Error()))
+	case err != nil, !slices.Contains(c.passed, false):
 		return err
 	}
-	dropped := new(contract.DroppedError)
 	for i, m := range c.msgs {
 		if !c.passed[i] {
-			dropped.Positions = append(dropped.Positions, i)
 			c.dropped = append(c.dropped, push.Clone(m))
 		}
 	}
@@ -121,7 +130,7 @@ func (c *interceptedCall) end(err error) error {
 		c.listener.core.Log.Warn("dedup: messages dropped by an interceptor are acknowledged without being processed: "+
 			"return an error to have them retried", "consumerGroup", c.listener.group)
 	})
-	return dropped
+	return contract.SplitBatch(c.passed, nil, contract.ErrDropped)
 }
 
 // next is the invoker that the last interceptor calls.
@@ -139,6 +148,8 @@ func (c *interceptedCall) next(ctx context.Context, request, reply any) error {
 	case len(msgs) > 0:
 		err = c.callHandler(ctx, msgs)
 	}
+	c.replyMu.Lock()
+	defer c.replyMu.Unlock()
 	return push.SetResult(reply.(*consumer.ConsumeResultHolder), &c.delivery, err, c.listener.options.orderly)
 }
 
@@ -146,16 +157,12 @@ func (c *interceptedCall) next(ctx context.Context, request, reply any) error {
 // it in its own goroutine.
 func (c *interceptedCall) callHandler(ctx context.Context, msgs []*primitive.MessageExt) (err error) {
 	err = dedup.ErrGoexit // Kept if the handler neither returns nor panics.
-	defer func() {
-		if v := recover(); v != nil {
-			err = &dedup.PanicError{Value: v, Stack: debug.Stack()}
-		}
-		c.noteResult(msgs, err)
-	}()
+	defer func() { c.noteResult(msgs, err) }()
+	defer recoverAsError(&err)
 	if err := c.notePassed(msgs); err != nil {
 		return err
 	}
-	if ctx.Done() != c.ctx.Done() { // The interceptor may have replaced the context.
+	if ctx.Done() == nil || ctx.Done() != c.ctx.Done() { // The interceptor may have replaced the context.
 		ctx, _ = canceledWith(ctx, c.ctx) // The engine cancels c.ctx after the functions passed to AfterTx have run.
 	}
 	return c.handler(ctx, push.CloneAll(msgs))
@@ -219,4 +226,11 @@ func (c *interceptedCall) sendDroppedBack() {
 			"msgId", m.MsgId, "requeued", requeued, "error", errLateCall)
 	}
 	c.dropped = nil
+}
+
+// recoverAsError turns a panic into an error. It must be deferred.
+func recoverAsError(err *error) {
+	if v := recover(); v != nil {
+		*err = &dedup.PanicError{Value: v, Stack: debug.Stack()}
+	}
 }

@@ -155,7 +155,7 @@ var words = map[string]string{
 
 	admin.Forget.Effect(): "去重记录会被删除，已完成的记录只有强制执行才会删除。" +
 		"即使业务已经处理过，下一条消息也会再次执行。" + sameStepKey,
-	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消，但两者可能短暂并发。",
+	admin.Release.Effect():  "释放后，下一条消息可以立即执行。正在运行的处理函数会被取消（用 Wrap 包装的回调除外），但两者可能并发。",
 	admin.MarkDone.Effect(): "这些幂等键会被标记为已完成。即使业务从未执行，后续消息也会被去重。",
 	admin.Replay.Effect(): "消息会经 Broker 重新投递给本消费者组。已完成的幂等键只有强制执行才会再次执行，届时整个处理函数都会重做。" +
 		sameStepKey,

@@ -16,7 +16,7 @@ import (
 )
 
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. A running handler is " +
-	"canceled, and the queue waits for it to return."
+	"canceled, unless it is a wrapped callback, and the queue waits for it to return."
 
 // deadLetterCommand is "dedupctl dead-letter".
 type deadLetterCommand struct {

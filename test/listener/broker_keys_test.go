@@ -1,7 +1,9 @@
 package listener
 
 import (
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -74,5 +76,30 @@ func TestBrokerADamagedRecordDefersItsKeyOnly(t *testing.T) {
 		}
 		wait.Until(t, "the fixed ones run", func() bool { return s.count(outcome(dedup.Ran)) == 3 })
 		s.wantRuns(t, 1, "foreign", "corrupt", "sound")
+	})
+}
+
+func TestBrokerACallbackThatGivesUpStillRunsAfterAMistypedKey(t *testing.T) {
+	skipRacyClient(t, "Shutdown")
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
+		s.Alone = true
+		var charges atomic.Int64
+		givingUp := func(_ context.Context, msgs ...message) (consumeResult, error) {
+			if msgs[0].ReconsumeTimes <= 2 {
+				charges.Add(1)
+			}
+			return success, nil
+		}
+		subscribe := func(m *member) error { return m.client.Subscribe(s.Topic, listener.Tags(), m.Wrap(givingUp)) }
+		s.send("order")
+		mistyped := s.joinWith(listener.Options{Key: key.Property("KEYZ")}, subscribe)
+		wait.Until(t, "three deferrals", func() bool { return s.count(outcome(dedup.Deferred)) >= 3 })
+		s.leave(mistyped)
+		s.joinWith(listener.Options{}, subscribe)
+		wait.Until(t, "the order is done", func() bool { return s.count(outcome(dedup.Ran)) > 0 })
+		if got := charges.Load(); got != 1 {
+			t.Errorf("got %d charges, want 1", got)
+		}
 	})
 }

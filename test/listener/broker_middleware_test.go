@@ -300,7 +300,7 @@ func middlewareCases(t *testing.T) map[string]middlewareCase {
 				}
 				return result, err
 			}),
-			runs: 2,
+			runs: 1, dead: 1,
 		},
 		"calls next again after a failure": {
 			middleware: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
@@ -385,7 +385,6 @@ func (c middlewareCase) run(s *testEnv, position string, orderly bool) {
 func TestBrokerRetriesPassTheMiddlewareOfTheirOwnTopic(t *testing.T) {
 	tier.Require(t, tier.Full)
 	skipRacyClient(t, "Shutdown")
-	type tenantKey struct{}
 	setTenant := func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
 		return next(context.WithValue(ctx, tenantKey{}, msgs[0].Topic), msgs...)
 	}

@@ -28,6 +28,7 @@ type interceptorCase struct {
 	firstRun    func(context.Context) error // is called after the first insert of "a"; nil succeeds
 	batch       string
 	result      consumeResult
+	dead        string // the messages that become dead letters, without a transaction
 	saved       string // the rows in the end, without a transaction
 	savedInTx   string // if that differs; "-" is no row
 }
@@ -68,7 +69,22 @@ func TestAnInterceptorAroundEachKindOfHandler(t *testing.T) {
 		"passes messages one by one": {interceptor: oneByOne, batch: "abc", saved: "abc"},
 		"returns an error after the handler": {
 			interceptor: afterNext(func() (consumeResult, error) { return success, errBoom }),
-			batch:       "a", result: retry, saved: "aa", savedInTx: "a",
+			batch:       "ab", result: retry, dead: "ab", saved: "ab",
+		},
+		"returns AlreadyDone after the handler": {
+			interceptor: afterNext(func() (consumeResult, error) { return success, dedup.AlreadyDone(errBoom) }),
+			batch:       "a", result: retry, dead: "a", saved: "a",
+		},
+		"returns NotStarted after the handler": {
+			interceptor: afterNext(func() (consumeResult, error) { return success, dedup.NotStarted(errBoom) }),
+			batch:       "a", result: retry, dead: "a", saved: "a",
+		},
+		"returns an error after a part of a batch": {
+			interceptor: func(ctx context.Context, msgs []message, next listener.Callback) (consumeResult, error) {
+				_, _ = dropping("b")(ctx, msgs, next)
+				return success, errBoom
+			},
+			batch: "ab", result: retry, dead: "a", saved: "ab",
 		},
 		"asks for a retry after the handler": {
 			interceptor: afterNext(func() (consumeResult, error) { return retry, nil }),
@@ -76,7 +92,7 @@ func TestAnInterceptorAroundEachKindOfHandler(t *testing.T) {
 		},
 		"panics after the handler": {
 			interceptor: afterNext(func() (consumeResult, error) { panic("broken") }),
-			batch:       "a", result: retry, saved: "aa", savedInTx: "a",
+			batch:       "a", result: retry, dead: "a", saved: "a",
 		},
 		"says that the work is done": {
 			interceptor: func(context.Context, []message, listener.Callback) (consumeResult, error) {
@@ -104,7 +120,7 @@ func TestAnInterceptorAroundEachKindOfHandler(t *testing.T) {
 				return next(context.Background(), msgs...)
 			},
 			firstRun: func(ctx context.Context) error {
-				if _, ok := dedup.FromContext(ctx); !ok || ctx.Done() == nil {
+				if _, ok := dedup.FromContext(ctx); !ok {
 					return errors.New("the context is not that of the claim")
 				}
 				return nil
@@ -175,6 +191,9 @@ func (c interceptorCase) run(t *testing.T, kind string) {
 	})
 	var first sync.Once
 	save := func(ctx context.Context, tx *sql.Tx, msgs []message) (err error) {
+		if cancelable := ctx.Done() != nil; cancelable == (kind == "Wrap") {
+			t.Errorf("got a cancelable context: %v; want one except with Wrap", cancelable)
+		}
 		exec := db.ExecContext
 		if tx != nil {
 			exec = tx.ExecContext
@@ -199,7 +218,17 @@ func (c interceptorCase) run(t *testing.T, kind string) {
 	}
 	interceptor = oneByOne
 	for _, m := range lettered(strings.ToLower(c.batch)) {
-		want(t, cb, success, 0, m)
+		if strings.HasPrefix(kind, "Tx") || !strings.Contains(c.dead, m.GetKeys()) {
+			want(t, cb, success, 0, m)
+			continue
+		}
+		want(t, cb, retry, -1, m)
+		isExplained := func(e dedup.Event) bool {
+			return e.Key.ID == m.GetKeys() && strings.Contains(fmt.Sprint(e.Err), "the handler succeeded")
+		}
+		if got := r.count(isExplained); got != 1 {
+			t.Errorf("%s: got %d errors that mention the handler's success, want 1", m.GetKeys(), got)
+		}
 	}
 	saved := c.saved
 	if strings.HasPrefix(kind, "Tx") {

@@ -21,23 +21,25 @@ type Machine struct {
 	HasRun  bool          // the handler started its work; a release passes this on to the store
 	Counted bool          // the message's attempt record may count this run, so that record must be settled too
 
+	// FailedRuns is how many earlier attempts at the key were released after a run. It is set with Result.Attempt.
+	FailedRuns int
+
 	// GraceEnds is the latest time at which the delivery takes over an expired claim. After ErrGrace,
 	// copy it to the machine of the next try.
 	GraceEnds time.Duration
 
-	phase      phase
 	leaseStart time.Duration // when the store call was sent that last granted or renewed the lease
 	retries    int           // how many times the current store call has been retried
 	retryUntil time.Duration // when to stop retrying the current store call
 	ackBy      time.Duration // when to acknowledge a success even if it could not be recorded
 
+	phase           phase
 	mayReplaceOther bool // the next claim may replace the unfinished record of another message
 
 	maybeClaimed bool          // the store may hold our claim, although its reply was lost or came too late
 	mayTakeOver  bool          // the next claim may replace another owner's expired claim
 	claimLost    bool          // the store reported that we no longer own the claim
 	renewing     bool          // a lease renewal is in flight
-	earlierCrash bool          // an earlier attempt at the key never reported a result: its process probably crashed
 	renewAt      time.Duration // when the next lease renewal is due
 	crashes      int           // how many counted runs of this message never reported a result
 	handlerStart time.Duration // when the handler was allowed to start

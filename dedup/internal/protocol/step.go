@@ -85,7 +85,7 @@ func (m *Machine) grant(in Input) Action {
 	m.Granted = in.Now
 	m.renewAt = in.Sent + m.Config.Lease/3
 	m.Result.Attempt = in.ClaimResult.Attempt
-	m.earlierCrash = in.ClaimResult.Attempt-1 > in.ClaimResult.Runs
+	m.FailedRuns = in.ClaimResult.Runs
 	m.maybeClaimed = !m.enoughLeaseLeft(in.Now)
 	if m.maybeClaimed {
 		if in.Now < m.retryUntil {
@@ -160,7 +160,8 @@ func (m *Machine) CountsBeforeRun() bool { return m.limitsAttempts() && m.Result
 // needsIsolation reports whether the message is suspected of crashing the process; suspects run one at a time.
 // Unless MaxAttempts is 1, that takes two crashes, because the first also hits many innocent messages.
 func (m *Machine) needsIsolation() bool {
-	return m.crashes > 0 || (m.earlierCrash && m.Config.MaxAttempts == 1)
+	earlierCrash := m.Result.Attempt-1 > m.FailedRuns // An earlier attempt at the key never reported a result.
+	return m.crashes > 0 || (earlierCrash && m.Config.MaxAttempts == 1)
 }
 
 // exhausted reports whether the message has used up MaxAttempts. A message whose runs all ended in a crash

@@ -28,6 +28,14 @@ func AsError(r consumer.ConsumeResult, err error, orderly bool) error {
 	return err
 }
 
+// ClientRetries reports whether the plain client redelivers a message after this result.
+func ClientRetries(r consumer.ConsumeResult, orderly bool) bool {
+	if orderly {
+		return r == consumer.SuspendCurrentQueueAMoment
+	}
+	return r != consumer.ConsumeSuccess
+}
+
 // SetResult reports a handler's result to interceptors in the same way that the client reports a callback's result. It
 // returns the error to pass to them.
 func SetResult(reply *consumer.ConsumeResultHolder, c *primitive.ConsumeMessageContext, err error, orderly bool) error {
