@@ -27,8 +27,8 @@
 //
 // The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MariaDB that costs nothing
 // for claims and completes. On MySQL, a [Connector] changes the timeouts with one statement whenever a connection
-// passes between the Store and your code, and twice in a handler's transaction. Without a Connector, the Store reads,
-// sets and restores them around each of its statements, so a single message takes eight round trips instead of two.
+// passes between the Store and your code. Without a Connector, the Store reads, sets and restores them around each of
+// its statements, so a single message takes eight round trips instead of two.
 //
 // # Permissions
 //
@@ -136,17 +136,23 @@
 // A claim on a locked row returns Busy after one second, or two in a batch; MySQL 5.6 checks only once a second. If you
 // use a dedup.Guard without a listener, set its CallTimeout to 5 s, or the guard will treat this delay as an outage.
 //
+// On MySQL, a handler's transaction inserts its record without changing the timeouts. If that takes over 250 ms, the
+// Store closes the connection and tries again with short timeouts, so that a locked key is Busy after about two seconds.
+// Transactions then take two more round trips, until the Store has had no lock timeout for a minute, or for your
+// innodb_lock_wait_timeout if that is longer.
+//
 // An open transaction blocks its own key but not the keys next to it, under REPEATABLE READ and READ COMMITTED. There
 // are two exceptions. If a transaction rolls back while a duplicate's transaction waits for it, InnoDB gives the second
 // one a gap lock. With ascending keys, new keys of that topic and tag then wait until it ends, or fail after a second.
-// Rarely, a page splits exactly at a locked row, and new keys that sort just before that row wait in the same way.
+// On MySQL that can also happen once at the end of a backup's lock, when an abandoned INSERT is rolled back. Rarely, a
+// page splits exactly at a locked row, and new keys that sort just before that row wait in the same way.
 //
 // On MariaDB, restart the consumers if you change binlog_format to STATEMENT. Otherwise the Store's short lock timeouts
 // can reach the replicas and stop replication.
 //
-// While a backup locks the table, the Store's statements do not pile up on the server. Only a handler's transaction
-// that was already open can keep a connection beyond the pool's size, because its COMMIT waits with your timeout. So
-// allow for twice the pool in max_connections.
+// While a backup locks the table, the Store's statements do not pile up on the server. Each connection can leave one
+// session behind: a handler's COMMIT or an abandoned INSERT, which wait with your timeout. So allow for twice the pool
+// in max_connections.
 //
 // With sql_safe_updates, takeovers and releases are written one by one. On MariaDB a sweep then also deletes rows one
 // by one, which takes about 20 times as long. Add sql_safe_updates=0 to the DSN to avoid both.

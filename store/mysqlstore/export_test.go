@@ -130,3 +130,18 @@ func (s *Store) SetTimeouts(end, readBack time.Duration) {
 
 // SetIdleTimeout sets the wait_timeout of the store's own transactions.
 func (s *Store) SetIdleTimeout(d time.Duration) { s.pool.idleTimeout = int64(d.Seconds()) }
+
+// SetAbandonAfter sets the time limit of an optimistic INSERT.
+func (s *Store) SetAbandonAfter(d time.Duration) { s.pool.abandonAfter = d }
+
+// AgeCooldown moves the start of the cooldown back by d. It does nothing if there is no cooldown.
+func (s *Store) AgeCooldown(d time.Duration) {
+	c := s.pool.cooldown.Load()
+	if started := c.started.Load(); started != nil {
+		earlier := started.Add(-d)
+		c.started.CompareAndSwap(started, &earlier)
+	}
+}
+
+// InCooldown reports whether records are written with short lock timeouts.
+func (s *Store) InCooldown() bool { return s.pool.cooldown.Load().isActive() }

@@ -115,11 +115,12 @@ var errTableLocked = errors.New("the records table is locked, for example by a b
 
 // checkTableLock returns errTableLocked instead of a lock wait timeout if the whole table is locked. That is an outage
 // and not a busy key, but the server reports both with the same error. The failed statement must already have returned
-// its connection to the pool.
+// its connection to the pool. Both kinds of lock restart the cooldown.
 func (p *pool) checkTableLock(ctx context.Context, err error) error {
 	if !isLockTimeout(err) {
 		return err
 	}
+	p.cooldown.Load().restart()
 	errProbe := p.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		_, err := conn.ExecContext(ctx, p.tableLockProbe)
 		return err

@@ -36,10 +36,12 @@ type pool struct {
 	// Only tests change these timeouts.
 	endTimeout      time.Duration // limits a commit or a rollback
 	readBackTimeout time.Duration // limits the reads that find out whether a commit has happened
+	abandonAfter    time.Duration // limits an optimistic INSERT
 	idleTimeout     int64         // the wait_timeout of our own transactions, in seconds
 
 	background batcher.Tasks
 	limiter    atomic.Pointer[batcher.ConnLimiter] // shards with the same db share it
+	cooldown   atomic.Pointer[cooldown]            // shared in the same way
 }
 
 // send borrows a connection for one statement outside a transaction. It calls use with the statement's text, and again

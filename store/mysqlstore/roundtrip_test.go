@@ -19,6 +19,13 @@ func TestTheRoundTripsOfATransaction(t *testing.T) {
 	onSQL(t, func(t *testing.T, address string) {
 		const short = "&innodb_lock_wait_timeout=1&lock_wait_timeout=1"
 		handler := func(b *shop) { b.wantTxState(newKey(), store.Claimed) }
+		afterLockWait := func(b *shop) {
+			if !b.s.InCooldown() {
+				b.s.SetAbandonAfter(time.Millisecond)
+				b.meetLock()
+			}
+			handler(b)
+		}
 		done := newKey()
 		duplicate := func(b *shop) {
 			if _, err := b.transact(done, b.sell(done)); err != nil {
@@ -37,7 +44,8 @@ func TestTheRoundTripsOfATransaction(t *testing.T) {
 			transact         func(*shop)
 			mariaDB, onMySQL int
 		}{
-			"a handler":                          {"", handler, 4, 6},
+			"a handler":                          {"", handler, 4, 4},
+			"a handler after a lock wait":        {"", afterLockWait, 4, 6},
 			"a handler with short lock timeouts": {short, handler, 4, 4},
 			"a duplicate":                        {"", duplicate, 4, 4},
 			"a batch":                            {"", batch, 6, 4},
@@ -53,6 +61,7 @@ func TestTheRoundTripsOfATransaction(t *testing.T) {
 			}
 			b := newShop(t, address, connector)
 			b.through.SetMaxOpenConns(1)
+			b.s.SetAbandonAfter(ample) // A slow machine must not start a cooldown.
 			got := math.MaxInt
 			for range 5 { // The first transactions also connect, set wait_timeout and save the topic's name.
 				before := proxy.RoundTrips()

@@ -72,6 +72,7 @@ func NewSharded(pick func(store.Key) int, shards ...*Store) (*Sharded, error) {
 	for _, s := range shards {
 		first := slices.IndexFunc(shards, func(other *Store) bool { return other.pool.db == s.pool.db })
 		s.pool.limiter.Store(shards[first].pool.limiter.Load())
+		s.pool.cooldown.Store(shards[first].pool.cooldown.Load())
 		s.pool.shards.Store(perPool[s.pool.db])
 	}
 	return &Sharded{pick: pick, shards: append([]*Store(nil), shards...)}, nil

@@ -78,10 +78,12 @@ func open(db *sql.DB, o Options, f format, rules schemaRules) (*Store, error) {
 		tableLockProbe:  "SELECT 0 FROM " + t.quotedName() + " WHERE FALSE FOR UPDATE",
 		endTimeout:      endTimeout,
 		readBackTimeout: readBackTimeout,
+		abandonAfter:    abandonAfter,
 		idleTimeout:     idleTimeout,
 	}
 	p.observe = t.key.observe
 	p.limiter.Store(&batcher.ConnLimiter{DB: db, Setting: poolSizeSetting})
+	p.cooldown.Store(new(cooldown))
 	reader := &rowReader{pool: p, table: t}
 	steps := &stepStore{pool: p, table: t}
 	metadata := &metadataStore{pool: p, table: t}

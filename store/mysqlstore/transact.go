@@ -37,7 +37,7 @@ func (tr *transactor) transact(ctx context.Context, r store.TxRequest,
 		return store.ClaimResult{}, tr.pool.transactFailed(err, store.NotApplied)
 	}
 	defer release()
-	x := &transaction{pool: tr.pool, table: tr.table}
+	x := &transaction{pool: tr.pool, table: tr.table, optimistic: true}
 	tr.initTxCall(&x.record, r)
 	if len(tr.scopes.register(ctx, []*call{&x.record})) == 0 {
 		if isLockTimeout(x.record.err) { // Another consumer may be saving the names of the same scope.
@@ -106,10 +106,14 @@ func (tr *transactor) writeOrRead(ctx context.Context, x *transaction, calls []*
 		tr.readsFirst.Add(-1)
 	} else {
 		err := tr.beginAndWrite(ctx, x, calls)
-		if errors.Is(err, errRowRead) {
+		switch {
+		case errors.Is(err, errRowRead):
 			return false, nil
-		}
-		if !errors.Is(err, errContention) && errorNumber(err) != erDuplicate {
+		case errors.Is(err, errAbandoned):
+			if err := tr.insertPlaceholder(ctx, x.record.columns); errors.Is(err, errTableLocked) {
+				return false, err // After any other error, the read decides.
+			}
+		case !errors.Is(err, errContention) && errorNumber(err) != erDuplicate:
 			return err == nil, err
 		}
 	}
@@ -125,7 +129,7 @@ var errRowRead = errors.New("the key has a row")
 
 // beginAndWrite starts the transaction and writes its records. After an error it leaves no transaction open.
 //
-// If a single key is a duplicate, it reads the row before the rollback, while the lock timeouts are still short. It
+// If a single key is a duplicate, it reads the row before the rollback, which needs no change of the lock timeouts. It
 // skips this read if the failed INSERT may block other keys; see readsAfterDuplicate.
 func (tr *transactor) beginAndWrite(ctx context.Context, x *transaction, calls []*call) error {
 	q := tr.table.writeStatement(calls)

@@ -26,6 +26,7 @@ type transaction struct {
 
 	tx          *txwatch.Tx
 	prefixWorks bool // shortLockWaitsFor can be used
+	optimistic  bool // the record may be written with insertOptimistically; false for a batch
 }
 
 func (x *transaction) isStep() bool { return x.steps != nil }
@@ -75,8 +76,16 @@ func (x *transaction) writeRecords(ctx context.Context, q *statement) error {
 	if x.prefixWorks {
 		return x.write(ctx, shortLockWaitsFor+q.String())
 	}
+	cooldown := x.pool.cooldown.Load()
+	if x.optimistic && !x.record.row.exists() && !cooldown.isActive() {
+		return x.insertOptimistically(ctx, q.String())
+	}
 	x.tx.SetLockWait(txwatch.ShortLockWait)
-	return x.write(ctx, q.String())
+	err := x.write(ctx, q.String())
+	if err == nil { // An abandoned INSERT waits for a row until the session's own timeout.
+		cooldown.endIfOlderThan(max(minCooldown, x.tx.OwnRowLockTimeout()))
+	}
+	return err
 }
 
 // write executes a statement in the transaction. It returns errContention if the statement changes no row.

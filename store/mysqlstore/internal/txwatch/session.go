@@ -94,6 +94,9 @@ func (s *session) setFor(ctx context.Context, t *Tx) error {
 	if err := s.update(ctx, t); err != nil {
 		return err
 	}
+	if t != nil {
+		t.ownRowLock.Store(s.own[rowLock] / engines[s.engine].shortRowLock)
+	}
 	return s.set(ctx, s.timeoutsFor(t))
 }
 

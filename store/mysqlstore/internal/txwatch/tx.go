@@ -40,6 +40,7 @@ type Tx struct {
 	idleTimeout int64        // the session's wait_timeout during the transaction, in seconds
 	aliveUntil  time.Time    // when the keep-alive statements end
 	lockWait    atomic.Int32 // a LockWait
+	ownRowLock  atomic.Int64 // see OwnRowLockTimeout; in seconds
 
 	watched         atomic.Bool // the connection comes from Connector and reports errors here
 	maybeRolledBack atomic.Bool // see MaybeRolledBack
@@ -84,6 +85,11 @@ func Begin(ctx context.Context, db *sql.DB, idleTimeout, maxTime time.Duration) 
 
 // SetLockWait sets how long subsequent statements wait for a lock. The default is [OwnLockWait].
 func (t *Tx) SetLockWait(w LockWait) { t.lockWait.Store(int32(w)) }
+
+// OwnRowLockTimeout returns how long a statement with [OwnLockWait] waits for a row, or 0 before the first statement.
+func (t *Tx) OwnRowLockTimeout() time.Duration {
+	return time.Duration(t.ownRowLock.Load()) * time.Second
+}
 
 // The savepoint exists for as long as the transaction does.
 const (
