@@ -64,7 +64,8 @@ func (l summaryRow) results(t *testing.T) results {
 	return published(t, l.mark, l.load, handName, l.ours)
 }
 
-// These loads are in the chart and the README, too.
+// These loads are in the chart and the README, too. In each, both consumers have as many messages in flight and in a
+// commit.
 var (
 	defaultLoads = []summaryRow{
 		{"far-redis", "| 1 | 20 |", oursName, bilingual{"RocketMQ with Redis", "RocketMQ + Redis"}},
@@ -82,13 +83,11 @@ var (
 	}
 	peakLoads = []summaryRow{
 		{"kafka", "short pipelines", oursName, bilingual{"Kafka, short pipelines", "Kafka，短 pipeline"}},
-		{"kafka", "long pipelines", oursName, bilingual{"Kafka, long pipelines", "Kafka，长 pipeline"}},
 		{"kafka", "long pipelines", "ours@256", bilingual{
 			"Kafka, long pipelines, Parallel 256", "Kafka，长 pipeline，Parallel 256",
 		}},
 		{"peak-redis", "| 32 | 20 |", oursName, bilingual{"RocketMQ, batches, local Redis", "RocketMQ，批量，本机 Redis"}},
 		{"batch-tx", "", batchTxName, bilingual{"RocketMQ, MariaDB, TxBatch", "RocketMQ，MariaDB，TxBatch"}},
-		{"batch-tx", "", oursName, bilingual{"the same without TxBatch", "同上，但不用 TxBatch"}},
 		{"peak-redis", "| 1 | 1 |", oursName, bilingual{
 			"RocketMQ, one goroutine, local Redis", "RocketMQ，单个 goroutine，本机 Redis",
 		}},
@@ -96,6 +95,14 @@ var (
 )
 
 var (
+	unequalLoads = []summaryRow{
+		{"kafka", "long pipelines", oursName, bilingual{
+			"Kafka, 32 messages in flight against 256 by hand", "Kafka，本库同时处理 32 条，手写 256 条",
+		}},
+		{"batch-tx", "", oursName, bilingual{
+			"MariaDB, 1 message per commit against 32 by hand", "MariaDB，本库每条提交一次，手写每 32 条提交一次",
+		}},
+	}
 	twiceLoads = []summaryRow{
 		defaultLoads[0].with(bilingual{", 20 goroutines", "，20 个 goroutine"}),
 		{"far-redis", "| 1 | 40 |", oursName, bilingual{"the same, 40 goroutines", "同上，40 个 goroutine"}},
@@ -141,7 +148,7 @@ func TestSummaryOfRatesMatchesTables(t *testing.T) {
 		{"speed", defaultLoads, true},
 		{"inbox", slices.Concat(inboxLoads, distantInboxLoads), true},
 		{"ordered", orderedLoads, false},
-		{"peak", peakLoads, false},
+		{"peak", slices.Concat(peakLoads, unequalLoads), false},
 		{"goroutines", twiceLoads, false},
 	} {
 		rows := [][]bilingual{{
@@ -162,8 +169,30 @@ func TestSummaryOfRatesMatchesTables(t *testing.T) {
 	}
 }
 
+const (
+	readmeCost = `
+Choose this library for how it handles failures, not for speed. Deduplication adds two round trips to each new message.
+With 5 ms handlers and an empty store 1 ms away, that costs %.0f to %.0f%% of your throughput.
+
+At the same number of running handlers, this library has %.2f to %.2f times the throughput of hand-written
+deduplication, because it claims keys ahead. Latency and CPU usage are usually higher. With transactions the ratio is
+%.2f to %.2f, and with near-empty handlers, %.2f to %.2f. These [benchmarks](docs/benchmarks.md) all compare like with like.
+
+`
+	readmeCostChinese = "\n选择本库，应当是看中它对故障的处理，而不是速度。去重会让每条新消息多两次往返。" +
+		"在处理函数耗时 5 ms、存储为空且往返 1 ms 的条件下，吞吐量因此下降 %.0f%% 到 %.0f%%。\n\n" +
+		"同时执行的处理函数数量相同时，本库靠提前抢占，吞吐量是手写去重的 %.2f 到 %.2f 倍，但延迟和 CPU 开销通常更高。" +
+		"使用事务时是 %.2f 到 %.2f 倍；处理函数几乎不耗时的话，是 %.2f 到 %.2f 倍。" +
+		"这里引用的[性能测试](docs/zh/benchmarks.md)都是同等条件下的对比。\n\n"
+)
+
 func TestSummaryInTheREADMEMatchesTables(t *testing.T) {
-	var ends []any
+	var percentLost []float64
+	for _, l := range defaultLoads {
+		r := l.results(t)
+		percentLost = append(percentLost, 100-100*r.value(l.ours, rate)/r.value(plainName, rate))
+	}
+	ends := []any{slices.Min(percentLost), slices.Max(percentLost)}
 	for _, loads := range [][]summaryRow{defaultLoads, inboxLoads, peakLoads} {
 		var factors []float64
 		for _, l := range loads {
@@ -171,14 +200,7 @@ func TestSummaryInTheREADMEMatchesTables(t *testing.T) {
 		}
 		ends = append(ends, slices.Min(factors), slices.Max(factors))
 	}
-	checkBlock(t, readmePages, "cost", bilingual{
-		fmt.Sprintf("\nWith default settings, 5 ms handlers and an empty store 1 ms away, this library has %.2f to %.2f "+
-			"times the throughput\nof hand-written code, but usually higher latency and CPU usage. With transactions the ratio is "+
-			"%.2f to %.2f, and with\nnear-empty handlers, %.2f to %.2f. See the [benchmarks](docs/benchmarks.md).\n\n", ends...),
-		fmt.Sprintf("\n在默认配置、处理函数耗时 5 ms、存储为空且往返 1 ms 的条件下，本库的吞吐量是手写去重的 %.2f 到 %.2f 倍，"+
-			"但延迟和 CPU 开销通常更高。使用事务时，吞吐量是手写去重的 %.2f 到 %.2f 倍；处理函数几乎不耗时的话，是 %.2f 到 %.2f 倍。"+
-			"详见[性能测试](docs/zh/benchmarks.md)。\n\n", ends...),
-	})
+	checkBlock(t, readmePages, "cost", bilingual{fmt.Sprintf(readmeCost, ends...), fmt.Sprintf(readmeCostChinese, ends...)})
 }
 
 func TestSummaryOfCostsMatchesTables(t *testing.T) {
