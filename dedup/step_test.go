@@ -643,6 +643,51 @@ func TestNoStepStartsAfterAFailedSaveOrLoad(t *testing.T) {
 	})
 }
 
+func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage  time.Duration
+		handler func(*order, context.Context)
+		want    dedup.Outcome
+	}{
+		"the run has timed out": {want: dedup.Failed, handler: func(o *order, ctx context.Context) {
+			time.Sleep(time.Hour)
+			_ = o.ok(ctx, dedup.Step[any], "a")
+		}},
+		"a transaction outlasts the run": {want: dedup.Failed, handler: func(_ *order, ctx context.Context) {
+			_, _ = dedup.StepTx(ctx, "a", func(ctx context.Context, _ *sql.Tx) (any, error) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			})
+		}},
+		"the lease ends before a StepOnce starts": {time.Minute, func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, dedup.StepOnce[any], "a")
+		}, dedup.Failed},
+		"an earlier step was not saved": {2 * time.Minute, func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, dedup.Step[any], "a")
+			_ = o.ok(ctx, dedup.Step[any], "b")
+		}, dedup.Failed},
+		"only the last step was not saved": {2 * time.Minute, func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, dedup.Step[any], "a")
+		}, dedup.Ran},
+		"the step's own function has failed": {want: dedup.Ran, handler: func(_ *order, ctx context.Context) {
+			_, _ = dedup.Step(ctx, "a", func(context.Context) (any, error) { return nil, errBoom })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOrder(t, func(o *order) {
+				o.db.downUntil = time.Now().Add(c.outage)
+				got := o.run(func(ctx context.Context) error {
+					c.handler(o, context.WithoutCancel(ctx))
+					return nil
+				})
+				if got.Outcome != c.want {
+					o.t.Errorf("got %v, %v; want %v", got.Outcome, got.Err, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestAShutdownSavesTheRunningStepAndStartsNoOther(t *testing.T) {
 	for outage, calls := range map[time.Duration][]string{time.Second: {"a", "b"}, time.Minute: {"a", "a", "b"}} {
 		withOrder(t, func(o *order) {

@@ -23,6 +23,7 @@ type stepState struct {
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
+	skipped atomic.Bool  // a step had no effect, because the run had ended or a store call had failed
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
 
@@ -58,6 +59,12 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 	defer s.writes.Add(-1)
 	s.running.Add(1)
 	defer s.running.Add(-1)
+	defer func() {
+		hadNoEffect := err != nil && (!ran || c.kind == txStep || IsNotStarted(err))
+		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil) {
+			s.skipped.Store(true)
+		}
+	}()
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
@@ -226,9 +233,14 @@ func (s *stepState) runTx(ctx context.Context, c stepCall) (string, error) {
 	return "", err
 }
 
-// transactStep runs do in the transaction of a step, and notifies the step's timer when do starts.
+// transactStep runs do in the transaction of a step, and notifies the step's timer when do starts. The transaction ends
+// with the run even if ctx does not, as in a wrapped callback, because its locks would block other keys.
 func (r *run) transactStep(ctx context.Context, s store.Transactor,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(&r.ctx, func() { cancel(context.Cause(&r.ctx)) })
+	defer stop()
 	timer := r.guard.timeStep(ctx, &r.attempt)
 	defer timer.stop()
 	return s.TransactStep(timer.ctx, r.key, r.owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
@@ -359,6 +371,19 @@ func (s *stepState) fail(err error) error {
 	s.failure = fmt.Errorf("cannot load or save steps: %w", err)
 	s.broken.Store(true)
 	return s.failure
+}
+
+var errStepSkipped = errors.New("dedup: the handler returned nil although the end of its run or a store failure " +
+	"had stopped a step, so the message is retried")
+
+// checkNoStepSkipped returns an error if a handler's success must not be recorded. Many callbacks only log an error.
+func (r *run) checkNoStepSkipped() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.steps != nil && r.steps.skipped.Load() {
+		return errStepSkipped
+	}
+	return nil
 }
 
 // stepsReturned is called when the handler has returned with an error of the given kind. It returns the kind that the

@@ -68,7 +68,11 @@ func outlastClaim(t *testing.T, cause error, mode dedup.Mode, orderly bool) {
 		return success, nil
 	})
 	var running sync.WaitGroup
-	running.Go(func() { _, _ = cb(t.Context(), orders("1")...) })
+	running.Go(func() {
+		if got, _ := cb(t.Context(), orders("1")...); got == success && mode == dedup.Enforce {
+			t.Error("got a success, want a retry because the step has not run")
+		}
+	})
 	synctest.Wait()
 	if start := time.Now(); errors.Is(cause, dedup.ErrDraining) {
 		if err := l.Close(); !errors.Is(err, cause) || time.Since(start) > 35*time.Second {

@@ -199,6 +199,7 @@ func TestAStepTxThatOutlastsItsLeaseIsRolledBackAndRunsAgain(t *testing.T) {
 	g := b.guard()
 	run := func(lease time.Duration, then func(context.Context)) (dedup.Outcome, error) {
 		return g.Do(t.Context(), k, dedup.Policy{Lease: lease}, func(ctx context.Context) error {
+			ctx = context.WithoutCancel(ctx) // as in a wrapped callback
 			_, err := dedup.StepTx(ctx, "sell", func(ctx context.Context, tx *sql.Tx) (int, error) {
 				defer then(ctx)
 				return 1, b.sell(k)(ctx, tx, 0)
