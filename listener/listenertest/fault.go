@@ -35,7 +35,8 @@ const (
 	// LeaseLost lets another process take over and finish the message before the effect or
 	// completion. The first process has not noticed yet.
 	LeaseLost
-	// Canceled is like LeaseLost, but the effect starts only after the handler's context is canceled.
+	// Canceled is like LeaseLost, but the effect starts only after the handler's context is canceled. That does not
+	// apply to a wrapped callback.
 	Canceled
 	// DuplicateAfterAck delivers the message to another process after it was acknowledged, as a rebalance does.
 	DuplicateAfterAck

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -171,7 +173,10 @@ func (r *Run) takeOver(ctx context.Context, t *delivery, canceled bool) {
 	r.finish(slices.Clone(t.msgs))
 	r.process = mine
 	if canceled && ctx.Done() != nil {
-		<-ctx.Done()
+		select {
+		case <-ctx.Done():
+		case <-time.After(settings.MaxConsumeTime): // A wrapped callback is never canceled.
+		}
 	}
 }
 

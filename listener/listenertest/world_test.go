@@ -23,6 +23,7 @@ import (
 type world struct {
 	*listenertest.Run
 	handler listener.Handler
+	wrapped bool // the handler is called from a wrapped callback, with a derived context
 	options listener.Options
 	start   func(*listenertest.Consumer, store.Store) error // instead of a listener with the above
 
@@ -55,7 +56,15 @@ func (w *world) listen(c *listenertest.Consumer, records store.Store) error {
 	if err != nil {
 		return err
 	}
-	return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(w.handler))
+	if !w.wrapped {
+		return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(w.handler))
+	}
+	callback := func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return consumer.ConsumeSuccess, w.handler(ctx, msgs[0])
+	}
+	return c.Subscribe("orders", consumer.MessageSelector{}, l.Wrap(callback))
 }
 
 func (w *world) handle(do func(context.Context) error) {
@@ -122,9 +131,14 @@ func points(err error) (all []string) {
 
 func TestCorrectHandlerPassesAllPoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		err := listenertest.TestCrashes(inWorld(func(w *world) { w.handle(w.chargeOnce) }), everything()...)
-		if err != nil {
-			t.Error(err)
+		for _, wrapped := range []bool{false, true} {
+			program := func(w *world) {
+				w.wrapped = wrapped
+				w.handle(w.chargeOnce)
+			}
+			if err := listenertest.TestCrashes(inWorld(program), everything()...); err != nil {
+				t.Errorf("wrapped %v: %v", wrapped, err)
+			}
 		}
 	})
 }
