@@ -97,7 +97,9 @@ func (r *Rules[M]) fillFingerprint(d *dedup.Delivery, m *Message, t *key.Topic) 
 		return nil
 	}
 	value, missing, err := FingerprintValue(t.Fingerprint, &m.Fields)
-	if missing {
+	if isPlainTombstone(m, err) {
+		err = nil
+	} else if missing {
 		r.warnOnce(m, "a fingerprint field is missing from a message and is treated as empty: "+
 			"if the field is not optional, correct the fingerprint setting")
 	}
@@ -118,7 +120,7 @@ func (r *Rules[M]) fillFingerprint(d *dedup.Delivery, m *Message, t *key.Topic) 
 // setting says. It returns nil if the message may run with a fallback key, such as its message ID. A tombstone
 // has no body to take a key from, so by default it runs, and is not reported as a message without a key.
 func (r *Rules[M]) missingKey(d *dedup.Delivery, m *Message, t *key.Topic, err error) error {
-	if m.Tombstone && t.MissingKey == 0 && !dedup.IsPermanent(err) && !asksForRetry(err) {
+	if t.MissingKey == 0 && isPlainTombstone(m, err) {
 		d.Key.Tag = keycheck.TombstoneTag
 		d.Key.ID, err = r.broker.DefaultKey.Extract(&m.Fields)
 		return err
@@ -170,6 +172,12 @@ func isFinal(d *dedup.Delivery, t *key.Topic, f *key.Extractor, err error) bool 
 		return expression != ""
 	}
 	return t.MissingKey == key.MissingDeadLetter
+}
+
+// isPlainTombstone reports whether m is a tombstone for which a key or fingerprint function has made no decision. Such
+// a function is expected to fail, because there is no body to decode.
+func isPlainTombstone(m *Message, err error) bool {
+	return m.Tombstone && !dedup.IsPermanent(err) && !asksForRetry(err)
 }
 
 func asksForRetry(err error) bool { return dedup.IsNotStarted(err) || retry.RequestedDelay(err) > 0 }

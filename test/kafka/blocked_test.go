@@ -127,9 +127,12 @@ func TestATombstoneRunsUnlessMissingKeyIsSet(t *testing.T) {
 		value   []byte
 		dead    bool
 	}{
-		"by default":                     {},
-		"in shadow mode":                 {options: brokertest.Options{Policy: dedup.Policy{Mode: dedup.Shadow}}},
-		"with a fingerprint":             {options: brokertest.Options{Fingerprint: key.JSON("no")}},
+		"by default":         {},
+		"in shadow mode":     {options: brokertest.Options{Policy: dedup.Policy{Mode: dedup.Shadow}}},
+		"with a fingerprint": {options: brokertest.Options{Fingerprint: key.JSON("no")}},
+		"the fingerprint function fails": {options: brokertest.Options{
+			Key: key.Property(brokertest.IDHeader), Fingerprint: decoding(func(err error) error { return err }),
+		}},
 		"the key function fails":         {options: brokertest.Options{Key: decoding(func(err error) error { return err })}},
 		"the key function rejects":       {options: brokertest.Options{Key: decoding(dedup.Permanent)}, dead: true},
 		"MissingRetry":                   {options: brokertest.Options{MissingKey: key.MissingRetry}, dead: true},
