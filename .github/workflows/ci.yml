@@ -59,7 +59,6 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
-      - run: git config --global core.autocrlf false # tests compare output with checked-in files
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:

@@ -35,13 +35,14 @@ type layout struct {
 //go:embed sql/*.sql
 var sources embed.FS
 
-// sqlFile returns the content of the embedded file sql/<name>.sql.
+// sqlFile returns the content of the embedded file sql/<name>.sql. It undoes Git's conversion of line endings, which
+// our .gitattributes cannot prevent in a user's vendor directory.
 func sqlFile(name string) string {
 	source, err := sources.ReadFile("sql/" + name + ".sql")
 	if err != nil {
 		panic(err) // Only a wrong file name in this package can cause this.
 	}
-	return string(source)
+	return strings.ReplaceAll(string(source), "\r\n", "\n")
 }
 
 // statements holds the SQL statements for one table. Each is split into fragments at the placeholders that a

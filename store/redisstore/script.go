@@ -96,11 +96,11 @@ func withCommandName(err error, source string) error {
 //go:embed lua/*.lua
 var luaFiles embed.FS
 
-// lua returns the content of the embedded file lua/<name>.lua.
+// lua returns the content of the embedded file lua/<name>.lua, with the same line endings in every checkout.
 func lua(name string) string {
 	source, err := luaFiles.ReadFile("lua/" + name + ".lua")
 	if err != nil {
 		panic(err) // Only a wrong file name in this package can cause this.
 	}
-	return string(source)
+	return strings.ReplaceAll(string(source), "\r\n", "\n")
 }

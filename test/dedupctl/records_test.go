@@ -55,16 +55,16 @@ func inUse(t *testing.T, section string) (string, store.Store) {
 	return file(t, only), s
 }
 
-func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
-	t.Parallel()
+// storeSections returns a function for each kind of store. It returns the configuration of a new store of that kind.
+// address is that of MySQL or MariaDB.
+func storeSections(t *testing.T, address string) map[string]func(*testing.T) string {
 	redis := "redis: {addrs: ['" + testserver.Shared(t, "DEDUP_TEST_REDIS") + "']"
-	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	mysql := func(t *testing.T) string {
 		return "type: mysql, mysql: {address: '" + address + "', database: dedup, username: root, migrate: true, table: " +
 			newTable(t, func() (*sql.DB, error) { return sql.Open("mysql", "root@tcp("+address+")/dedup") })
 	}
 	layers := func(t *testing.T) string { return strings.Replace(mysql(t), "type: mysql", "type: layered", 1) + "}" }
-	for name, section := range map[string]func(*testing.T) string{
+	return map[string]func(*testing.T) string{
 		"redis":              func(*testing.T) string { return redis + "}" },
 		"redis, beside Java": func(*testing.T) string { return redis + ", java_compatible: true}" },
 		"mysql":              func(t *testing.T) string { return mysql(t) + "}" },
@@ -81,7 +81,12 @@ func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
 			return "type: layered, layered: {index: postgres, filter: bloom, filter_keys: 100}, " + section + ", " + redis + "}"
 		},
 		"layered": func(t *testing.T) string { return layers(t) + ", " + redis + "}" },
-	} {
+	}
+}
+
+func TestARecordCanBeReadAndForgottenInEveryStore(t *testing.T) {
+	t.Parallel()
+	for name, section := range storeSections(t, testserver.Shared(t, "DEDUP_TEST_MARIADB")) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, s := inUse(t, section(t))
