@@ -53,7 +53,7 @@ type shop struct {
 	*admin.Admin
 	inspect.Broker
 	records   store.Store
-	guard     *dedup.Guard
+	guard     dedup.ListenerGuard
 	tracker   *tracker.Tracker
 	changeLog strings.Builder
 
@@ -66,7 +66,7 @@ type shop struct {
 func newShop(t *testing.T) *shop {
 	s := &shop{T: t, Broker: new(fakebroker.Broker)}
 	s.records, _ = memstore.New(memstore.Options{})
-	s.guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	s.guard.Guard, _ = dedup.New(s.records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	s.tracker = tracker.New(s.guard, s.records, tracker.Options{Application: "billing"})
 	s.use(s.records)
 	return s
@@ -352,7 +352,7 @@ func TestChangeInterruptedBetweenLayersCanBeRepeated(t *testing.T) {
 		if err != nil {
 			s.Fatal(err)
 		}
-		s.guard, _ = dedup.New(layers, dedup.Options{})
+		s.guard.Guard, _ = dedup.New(layers, dedup.Options{})
 		s.use(layers)
 		s.deliver("1", 1, nil)
 		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, recent.down) || len(s.sent) > 0 {

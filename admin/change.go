@@ -74,7 +74,7 @@ type Change struct {
 	Depth     int           // Replay: see Admin.Messages; 0 means 100,000
 	Wait      time.Duration // Replay: how long to wait for the runs; 0 means 45 seconds, negative means no wait
 
-	// Force allows risky changes that would otherwise fail with [ErrNeedsForce], such as forgetting a done key. It also
+	// Force allows risky changes that would otherwise be rejected, such as forgetting a done key. It also
 	// lets a Replay rerun done keys, but only if every entry is a done key.
 	Force bool
 

@@ -122,7 +122,7 @@ func (a *Admin) checkAbsent(c Change, k store.Key) error {
 		return ErrNotConsumed
 	case c.Action == MarkDone && mayBeWrongStore && !c.Force:
 		// In the wrong store the record would stop nothing, and an order that was handled manually would run again.
-		return fmt.Errorf("%w; if the store is new or was emptied, %w", c.known.Unused, ErrNeedsForce)
+		return fmt.Errorf("%w; if the store is new or was emptied, %w", c.known.Unused, errNeedsForce)
 	}
 	return nil
 }

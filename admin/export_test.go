@@ -2,6 +2,7 @@ package admin
 
 // Tests check for these errors.
 var (
+	ErrNeedsForce = errNeedsForce
 	ErrNoConsumer = errNoConsumer
 	ErrNoMessage  = errNoMessage
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrNeedsForce indicates that a Replay or a Forget could repeat work. See Change.Force.
-var ErrNeedsForce = errors.New("this requires --force")
+// errNeedsForce indicates that a Replay or a Forget could repeat work. See Change.Force.
+var errNeedsForce = errors.New("this requires --force")
 
 const mayHaveRun = "it may have run without leaving a record"
 
@@ -37,7 +37,7 @@ const (
 // warningFor returns the explanation of a rejection that an operator can override, or "".
 func warningFor(err error) string {
 	switch {
-	case errors.Is(err, ErrNeedsForce):
+	case errors.Is(err, errNeedsForce):
 		return forceWarning
 	case errors.Is(err, errUnconfirmed):
 		return NeverRanWarning
@@ -246,7 +246,7 @@ func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
 
 // needsForce returns an error that lists all risks, because Change.Force accepts them all.
 func needsForce(risks ...string) error {
-	return fmt.Errorf("%s; %w", strings.Join(risks, "; "), ErrNeedsForce)
+	return fmt.Errorf("%s; %w", strings.Join(risks, "; "), errNeedsForce)
 }
 
 // checkNamed checks the replay of an entry with a Message against the current record of its key. It skips the message

@@ -36,7 +36,7 @@ func TestTheAgeOfARetryingKeyCountsFromItsFirstFailure(t *testing.T) {
 			o := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
 			g, _ := dedup.New(s.records, o)
 			ctx, stop := context.WithCancel(s.Context())
-			go tracker.New(g, s.records, tracker.Options{Application: "billing", Guard: o}).Run(ctx)
+			go tracker.New(dedup.ListenerGuard{Guard: g}, s.records, tracker.Options{Application: "billing", Guard: o}).Run(ctx)
 			synctest.Wait()
 			g.Deliver(ctx, dedup.Delivery{Key: key("1"), Message: 1}, func(context.Context) error { return errors.New("a\nb") })
 			stop()

@@ -22,8 +22,8 @@ const releaseRetryPause = 10 * time.Second
 // claims the next message's key concurrently, so the consumer waits for the store only once per message.
 //
 // next returns the next message in the queue, or nil. It is called at most once, in another goroutine, after fn
-// has returned. That message is claimed as with [Guard.ClaimEarly].
-func (g *Guard) DeliverAndClaimNext(
+// has returned. That message is claimed as with [ListenerGuard.ClaimEarly].
+func (g ListenerGuard) DeliverAndClaimNext(
 	ctx context.Context, d Delivery, fn func(context.Context) error, next func() *Delivery,
 ) Result {
 	current := d.Key
@@ -55,8 +55,8 @@ func (g *Guard) DeliverAndClaimNext(
 //
 // ClaimEarly does nothing during an outage or a drain, and skips deliveries that have a Tx or are in shadow mode. It
 // returns no error, because a delivery without a usable early claim simply claims its key as usual.
-func (g *Guard) ClaimEarly(ctx context.Context, ds ...*Delivery) (release func()) {
-	call := &earlyCall{guard: g, claims: make([]earlyClaim, 0, len(ds)), lock: make(chan struct{}, 1)}
+func (g ListenerGuard) ClaimEarly(ctx context.Context, ds ...*Delivery) (release func()) {
+	call := &earlyCall{guard: g.Guard, claims: make([]earlyClaim, 0, len(ds)), lock: make(chan struct{}, 1)}
 	requests := g.claims.Take(len(ds))
 	defer g.claims.Give(requests)
 	call.lock <- struct{}{}

@@ -191,7 +191,7 @@ func TestClaimingTheNextMessage(t *testing.T) {
 				if err != nil {
 					q.Fatal(err)
 				}
-				g.ClaimEarly(q.Context(), &q.second)
+				dedup.ListenerGuard{Guard: g}.ClaimEarly(q.Context(), &q.second)
 				time.Sleep(time.Minute)
 			}
 			q.second.Policy.BusyWait = time.Minute
@@ -236,7 +236,7 @@ func BenchmarkOrderedQueue(b *testing.B) {
 				d := next
 				next = dedup.Delivery{Key: key(fmt.Sprint(i))}
 				if early {
-					g.DeliverAndClaimNext(b.Context(), d, handle, func() *dedup.Delivery { return &next })
+					dedup.ListenerGuard{Guard: g}.DeliverAndClaimNext(b.Context(), d, handle, func() *dedup.Delivery { return &next })
 				} else {
 					g.Deliver(b.Context(), d, handle)
 				}

@@ -28,7 +28,7 @@ var deadLetterOwner = store.Owner{1}
 // for at least 14 days. The mark blocks redeliveries only if [Delivery].Ordered is set. The key is left unchanged if
 // the message never claimed it or caused a conflict, or if the key is now done or has another owner. A failed write is
 // retried with the same timeout as a claim, and then logged.
-func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
+func (g ListenerGuard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	if r.Outcome.Finished() {
 		return
 	}
@@ -42,9 +42,9 @@ func (g *Guard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	g.reporter.reportDead(ctx, &d, &r, record)
 }
 
-// RecordDead is like [Guard.MarkDead], but returns an error if the store write fails. In that case nothing is logged or
+// RecordDead is like [ListenerGuard.MarkDead], but returns an error if the store write fails. In that case nothing is logged or
 // tracked. Call it again until it succeeds.
-func (g *Guard) RecordDead(ctx context.Context, d Delivery, r Result) error {
+func (g ListenerGuard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 	if r.Outcome.Finished() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (g *Guard) keepSteps(ctx context.Context, runs []*run, settlements []store.
 
 // IsDeadLetter reports whether an ordered message was recorded as a dead letter and has not been replayed since. It
 // blocks for up to [Options].CallTimeout. If [Delivery].Ordered is not set, it returns false immediately.
-func (g *Guard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
+func (g ListenerGuard) IsDeadLetter(ctx context.Context, d Delivery) (bool, error) {
 	if !d.Ordered {
 		return false, nil
 	}

@@ -38,7 +38,7 @@ type scripted struct {
 	store.Store
 	store.Transactor
 	db     *database
-	guard  *dedup.Guard
+	guard  dedup.ListenerGuard
 	log    strings.Builder
 	faults map[storeCall]func(context.Context) error
 }
@@ -46,7 +46,7 @@ type scripted struct {
 func newScripted() *scripted {
 	db := &database{Store: must(memstore.New(memstore.Options{}))}
 	s := &scripted{Store: db, Transactor: db, db: db, faults: map[storeCall]func(context.Context) error{}}
-	s.guard = must(dedup.New(s, dedup.Options{
+	s.guard.Guard = must(dedup.New(s, dedup.Options{
 		CallTimeout: time.Second, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 	}))
 	return s
@@ -208,7 +208,7 @@ func TestRecordingADeadLetterIsRetriedWhileThatCanHelp(t *testing.T) {
 func TestAFailedMarkIsLoggedAndDoesNotBlockTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScripted()
-		track(s.guard, s)
+		track(s.guard.Guard, s)
 		s.on("release", key("1"), returning(errRejected))
 		s.guard.MarkDead(t.Context(), dedup.Delivery{Key: key("1")}, failedOnce)
 		time.Sleep(2 * time.Millisecond)

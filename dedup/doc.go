@@ -1,18 +1,33 @@
-// Package dedup runs a handler once per business key (idempotency key). It defines the errors, steps and policies that
-// handlers use with every listener. Use a [Guard] directly for work that does not arrive as a message. Note that only
-// listeners save counts and dead letters for dedupctl and the web UI.
+// Package dedup has the errors, policies and steps that handlers use with every listener, and the engine that runs a
+// handler once per business key (idempotency key).
 //
-// Start with [New] and [Guard.Do]. The guard claims the key in a store and runs the handler. A claim lasts for one
-// lease, which the guard renews while the handler runs. After a success the guard records the key as done; after a
-// failure it releases the key. A duplicate of a done key is skipped. A duplicate of a running key is deferred and must
-// be redelivered later. If the outcome is [Dead], store the message as a dead letter before you acknowledge it.
+// # What a handler returns
 //
-// No message is lost, only one consumer processes a key at a time, and a done key does not run again until its
-// retention expires. A handler that failed or crashed partway through runs again, but skips each [Step] that already
-// completed. A handler that ignores its canceled context can overlap with the next run.
+// If a handler returns nil, its key is recorded as done, and duplicates are skipped. After an error or a panic, the
+// message is retried. These functions change what an error means:
 //
-// Most users need only [Guard.Do] and [Guard.DoTx]. [Guard.Deliver], [Delivery], [Tracker] and related methods are
-// meant for listeners.
+//   - [Permanent] makes the message a dead letter immediately.
+//   - [RetryAfter] delays the retry.
+//   - [NotStarted] retries without using up an attempt.
+//   - [AlreadyDone] records the key as done.
 //
-// ARCHITECTURE.md in the root of the repository gives an overview of the code, the states and the invariants.
+// # Limits and context
+//
+// A [Policy] sets how long a handler may run, how often it is tried, how long its key is remembered, and what happens
+// while the store is down. The zero Policy uses the defaults. [FromContext] returns the key and the attempt number of
+// the running handler.
+//
+// # Steps
+//
+// A handler that failed or crashed partway through runs again from the start. Put each effect into a [Step], and the
+// retry skips those that have completed. [StepOnce] never repeats its call, and [StepTx] commits its SQL together with
+// its result.
+//
+// # Work that does not arrive through a listener
+//
+// Create a [Guard] with [New], and call [Guard.Do] or [Guard.DoTx]. The guard claims the key in a store, renews that
+// claim while the handler runs, and records the result. A duplicate of a running key is deferred and must be delivered
+// again later. Only listeners save counts and dead letters for dedupctl and the web UI.
+//
+// docs/guarantees.md describes what is guaranteed, and ARCHITECTURE.md how the engine works.
 package dedup

@@ -39,3 +39,6 @@ func (o Options) WithMaxPendingWrites(n int) Options {
 	o.maxPendingWrites = n
 	return o
 }
+
+// Overtaken reports whether the handler succeeded after another run had completed its key.
+var Overtaken = (*Result).overtaken

@@ -110,10 +110,10 @@ type Delivery struct {
 	Redelivered bool // the broker has delivered this message before; also passed on to the [Event]
 	Fallback    bool // the message has no business key, so Key is a default key; passed on to the [Event]
 
-	// Ordered is for consumers that process messages in order. After [Guard.MarkDead], the message gets [ErrDeadLettered],
-	// so it cannot run after later messages if the offset is rewound. Other messages with its key still run. Setting
-	// Ordered costs an extra store call for each attempt after the key's first. Leave it false in shadow mode. An
-	// unordered consumer can set it to recognize dead letters with [Guard.IsDeadLetter].
+	// Ordered is for consumers that process messages in order. After [ListenerGuard.MarkDead], the message gets
+	// [ErrDeadLettered], so it cannot run after later messages if the offset is rewound. Other messages with its key still
+	// run. Setting Ordered costs an extra store call for each attempt after the key's first. Leave it false in shadow
+	// mode. An unordered consumer can set it to recognize dead letters with [ListenerGuard.IsDeadLetter].
 	Ordered bool
 
 	// Properties is optional. It provides the message's properties or headers to [Event.Property].
@@ -124,7 +124,7 @@ type Delivery struct {
 	// is 0, all messages with the key are treated as one.
 	Message uint64
 
-	// MessageID is optional. [Guard.MarkDead] logs it and passes it to the [Tracker].
+	// MessageID is optional. [ListenerGuard.MarkDead] logs it and passes it to the [Tracker].
 	MessageID string
 
 	// Fingerprint is optional; create it with [FingerprintOf]. It is stored in the record, and a later message with the
@@ -239,11 +239,11 @@ func (g *Guard) runHandler(ctx context.Context, r *run, handler func(context.Con
 // StopWaiting interrupts all waits for the store, connections and busy keys. Call it when your consumer starts shutting
 // down. From then on, messages that would have to wait are deferred with [ErrDraining]. So are messages whose success
 // is not recorded yet; the guard retries those writes until [Guard.Flush] returns. Running handlers continue.
-func (g *Guard) StopWaiting() { g.stopWaiting() }
+func (g ListenerGuard) StopWaiting() { g.stopWaiting() }
 
 // Cancel cancels the context of the handler or Verifier that this guard is running for a key and a [Delivery].Message,
 // and reports whether there is one. The claim is still renewed, and a success is still recorded.
-func (g *Guard) Cancel(k Key, message uint64, cause error) bool {
+func (g ListenerGuard) Cancel(k Key, message uint64, cause error) bool {
 	return g.scheduler.cancel(k, message, cause)
 }
 

@@ -41,7 +41,7 @@ func fixedLease(lease time.Duration) dedup.Policy {
 
 // fixture is a guard on a fresh store, and the events that it reported.
 type fixture struct {
-	*dedup.Guard
+	dedup.ListenerGuard
 	store         *memstore.Store
 	one           contract.SingleCaller // calls it for one key
 	events        chan dedup.Event
@@ -209,7 +209,7 @@ func TestMaxConsumeTimeCancelsThenStopsRenewing(t *testing.T) {
 			return nil
 		})
 		want(t, r, dedup.Ran, nil)
-		if !r.Overtaken() || !r.Canceled {
+		if !dedup.Overtaken(&r) || !r.Canceled {
 			t.Errorf("got %+v, want already done and canceled", r)
 		}
 	})

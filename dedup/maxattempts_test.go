@@ -662,7 +662,7 @@ func TestDeadlineUsesAttemptOnlyIfHandlerHadMostOfTheTime(t *testing.T) {
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), limit)
 				defer cancel()
-				deliver(ctx, s.guard, ds, func(string) error {
+				deliver(ctx, s.guard.Guard, ds, func(string) error {
 					if c.cancel {
 						cancel()
 					}

@@ -30,8 +30,8 @@ func newReporter(o Observer, l *logger, waiters *keywait.Waiters) *reporter {
 	return &reporter{observer: o, runObserver: runObserver, logger: l, waiters: waiters, tracker: noTracker{}}
 }
 
-// PendingEvent holds the event of a delivery until a listener knows whether the message is a dead letter; see
-// [Delivery].Pending. The zero value is empty. It is not safe for concurrent use.
+// PendingEvent is for a [ListenerGuard]. It holds the event of a delivery until a listener knows whether the message is
+// a dead letter; see [Delivery].Pending. The zero value is empty. It is not safe for concurrent use.
 type PendingEvent struct {
 	reporter  *reporter       // nil while it is empty
 	ctx       context.Context // for the observer and the log
@@ -40,8 +40,8 @@ type PendingEvent struct {
 }
 
 // Report passes the event to the tracker, the observer and the log, and empties p. The outcome is Dead if dead is set,
-// and otherwise Failed or Deferred. A new dead letter is not logged here, but by [Guard.MarkDead] or
-// [Guard.RecordDead]. Report does nothing if p is empty.
+// and otherwise Failed or Deferred. A new dead letter is not logged here, but by [ListenerGuard.MarkDead] or
+// [ListenerGuard.RecordDead]. Report does nothing if p is empty.
 func (p *PendingEvent) Report(dead bool) {
 	r := &p.event.Result
 	deadBefore := !r.HandlerFailed && r.Attempt == 0 && errors.Is(r.Err, ErrDeadLettered)

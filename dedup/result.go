@@ -57,8 +57,8 @@ type Result struct {
 	Shadow      bool // delivered in shadow mode, which never skips messages
 	// Unrecorded is true if the work is done but the store did not record it within [Policy].StoreWait (shadow mode and
 	// unprotected runs give up sooner). The guard keeps retrying the write, and does not process duplicates in the
-	// meantime. Acknowledge based on the Outcome, which is Deferred if there is a Verifier or [Guard.StopWaiting] was
-	// called. Wait at least RetryAfter before redelivering the message.
+	// meantime. Acknowledge based on the Outcome, which is Deferred if there is a Verifier or the listener is
+	// stopping. Wait at least RetryAfter before redelivering the message.
 	Unrecorded     bool
 	Canceled       bool // the handler's context was canceled because its claim had ended
 	ExpiryRestored bool // the record had lost its expiry and was given a new one
@@ -70,13 +70,13 @@ type Result struct {
 	completion store.CompleteResult // what the store found when it recorded the success; else zero
 }
 
-// Overtaken reports whether the handler succeeded after another run had already completed the key, in which case the
+// overtaken reports whether the handler succeeded after another run had already completed the key, in which case the
 // work may have been done twice.
-func (r *Result) Overtaken() bool { return r.Outcome == Ran && r.completion == store.CompletedByOther }
+func (r *Result) overtaken() bool { return r.Outcome == Ran && r.completion == store.CompletedByOther }
 
 // Duplicate reports whether the work was already done. Outside shadow mode, such a delivery is skipped.
 func (r *Result) Duplicate() bool {
-	return (r.Outcome == Skipped && !contract.IsDropped(r.Err)) || (r.Shadow && r.Overtaken())
+	return (r.Outcome == Skipped && !contract.IsDropped(r.Err)) || (r.Shadow && r.overtaken())
 }
 
 // isFinal reports whether no retry can help, so that the message belongs in the dead-letter queue.
@@ -126,7 +126,7 @@ var (
 	ErrConflict = protocol.ErrConflict
 	// ErrCorrupt means that the key's record is corrupt.
 	ErrCorrupt = protocol.ErrCorrupt
-	// ErrDraining is wrapped when a delivery would have to wait after [Guard.StopWaiting].
+	// ErrDraining is wrapped when a delivery would have to wait while its listener is stopping.
 	ErrDraining = protocol.ErrDraining
 	// ErrNested means that a handler delivered its own key again.
 	ErrNested = errors.New("dedup: key is already claimed by the surrounding handler")

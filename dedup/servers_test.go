@@ -80,7 +80,7 @@ func newServer(run string) *server { return &server{run: run, numbers: map[store
 
 // post is a guard that watches servers, and what it saw.
 type post struct {
-	*dedup.Guard
+	dedup.ListenerGuard
 	*servers
 	log    lines
 	losses []dedup.Loss

@@ -37,7 +37,7 @@ type stepProcess struct {
 
 	sim    *stepSim
 	number int
-	guard  *dedup.Guard
+	guard  dedup.ListenerGuard
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -53,7 +53,7 @@ func (s *stepSim) newProcess() *stepProcess {
 	if s.wrap != nil {
 		records = s.wrap(p)
 	}
-	p.guard, _ = dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)}) // these options are valid
+	p.guard.Guard, _ = dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)}) // these options are valid
 	return p
 }
 

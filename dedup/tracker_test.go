@@ -24,7 +24,7 @@ import (
 type inventoried struct {
 	*memstore.Store
 	t     *testing.T
-	guard *dedup.Guard
+	guard dedup.ListenerGuard
 	log   lines
 
 	down, corrupt atomic.Bool
@@ -34,7 +34,7 @@ type inventoried struct {
 
 // track gives a guard the tracker that listeners use.
 func track(g *dedup.Guard, s store.Store) *tracker.Tracker {
-	return tracker.New(g, s, tracker.Options{
+	return tracker.New(dedup.ListenerGuard{Guard: g}, s, tracker.Options{
 		Application: key("1").Application, Guard: dedup.Options{Logger: slog.New(slog.DiscardHandler)},
 		Command: func(verb string, arguments ...string) string { return fmt.Sprint("dedupctl ", verb, arguments) },
 	})
@@ -42,8 +42,8 @@ func track(g *dedup.Guard, s store.Store) *tracker.Tracker {
 
 func newInventoried(t *testing.T) *inventoried {
 	s := &inventoried{Store: must(memstore.New(memstore.Options{})), t: t}
-	s.guard = watchedBy(t, s, nil, &s.log)
-	go track(s.guard, s).Run(t.Context())
+	s.guard.Guard = watchedBy(t, s, nil, &s.log)
+	go track(s.guard.Guard, s).Run(t.Context())
 	synctest.Wait()
 	return s
 }
@@ -238,7 +238,7 @@ func TestADeadLetterAndItsStepsLastTwoWeeks(t *testing.T) {
 				if c.unclaimed {
 					last.Err = errBoom
 				}
-				g.MarkDead(t.Context(), last, g.Deliver(t.Context(), last, returning(c.second)))
+				dedup.ListenerGuard{Guard: g}.MarkDead(t.Context(), last, g.Deliver(t.Context(), last, returning(c.second)))
 
 				// Neither a conflict, a duplicate nor a rewind shortens the time.
 				conflict := numbered(2)

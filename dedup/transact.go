@@ -40,7 +40,7 @@ type transaction struct {
 }
 
 // Transacts reports whether the guard's store implements [store.Transactor], which DoTx and [Delivery].Tx require.
-func (g *Guard) Transacts() bool { return g.transactor != nil }
+func (g ListenerGuard) Transacts() bool { return g.transactor != nil }
 
 // DoTx runs fn in a transaction, unless the key is done or another consumer is processing it. fn's changes through tx
 // are committed together with the record. The outcome Ran means that both were saved. Any other outcome means that this
@@ -110,7 +110,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 	}
 	if errors.Is(err, errMayBeDead) {
 		var dead bool
-		dead, err = g.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
+		dead, err = ListenerGuard{g}.IsDeadLetter(ctx, Delivery{Key: r.key, Message: r.message, Ordered: true})
 		if !dead && err == nil {
 			r.ordered = false
 			r.owner = g.nextOwner(&r.attempt)

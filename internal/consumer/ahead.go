@@ -23,7 +23,7 @@ func (c *Consumer[M]) MayClaimEarly(topic string) bool {
 }
 
 // ClaimEarly claims the keys of messages that are waiting for a concurrent listener's handler; see
-// [dedup.Guard.ClaimEarly]. It skips retries and topics for which MayClaimEarly is false.
+// [dedup.ListenerGuard.ClaimEarly]. It skips retries and topics for which MayClaimEarly is false.
 func (c *Consumer[M]) ClaimEarly(ctx context.Context, pace *Pace, messages []M) (release func()) {
 	batch := c.NewRoutedBatch(Route[M]{Preview: true}, messages)
 	defer c.Release(batch)

@@ -71,7 +71,7 @@ type Broker[M any] struct {
 type Consumer[M any] struct {
 	Rules     *Rules[M] // Reconfigure replaces them, so do not retain the pointer.
 	Handlers  Handlers[M]
-	Guard     *dedup.Guard
+	Guard     dedup.ListenerGuard
 	Lifecycle *Lifecycle
 	Keys      *keycheck.Checker
 	Health    *health.Reporter
@@ -107,7 +107,7 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	c.Keys = keycheck.New(s, o.Application, keySetting, c.Log.With("consumerGroup", o.Group))
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), gaugerFunc(c.gauges))
 	var err error
-	if c.Guard, err = dedup.New(c.Keys.Store(), o.Guard); err != nil {
+	if c.Guard.Guard, err = dedup.New(c.Keys.Store(), o.Guard); err != nil {
 		return nil, err
 	}
 	tracked := tracker.Options{

@@ -21,7 +21,7 @@ const (
 // immediately, or to move it to the dead-letter queue. heads implements tracker.Queues.
 type heads struct {
 	group string
-	guard *dedup.Guard
+	guard dedup.ListenerGuard
 
 	mu       sync.Mutex // guards the fields below, and those of each Head
 	all      []*Head

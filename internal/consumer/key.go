@@ -190,7 +190,7 @@ func cannotRunError(dead bool, err error) error {
 	return err
 }
 
-// DeadDelivery returns the delivery to pass to [dedup.Guard.MarkDead]. Only this delivery includes the message ID,
+// DeadDelivery returns the delivery to pass to [dedup.ListenerGuard.MarkDead]. Only this delivery includes the message ID,
 // because building the ID may allocate.
 func (r *Rules[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
 	d := it.Delivery

@@ -18,7 +18,7 @@ import (
 type Lifecycle struct {
 	name    string // the listener's package name
 	log     *slog.Logger
-	guard   *dedup.Guard
+	guard   dedup.ListenerGuard
 	tracker *tracker.Tracker
 	sweeper *sweep.Loop // may be nil
 	check   func(ctx context.Context, topics []string) error

@@ -10,15 +10,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
-// Errors for records that fail before their handler runs.
-var (
-	// ErrKey is wrapped when a record has no business key, or its key function failed.
-	ErrKey = consumer.ErrKey
-	// ErrTopic is wrapped when a record in the retry topic belongs to a topic that has no handler. The record waits until
-	// its partition is assigned to a process with that handler.
-	ErrTopic = consumer.ErrNoHandler
-)
-
 // decode converts a Kafka record to the broker-independent consumer.Message.
 func (l *Listener) decode(it *item, to *consumer.Message) {
 	r := Record{it.record}
@@ -70,7 +61,7 @@ func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (actio
 		return acknowledge, 0
 	case next == consumer.DeadLetter:
 		return deadLetter, 0
-	case errors.Is(r.Err, ErrTopic):
+	case errors.Is(r.Err, consumer.ErrNoHandler):
 		return retryInPlace, noHandlerPause
 	case o.Order != OrderNone:
 		return retryInPlace, pause

@@ -2,9 +2,8 @@ package main
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
 	"os"
 	"path"
@@ -15,12 +14,9 @@ import (
 
 const apiFile = "scripts/gate/api.txt"
 
-// names maps the folder of a package to some of its exported top-level names.
-type names = map[string]map[string]bool
-
 // checkAPI reports a finding if api.txt is out of date.
 func checkAPI(dir string) ([]string, error) {
-	api, err := exportedNames(dir)
+	api, err := publicPackages(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -37,59 +33,83 @@ func checkGenerated(dir, file, want string) ([]string, error) {
 }
 
 func writeAPI(dir string) error {
-	api, err := exportedNames(dir)
+	api, err := publicPackages(dir)
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, apiFile), []byte(formatAPI(api)), 0o644)
 }
 
-// exportedNames maps the folder of each importable package, in any module, to its exported top-level names.
-// Methods and fields are not listed. Build constraints are ignored, so the result is the same on every system.
-func exportedNames(dir string) (names, error) {
+// publicPackages type-checks the packages that users can import, in any module, and returns them by folder. Build
+// constraints are ignored, so the result is the same on every system.
+func publicPackages(dir string) (map[string]*types.Package, error) {
 	code, _, err := readTree(dir)
 	if err != nil {
 		return nil, err
 	}
-	api := names{}
-	for file, text := range code {
+	files := slices.Collect(maps.Keys(code))
+	code["iter/iter.go"] = iterSource
+	sources := sourceImporter{code, token.NewFileSet(), map[string]*types.Package{}}
+	packages := map[string]*types.Package{}
+	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") || strings.Contains("/"+file, "/internal/") {
 			continue
 		}
 		if strings.HasPrefix(file, "sample/recipes/") || strings.HasPrefix(file, "test/") { // They are never released.
 			continue
 		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, 0)
+		pkg, err := sources.Import(modulePrefix + path.Dir(file))
 		if err != nil {
 			return nil, err
 		}
-		if parsed.Name.Name == "main" {
-			continue
-		}
-		folder := path.Dir(file)
-		if api[folder] == nil {
-			api[folder] = map[string]bool{}
-		}
-		//nolint:staticcheck // Scope is deprecated for resolving identifiers, but lists a file's declarations exactly.
-		for name := range parsed.Scope.Objects {
-			if ast.IsExported(name) {
-				api[folder][name] = true
-			}
+		if pkg.Name() != "main" {
+			packages[path.Dir(file)] = pkg
 		}
 	}
-	return api, nil
+	return packages, nil
 }
 
-// formatAPI lists the names by package.
-func formatAPI(api names) string {
+// exportedObjects returns a package's exported top-level declarations, sorted by name.
+func exportedObjects(pkg *types.Package) (all []types.Object) {
+	for _, name := range pkg.Scope().Names() {
+		if token.IsExported(name) {
+			all = append(all, pkg.Scope().Lookup(name))
+		}
+	}
+	return all
+}
+
+// exportedMethods returns the sorted names of the exported methods, including promoted ones, if o defines a type.
+func exportedMethods(o types.Object) (names []string) {
+	if name, ok := o.(*types.TypeName); !ok || name.IsAlias() {
+		return nil
+	}
+	receiver := o.Type()
+	if !types.IsInterface(receiver) {
+		receiver = types.NewPointer(receiver)
+	}
+	for method := range types.NewMethodSet(receiver).Methods() {
+		if method.Obj().Exported() {
+			names = append(names, method.Obj().Name())
+		}
+	}
+	return names
+}
+
+// formatAPI lists the exported names and methods by package.
+func formatAPI(packages map[string]*types.Package) string {
 	var b strings.Builder
 	b.WriteString("# Written by: go run ./scripts/gate -write\n")
-	for _, folder := range slices.Sorted(maps.Keys(api)) {
-		if len(api[folder]) > 0 {
+	for _, folder := range slices.Sorted(maps.Keys(packages)) {
+		objects := exportedObjects(packages[folder])
+		if len(objects) > 0 {
 			fmt.Fprintf(&b, "\npackage %s\n", folder)
 		}
-		for _, name := range slices.Sorted(maps.Keys(api[folder])) {
-			fmt.Fprintf(&b, "%s.%s\n", path.Base(folder), name)
+		for _, o := range objects {
+			fmt.Fprintf(&b, "%s.%s\n", path.Base(folder), o.Name())
+			for _, method := range exportedMethods(o) {
+				fmt.Fprintf(&b, "%s.%s.%s\n", path.Base(folder), o.Name(), method)
+			}
 		}
 	}
 	return b.String()

@@ -57,7 +57,7 @@ func TestExportedNamesListMatchesCode(t *testing.T) {
 	if got := findings(t, checkAPI, dir); len(got) > 0 {
 		t.Errorf("after writing: got %q, want no findings", got)
 	}
-	const list = "-write\n\npackage a/b\nb.C\nb.F\nb.T\n\npackage admin\nadmin.Admin\n"
+	const list = "-write\n\npackage a/b\nb.C\nb.F\nb.T\nb.T.Method\n\npackage admin\nadmin.Admin\n"
 	if got, err := os.ReadFile(filepath.Join(dir, apiFile)); !strings.HasSuffix(string(got), list) {
 		t.Errorf("got %q, %v; want it to end with %q", got, err, list)
 	}

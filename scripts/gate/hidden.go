@@ -20,25 +20,16 @@ const iterSource = "package iter; type Seq[V any] func(V); type Seq2[K, V any] f
 // checkHiddenTypes reports the exported names, fields and methods that expose a type that users cannot refer to,
 // because it is unexported or belongs to an internal package.
 func checkHiddenTypes(dir string) ([]string, error) {
-	api, err := exportedNames(dir)
+	packages, err := publicPackages(dir)
 	if err != nil {
 		return nil, err
 	}
-	code, _, err := readTree(dir)
-	if err != nil {
-		return nil, err
-	}
-	code["iter/iter.go"] = iterSource
-	sources := sourceImporter{code, token.NewFileSet(), map[string]*types.Package{}}
 	var findings []string
-	for folder, names := range api {
-		pkg, err := sources.Import(modulePrefix + folder)
-		if err != nil {
-			return nil, err
-		}
-		for name := range names {
-			for _, hidden := range hiddenTypes(declaredTypes(pkg.Scope().Lookup(name))) {
-				findings = append(findings, fmt.Sprintf("%s.%s exposes %s, which is unexported or internal", folder, name, hidden))
+	for folder, pkg := range packages {
+		for _, o := range exportedObjects(pkg) {
+			for _, hidden := range hiddenTypes(declaredTypes(o)) {
+				const format = "%s.%s exposes %s, which is unexported or internal"
+				findings = append(findings, fmt.Sprintf(format, folder, o.Name(), hidden))
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 // Command gate checks the repository rules that golangci-lint does not cover. Run it in the root folder:
 //
-//   - api.txt lists the exported names.
+//   - api.txt lists the exported names and methods.
 //   - options.txt lists the option fields, configuration keys, flags and metrics.
 //   - The public API exposes no internal or unexported type.
 //   - The tests, files and headings that Markdown files cite exist, and so do the pages that other files cite.

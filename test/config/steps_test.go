@@ -67,7 +67,7 @@ func TestAnOrderedDeadLetterOutlastsItsDuplicateInEveryStore(t *testing.T) {
 					if r.Outcome != dedup.Failed && r.Outcome != dedup.Dead {
 						t.Errorf("transaction %t: got %v, %v, want a failure or a dead letter", tx, r.Outcome, r.Err)
 					}
-					must(t, g.RecordDead(t.Context(), d, r))
+					must(t, dedup.ListenerGuard{Guard: g}.RecordDead(t.Context(), d, r))
 				}
 				if runs != 2 {
 					t.Errorf("transaction %t: got %d runs, want one for each message", tx, runs)

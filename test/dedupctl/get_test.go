@@ -185,7 +185,9 @@ func TestAFileWithoutABrokerManagesRecordsByID(t *testing.T) {
 		s.says(t, 0, "ls", claim.Key.ID)
 		s.says(t, 0, "stats", "consumers: 0")
 		s.says(t, 4, "doctor", "the broker address is required")
-		guard, err := dedup.New(records, dedup.Options{CallTimeout: wait.Limit})
+		var guard dedup.ListenerGuard
+		var err error
+		guard.Guard, err = dedup.New(records, dedup.Options{CallTimeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

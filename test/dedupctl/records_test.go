@@ -141,7 +141,9 @@ func TestACompactRecordIsNotListedButCanBeReadAndForgotten(t *testing.T) {
 }
 
 func showsDeadLetters(t *testing.T, f string, s store.Store) {
-	g, err := dedup.New(s, dedup.Options{
+	var g dedup.ListenerGuard
+	var err error
+	g.Guard, err = dedup.New(s, dedup.Options{
 		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit,
 	})
 	if err != nil {

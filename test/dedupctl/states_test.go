@@ -264,7 +264,7 @@ type stagedOrder struct {
 	*testing.T
 	key     store.Key
 	records store.Store
-	guard   *dedup.Guard
+	guard   dedup.ListenerGuard
 	tracker *tracker.Tracker
 	broker  fakebroker.Broker
 	admin   *admin.Admin
@@ -281,7 +281,7 @@ func newStagedOrder(t *testing.T, records store.Store, inTx bool) *stagedOrder {
 	o := &stagedOrder{T: t, records: records, inTx: inTx, onLog: func() {}}
 	o.key = store.Key{Application: store.NewOwner().String()[:16], Topic: "orders", ID: "A42"}
 	var err error
-	o.guard, err = dedup.New(records, dedup.Options{
+	o.guard.Guard, err = dedup.New(records, dedup.Options{
 		Logger: slog.New(slog.DiscardHandler), CallTimeout: wait.Limit,
 	})
 	o.check(err)

@@ -142,7 +142,7 @@ var recordCases = []struct {
 		name: "a dead letter of an ordered queue does not run after a rewind",
 		write: func(t *testing.T, s store.Store) {
 			g := newGuard(t, s)
-			g.MarkDead(t.Context(), ordered, g.Deliver(t.Context(), ordered, fail))
+			dedup.ListenerGuard{Guard: g}.MarkDead(t.Context(), ordered, g.Deliver(t.Context(), ordered, fail))
 		},
 		read: func(t *testing.T, s store.Store) {
 			if r := newGuard(t, s).Deliver(t.Context(), ordered, succeed); !errors.Is(r.Err, dedup.ErrDeadLettered) {

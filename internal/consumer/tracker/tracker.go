@@ -62,7 +62,7 @@ type Options struct {
 type Tracker struct {
 	Writer *status.Writer
 
-	guard      *dedup.Guard
+	guard      dedup.ListenerGuard
 	store      store.Store
 	options    Options
 	heartbeats chan heartbeat
@@ -80,7 +80,7 @@ type heartbeat struct {
 }
 
 // New returns a tracker that receives events from g, which must be a new guard on s. It does no I/O.
-func New(g *dedup.Guard, s store.Store, o Options) *Tracker {
+func New(g dedup.ListenerGuard, s store.Store, o Options) *Tracker {
 	o.Guard.Logger = cmp.Or(o.Guard.Logger, slog.Default())
 	if o.Command == nil {
 		o.Command = func(string, ...string) string { return "" }

@@ -7,8 +7,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Tracker receives the events that a listener uses to maintain counts and lists for operators; see [Guard.Track]. Its
-// methods must be safe for concurrent use. Only TrackDeadLetter may call the store.
+// ListenerGuard is for this project's listeners. It adds the methods that they need to a [Guard]. Do not use it in your
+// own code: it can change in any release, and so can [Tracker], [Failure] and [PendingEvent].
+type ListenerGuard struct{ *Guard }
+
+// Tracker is for a [ListenerGuard]. It receives the events from which a listener maintains counts and lists for
+// operators. Its methods must be safe for concurrent use. Only TrackDeadLetter may call the store.
 type Tracker interface {
 	store.Gauger
 
@@ -19,7 +23,7 @@ type Tracker interface {
 	// retry.
 	TrackFailure(ctx context.Context, f Failure)
 
-	// TrackDeadLetter is called for each [Guard.MarkDead] and each successful [Guard.RecordDead].
+	// TrackDeadLetter is called for each [ListenerGuard.MarkDead] and each successful [ListenerGuard.RecordDead].
 	TrackDeadLetter(ctx context.Context, f Failure)
 
 	// TrackHeartbeat is called by [Guard.Watch] when the store responds. loss is the time of the latest loss, or
@@ -31,7 +35,7 @@ type Tracker interface {
 	Remedy(k Key) string
 }
 
-// Failure describes a failed delivery or a dead letter to a [Tracker].
+// Failure is for a [ListenerGuard]. It describes a failed delivery or a dead letter to a [Tracker].
 type Failure struct {
 	Key         Key
 	Message     uint64
@@ -51,13 +55,13 @@ type Failure struct {
 }
 
 // Track registers t to receive the guard's events. Call it once, before any other method.
-func (g *Guard) Track(t Tracker) { g.reporter.tracker = t }
+func (g ListenerGuard) Track(t Tracker) { g.reporter.tracker = t }
 
 // Node returns the base ID from which the guard derives the owner IDs of its claims.
-func (g *Guard) Node() store.Owner { return g.owners.node }
+func (g ListenerGuard) Node() store.Owner { return g.owners.node }
 
 // Longest returns how long the n oldest handlers have been running, indexed by key name.
-func (g *Guard) Longest(n int) map[string]time.Duration { return g.scheduler.longest(n) }
+func (g ListenerGuard) Longest(n int) map[string]time.Duration { return g.scheduler.longest(n) }
 
 // noTracker is the tracker of a guard without a listener.
 type noTracker struct{}
