@@ -38,6 +38,9 @@ func (l *base) Attach(ctx context.Context, c Stopper) error {
 		}
 		l.fixLimits()
 		l.warnAboutMissingProtection()
+		if push.IsClientConsumer(c) { // A framework's wrapper hides every field.
+			l.warnAboutDisabledWorkarounds(c)
+		}
 		l.warnAboutPlainCallbacks(c)
 		return l.run(ctx, c, func(ctx context.Context) error { return l.prepareAttached(ctx, c) })
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -56,12 +57,22 @@ func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, err
 		l.own.Store(nil)
 		return nil, fmt.Errorf("listener: new push consumer: %w", err)
 	}
+	l.warnAboutDisabledWorkarounds(client)
 	c := &pushConsumer{PushConsumer: client, listener: l, managed: managed, replaces: earlier != nil}
 	if managed.HasExtraGoroutines() {
 		c.limiter = &callbackLimiter{listener: l, size: managed.Goroutines(), queueOf: managed.Queue}
 	}
 	l.own.Store(c)
 	return c, nil
+}
+
+// warnAboutDisabledWorkarounds logs one warning if the client's private fields are not as the listener expects.
+func (l *base) warnAboutDisabledWorkarounds(c any) {
+	if missing := push.DisabledWorkarounds(c); len(missing) > 0 {
+		l.core.Log.Warn("dedup: some protections are off, because this version of rocketmq-client-go has different "+
+			"internals: use the version that this library requires", "consumerGroup", l.group,
+			"missing", strings.Join(missing, "; "))
+	}
 }
 
 // pushConsumer is a consumer that subscribes, starts and stops through its listener.

@@ -23,6 +23,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
 
+const workaroundWarning = "some protections are off"
+
 // oldModule is the go.mod of a service with the lowest versions that docs/existing-service.md names.
 const oldModule = `module example.com/oldservice
 
@@ -156,6 +158,9 @@ func runAndKill(t *testing.T, service *exec.Cmd, enough func(runs, acks counts) 
 	}
 	if got := strings.Count(log.String(), "v2.1.2 loses a message"); got != want {
 		t.Errorf("got %d warnings about v2.1.2, want %d:\n%s", got, want, &log)
+	}
+	if strings.Contains(log.String(), workaroundWarning) {
+		t.Errorf("got a warning about the client's internals, want none:\n%s", &log)
 	}
 	return seen["run"]
 }

@@ -10,7 +10,7 @@ var EndHeartbeats = endHeartbeats
 
 // SendHeartbeat does what the timer of a consumer's client does every 30 seconds.
 func SendHeartbeat(c any) {
-	sharedClientOf(c).Interface().(heartbeatSender).SendHeartbeatToAllBrokerWithLock()
+	heartbeatSenderOf(c).SendHeartbeatToAllBrokerWithLock()
 }
 
 // LeaveGroup is the last step of Shutdown.

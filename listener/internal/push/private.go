@@ -2,6 +2,7 @@ package push
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -9,7 +10,44 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// Only this file accesses the unexported fields of the client. Add an accessor here for each new one.
+// Only this file accesses the unexported fields of the client. Add an accessor here for each new one, and a check to
+// DisabledWorkarounds.
+
+// IsClientConsumer reports whether c is the client's own push consumer, and not a wrapper.
+func IsClientConsumer(c any) bool {
+	return reflect.TypeOf(c) == reflect.TypeOf(consumer.NewPushConsumer).Out(0)
+}
+
+// DisabledWorkarounds returns the protections that a push consumer lacks because its version of the client, such as a
+// fork, has renamed a private field or a method. It returns nil for the supported versions.
+func DisabledWorkarounds(c any) (missing []string) {
+	needs := func(protection string, present ...bool) {
+		if slices.Contains(present, false) {
+			missing = append(missing, protection)
+		}
+	}
+	hasGroup := GroupOf(c) != ""
+	hasDone := doneOf(c) != nil
+	hasQueues := processQueuesOf(c) != nil
+	offsets, mu := offsetsIn(consumer.NewRemoteOffsetStore("", nil, nil)) // The consumer creates its own at its start.
+	hasOffsets := storageOf(c).IsValid() && offsets != nil && mu != nil
+	client := sharedClientOf(c)
+	needs("checking the consumer's settings and subscriptions", hasGroup, optionsOf(c).IsValid(), Subscriptions(c) != nil)
+	needs("noticing lost queues and rebalancing early", newRebalancer(c) != nil)
+	needs("committing the last offsets on shutdown", hasGroup, hasDone, hasQueues, hasOffsets, routesOf(client) != nil)
+	needs("leaving the group on shutdown", hasGroup, hasDone, brokersOf(client) != nil, heartbeatSenderOf(c) != nil)
+	return missing
+}
+
+// heartbeatSenderOf returns the shared client of a push consumer, or nil for other types.
+func heartbeatSenderOf(c any) heartbeatSender {
+	client := sharedClientOf(c)
+	if !client.IsValid() {
+		return nil
+	}
+	sender, _ := client.Interface().(heartbeatSender)
+	return sender
+}
 
 // GroupOf returns a push consumer's group, including its namespace, or "" for other types.
 func GroupOf(c any) string {
@@ -41,7 +79,7 @@ func Subscriptions(c any) map[string]consumer.MessageSelector {
 
 // isShutDown reports whether the Shutdown of a push consumer has been called.
 func isShutDown(c any) bool {
-	done := pointerTo[chan struct{}](privateField(c, "done"))
+	done := doneOf(c)
 	if done == nil {
 		return false
 	}
@@ -53,6 +91,8 @@ func isShutDown(c any) bool {
 	}
 }
 
+func doneOf(c any) *chan struct{} { return pointerTo[chan struct{}](privateField(c, "done")) }
+
 // processQueuesOf returns the table of a push consumer's queues, or nil for other types.
 func processQueuesOf(c any) *sync.Map {
 	return pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
@@ -61,9 +101,17 @@ func processQueuesOf(c any) *sync.Map {
 // cachedOffsetsOf returns the offsets that a started push consumer will commit, and the mutex that guards them. Both
 // are nil for other types.
 func cachedOffsetsOf(c any) (*map[primitive.MessageQueue]int64, *sync.RWMutex) {
-	offsets := pointerTo[map[primitive.MessageQueue]int64](privateField(c, "defaultConsumer", "storage", "OffsetTable"))
-	mu := pointerTo[sync.RWMutex](privateField(c, "defaultConsumer", "storage", "mutex"))
-	return offsets, mu
+	if storage := storageOf(c); storage.IsValid() {
+		return offsetsIn(storage.Interface())
+	}
+	return nil, nil
+}
+
+func storageOf(c any) reflect.Value { return privateField(c, "defaultConsumer", "storage") }
+
+func offsetsIn(storage any) (*map[primitive.MessageQueue]int64, *sync.RWMutex) {
+	offsets := pointerTo[map[primitive.MessageQueue]int64](privateField(storage, "OffsetTable"))
+	return offsets, pointerTo[sync.RWMutex](privateField(storage, "mutex"))
 }
 
 // optionsOf returns the struct with the options of a push consumer, or the zero Value for other types.
@@ -81,9 +129,13 @@ func sharedClientOf(c any) reflect.Value { return privateField(c, "defaultConsum
 // routes is the client's cache of name server responses.
 type routes interface{ FindBrokerAddrByName(name string) string }
 
-// routesOf returns the routes of a shared client. It panics if this version of the client has other methods.
+// routesOf returns the routes of a shared client, or nil if this version of the client has other methods.
 func routesOf(client reflect.Value) routes {
-	return client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(routes)
+	if !client.IsValid() || !client.MethodByName("GetNameSrv").IsValid() {
+		return nil
+	}
+	r, _ := client.MethodByName("GetNameSrv").Call(nil)[0].Interface().(routes)
+	return r
 }
 
 // brokersOf returns a table whose keys are the names of the brokers that a shared client knows. It returns nil if this

@@ -31,7 +31,7 @@ func newRebalancer(c any) *rebalancer {
 		return nil
 	}
 	client, ok := shared.Interface().(rebalancingClient)
-	if !ok || processQueuesOf(c) == nil {
+	if !ok || processQueuesOf(c) == nil || routesOf(shared) == nil {
 		return nil
 	}
 	return &rebalancer{

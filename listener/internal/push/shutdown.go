@@ -83,12 +83,8 @@ type heartbeatSender interface {
 // (TestClientDoesNotWaitForAHeartbeatInShutdown). A broker that handles that heartbeat afterwards takes the consumer
 // back into the group, and no consumer reads its share of the queues for two minutes.
 func endHeartbeats(c any) {
-	field := sharedClientOf(c)
-	if !field.IsValid() || isShutDown(c) { // After a shutdown, a new consumer may have the same group and instance.
-		return
-	}
-	client, ok := field.Interface().(heartbeatSender)
-	if !ok {
+	client := heartbeatSenderOf(c)
+	if client == nil || isShutDown(c) { // After a shutdown, a new consumer may have the same group and instance.
 		return
 	}
 	client.UnregisterConsumer(GroupOf(c))
