@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -91,6 +92,9 @@ func checkStore[M any](ctx context.Context, c *Consumer[M]) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout(c.Rules.Options))
 	defer cancel()
 	if err := c.store.Check(ctx); err != nil {
+		if what, fix := diag.Unreachable("the store", err); what != "" {
+			return fmt.Errorf("%w (%s: %s)", err, what, fix)
+		}
 		return err
 	}
 	if checker, ok := store.As[transactionChecker](c.store); ok {

@@ -36,6 +36,9 @@ func NewClient(caller remoting.Caller, nameServers func() []string) Client {
 // Route returns the brokers and queues of a topic.
 func (c Client) Route(ctx context.Context, topic string) (remoting.Route, error) {
 	body, err := c.AskNameServer(ctx, remoting.GetRoute, routeRequest(topic))
+	if HasCode(err, remoting.NotSupported) {
+		return remoting.Route{}, fmt.Errorf("%w (that address is not a name server, and may be a broker's)", err)
+	}
 	if err != nil {
 		return remoting.Route{}, err
 	}
