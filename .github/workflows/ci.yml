@@ -51,6 +51,20 @@ jobs:
           eval "$servers"
           rm test/go.mod # That module needs Go 1.26, but its package install also builds as a part of the root module.
           go test -v -run TestAnOldService ./test/install -oldclient
+  newest: # the quick tier on the latest Go
+    runs-on: ubuntu-latest
+    container: debian:12
+    timeout-minutes: 45
+    env:
+      GOTOOLCHAIN: local
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - run: scripts/test.sh
   portable:
     strategy:
       fail-fast: false
