@@ -36,6 +36,19 @@ func Example_key() {
 	// sent back
 }
 
+func Example_twoKeys() {
+	orders := key.Topic{Name: "orders", Key: key.JSON("order.no")}
+	refunds := key.Topic{Name: "refunds", Key: key.JSON("refund.id")}
+	options := listener.Options{Topics: []key.Topic{orders, refunds}}
+	printKeys(options, "orders", `{"order":{"no":"A1"}}`)
+	printKeys(options, "refunds", `{"order":{"no":"A1"},"refund":{"id":"R1"}}`)
+	// Output:
+	// run billing:orders::A1
+	// acknowledged
+	// run billing:refunds::R1
+	// acknowledged
+}
+
 func Example_keyOfEachTopic() {
 	options := listener.Options{
 		Key: key.JSON("order.no"),
