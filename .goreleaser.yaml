@@ -8,6 +8,14 @@ dist: bin/dist
 git:
   ignore_tags: ["*/*"] # the tags of the nested modules, such as cmd/dedupctl/v0.1.0
 
+before:
+  hooks: # Each system links slightly different modules.
+    - scripts/tool.sh go-licenses help # installs the tool for this machine
+    - >-
+      bash -ec 'for os in linux darwin windows; do
+      GOOS=$os CGO_ENABLED=0 scripts/tool.sh go-licenses save ./cmd/dedupctl --force --save_path bin/licenses/$os
+      --ignore github.com/rocketmq-dedup; done'
+
 builds:
   # The build needs go.work, because no go.sum has the checksums of our own modules. So leave gomod.proxy off.
   - dir: cmd/dedupctl
@@ -19,7 +27,13 @@ builds:
     mod_timestamp: "{{ .CommitTimestamp }}"
 
 archives:
-  - files: [LICENSE, README.md, README.zh.md, CHANGELOG.md]
+  - files:
+      - LICENSE
+      - README.md
+      - README.zh.md
+      - CHANGELOG.md
+      - {src: "bin/licenses/{{ .Os }}", dst: licenses}
+      - {src: admin/console/static/uplot.LICENSE, dst: licenses/uplot/LICENSE} # the web UI's charts
     format_overrides:
       - {goos: windows, formats: [zip]}
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Releases all modules with one version, except the recipes and those below test/. CONTRIBUTING.md has the steps.
 #
-#   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our modules
+#   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our modules;
+#                                        the first time, it also switches the pages from a clone to "go get"
 #   scripts/release.sh tag VERSION       checks the commit, and pushes the tags of all modules to origin: all or none
 #
 # A published tag must never move, because the Go checksum database remembers it. "tag" therefore fails if a tag
@@ -25,6 +26,9 @@ prepare() {
     text=$(with_version "$file")
     printf '%s\n' "$text" >"$file"
   done
+  [ -e $first_release ] || return 0
+  git apply $first_release || fail "$first_release does not fit the pages any more: update it"
+  rm $first_release
 }
 
 check() {
@@ -34,6 +38,8 @@ check() {
     [ "$(with_version "$file")" = "$(cat "$file")" ] ||
       fail "$file refers to a different version: run scripts/release.sh prepare $version"
   done
+  ! git grep -n 'There is no release yet' -- '*.md' >&2 ||
+    fail "these pages say that there is no release: run scripts/release.sh prepare $version, and correct any that remain"
   [[ $version == *-* ]] || grep -qE "^## ${number//./\\.} \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
     fail "CHANGELOG.md is missing the heading '## $number ($(date +%F))'"
   git fetch --quiet origin main
@@ -54,6 +60,7 @@ version=$2 number=${2#v}
 [[ $version =~ ^v[01](\.(0|[1-9][0-9]*)){2}(-(alpha|beta|rc)\.[1-9][0-9]*)?$ ]] ||
   fail "'$version' is not a valid v0 or v1 version, such as v0.1.0 or v0.2.0-rc.1"
 
+first_release=scripts/first-release.patch
 root=$(sed -n 's/^module //p' go.mod)
 modules=$(GOWORK=$PWD/go.work go list -m)
 prefixes=() files=(go.work)

@@ -6,12 +6,15 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
+
+const firstRelease = "scripts/first-release.patch"
 
 // TestReleaseTagsAllModulesOrNone runs scripts/release.sh on a copy of our go.mod files, with a bare repository as
 // its origin. Each step starts where the previous one ended.
@@ -22,6 +25,12 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 	files := []string{"go.work", "scripts/release.sh", "scripts/workspaces.txt"}
 	for _, folder := range outsideModules(t) {
 		files = append(files, path.Join(folder, "go.work"))
+	}
+	if patch, err := os.ReadFile("../../" + firstRelease); err == nil { // The first release deletes it.
+		files = append(files, firstRelease)
+		for _, match := range regexp.MustCompile(`(?m)^--- a/(.+)$`).FindAllSubmatch(patch, -1) {
+			files = append(files, string(match[1]))
+		}
 	}
 	want := []string{}
 	for _, folder := range allModules(t) {
@@ -58,6 +67,8 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 		{"git commit -qm some '*go.work'; git checkout -q ." + tag, "go.mod refers to a different version", nil},
 		{"scripts/release.sh prepare v1.20.0; git commit -qam all" + tag, "CHANGELOG.md is missing", nil},
 		{"! git grep -E 'rocketmq-dedup-go[^ ]* v0' -- '*go.mod' '*go.work'", "", nil},
+		{"! git grep -E -e '-replace|v0\\.0\\.0|没有(正式|发布)' -- '*.md'", "", nil},
+		{"echo 'There is no release yet.' >CHANGELOG.md; git commit -qam stale" + tag, "say that there is no release", nil},
 		{"echo '## 1.20.0 (2030-01-31)' >CHANGELOG.md; git commit -qam date" + tag, "not on origin/main", nil},
 		{"git push -q origin main HEAD~:refs/tags/sample/v1.20.0" + tag, "no tag was pushed", []string{"sample/v1.20.0"}},
 		{"git push -q origin :refs/tags/sample/v1.20.0" + tag, "", want},
