@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -32,10 +33,13 @@ type serverError struct {
 
 func (e *serverError) Error() string {
 	text := WithoutArguments(e.err.Error())
-	if e.why == "" {
-		return e.setting + ": " + text
+	if e.why != "" {
+		return e.setting + ": " + e.why + ": " + text
 	}
-	return e.setting + ": " + e.why + ": " + text
+	if what, fix := diag.Unreachable("the server", e.err); what != "" && !hasResponded(e.err) {
+		text += " (" + what + ": " + fix + ")"
+	}
+	return e.setting + ": " + text
 }
 
 func (e *serverError) Unwrap() error { return e.err }

@@ -90,5 +90,8 @@ func TestUnreachableDatabaseIsReportedWithoutPassword(t *testing.T) {
 		if code == 1 && !strings.Contains(p.stderr.String(), "store.mysql: ") {
 			t.Errorf("got %q, want the setting to look at", p.stderr.String())
 		}
+		if code == 1 && !strings.Contains(p.stderr.String(), "the server is down: start it") {
+			t.Errorf("got %q, want a remedy", p.stderr.String())
+		}
 	}
 }

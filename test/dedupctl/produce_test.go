@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
@@ -121,6 +123,28 @@ func TestAWrongNameServerIsReported(t *testing.T) {
 	}
 	if strings.Contains(stderr, "not in the configuration") {
 		t.Errorf("got %q, want no warning about the topic", stderr)
+	}
+}
+
+func TestABrokerIsNotMistakenForANameServer(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	request := &remoting.Command{Code: remoting.GetRoute, ExtFields: map[string]string{"topic": s.topic}}
+	response, err := remoting.Caller{}.Ask(t.Context(), s.address, request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	route, err := remoting.ParseRoute(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := file(t, strings.Replace(s.read("consumer.yaml"), s.address, route.Master(route.Queues[0].Broker), 1))
+	for _, line := range []string{"produce -key A1 -topic " + s.topic, "consume -exec true", "stuck", "doctor"} {
+		out, err := exec.CommandContext(t.Context(), binary, append(strings.Fields(line), "-c", config)...).CombinedOutput()
+		text := strings.Join(strings.Fields(string(out)), " ")
+		if err == nil || !strings.Contains(text, "not a name server") || strings.Contains(text, "check the acc") {
+			t.Errorf("%s: got %v and %s, want it to fail because that is not a name server", line, err, out)
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ func TestBrokerAStartErrorHasARemedy(t *testing.T) {
 		records    store.Store
 		want       string
 	}{
-		{s.broker, s.records, "not a name server, and may be a broker's): use the name server's address"},
+		{s.broker, s.records, "not a name server, whose default port is 9876): check the name server addresses"},
 		{s.NameServer, stopped, "the store is down: start it"},
 	} {
 		o := listener.Options{Key: key.Keys(), Logger: slog.New(slog.DiscardHandler)}

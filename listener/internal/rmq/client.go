@@ -36,8 +36,8 @@ func NewClient(caller remoting.Caller, nameServers func() []string) Client {
 // Route returns the brokers and queues of a topic.
 func (c Client) Route(ctx context.Context, topic string) (remoting.Route, error) {
 	body, err := c.AskNameServer(ctx, remoting.GetRoute, routeRequest(topic))
-	if HasCode(err, remoting.NotSupported) {
-		return remoting.Route{}, fmt.Errorf("%w (that address is not a name server, and may be a broker's)", err)
+	if HasCode(err, remoting.NotSupported) { // It is not wrapped, because callers would take it for a missing permission.
+		return remoting.Route{}, errors.New(err.Error() + " (that is not a name server, whose default port is 9876)")
 	}
 	if err != nil {
 		return remoting.Route{}, err

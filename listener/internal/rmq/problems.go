@@ -54,9 +54,6 @@ func routeProblem(topic string, err error) *Problem {
 		return newProblem(err, "topic", noMessages,
 			"create it with mqadmin updateTopic, in the RocketMQ dashboard or with rmqadmin.CreateTopic",
 			"the topic %s does not exist", topic)
-	case HasCode(err, remoting.NotSupported):
-		return newProblem(err, "topic", noMessages, "use the name server's address, whose port is 9876 by default",
-			"no route for %s: %v", topic, err)
 	case IsRejected(err):
 		return newProblem(err, "topic", noMessages, fixAccount, "the route lookup for %s was rejected: %v", topic, err)
 	}
