@@ -167,6 +167,10 @@ func TestADuplicateOfARunningTransactionIsBusy(t *testing.T) {
 		k := newKey()
 		v, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
 			b.wantTxState(k, store.Busy)
+			if n := timeouts.Swap(0); n < 1 || n > 2 { // On MySQL, its placeholder waits, too.
+				t.Errorf("the first duplicate waited %d times, want once or twice", n)
+			}
+			b.wantTxState(k, store.Busy)
 			wantState(t, b.s, k, store.Busy)
 			if n := timeouts.Load(); n != 2 {
 				t.Errorf("two duplicates waited %d times, want once each", n)
