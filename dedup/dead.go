@@ -42,8 +42,8 @@ func (g ListenerGuard) MarkDead(ctx context.Context, d Delivery, r Result) {
 	g.reporter.reportDead(ctx, &d, &r, record)
 }
 
-// RecordDead is like [ListenerGuard.MarkDead], but returns an error if the store write fails. In that case nothing is logged or
-// tracked. Call it again until it succeeds.
+// RecordDead is like [ListenerGuard.MarkDead], but returns an error if the store write fails. In that case nothing is
+// logged or tracked. Call it again until it succeeds.
 func (g ListenerGuard) RecordDead(ctx context.Context, d Delivery, r Result) error {
 	if r.Outcome.Finished() {
 		return nil

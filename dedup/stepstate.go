@@ -373,8 +373,8 @@ func (s *stepState) fail(err error) error {
 	return s.failure
 }
 
-var errStepSkipped = errors.New("dedup: the handler returned nil although the end of its run or a store failure " +
-	"had stopped a step, so the message is retried")
+var errStepSkipped = errors.New("dedup: the handler returned nil, but a step was stopped " +
+	"(the run ended or the store failed), so the message is retried")
 
 // checkNoStepSkipped returns an error if a handler's success must not be recorded. Many callbacks only log an error.
 func (r *run) checkNoStepSkipped() error {

@@ -24,8 +24,8 @@ import (
 // because they do not identify a message.
 //
 // Like the plain client, the listener never cancels cb's context. If cb outlasts Policy.MaxConsumeTime, its lease or
-// Options.DrainTimeout, it keeps running and can overlap with another run of its key, but can start no new step. An open
-// dedup.StepTx is rolled back.
+// Options.DrainTimeout, it keeps running and can overlap with another run of its key, but can start no new step. An
+// open dedup.StepTx is rolled back.
 //
 // The broker also counts a retry when the listener sends a message back without calling cb, for example because its key
 // is busy. So the concurrent listener lowers the ReconsumeTimes that cb sees to the key's number of failed runs. cb

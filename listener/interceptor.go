@@ -27,8 +27,8 @@ var (
 	errChangedBatch = errors.New("listener: an interceptor modified a batch, so its messages are retried one by one")
 	errRepeatedInTx = errors.New("listener: an interceptor passed the same message to next twice in one transaction: " +
 		"return an error instead, and the listener will retry it")
-	errAfterSuccess = dedup.Permanent(errors.New("listener: the handler succeeded, so a replay repeats it, " +
-		"but an interceptor failed, so its own commit may be missing"))
+	errAfterSuccess = dedup.Permanent(errors.New("listener: an interceptor failed after the handler succeeded: " +
+		"the interceptor's own commit may be missing, and a replay repeats the handler"))
 )
 
 // batchFunc passes messages to the user's function, whether that came from Each, Wrap, Tx or TxBatch.

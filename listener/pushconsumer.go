@@ -32,9 +32,9 @@ import (
 //     that appears later is read from its oldest message.
 //   - Offsets are checked against the queues every five seconds (once a minute for idle queues). An out-of-range offset
 //     is reported and corrected, and a recreated topic is read from its oldest message.
-//   - Interceptors run around the handler, so they do not see skipped duplicates. An interceptor cannot turn a handler's
-//     failure into a success. If it fails after the handler has succeeded, the message usually becomes a dead letter;
-//     see docs/rocketmq.md#interceptors.
+//   - Interceptors run around the handler, so they do not see skipped duplicates. An interceptor cannot turn a
+//     handler's failure into a success. If it fails after the handler has succeeded, the message usually becomes a dead
+//     letter; see docs/rocketmq.md#interceptors.
 //   - The listener can send individual messages to the retry topic and the dead-letter queue. As a result, a completed
 //     message is not dead-lettered with the rest of its batch, and a message whose key is busy on its last retry has
 //     its retry count reset, up to 3 times. An orderly listener only sends dead letters.

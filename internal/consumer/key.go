@@ -174,8 +174,8 @@ func isFinal(d *dedup.Delivery, t *key.Topic, f *key.Extractor, err error) bool 
 	return t.MissingKey == key.MissingDeadLetter
 }
 
-// isPlainTombstone reports whether m is a tombstone for which a key or fingerprint function has made no decision. Such
-// a function is expected to fail, because there is no body to decode.
+// isPlainTombstone reports whether m is a tombstone whose key or fingerprint function has not asked for a retry or a
+// dead letter. An ordinary error is expected, because there is no body to decode.
 func isPlainTombstone(m *Message, err error) bool {
 	return m.Tombstone && !dedup.IsPermanent(err) && !asksForRetry(err)
 }
@@ -190,8 +190,8 @@ func cannotRunError(dead bool, err error) error {
 	return err
 }
 
-// DeadDelivery returns the delivery to pass to [dedup.ListenerGuard.MarkDead]. Only this delivery includes the message ID,
-// because building the ID may allocate.
+// DeadDelivery returns the delivery to pass to [dedup.ListenerGuard.MarkDead]. Only this delivery includes the message
+// ID, because building the ID may allocate.
 func (r *Rules[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
 	d := it.Delivery
 	d.MessageID = r.messageID(&it.message)

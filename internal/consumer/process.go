@@ -101,8 +101,8 @@ func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel in
 }
 
 // ProcessAndClaimNext is Process for the first message of an ordered queue. If its handler succeeds, it decodes the
-// next message and claims its key; see [dedup.ListenerGuard.DeliverAndClaimNext]. It returns a batch containing only that
-// message, or nil. Process that batch when the message is due, or discard it.
+// next message and claims its key; see [dedup.ListenerGuard.DeliverAndClaimNext]. It returns a batch containing only
+// that message, or nil. Process that batch when the message is due, or discard it.
 func (c *Consumer[M]) ProcessAndClaimNext(ctx context.Context, it *Item[M], route Route[M], next M) *Batch[M] {
 	var following *Batch[M]
 	handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }

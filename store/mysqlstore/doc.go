@@ -25,10 +25,10 @@
 // is unlimited, the Store uses at most 32 connections for messages, 30 of them for transactions. The DSN may set any
 // character set and time zone.
 //
-// The Store's statements wait at most a second for a lock, and yours keep their timeouts. On MariaDB that costs nothing
-// for claims and completes. On MySQL, a [Connector] changes the timeouts with one statement whenever a connection
-// passes between the Store and your code. Without a Connector, the Store reads, sets and restores them around each of
-// its statements, so a single message takes eight round trips instead of two.
+// The Store waits only briefly for a lock (see Locks), and your statements keep their timeouts. On MariaDB that costs
+// nothing for claims and completes. On MySQL, a [Connector] changes the timeouts with one statement whenever a
+// connection passes between the Store and your code. Without a Connector, the Store reads, sets and restores them
+// around each of its statements, so a single message takes eight round trips instead of two.
 //
 // # Permissions
 //
@@ -137,7 +137,7 @@
 // use a dedup.Guard without a listener, set its CallTimeout to 5 s, or the guard will treat this delay as an outage.
 //
 // On MySQL, a handler's transaction inserts its record without changing the timeouts. If that takes over 250 ms, the
-// Store closes the connection and tries again with short timeouts, so that a locked key is Busy after about two seconds.
+// Store closes the connection and tries again with short timeouts, so that a locked key is Busy after 2 to 4 seconds.
 // Transactions then take two more round trips, until the Store has had no lock timeout for a minute, or for your
 // innodb_lock_wait_timeout if that is longer.
 //

@@ -91,7 +91,7 @@ func (tr *transactor) beginWithRecord(ctx context.Context, x *transaction) (stor
 			return lockedResult(), nil
 		case err != nil && ctx.Err() != nil:
 			return store.ClaimResult{}, fmt.Errorf("%w: another transaction may have locked the record;"+
-				" allow this call at least 3 s to detect the lock", err)
+				" allow this call at least 5 s to detect the lock", err)
 		case err != nil:
 			return store.ClaimResult{}, err
 		}

@@ -176,7 +176,7 @@ With 5 ms handlers and an empty store 1 ms away, that costs %.0f to %.0f%% of yo
 
 At the same number of running handlers, this library has %.2f to %.2f times the throughput of hand-written
 deduplication, because it claims keys ahead. Latency and CPU usage are usually higher. With transactions the ratio is
-%.2f to %.2f, and with near-empty handlers, %.2f to %.2f. These [benchmarks](docs/benchmarks.md) all compare like with like.
+%.2f to %.2f, and with near-empty handlers, %.2f to %.2f. These [figures](docs/benchmarks.md) all compare like with like.
 
 `
 	readmeCostChinese = "\n选择本库，应当是看中它对故障的处理，而不是速度。去重会让每条新消息多两次往返。" +
