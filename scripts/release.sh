@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Releases all modules with one version, except the recipes and those below test/. CONTRIBUTING.md has the steps.
 #
-#   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our modules;
-#                                        the first time, it also switches the pages from a clone to "go get"
+#   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our
+#                                        modules; the first time, it also switches the pages to "go get"
 #   scripts/release.sh tag VERSION       checks the commit, and pushes the tags of all modules to origin: all or none
 #
 # A published tag must never move, because the Go checksum database remembers it. "tag" therefore fails if a tag
@@ -39,7 +39,7 @@ check() {
       fail "$file refers to a different version: run scripts/release.sh prepare $version"
   done
   ! git grep -n 'There is no release yet' -- '*.md' >&2 ||
-    fail "these pages say that there is no release: run scripts/release.sh prepare $version, and correct any that remain"
+    fail "these pages say that there is no release: run scripts/release.sh prepare $version, or correct them"
   [[ $version == *-* ]] || grep -qE "^## ${number//./\\.} \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
     fail "CHANGELOG.md is missing the heading '## $number ($(date +%F))'"
   git fetch --quiet origin main

@@ -96,10 +96,9 @@ func (s fakeStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (d
 }
 
 // fakeRows is an empty result that announces another one.
-type fakeRows struct {
-	fullRows
-	conn *fakeConn
-}
+type fakeRows struct{ conn *fakeConn }
+
+var _ fullRows = fakeRows{}
 
 func (fakeRows) ColumnTypeDatabaseTypeName(int) string             { return "INT" }
 func (fakeRows) ColumnTypeScanType(int) reflect.Type               { return nil }
