@@ -18,14 +18,16 @@ func TestAForkOfTheClientWithRenamedFieldsLogsOneWarning(t *testing.T) {
 	if log := goCommand(t, ".", nil, "run", "./testdata/newconsumer"); strings.Contains(log, workaroundWarning) {
 		t.Errorf("without a fork: got %s, want no warning", log)
 	}
-	log := goCommand(t, ".", forkClient(t, "OffsetTable", "brokerAddressesMap"), "run", "./testdata/newconsumer")
-	const want = `missing="committing the last offsets on shutdown; leaving the group on shutdown"`
+	fork := forkClient(t, "IsDroppd", "OffsetTable", "brokerAddressesMap")
+	log := goCommand(t, ".", fork, "run", "./testdata/newconsumer")
+	const want = `missing="noticing lost queues and rebalancing early; committing the last offsets on shutdown; ` +
+		`leaving the group on shutdown"`
 	if strings.Count(log, workaroundWarning) != 2 || strings.Count(log, want) != 2 {
 		t.Errorf("got %s, want one warning for each consumer, with %s", log, want)
 	}
 }
 
-// forkClient copies the RocketMQ client and renames some of its fields. It returns the environment that selects it.
+// forkClient copies the RocketMQ client and renames some of its fields and methods. It returns the environment that selects it.
 func forkClient(t *testing.T, fields ...string) []string {
 	const client = "github.com/apache/rocketmq-client-go/v2"
 	fork := t.TempDir()

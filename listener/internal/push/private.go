@@ -33,10 +33,17 @@ func DisabledWorkarounds(c any) (missing []string) {
 	hasOffsets := storageOf(c).IsValid() && offsets != nil && mu != nil
 	client := sharedClientOf(c)
 	needs("checking the consumer's settings and subscriptions", hasGroup, optionsOf(c).IsValid(), Subscriptions(c) != nil)
-	needs("noticing lost queues and rebalancing early", newRebalancer(c) != nil)
+	needs("noticing lost queues and rebalancing early", newRebalancer(c) != nil, hasQueueMethods())
 	needs("committing the last offsets on shutdown", hasGroup, hasDone, hasQueues, hasOffsets, routesOf(client) != nil)
 	needs("leaving the group on shutdown", hasGroup, hasDone, brokersOf(client) != nil, heartbeatSenderOf(c) != nil)
 	return missing
+}
+
+// hasQueueMethods reports whether the client's unexported queue type is a processQueue. A new consumer has no queues,
+// so it looks for that type among the fields of a pull request.
+func hasQueueMethods() bool {
+	isQueue := func(f reflect.StructField) bool { return f.Type.Implements(reflect.TypeFor[processQueue]()) }
+	return slices.ContainsFunc(reflect.VisibleFields(reflect.TypeFor[consumer.PullRequest]()), isQueue)
 }
 
 // heartbeatSenderOf returns the shared client of a push consumer, or nil for other types.
