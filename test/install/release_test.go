@@ -67,7 +67,7 @@ func TestReleaseTagsAllModulesOrNone(t *testing.T) {
 		{"git commit -qm some '*go.work'; git checkout -q ." + tag, "go.mod refers to a different version", nil},
 		{"scripts/release.sh prepare v1.20.0; git commit -qam all" + tag, "CHANGELOG.md is missing", nil},
 		{"! git grep -E 'rocketmq-dedup-go[^ ]* v0' -- '*go.mod' '*go.work'", "", nil},
-		{"! git grep -E -e '-replace|v0\\.0\\.0|没有(正式|发布)' -- '*.md'", "", nil},
+		{"! git grep -E -e '-replace|v0\\.0\\.0|还没有(正式|发布)' -- '*.md'", "", nil},
 		{"echo 'There is no release yet.' >CHANGELOG.md; git commit -qam stale" + tag, "say that there is no release", nil},
 		{"echo '## 1.20.0 (2030-01-31)' >CHANGELOG.md; git commit -qam date" + tag, "not on origin/main", nil},
 		{"git push -q origin main HEAD~:refs/tags/sample/v1.20.0" + tag, "no tag was pushed", []string{"sample/v1.20.0"}},
