@@ -9,12 +9,7 @@ git:
   ignore_tags: ["*/*"] # the tags of the nested modules, such as cmd/dedupctl/v0.1.0
 
 before:
-  hooks: # Each system links slightly different modules.
-    - scripts/tool.sh go-licenses help # installs the tool for this machine
-    - >-
-      bash -ec 'for os in linux darwin windows; do
-      GOOS=$os CGO_ENABLED=0 scripts/tool.sh go-licenses save ./cmd/dedupctl --force --save_path bin/licenses/$os
-      --ignore github.com/rocketmq-dedup; done'
+  hooks: [scripts/licenses.sh]
 
 builds:
   # The build needs go.work, because no go.sum has the checksums of our own modules. So leave gomod.proxy off.
