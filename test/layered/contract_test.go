@@ -83,11 +83,13 @@ func TestContractOnMariaDBAndRedis(t *testing.T) {
 	}
 }
 
-// rowInSQLite and rowInMySQL return the condition that selects the row of a bounded key.
+// rowInSQLite returns the condition that selects the row of a bounded key.
 func rowInSQLite(k store.Key) string {
 	return fmt.Sprintf("(application, topic, tag, id) = (X'%x', X'%x', X'%x', X'%x')", k.Application, k.Topic, k.Tag, k.ID)
 }
 
+// rowInMySQL is rowInSQLite for MySQL. It compares each column separately, because MariaDB uses no index for a row
+// comparison in an UPDATE. That would lock the whole table, and deadlock with the tests that run in parallel.
 func rowInMySQL(k store.Key) string {
 	var names []byte
 	for _, name := range []string{k.Application, k.Topic, "", ""} {
@@ -95,7 +97,7 @@ func rowInMySQL(k store.Key) string {
 		names = append(names, name...)
 	}
 	scope := sha256.Sum256(names)
-	return fmt.Sprintf("(scope, tag, id) = (X'%x', X'%x', X'%x')", scope[:8], k.Tag, k.ID)
+	return fmt.Sprintf("scope = X'%x' AND tag = X'%x' AND id = X'%x'", scope[:8], k.Tag, k.ID)
 }
 
 // hooks modify the index table directly. The recent store must drop each changed record, or it would keep serving the
