@@ -102,11 +102,11 @@ func applicationsToRead(application, keyApplication string) []string {
 }
 
 // findGroups opens the store, and returns the groups that the command needs. The address does not say whether Redis is
-// a cluster, nor whether the records have the Java library's format, so it tries both.
+// a cluster, nor whether the records have the Java library's format, so it finds out both.
 func (s *session) findGroups(ctx context.Context, application string) []status.Group {
 	groups, err := s.readGroups(ctx)
-	if r := &s.config.Store.Redis; err != nil && strings.Contains(err.Error(), "MOVED ") && !r.Cluster {
-		r.Cluster = true
+	if s.records != nil && storeadmin.NeedsClusterClient(ctx, s.config.Store.Redis) {
+		s.config.Store.Redis.Cluster = true
 		s.closeStore()
 		groups, err = s.readGroups(ctx)
 	}

@@ -410,6 +410,19 @@ func TestTheToolOpensAStoreAsItsConsumersDo(t *testing.T) {
 			listed := onCall{t: t, env: []string{"DEDUP_STORE_REDIS_ADDRS=" + strings.Join(nodes, ",")}}
 			listed.says("get D --group "+group+" --prefix "+group+":", 0, "done")
 		},
+		"one address of a cluster that is a cache": func(t *testing.T, group string) {
+			index, flags := onMySQL(t, mysqlstore.New)
+			nodes := strings.Split(testserver.Shared(t, "DEDUP_TEST_REDIS_CLUSTER"), ",")
+			cache := onRedis(t, nodes, redisstore.New, redisstore.Options{Prefix: group + ":"})
+			records, err := layeredstore.New(index, cache, layeredstore.Options{})
+			check(t, err)
+			consumeOne(t, group, records)
+			o := onCall{t: t, flags: append(flags, "--group", group)}
+			for _, node := range nodes { // The settings are in MySQL, so no node redirects the tool's first reads.
+				o.awaits("mark-done "+group+":orders::N --force -y --reason r --redis "+node, "exit code 0$")
+				o.says("forget N --force -y --reason r --redis "+node, 0)
+			}
+		},
 		"Redis that is shared with Java": func(t *testing.T, group string) {
 			address := testserver.Redis(t).Addr()
 			consumeOne(t, group, onRedis(t, []string{address}, redisstore.NewJavaCompatible, redisstore.Options{}))

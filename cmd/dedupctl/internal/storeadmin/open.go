@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/redis/go-redis/v9"
 	_ "modernc.org/sqlite" // registers the driver "sqlite" for the whole program
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -57,6 +60,28 @@ func redisRecords(ctx context.Context, c config.Redis) (store.Store, func() erro
 		return nil, nil, errors.Join(err, client.Close())
 	}
 	return s, client.Close, nil
+}
+
+// NeedsClusterClient reports whether c describes a single server, although that server redirects keys to other
+// nodes. A proxy in front of a cluster does not. If the server does not respond, the result is false.
+func NeedsClusterClient(ctx context.Context, c config.Redis) bool {
+	if len(c.Addrs) != 1 || c.Cluster || c.Sentinel.MasterName != "" {
+		return false
+	}
+	client, _, err := connect.NewRedis(c, store.MaxDuration)
+	if err != nil {
+		return false
+	}
+	defer client.Close() //nolint:errcheck // It was only read.
+	ctx, cancel := context.WithTimeout(ctx, c.DialTimeout)
+	defer cancel()
+	reads := client.Pipeline()
+	for i := range 32 { // A node can own a few keys by chance, but these are spread over all slots.
+		reads.Get(ctx, c.Prefix+strconv.Itoa(i))
+	}
+	replies, _ := reads.Exec(ctx) // Each reply has its own error.
+	isRedirect := func(reply redis.Cmder) bool { return redis.HasErrorPrefix(reply.Err(), "MOVED") }
+	return slices.ContainsFunc(replies, isRedirect)
 }
 
 // mysqlTimeout limits the wait for an unresponsive server, because most commands have no deadline. A consumer's pool
