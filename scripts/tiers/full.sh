@@ -9,6 +9,9 @@ uses_brokers='/(listener|remoting|cmd|config/open(kafka)?|docs|sample|testserver
 uses_brokers+='|/test/(config|dedupbench|dedupctl|formats|kafka|pairs|postgres/broker|rocketmq)$'
 # Among them, these packages have their brokers to themselves, or only start and stop consumers on the shared ones.
 own_brokers='/(test/(config|kafka|rocketmq)|kafkalistener|config/open|quickstart|testserver)(/|$)'
+# This one of them runs alone. Beside the many processes of test/dedupctl, compressing its largest message takes up to
+# 40 s instead of one, and a replay may take only 20.
+runs_alone='/test/rocketmq$'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(dedup/internal/protocol|scripts|test/install)(/|$)'
 # Compiling the many dependencies of the samples for the race detector would take minutes.
@@ -55,12 +58,18 @@ shared_broker_tests() { test_packages "$(packages "$uses_brokers" "$own_brokers"
 
 own_broker_tests() {
   local code=0
-  test_packages "$(packages "$own_brokers")" -p 1 "$@" || code=1
+  test_packages "$(packages "$own_brokers" "$runs_alone")" -p 1 "$@" || code=1
   (cd sample/recipes && test_packages "$selected_recipes" -p 1 "$@") || code=1
   return $code
 }
 
-all_broker_tests() { side_by_side shared_broker_tests own_broker_tests "$@"; }
+all_broker_tests() {
+  local code=0
+  side_by_side shared_broker_tests own_broker_tests "$@" || code=1
+  test_packages "$(packages "$runs_alone")" "$@" || code=1
+  return $code
+}
+
 broker_tests() { export_servers strict && side_by_side all_broker_tests compile_for_race "$@"; }
 
 # Four tests of a package run at a time, because most of them wait for a server.
