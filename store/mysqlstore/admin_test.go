@@ -131,10 +131,11 @@ func TestMigrateLocksOnlyForUpgradeAndRestoresSession(t *testing.T) {
 		"it succeeds":        {nil, "<nil>", 1, 1, 1},
 		"there is no table":  {script{".TABLES": {resultSet{}}, "GET_LOCK": {errKilled}}, "<nil>", 0, 0, 1},
 		"the lock is taken":  {script{"GET_LOCK": {resultSet{{0}}}}, "still migrating", 0, 0, 1},
-		"strict mode fails":  {script{"STRICT": {errDeadlock}}, "1213", 0, 1, 1},
-		"the upgrade fails":  {script{"ALTER": {errDeadlock}}, "in: ALTER TABLE", 1, 1, 1},
+		"strict mode fails":  {script{"STRICT": {errLockWait}}, "1205", 0, 1, 1},
+		"it deadlocks once":  {script{"STRICT": {errDeadlock, 0}}, "<nil>", 1, 2, 2},
+		"the upgrade fails":  {script{"ALTER": {errLockWait}}, "in: ALTER TABLE", 1, 1, 1},
 		"the deadline comes": {script{"STRICT": {silence{}}}, "deadline", 0, 1, 3},
-		"the release hangs":  {script{"STRICT": {errDeadlock}, "DO ": {silence{}}}, "1213", 0, 1, 1},
+		"the release hangs":  {script{"STRICT": {errLockWait}, "DO ": {silence{}}}, "1205", 0, 1, 1},
 	} {
 		replies := javaTable("utf8")
 		maps.Copy(replies, c.replies)

@@ -35,7 +35,8 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 // Migrate never alters any other existing table. If the columns or keys were changed so that the Store cannot work, the
 // error contains a [*store.Problem] with the statement that repairs them.
 func (s *Store) Migrate(ctx context.Context) error {
-	if err := s.schema.migrate(ctx); err != nil {
+	// On Galera, another instance's CREATE TABLE aborts this one's queries with a deadlock error.
+	if err := retryDeadlocks(ctx, func() error { return s.schema.migrate(ctx) }); err != nil {
 		return asProblem(s.pool.storeError("migrate", err))
 	}
 	return nil

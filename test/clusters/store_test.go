@@ -81,6 +81,31 @@ func TestConsumersStartAtTheSameMoment(t *testing.T) {
 	})
 }
 
+// On Galera, one consumer's CREATE TABLE can abort another one's look at the table. That is rare, so this test repeats
+// a schema change that has the same effect.
+func TestMigrateSurvivesTheSchemaChangeOfAnotherSession(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, d *database) {
+		s := d.open(d.node(0))
+		db := d.connect(0)
+		ctx, stop := context.WithCancel(t.Context())
+		var consumers sync.WaitGroup
+		defer consumers.Wait()
+		defer stop()
+		for range 4 {
+			consumers.Go(func() {
+				for ctx.Err() == nil {
+					if err := s.Migrate(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		for i := range 40 {
+			execute(t, db, fmt.Sprintf("ALTER TABLE dedup_record COMMENT '%d'", i))
+		}
+	})
+}
+
 // The first claim in a topic saves the topic's name. A node that lags does not see that row, and writes it again.
 func TestAConsumerStartsOnANodeThatLags(t *testing.T) {
 	onEveryEngine(t, func(t *testing.T, d *database) {
