@@ -32,7 +32,8 @@ func TestWarningsAboutTopicsAreLimited(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if got := strings.Count(lines.String(), "\n"); got != 1000 {
+	// Only lines with a topic count. After a stall of the machine, there are also lines about the store.
+	if got := strings.Count(lines.String(), " topic="); got != 1000 {
 		t.Errorf("got %d lines about 1100 topics, want one each for the first 1000", got)
 	}
 	if strings.Contains(lines.String(), "Options.Topics") {

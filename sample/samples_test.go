@@ -27,6 +27,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -211,7 +212,9 @@ func (f *fixture) await(what string, done func() bool) {
 func (f *fixture) rocketMQ() func([]byte) {
 	servers := []string{testserver.Shared(f.t, "DEDUP_TEST_NAMESRV")}
 	for _, topic := range []string{"-orders", "-shipments"} {
-		f.check(rmqadmin.CreateTopic(f.t.Context(), f.name+topic, 1, servers, rmqadmin.Options{}))
+		wait.UntilSuccess(f.t, "create the topic", func() error {
+			return rmqadmin.CreateTopic(f.t.Context(), f.name+topic, 1, servers, rmqadmin.Options{})
+		})
 	}
 	p, err := rocketmq.NewProducer(producer.WithNameServer(servers), producer.WithInstanceName(f.name))
 	f.check(err)

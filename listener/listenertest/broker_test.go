@@ -17,6 +17,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
@@ -82,12 +83,12 @@ func createTopics(t *testing.T, server, name string) {
 	t.Helper()
 	servers := []string{server}
 	o := rmqadmin.Options{}
-	if err := rmqadmin.CreateTopic(t.Context(), name, 1, servers, o); err != nil {
-		t.Fatal(err)
-	}
-	if err := rmqadmin.EnsureRetryTopic(t.Context(), name, servers, o); err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), name, 1, servers, o)
+	})
+	wait.UntilSuccess(t, "create the retry topic", func() error {
+		return rmqadmin.EnsureRetryTopic(t.Context(), name, servers, o)
+	})
 	t.Cleanup(func() {
 		ctx := context.Background()
 		body, err := remoting.Caller{}.Call(ctx, server, clusterInfo, nil)

@@ -43,13 +43,12 @@ func newContractEnv(t *testing.T, nameServer string, levels []time.Duration, que
 	}
 	s.findBroker()
 	servers := []string{nameServer}
-	err := rmqadmin.CreateTopic(t.Context(), s.topic, queues, servers, rmqadmin.Options{})
-	if err == nil {
-		err = rmqadmin.EnsureRetryTopic(t.Context(), s.group, servers, rmqadmin.Options{})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), s.topic, queues, servers, rmqadmin.Options{})
+	})
+	wait.UntilSuccess(t, "create the retry topic", func() error {
+		return rmqadmin.EnsureRetryTopic(t.Context(), s.group, servers, rmqadmin.Options{})
+	})
 	s.deleteAtTheEnd(s.topic, "%RETRY%"+s.group, "%DLQ%"+s.group)
 	return s
 }

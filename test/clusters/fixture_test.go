@@ -165,9 +165,15 @@ func newShop(d *database, consumers int) *shop {
 	s.nameServer = testserver.Shared(d.t, "DEDUP_TEST_NAMESRV")
 	s.createTable("orders", "n BIGINT AUTO_INCREMENT PRIMARY KEY, id VARCHAR(32) NOT NULL")
 	servers := []string{s.nameServer}
-	must(s.t, rmqadmin.CreateTopic(s.t.Context(), s.topic, s.queues, servers, rmqadmin.Options{}))
-	must(s.t, rmqadmin.CreateTopic(s.t.Context(), s.topic+"-out", 1, servers, rmqadmin.Options{}))
-	must(s.t, rmqadmin.EnsureRetryTopic(s.t.Context(), s.topic, servers, rmqadmin.Options{}))
+	wait.UntilSuccess(s.t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(s.t.Context(), s.topic, s.queues, servers, rmqadmin.Options{})
+	})
+	wait.UntilSuccess(s.t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(s.t.Context(), s.topic+"-out", 1, servers, rmqadmin.Options{})
+	})
+	wait.UntilSuccess(s.t, "create the retry topic", func() error {
+		return rmqadmin.EnsureRetryTopic(s.t.Context(), s.topic, servers, rmqadmin.Options{})
+	})
 	var err error
 	s.producer, err = rocketmq.NewProducer(s.producerOptions("in", 0)...)
 	must(s.t, err)

@@ -100,8 +100,10 @@ func must(t *testing.T, err error) {
 func produce(t *testing.T, c config.Config, messages [][3]string) {
 	t.Helper()
 	for _, topic := range c.Topics {
-		must(t, rmqadmin.CreateTopic(t.Context(), topic.Name, 2, c.RocketMQ.NameServers,
-			rmqadmin.Options{Namespace: c.RocketMQ.Namespace}))
+		wait.UntilSuccess(t, "create the topic", func() error {
+			return rmqadmin.CreateTopic(t.Context(), topic.Name, 2, c.RocketMQ.NameServers,
+				rmqadmin.Options{Namespace: c.RocketMQ.Namespace})
+		})
 	}
 	p, err := rocketmq.NewProducer(producer.WithNsResolver(resolver.New(c.RocketMQ.NameServers)),
 		producer.WithNamespace(c.RocketMQ.Namespace), producer.WithInstanceName(store.NewOwner().String()))

@@ -63,9 +63,9 @@ func newFixtureWithACL(t *testing.T, nameServer, endpoint string, changes []stri
 		askRocketMQ(t, master[1], updateGroup, fmt.Sprintf(`{"groupName":%q}`, s.topic))
 	}
 	o := rmqadmin.Options{Credentials: administrator}
-	if err := rmqadmin.CreateTopic(t.Context(), s.topic, 1, []string{nameServer}, o); err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), s.topic, 1, []string{nameServer}, o)
+	})
 	return s.variant(t, "consumer.yaml", "rocketmq:",
 		"rocketmq:\n  access_key: "+administrator.AccessKey+"\n  secret_key: "+administrator.SecretKey)
 }

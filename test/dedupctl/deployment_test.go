@@ -129,7 +129,9 @@ func (d *deployment) createTopic(suffix string) (name string) {
 		d.must(err)
 		return name
 	}
-	d.must(rmqadmin.CreateTopic(d.t.Context(), name, 1, []string{d.address}, rmqadmin.Options{}))
+	wait.UntilSuccess(d.t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(d.t.Context(), name, 1, []string{d.address}, rmqadmin.Options{})
+	})
 	return name
 }
 

@@ -22,9 +22,9 @@ func startDevBroker(t *testing.T) (_ *process, address string) {
 	p := call(t, nil, "dev-broker", "--port", "0")
 	p.says(t, "Ctrl-C")
 	address = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(p.stderr.String())
-	if err := rmqadmin.CreateTopic(t.Context(), "orders", 1, []string{address}, rmqadmin.Options{}); err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), "orders", 1, []string{address}, rmqadmin.Options{})
+	})
 	return p, address
 }
 

@@ -187,10 +187,9 @@ func newFixtureWithQueues(t *testing.T, queues int, changes ...string) fixture {
 	t.Helper()
 	namesrv := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	s := newFixtureWithoutTopic(t, namesrv, changes)
-	err := rmqadmin.CreateTopic(t.Context(), s.topic, queues, []string{namesrv}, rmqadmin.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), s.topic, queues, []string{namesrv}, rmqadmin.Options{})
+	})
 	return s
 }
 

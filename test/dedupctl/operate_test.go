@@ -47,9 +47,9 @@ func onKafka(t *testing.T, s fixture) fixture {
 
 func inNamespace(t *testing.T, s fixture) fixture {
 	servers := []string{testserver.Shared(t, "DEDUP_TEST_NAMESRV")}
-	if err := rmqadmin.CreateTopic(t.Context(), s.topic, 2, servers, rmqadmin.Options{Namespace: "ns"}); err != nil {
-		t.Fatal(err)
-	}
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), s.topic, 2, servers, rmqadmin.Options{Namespace: "ns"})
+	})
 	return s.variant(t, "consumer.yaml", "rocketmq:", "rocketmq:\n  namespace: ns")
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,20 @@ type member struct {
 // newMember joins the group at p. subscribe is called before the start. If only the start fails, it returns the member
 // with the error.
 func newMember(
+	p deployment, name string, records store.Store, o listener.Options, subscribe func(*member) error,
+	more ...consumer.Option,
+) (*member, error) {
+	started := time.Now()
+	for {
+		m, err := startMember(p, name, records, o, subscribe, more...)
+		// The client waits only six seconds for the topic's route, and a stall of the machine can take longer.
+		if err == nil || !strings.Contains(err.Error(), "route info not found") || time.Since(started) > wait.Limit {
+			return m, err
+		}
+	}
+}
+
+func startMember(
 	p deployment, name string, records store.Store, o listener.Options, subscribe func(*member) error,
 	more ...consumer.Option,
 ) (*member, error) {

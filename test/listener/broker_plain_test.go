@@ -340,7 +340,7 @@ func (c *habitConsumer) deadLetters() []message {
 
 // ask sends a request to the broker. It returns an empty response for the error codes in notFound.
 func (c *habitConsumer) ask(code int, fields map[string]string, notFound ...int) (response *remoting.Command) {
-	c.retry("ask the broker", func() (err error) {
+	wait.UntilSuccess(c.t, "ask the broker", func() (err error) {
 		response, err = remoting.Caller{}.Ask(c.t.Context(), c.broker, &remoting.Command{Code: code, ExtFields: fields})
 		if failed, ok := errors.AsType[*remoting.CodeError](err); ok && slices.Contains(notFound, failed.Code) {
 			response = new(remoting.Command)

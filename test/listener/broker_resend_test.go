@@ -77,7 +77,7 @@ func (s *testEnv) firstMember() (string, error) {
 func (s *testEnv) consumeDirectly(offsetID string) {
 	s.t.Helper()
 	const consumeDirectly = 309
-	s.retry("consume directly", func() error {
+	wait.UntilSuccess(s.t, "consume directly", func() error {
 		id, err := s.firstMember()
 		if err != nil {
 			return err

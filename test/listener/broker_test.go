@@ -150,7 +150,7 @@ const (
 
 func (s *testEnv) findBroker() {
 	s.t.Helper()
-	s.retry("find the broker", func() error {
+	wait.UntilSuccess(s.t, "find the broker", func() error {
 		body, err := remoting.Caller{}.Call(s.t.Context(), s.NameServer, clusterInfo, nil)
 		if err != nil {
 			return err
@@ -166,22 +166,10 @@ func (s *testEnv) findBroker() {
 	})
 }
 
-// retry repeats a request that may time out on a busy broker.
-func (s *testEnv) retry(what string, do func() error) {
-	s.t.Helper()
-	var err error
-	defer func() {
-		if err != nil {
-			s.t.Log(err)
-		}
-	}()
-	wait.Until(s.t, what, func() bool { err = do(); return err == nil })
-}
-
 func (s *testEnv) createTopic(topic string, queues int) {
 	s.t.Helper()
 	o := rmqadmin.Options{Namespace: s.Namespace}
-	s.retry("create "+topic, func() error {
+	wait.UntilSuccess(s.t, "create "+topic, func() error {
 		return rmqadmin.CreateTopic(s.t.Context(), topic, queues, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() { s.deleteTopic(s.named(topic)) })
@@ -190,7 +178,7 @@ func (s *testEnv) createTopic(topic string, queues int) {
 func (s *testEnv) createGroup(group string) {
 	s.t.Helper()
 	o := rmqadmin.Options{Namespace: s.Namespace}
-	s.retry("create the retry topic", func() error {
+	wait.UntilSuccess(s.t, "create the retry topic", func() error {
 		return rmqadmin.EnsureRetryTopic(s.t.Context(), group, []string{s.NameServer}, o)
 	})
 	s.t.Cleanup(func() {
@@ -270,7 +258,7 @@ var maxOffset = regexp.MustCompile(`"maxOffset":(\d+)`)
 // broker creates that queue with its first message.
 func (s *testEnv) dead() (count int) {
 	s.t.Helper()
-	s.retry("look into the dead-letter queue", func() error {
+	wait.UntilSuccess(s.t, "look into the dead-letter queue", func() error {
 		body, err := remoting.Caller{}.Call(context.Background(), s.broker, topicStats,
 			map[string]string{"topic": "%DLQ%" + s.named(s.Group)})
 		var codeErr *remoting.CodeError

@@ -27,7 +27,7 @@ func TestShutdownWaitsForHeartbeatResponse(t *testing.T) {
 			stalls := wait.WatchStalls(t.Context())
 			absent := time.Now()
 			s.rmq.DelayReplies(rmqtest.Heartbeat, -1, delay)
-			s.retry("remove the consumer from its group", func() error {
+			wait.UntilSuccess(s.t, "remove the consumer from its group", func() error {
 				id, err := s.firstMember()
 				if err != nil {
 					return err

@@ -106,7 +106,7 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 			return err
 		}
 		// The client waits only six seconds for a route, whatever its options say.
-		c.retry("start the producer", func() error { return out.Start(c.t.Context(), p, c.next) })
+		wait.UntilSuccess(c.t, "start the producer", func() error { return out.Start(c.t.Context(), p, c.next) })
 		c.t.Cleanup(func() { pushtest.Shutdown(p) })
 		if c.options.BatchSize > 1 {
 			return m.client.Subscribe(c.Topic, consumer.MessageSelector{}, m.TxBatch(out.WrapBatch(p, forEachMessage(h))))

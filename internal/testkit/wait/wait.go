@@ -25,3 +25,19 @@ func Until(t testing.TB, what string, condition func() bool) {
 		time.Sleep(min(2*time.Millisecond+waited/20, 100*time.Millisecond))
 	}
 }
+
+// UntilSuccess repeats a step of a test's set-up, such as a request whose timeout the test cannot lengthen. After
+// [Limit] it fails the test and logs the last error.
+func UntilSuccess(t testing.TB, what string, step func() error) {
+	t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			t.Log(err)
+		}
+	}()
+	Until(t, what, func() bool {
+		err = step()
+		return err == nil
+	})
+}

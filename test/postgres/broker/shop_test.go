@@ -61,7 +61,9 @@ func newShop(t *testing.T, driver string) *shop {
 	records, err := pgstore.New(postgres.PGX.OpenAt(t, s.server.Addr()), pgstore.Options{})
 	s.must(err)
 	s.must(records.Migrate(t.Context()))
-	s.must(rmqadmin.CreateTopic(t.Context(), s.topic, 2, nameServers, rmqadmin.Options{}))
+	wait.UntilSuccess(t, "create the topic", func() error {
+		return rmqadmin.CreateTopic(t.Context(), s.topic, 2, nameServers, rmqadmin.Options{})
+	})
 	for _, batches := range []bool{false, true} {
 		s.consumers = append(s.consumers, s.startConsumer(settings{
 			NameServer: nameServers[0], Topic: s.topic, Driver: driver, DSN: testserver.PostgresDSN(s.proxy.Addr()), Batches: batches,
