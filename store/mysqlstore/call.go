@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
@@ -97,7 +98,7 @@ func (c *call) shouldRetry() bool {
 	}
 	class, retry := classify(c.err)
 	c.maybeApplied = c.maybeApplied || c.maybeWritten || class == store.MaybeApplied
-	if retry {
+	if retry && (c.earlierErr == nil || !neterr.IsContext(c.err)) { // A timeout says less than any other error.
 		c.earlierErr = c.err
 	}
 	return retry

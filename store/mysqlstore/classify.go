@@ -149,9 +149,8 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 		return store.NotApplied, false
 	case neterr.IsTLS(err), errors.Is(err, mysql.ErrNoTLS), errors.Is(err, mysql.ErrPktTooLarge), isPoolClosed(err):
 		return store.NotRetryable, false
-	case neterr.As[noConnection](err):
-		return store.NotApplied, !neterr.IsContext(err)
-	case neterr.IsOp(err, "dial"), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
+	case neterr.As[noConnection](err), // The timeout of a dial looks like a missed deadline, so that is retried, too.
+		neterr.IsOp(err, "dial"), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
 		return store.NotApplied, true
 	case neterr.IsContext(err):
 		return store.MaybeApplied, false
@@ -166,7 +165,7 @@ func cause(err, earlier error) error {
 	if in, ok := backport.AsType[statementError](err); ok {
 		shown = fmt.Errorf("%w, in: %s", shown, in.statement)
 	}
-	if earlier != nil && neterr.IsContext(err) {
+	if earlier != nil && !errors.Is(err, earlier) && neterr.IsContext(err) {
 		//nolint:errorlint // Only the last error decides the class.
 		return fmt.Errorf("%w, after an earlier error: %v", shown, redacted(earlier))
 	}

@@ -75,7 +75,7 @@ func TestNonServerErrorsAreClassified(t *testing.T) {
 		"server speaks no TLS":          {tls.RecordHeaderError{}, store.NotRetryable, false},
 		"server has no TLS":             {mysqlstore.NoConnection(mysql.ErrNoTLS), store.NotRetryable, false},
 		"pool closed":                   {mysqlstore.NoConnection(closedPool(t)), store.NotRetryable, false},
-		"no connection, time over":      {mysqlstore.NoConnection(context.DeadlineExceeded), store.NotApplied, false},
+		"no connection, time over":      {mysqlstore.NoConnection(context.DeadlineExceeded), store.NotApplied, true},
 		"no connection":                 {mysqlstore.NoConnection(syscall.ECONNREFUSED), store.NotApplied, true},
 		"connection was dead before":    {driver.ErrBadConn, store.NotApplied, true},
 		"connection given back":         {sql.ErrConnDone, store.NotApplied, true},

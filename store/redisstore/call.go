@@ -70,7 +70,7 @@ func (c *call) shouldRetry() bool {
 	}
 	class, retry := conn.Classify(c.err)
 	c.maybeApplied = c.maybeApplied || class == store.MaybeApplied
-	if retry {
+	if retry && (c.earlierErr == nil || !neterr.IsContext(c.err)) { // A timeout says less than any other error.
 		c.earlierErr = c.err
 	}
 	return retry
@@ -104,7 +104,7 @@ func (c *call) result() ([]int64, error) {
 // cause returns the error of the last try. If that is only a timeout or a cancellation, it adds the error of
 // the try before, such as "connection refused".
 func (c *call) cause() error {
-	if c.earlierErr == nil || !neterr.IsContext(c.err) {
+	if c.earlierErr == nil || errors.Is(c.err, c.earlierErr) || !neterr.IsContext(c.err) {
 		return c.err
 	}
 	//nolint:errorlint // Only the last error decides the class.

@@ -10,6 +10,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,6 +158,30 @@ func TestADeadConnectionOfAPatientClientDoesNotCostTheLease(t *testing.T) {
 				t.Errorf("got %v, want a renewal over another connection", err)
 			}
 		})
+	}
+}
+
+// go-redis reports its own timeouts as a missed deadline: those of a TLS handshake, of a sentinel, and since 9.24 also
+// those of a reply.
+func TestATimeoutOfTheClientIsRetried(t *testing.T) {
+	t.Parallel()
+	var timesOut atomic.Bool
+	proxy := testserver.NewProxy(t, testserver.Shared(t, "DEDUP_TEST_REDIS"))
+	s := open(t, connect(t, proxy.Addr(), func(o *redis.Options) {
+		dialOnce(o)
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if timesOut.Swap(false) {
+				return nil, context.DeadlineExceeded
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		}
+	}))
+	r := request(newKey(), store.NewOwner())
+	claims(t, s, r, 1)
+	timesOut.Store(true)
+	proxy.Cut()
+	if err := s.Renew(within(t, ample), r.Key, r.Owner); err != nil || timesOut.Load() {
+		t.Errorf("got %v, want a renewal after one timeout", err)
 	}
 }
 

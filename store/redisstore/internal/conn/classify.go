@@ -26,7 +26,7 @@ var errorReplies = []struct {
 	{"TRYAGAIN ", store.NotApplied, true},
 	{"READONLY ", store.NotApplied, true},
 	{"NOREPLICAS ", store.NotApplied, true},
-	{"ERR max number of clients reached", store.NotApplied, true},
+	{"ERR max number of clients ", store.NotApplied, true},
 	{"MOVED ", store.NotApplied, false},
 	{"ASK ", store.NotApplied, false},
 	{"BUSY ", store.NotApplied, false},
@@ -58,7 +58,8 @@ var errorReplies = []struct {
 }
 
 // Classify reports whether a failed try may have changed the record, and whether an immediate retry can help.
-// An unknown error counts as MaybeApplied.
+// An unknown error counts as MaybeApplied. A missed deadline may be retried, because go-redis also reports the timeouts
+// of a connection in that way. [Client.Backoff] ends the retries if it was the caller's deadline.
 func Classify(err error) (class store.ErrorClass, retry bool) {
 	if text, ok := ServerError(err); ok {
 		if i := replyIndex(text); i >= 0 {
@@ -73,8 +74,6 @@ func Classify(err error) (class store.ErrorClass, retry bool) {
 		return store.NotRetryable, false
 	case neterr.IsOp(err, "dial"), errors.Is(err, redis.ErrPoolTimeout), errors.Is(err, redis.ErrPoolExhausted):
 		return store.NotApplied, true
-	case neterr.IsContext(err):
-		return store.MaybeApplied, false
 	}
 	return store.MaybeApplied, errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.As[net.Error](err)
 }

@@ -153,10 +153,6 @@ func (c *Client) sendInBackground(ctx context.Context, client processor, cmds []
 		pool.Stack()
 		process(try, client, wrapped)
 	})
-	// The connection can time out just before try does. go-redis then reports a missed deadline, which is not retried.
-	if !time.Now().Before(until) {
-		err = context.DeadlineExceeded
-	}
 	if err == nil || endsAtDeadline {
 		return err
 	}

@@ -42,27 +42,6 @@ func TestSendWaitsUntilTheDeadlineOrTheTimeoutOfOneTry(t *testing.T) {
 	}
 }
 
-// go-redis gives the connection the deadline of the try, and since 9.24 reports its timeout as a missed deadline of the
-// context. The two timers fire in either order, so the test repeats.
-func TestATimeoutThatGoRedisNoticesFirstIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := wrap(t, stubbed(t, func(context.Context, []redis.Cmder) error {
-			time.Sleep(readTimeout)
-			return context.DeadlineExceeded
-		}))
-		for range 100 {
-			cmd := get("a")
-			err := client.Send(t.Context(), cmd)
-			if err == nil {
-				err = cmd.Err()
-			}
-			if _, retry := Classify(err); !retry {
-				t.Fatalf("got %v, want an error that is retried", err)
-			}
-		}
-	})
-}
-
 func TestHooksSeeTheCallersValuesAndTheDeadlineOfTheTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type trace struct{}
