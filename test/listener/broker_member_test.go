@@ -3,6 +3,7 @@ package listener
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -42,11 +43,16 @@ func newMember(
 	started := time.Now()
 	for {
 		m, err := startMember(p, name, records, o, subscribe, more...)
-		// The client waits only six seconds for the topic's route, and a stall of the machine can take longer.
-		if err == nil || !strings.Contains(err.Error(), "route info not found") || time.Since(started) > wait.Limit {
+		if !isStartTimeout(err) || time.Since(started) > wait.Limit {
 			return m, err
 		}
 	}
+}
+
+// isStartTimeout reports whether a start has failed in the check of the store or in the client's request for the
+// topic's route. A stall of the machine can outlast the timeouts of both.
+func isStartTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || strings.Contains(fmt.Sprint(err), "route info not found")
 }
 
 func startMember(
