@@ -38,7 +38,8 @@ works_redis() {
 }
 
 # start_cluster MEMBER starts a cluster node. At the first start it writes a nodes.conf that lists all three
-# nodes and their slots, so that the cluster need not be created with commands.
+# nodes and their slots, so that the cluster need not be created with commands. Without a shard ID, Valkey leaves the
+# node itself out of CLUSTER SHARDS, which go-redis uses since 9.24.
 start_cluster() {
   local n=${1#cluster-} i line slots=('' 0-5460 5461-10922 10923-16383)
   if [ ! -e "$data/$1/redis.conf" ]; then
@@ -48,8 +49,8 @@ start_cluster() {
     for i in 1 2 3; do
       line=master
       [ "$i" != "$n" ] || line=myself,master
-      printf '%040d 127.0.0.1:%s@%s %s - 0 0 %s connected %s\n' \
-        "$i" $((base + 29 + i)) $((base + 32 + i)) "$line" "$i" "${slots[i]}"
+      printf '%040d 127.0.0.1:%s@%s,,shard-id=%040d %s - 0 0 %s connected %s\n' \
+        "$i" $((base + 29 + i)) $((base + 32 + i)) "$i" "$line" "$i" "${slots[i]}"
     done >"$data/$1/nodes.conf"
     echo 'vars currentEpoch 3 lastVoteEpoch 0' >>"$data/$1/nodes.conf"
   fi

@@ -66,13 +66,15 @@ func newClusterNodes(t testing.TB, masters, replicas int, args []string) []*Serv
 		nodes = append(nodes, newRedis(t, port, clusterReadyLog, append(options, args...)))
 		dirs = append(dirs, dir)
 		role := "master -"
+		shard := nodeID(i) // Without it, Valkey leaves the node itself out of CLUSTER SHARDS.
 		share := fmt.Sprintf("%d-%d", i*slots/masters, (i+1)*slots/masters-1)
 		if i >= masters {
-			role = "slave " + nodeID(i-masters)
+			shard = nodeID(i - masters)
+			role = "slave " + shard
 			share = ""
 		}
 		lines = append(lines, [2]string{
-			fmt.Sprintf("%s 127.0.0.1:%d@%d ", nodeID(i), port, bus),
+			fmt.Sprintf("%s 127.0.0.1:%d@%d,,shard-id=%s ", nodeID(i), port, bus, shard),
 			fmt.Sprintf("%s 0 0 %d connected %s\n", role, i+1, share),
 		})
 	}
