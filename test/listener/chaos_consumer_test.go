@@ -108,7 +108,7 @@ func (s *chaosWorker) register(
 		context.AfterFunc(s.leaving, func() { _ = drain() }) // It also ends a start. The caller gets the error.
 		return err
 	}
-	m, err := newMember(p, fmt.Sprintf("process%d", s.Number), records,
+	m, err := startMember(p, fmt.Sprintf("process%d", s.Number), records,
 		listener.Options{BatchSize: 32, DrainTimeout: drainLimit, Guard: dedup.Options{Observer: o}}, prepare,
 		consumer.WithConsumeGoroutineNums(8))
 	if m == nil {

@@ -101,7 +101,7 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 		if err != nil {
 			return err
 		}
-		p, err := c.newOut(recordingListener{out, c, mute, c.deaf}, m.name)
+		p, err := c.newOut(recordingListener{out, c, mute, c.deaf})
 		if err != nil {
 			return err
 		}
@@ -174,10 +174,12 @@ func (c *chain) stored() int {
 	return c.halves
 }
 
-func (p deployment) newOut(l primitive.TransactionListener, name string) (rocketmq.TransactionProducer, error) {
+// newOut returns a producer with an instance name of its own. A member that starts again creates a second producer,
+// and the client rejects two of one group in the same instance.
+func (p deployment) newOut(l primitive.TransactionListener) (rocketmq.TransactionProducer, error) {
 	return rocketmq.NewTransactionProducer(l,
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
-		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(p.instance(name+"-out")),
+		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(store.NewOwner().String()),
 		clientproducer.WithRetry(1), clientproducer.WithSendMsgTimeout(p.timeout(3*time.Second)),
 	)
 }
