@@ -26,6 +26,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
 // Each habit runs on the plain client and through the library. With -v, the test logs every difference.
@@ -47,6 +48,15 @@ func TestBrokerWrappedCodeBehavesAsOnThePlainClient(t *testing.T) {
 				compareWithPlainClient(t, on, setup, names)
 			})
 		}
+	})
+}
+
+func TestBrokerWrappedCodeLosesNoOrderIfARetryRequestTimesOut(t *testing.T) {
+	t.Parallel()
+	compareWithPlainClient(t, inProcess, clientSetup{repliesDropped: true}, []string{
+		"chooses its retry delay",
+		"notes its progress in the message, and fails once",
+		"asks for a dead letter with the delay level -1",
 	})
 }
 
@@ -82,7 +92,7 @@ func compareWithPlainClient(t *testing.T, on brokerKind, setup clientSetup, name
 	}
 	for _, c := range all {
 		for _, name := range names {
-			wait.Until(t, c.name()+": "+name, func() bool { return c.endingOf(name) == c.expected(name).want })
+			wait.Until(t, c.name()+": "+name, func() bool { return c.isExpected(name, c.endingOf(name)) })
 		}
 	}
 	time.Sleep(plain.Levels[1+habitRetries] + time.Second) // An unexpected retry would arrive by then.
@@ -131,8 +141,12 @@ func (o *orderLog) isFirstRun() bool {
 	return len(runs) == 1
 }
 
-// clientSetup holds the client options that a habit needs. Habits with the same setup share a consumer.
-type clientSetup struct{ ordered, intercepted, batches bool }
+// clientSetup holds the client options and the fault that a habit runs with. Habits with one setup share a consumer.
+type clientSetup struct {
+	ordered, intercepted, batches bool
+
+	repliesDropped bool // The broker stores each retry, but does not reply. This needs rmqtest.
+}
 
 // habitProperty is the message property with the name of the habit.
 const habitProperty = "habit"
@@ -145,10 +159,15 @@ type habitConsumer struct {
 	names  []string // of the habits, by queue
 	orders map[string]*orderLog
 	client rocketmq.PushConsumer
+	stalls *wait.Stalls
 }
 
 func startHabits(s *testEnv, setup clientSetup, mode string, names []string) *habitConsumer {
 	c := &habitConsumer{testEnv: s, clientSetup: setup, mode: mode, names: names, orders: map[string]*orderLog{}}
+	c.stalls = wait.WatchStalls(s.t.Context())
+	if setup.repliesDropped {
+		s.rmq.DropReplies(rmqtest.SendBack, -1)
+	}
 	s.startProducer(sendTimeout+time.Second, clientproducer.WithQueueSelector(queueByProperty{}))
 	for queue, name := range names {
 		c.orders[name] = new(orderLog)
@@ -290,11 +309,34 @@ func (c *habitConsumer) expected(name string) exception {
 	return exception{want: h.want}
 }
 
+// isExpected reports whether got is the right ending for a habit. If the client has republished the message, the number
+// of runs is unknown, so it only checks that the order is not lost.
+func (c *habitConsumer) isExpected(name string, got ending) bool {
+	want := c.expected(name).want
+	if got == want {
+		return true
+	}
+	return c.hasRepublished(name) && got != unacked(got.effects) && got.effects >= min(want.effects, 1)
+}
+
+// hasRepublished reports whether the client has published its own copy of a habit's message after a timeout. With or
+// without the library, it waits a fixed three seconds for the broker to confirm a retry. If the broker has stored that
+// retry, the message arrives twice.
+func (c *habitConsumer) hasRepublished(name string) bool {
+	if c.stalls.Count() == 0 && !c.repliesDropped {
+		return false
+	}
+	isClientsCopy := func(m message) bool { // The broker's and the listener's copies have no start time.
+		return m.GetProperty(habitProperty) == name && m.GetProperty(primitive.PropertyConsumeStartTime) != ""
+	}
+	return slices.ContainsFunc(slices.Concat(c.stored("%RETRY%"), c.stored("%DLQ%")), isClientsCopy)
+}
+
 func (c *habitConsumer) check(plain *habitConsumer) {
 	for _, name := range c.names {
 		e := c.expected(name)
 		got := c.endingOf(name)
-		if got != e.want {
+		if !c.isExpected(name, got) {
 			c.t.Errorf("%s: %s: got %+v, want %+v", c.name(), name, got, e.want)
 		}
 		runs, _ := c.orders[name].read()
@@ -305,7 +347,7 @@ func (c *habitConsumer) check(plain *habitConsumer) {
 			runs = runs[:both]
 			plainRuns = plainRuns[:both]
 		}
-		if !slices.Equal(runs, plainRuns) {
+		if !slices.Equal(runs, plainRuns) && !c.hasRepublished(name) && !plain.hasRepublished(name) {
 			c.t.Errorf("%s: %s: the callback got\n%s\nwant, as on the plain client,\n%s", c.name(), name, runs, plainRuns)
 		}
 	}
@@ -316,7 +358,7 @@ func (c *habitConsumer) endingOf(name string) ending {
 	switch {
 	case !c.isCommitted(slices.Index(c.names, name)):
 		return unacked(effects)
-	case slices.ContainsFunc(c.deadLetters(), func(m message) bool { return m.GetProperty(habitProperty) == name }):
+	case slices.ContainsFunc(c.stored("%DLQ%"), func(m message) bool { return m.GetProperty(habitProperty) == name }):
 		return deadLetter(effects)
 	}
 	return acked(effects)
@@ -331,11 +373,19 @@ func (c *habitConsumer) isCommitted(queue int) bool {
 	return committed.ExtFields["offset"] == c.ask(remoting.MaxOffset, fields).ExtFields["offset"]
 }
 
-func (c *habitConsumer) deadLetters() []message {
-	return primitive.DecodeMessage(c.ask(remoting.PullMessage, map[string]string{
-		"consumerGroup": c.Group, "topic": "%DLQ%" + c.Group, "queueId": "0", "queueOffset": "0", "maxMsgNums": "32",
-		"subscription": "*", "sysFlag": "4", "subVersion": "0", "commitOffset": "0", "suspendTimeoutMillis": "0",
-	}, remoting.TopicNotExist, remoting.PullNotFound).Body)
+// stored returns the messages in the group's retry topic or dead-letter queue, depending on the topic's prefix.
+func (c *habitConsumer) stored(prefix string) (all []message) {
+	for {
+		page := primitive.DecodeMessage(c.ask(remoting.PullMessage, map[string]string{
+			"consumerGroup": c.Group, "topic": prefix + c.Group, "queueId": "0", "queueOffset": fmt.Sprint(len(all)),
+			"maxMsgNums": "32", "subscription": "*", "sysFlag": "4", "subVersion": "0", "commitOffset": "0",
+			"suspendTimeoutMillis": "0",
+		}, remoting.TopicNotExist, remoting.PullNotFound).Body)
+		if len(page) == 0 {
+			return all
+		}
+		all = append(all, page...)
+	}
 }
 
 // ask sends a request to the broker. It returns an empty response for the error codes in notFound.
