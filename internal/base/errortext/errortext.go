@@ -14,24 +14,26 @@ const (
 	// MaxLength is the maximum length of a saved message, in characters.
 	MaxLength = 200
 
-	maxSearched = 64_000 // characters of an error that are searched for credentials
-	omitted     = "…"
+	// maxSearched is how many characters of an error are searched for credentials and logged. The search can take
+	// quadratic time, and an error can quote what a publisher has sent.
+	maxSearched = 4000
+
+	omitted = "…"
 )
 
 // Of returns the first [MaxLength] characters of an error or another value, as one line of valid UTF-8. Before
 // truncating, it reduces URLs to their scheme and host, strips credentials and queries from other DSNs, and collapses
 // repeated spaces.
 func Of(v any) string {
-	text := usercode.Printable(fmt.Sprintf("%.*s", maxSearched, fmt.Sprint(v)))
-	words := strings.Fields(withoutSecrets(text))
+	words := strings.Fields(sanitize(usercode.Printable(fmt.Sprint(v))))
 	return Cut(strings.Join(words, " "))
 }
 
-// Attr returns a log attribute for err. Its value is err itself, unless the message contains something that [Of] would
-// remove. In that case it is the sanitized message, which may be longer than [MaxLength].
+// Attr returns a log attribute for err. Its value is err itself, unless the message has more than 4,000 characters or
+// contains a secret that [Of] would remove. In that case it is the sanitized start of the message.
 func Attr(name string, err error) slog.Attr {
 	text := fmt.Sprint(err) // Unlike Error, this survives a nil pointer.
-	if clean := withoutSecrets(fmt.Sprintf("%.*s", maxSearched, text)); clean != text {
+	if clean := sanitize(text); clean != text {
 		return slog.String(name, clean)
 	}
 	return slog.Any(name, err)
@@ -89,6 +91,18 @@ var (
 		{"invalid port", regexp.MustCompile(`(invalid port) ":[^"]*"`), "$1"},
 	}
 )
+
+// sanitize returns at most the first maxSearched characters of text, without their secrets. If it truncates the text,
+// it also drops up to MaxLength bytes of the last word, because a secret that is cut in two is not recognized.
+func sanitize(text string) string {
+	start := fmt.Sprintf("%.*s", maxSearched, text)
+	clean := withoutSecrets(start)
+	if len(start) == len(text) {
+		return clean
+	}
+	end := max(strings.LastIndex(clean, " ")+1, len(clean)-MaxLength)
+	return strings.ToValidUTF8(clean[:end], "") + omitted
+}
 
 func withoutSecrets(text string) string {
 	if strings.Contains(text, "&") {

@@ -120,6 +120,24 @@ func TestALoggedErrorIsChangedOnlyIfItHasASecret(t *testing.T) {
 	}
 }
 
+func TestALongErrorIsTruncatedWithoutRevealingASecret(t *testing.T) {
+	t.Parallel()
+	for _, secret := range []string{
+		"u:SECRET@tcp(db)/shop", "redis://u:SECRET@cache", "https://SECRET@bank", `Get "chat/SECRET": EOF`,
+	} {
+		for _, filler := range []string{" ", "拒"} {
+			for kept := range len(secret) {
+				err := errors.New(strings.Repeat(filler, 4000-kept) + secret + strings.Repeat(" x", 100))
+				got := errortext.Attr("error", err).Value.String()
+				length := utf8.RuneCountInString(got)
+				if strings.Contains(got+errortext.Of(err), "S") || !utf8.ValidString(got) || length < 3800 || length > 4001 {
+					t.Fatalf("%s: got %d characters that end in %q", secret[:kept], length, strings.TrimLeft(got, filler))
+				}
+			}
+		}
+	}
+}
+
 func FuzzAPasswordIsNeverSaved(f *testing.F) {
 	for _, odd := range []string{"", "@", "/", "?", "#", ":", `"`, "'", `\`, "%", ",", ")", "密", "@/?"} {
 		f.Add(odd)
