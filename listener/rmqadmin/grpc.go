@@ -51,8 +51,8 @@ func (b *groupBroker) grpcDeliveryOf(m *primitive.MessageExt) (dedup.Delivery, e
 // again, a replay of that offset would deliver another message.
 func isInQueue(ctx context.Context, reader rmq.GroupClient, set rmq.QueueSet, m *primitive.MessageExt) bool {
 	body, _, _ := reader.Read(ctx, set, m.Queue.QueueId, m.QueueOffset, 1) // The search of the queues reports an error.
-	found := slices.Collect(decode(body))
-	return len(found) > 0 && found[0].CommitLogOffset == m.CommitLogOffset
+	found, _ := rmq.DecodeFirst(body)                                      // It also reports a damaged message.
+	return found != nil && found.CommitLogOffset == m.CommitLogOffset
 }
 
 // checkGRPCGroup is CheckGroup for a group that consumes over gRPC.

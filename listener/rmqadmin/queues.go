@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -125,13 +124,15 @@ func (b *groupBroker) OffsetAt(ctx context.Context, q inspect.Queue, t time.Time
 	for high := q.End; low < high; {
 		middle := low + (high-low)/2
 		body, next, err := reader.Read(ctx, set, id, middle, 1)
-		found := slices.Collect(decode(body))
+		found, errDecode := rmq.DecodeFirst(body)
 		switch {
 		case err != nil:
 			return 0, incomplete(ctx, []error{unreadable(set, err)})
+		case errDecode != nil:
+			return 0, incomplete(ctx, []error{fmt.Errorf("queue %s of %s: %w", q.Name, set.Topic, errDecode)})
 		case next <= middle:
 			return 0, incomplete(ctx, []error{missing(set, id, middle)})
-		case len(found) == 0 || found[0].StoreTimestamp < t.UnixMilli(): // a deleted message counts as older than t
+		case found == nil || found.StoreTimestamp < t.UnixMilli(): // a deleted message counts as older than t
 			low = middle + 1
 		default:
 			high = middle

@@ -1,16 +1,11 @@
 package rmqadmin
 
 import (
-	"bytes"
 	"cmp"
-	"compress/zlib"
 	"context"
 	"encoding/binary"
 	"fmt"
-	"io"
-	"iter"
 	"math"
-	"math/bits"
 	"strconv"
 	"time"
 
@@ -66,7 +61,11 @@ func (b *groupBroker) Read(ctx context.Context, ranges []inspect.Range, visit fu
 				open--
 				unseen = append(unseen, c.err)
 			}
-			for m := range decode(got.body) {
+			for m, err := range rmq.Decode(got.body) {
+				if err != nil {
+					unseen = append(unseen, fmt.Errorf("queue %s of %s: %w", got.Queue.Name, got.set.Topic, err))
+					continue
+				}
 				if m.QueueOffset < got.To && !visit(b.message(got.Queue.Topic, got.set, m)) {
 					return nil
 				}
@@ -137,67 +136,6 @@ func firstOffset(body []byte) int64 {
 	return int64(binary.BigEndian.Uint64(body[at:]))
 }
 
-// decode returns the messages in a broker's response one by one, so that only one is decompressed at a time.
-func decode(body []byte) iter.Seq[*primitive.MessageExt] {
-	return func(yield func(*primitive.MessageExt) bool) {
-		for len(body) >= 4 {
-			size := int(binary.BigEndian.Uint32(body)) // each message starts with its size
-			if size <= 0 || size > len(body) {
-				size = len(body)
-			}
-			for _, m := range decodeOne(body[:size]) {
-				if !yield(m) {
-					return
-				}
-			}
-			body = body[size:]
-		}
-	}
-}
-
-// maxPlainBody bounds the memory that one compressed message can take.
-const maxPlainBody = 64 << 20
-
-// decodeOne decodes a stored message. The client would unpack a zlib body of any size, and a producer can pack
-// gigabytes into one message. So a body that is too large stays packed, and the listener then treats it as damaged.
-func decodeOne(stored []byte) []*primitive.MessageExt {
-	if !unpacksTooFar(stored) {
-		return primitive.DecodeMessage(stored)
-	}
-	stored[sysFlagAt+3] &^= primitive.FlagCompressed
-	messages := primitive.DecodeMessage(stored)
-	for _, m := range messages {
-		m.SysFlag |= primitive.FlagCompressed
-	}
-	return messages
-}
-
-// The positions of fields in a stored message, in bytes. Each IPv6 address moves the body by ipv6Extra.
-const (
-	sysFlagAt = 36
-	bodyAt    = 88
-	ipv6Extra = 12
-)
-
-// unpacksTooFar reports whether a stored message has a zlib body of more than maxPlainBody bytes.
-func unpacksTooFar(stored []byte) bool {
-	const highestRatio = 1032 // of zlib
-	if len(stored) < maxPlainBody/highestRatio {
-		return false
-	}
-	flags := binary.BigEndian.Uint32(stored[sysFlagAt:])
-	if flags&primitive.FlagCompressed == 0 {
-		return false
-	}
-	addresses := bits.OnesCount32(flags & (primitive.FlagBornHostV6 | primitive.FlagStoreHostV6))
-	r, err := zlib.NewReader(bytes.NewReader(stored[bodyAt+addresses*ipv6Extra:]))
-	if err != nil {
-		return false
-	}
-	n, _ := io.CopyN(io.Discard, r, maxPlainBody+1) // The client stops at the same error.
-	return n > maxPlainBody
-}
-
 // LookUp implements [inspect.Broker] with the brokers' index of KEYS and message IDs. A proxy has no index.
 func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, visit func(inspect.Message) bool) error {
 	reader := b.servers.Pooled()
@@ -219,7 +157,11 @@ func (b *groupBroker) LookUp(ctx context.Context, topic string, ids []string, vi
 				unseen = append(unseen, unreadable(set, err))
 				break
 			}
-			for m := range decode(response.Body) {
+			for m, err := range rmq.Decode(response.Body) {
+				if err != nil {
+					unseen = append(unseen, fmt.Errorf("index of %s: %w", set.Topic, err))
+					continue
+				}
 				if m.Topic != set.Topic { // the index compares only hashes
 					continue
 				}

@@ -39,6 +39,7 @@ type cluster struct {
 	account string                       // access key of the last request
 	offsets map[string]string            // by broker and group
 	vain    func()                       // called for each route request that does not see a topic which is there
+	stored  []byte                       // the messages that every pull and query returns
 }
 
 func newCluster(t *testing.T, brokers ...string) *cluster {
@@ -91,6 +92,9 @@ func (c *cluster) respond(broker string, r *remoting.Command) *remoting.Command 
 	c.account = r.ExtFields["AccessKey"]
 	_, exists := c.topics[broker][topic]
 	switch {
+	case r.Code == remoting.PullMessage, r.Code == remoting.QueryMessage:
+		resp.Body = c.stored
+		resp.ExtFields = map[string]string{"nextBeginOffset": "2"}
 	case r.Code == 106:
 		resp.Body = c.members()
 	case r.Code == 105:

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/apache/rocketmq-client-go/v2/primitive"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
@@ -105,7 +103,7 @@ func (g GroupClient) oldestStoreTime(
 		return 0, nil
 	}
 	body, _, err := g.Read(ctx, s, id, 0, 1)
-	for _, m := range primitive.DecodeMessage(body) {
+	if m, _ := DecodeFirst(body); m != nil { // The time of a damaged message is unknown.
 		return m.StoreTimestamp, nil
 	}
 	return 0, err
