@@ -175,6 +175,22 @@ func TestSyntaxErrorsShowNoContent(t *testing.T) {
 	}
 }
 
+func TestAListOfAddressesRevealsNoPartOfAPassword(t *testing.T) {
+	for _, variable := range []string{"DEDUP_STORE_REDIS_ADDRS", "DEDUP_ROCKETMQ_NAME_SERVERS", "DEDUP_KAFKA_BROKERS"} {
+		t.Run(variable, func(t *testing.T) {
+			for _, list := range []string{
+				"redis://:hunter2,hunter2@a:1", "u:hunter2;hunter2;x@a:1,b:1", "a:1?password=x,hunter2", "a:1,password=hunter2:1",
+			} {
+				t.Setenv(variable, list)
+				_, err := config.Load(write(t, "c.yaml", minimal))
+				if err == nil || strings.Contains(err.Error(), "hunter2") {
+					t.Errorf("%s: got %v, want an error without the secret", list, err)
+				}
+			}
+		})
+	}
+}
+
 func TestFilesThatAreRejected(t *testing.T) {
 	deep := func(open, end string, n int) string { return strings.Repeat(open, n) + strings.Repeat(end, n) }
 	list := func(item string, n int) string { return "[" + strings.Repeat(item+",", n) + "]" }

@@ -1,7 +1,11 @@
 package config
 
 import (
+	"cmp"
+	"net"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
@@ -38,7 +42,19 @@ func (c Postgres) checkDSN(r *report) {
 		r.wrong(field, "", "%v", err)
 	case mode == "allow", mode == "prefer", mode == "require" && params["sslrootcert"] == "":
 		r.warn(field, "sslmode=%s does not verify the server; use sslmode=verify-full", mode)
+	case mode == "" && os.Getenv("PGSSLMODE") == "" && hasRemoteHost(params):
+		r.warn(field, "without sslmode, the connection may fall back to clear text; use sslmode=verify-full, "+
+			"or sslmode=disable on a network that you trust")
 	case !slices.Contains([]string{"", "disable", "require", "verify-ca", "verify-full"}, mode):
 		r.wrong(field, "", "sslmode must be disable, require, verify-ca or verify-full")
 	}
+}
+
+// hasRemoteHost reports whether a DSN's parameters name a host that is neither a Unix socket nor a loopback address.
+func hasRemoteHost(params map[string]string) bool {
+	hosts := strings.Split(cmp.Or(params["host"], os.Getenv("PGHOST")), ",")
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		isSocket := host == "" || strings.HasPrefix(host, "/")
+		return !isSocket && !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback()
+	})
 }

@@ -240,11 +240,18 @@ func (r *report) oneOf(field, value string, allowed ...string) {
 	}
 }
 
+// addresses reports the entries that are not host:port. It shows none of them if the list may contain a password,
+// because the list may have been split in the middle of that password.
 func (r *report) addresses(field string, list []string) {
+	isSecret := len(list) > 1 && strings.ContainsAny(strings.Join(list, ""), "@=")
 	for i, address := range list {
 		if !isAddress(address) {
 			at := fmt.Sprintf("%s[%d]", field, i)
-			r.wrong(at, shown(address), "must be host:port, one per entry")
+			value := shown(address)
+			if isSecret {
+				value = ""
+			}
+			r.wrong(at, value, "must be host:port, one per entry")
 			r.bad[field] = true
 		}
 	}
@@ -253,5 +260,5 @@ func (r *report) addresses(field string, list []string) {
 func isAddress(text string) bool {
 	host, port, err := net.SplitHostPort(text)
 	n, notNumber := strconv.Atoi(port)
-	return cmp.Or(err, notNumber) == nil && host != "" && n >= 1 && n <= 65535 && !strings.ContainsAny(host, " /@;,")
+	return cmp.Or(err, notNumber) == nil && host != "" && n >= 1 && n <= 65535 && !strings.ContainsAny(host, " /@;,=")
 }

@@ -92,6 +92,30 @@ func TestSettingsThatCauseWarnings(t *testing.T) {
 	})
 }
 
+func TestARemotePostgresWithoutSSLModeCausesAWarning(t *testing.T) {
+	for _, c := range []struct {
+		dsn, pgHost, pgSSLMode string
+		want                   bool
+	}{
+		{dsn: "postgres://db/shop", want: true},
+		{dsn: "host=localhost,10.0.0.1", want: true},
+		{dsn: "dbname=shop", pgHost: "db", want: true},
+		{dsn: "postgres://db/shop", pgSSLMode: "verify-full"},
+		{dsn: "host=db sslmode=disable"},
+		{dsn: "postgres://localhost,127.0.0.2,[::1]/shop", pgHost: "db"},
+		{dsn: "host=/run/postgresql"},
+		{dsn: "dbname=shop"},
+	} {
+		t.Setenv("DEDUP_STORE_POSTGRES_DSN", c.dsn)
+		t.Setenv("PGHOST", c.pgHost)
+		t.Setenv("PGSSLMODE", c.pgSSLMode)
+		got := config.Problems(load(t, with("store: {type: postgres}")).Warnings()).Error()
+		if strings.Contains(got, "clear text") != c.want {
+			t.Errorf("%+v: got the warnings %q", c, got)
+		}
+	}
+}
+
 func TestADefaultOnConflictNeedsOnlyOneFingerprint(t *testing.T) {
 	c := load(t, minimal+`
   - {name: a, key: keys, fingerprint: "json:amount"}

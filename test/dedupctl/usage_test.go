@@ -124,6 +124,19 @@ func TestErrorsRepeatNoSecretOfTheCommandLine(t *testing.T) {
 	}
 }
 
+func TestAListOfAddressesRevealsNoPartOfAPassword(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{
+		"stats --redis", "doctor --group g --redis", "produce --topic t --key k --kafka",
+		"produce --topic t --key k --name-server",
+	} {
+		_, stderr := once(t, 2, append(strings.Fields(command), "u:hunter2,hunter2;hunter2 hunter2@a:1")...)
+		if strings.Contains(stderr, "hunter2") || !strings.Contains(strings.ToLower(stderr), "must be host:port") {
+			t.Errorf("%s: got %q", command, stderr)
+		}
+	}
+}
+
 func TestHelpGoesToStandardOutput(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
