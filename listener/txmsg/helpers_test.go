@@ -47,14 +47,16 @@ func consume(t *testing.T, cb listener.Callback, m *primitive.MessageExt) consum
 // producer records the messages that it is given, or fails with err.
 type producer struct {
 	rocketmq.Producer
-	sent []*primitive.Message
-	err  error
+	sent   []*primitive.Message
+	err    error
+	prefix string // the namespace that it adds to topics, as the client does
 }
 
 func (p *producer) SendSync(_ context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
+	msgs[0].Topic = p.prefix + msgs[0].Topic
 	p.sent = append(p.sent, msgs...)
 	return &primitive.SendResult{}, nil
 }

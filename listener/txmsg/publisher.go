@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -30,6 +31,8 @@ type Publisher struct {
 	settings rmq.Settings
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that were already warned about
+
+	topicPrefix atomic.Value // the string that the producer puts before a topic: its namespace and "%", or ""
 }
 
 var _ primitive.TransactionListener = (*Publisher)(nil)
@@ -55,6 +58,7 @@ func New(l listener.Listener) (*Publisher, error) {
 // as an error unless you use [listener.LogTo].
 //
 // Start fails if the producer does not start, if a broker rejects the message, or if p is not the producer's listener.
+// It also fails if p has already started a producer with a different namespace.
 func (p *Publisher) Start(ctx context.Context, producer rocketmq.TransactionProducer, topics ...string) error {
 	switch {
 	case producer == nil:
@@ -74,17 +78,26 @@ func (p *Publisher) Start(ctx context.Context, producer rocketmq.TransactionProd
 	return nil
 }
 
-// probe registers the producer with a broker of the topic by sending a half message and rolling it back.
+// probe registers the producer with a broker of the topic by sending a half message and rolling it back. It also
+// learns the producer's namespace, which the client adds to the topic of that message.
 func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProducer, topic string) error {
 	m := primitive.NewMessage(topic, []byte(rmq.TxProbe)) // brokers reject an empty body
 	m.WithProperty(rmq.TxProperty, rmq.TxProbe)
 	p.sending.Store(m, (*transaction)(nil))
 	_, err := producer.SendMessageInTransaction(ctx, m)
 	_, unconfirmed := p.sending.LoadAndDelete(m)
-	if unconfirmed && err == nil {
+	if err != nil {
+		return err
+	}
+	if unconfirmed {
 		return errNotStored
 	}
-	return err
+	prefix := strings.TrimSuffix(m.Topic, topic)
+	p.topicPrefix.CompareAndSwap(nil, prefix)
+	if p.topicPrefix.Load() != prefix {
+		return errors.New("an earlier producer has a different namespace: create one Publisher for each namespace")
+	}
+	return nil
 }
 
 // Wrap returns a handler for [listener.DedupConcurrentListener.Tx] that runs h and sends its messages
@@ -167,7 +180,11 @@ func (p *Publisher) send(
 		return fmt.Errorf("txmsg: %w", err)
 	}
 	record := contract.TxRecordFrom(ctx)
-	halves, err := txID{record.Key, record.Owner}.label(messages)
+	prefix, started := p.topicPrefix.Load().(string)
+	if !started {
+		prefix = rmq.InNamespace(p.settings.Namespace, "")
+	}
+	halves, err := txID{record.Key, record.Owner}.label(messages, prefix)
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}

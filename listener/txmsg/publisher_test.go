@@ -155,3 +155,16 @@ func TestHandlerMessagesAreNotModified(t *testing.T) {
 		t.Error("two transactions have the same mark")
 	}
 }
+
+func TestAPublisherRejectsASecondNamespace(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	err := b.Start(t.Context(), producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
+		m.Topic = "shop%" + m.Topic
+		b.ExecuteLocalTransaction(m)
+		return &primitive.TransactionSendResult{}, nil
+	}), "next")
+	if err == nil || !strings.Contains(err.Error(), "one Publisher for each namespace") {
+		t.Errorf("got %v, want the remedy", err)
+	}
+}

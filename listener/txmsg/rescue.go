@@ -28,8 +28,10 @@ const GivenUpTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
 // whose key is not done yet is retried, and eventually goes to that consumer group's dead-letter queue. The broker
 // creates the topic the first time it gives up on a message.
 //
-// The published message has the same topic, body and properties as the message that the handler returned. It may be
-// published more than once.
+// The published message has the same topic, body and properties as the message that the handler returned, and the
+// namespace of the producer that first sent it. It may be published more than once.
+//
+// Use Rescue only if you trust everyone who can both read an outbox topic and publish on its broker; see SECURITY.md.
 func (p *Publisher) Rescue(producer rocketmq.Producer) listener.Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		result := consumer.ConsumeSuccess
@@ -68,6 +70,9 @@ func (p *Publisher) rescue(ctx context.Context, producer rocketmq.Producer, m *p
 	original := originalMessage(m)
 	if _, err := producer.SendSync(ctx, original); err != nil {
 		return err
+	}
+	if original.Topic != m.GetProperty(topicProperty) { // The client has added the producer's namespace.
+		return errors.New("the message was sent to " + original.Topic + ": pass a producer without a namespace to Rescue")
 	}
 	p.settings.Log.WarnContext(ctx, "dedup: published a committed message that the broker had given up on",
 		"msgId", m.MsgId, "topic", original.Topic, "consumerGroup", p.settings.Group)

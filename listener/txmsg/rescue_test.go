@@ -108,3 +108,14 @@ func TestRescueWithoutAProducerAcknowledgesNothing(t *testing.T) {
 		t.Errorf("got %v and the log %q", got, b.log.String())
 	}
 }
+
+func TestRescueWithANamespacedProducerAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	m := b.givenUp(t)
+	b.finds(store.Record{Status: store.StatusDone, Owner: b.records.token}, nil)
+	got := consume(t, b.Rescue(&producer{prefix: "shop%"}), m)
+	if got != retry || !strings.Contains(b.log.String(), "without a namespace") {
+		t.Errorf("got %v and the log %q", got, b.log.String())
+	}
+}

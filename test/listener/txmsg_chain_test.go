@@ -6,6 +6,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -34,6 +35,8 @@ type chain struct {
 	options listener.Options // of the members that book
 	next    string           // the topic of the second step
 	deaf    bool             // members that join from now on do not report the outcome in check-backs either
+
+	namespace string // of the producer, and so of the next topic
 
 	mu        sync.Mutex
 	halves    int                 // guarded by mu: stored by the broker
@@ -101,7 +104,7 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 		if err != nil {
 			return err
 		}
-		p, err := c.newOut(recordingListener{out, c, mute, c.deaf})
+		p, err := c.newOut(recordingListener{out, c, mute, c.deaf}, c.namespace)
 		if err != nil {
 			return err
 		}
@@ -176,11 +179,12 @@ func (c *chain) stored() int {
 
 // newOut returns a producer with an instance name of its own. A member that starts again creates a second producer,
 // and the client rejects two of one group in the same instance.
-func (p deployment) newOut(l primitive.TransactionListener) (rocketmq.TransactionProducer, error) {
+func (p deployment) newOut(l primitive.TransactionListener, namespace string) (rocketmq.TransactionProducer, error) {
 	return rocketmq.NewTransactionProducer(l,
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
 		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(store.NewOwner().String()),
 		clientproducer.WithRetry(1), clientproducer.WithSendMsgTimeout(p.timeout(3*time.Second)),
+		clientproducer.WithNamespace(namespace),
 	)
 }
 
@@ -190,7 +194,7 @@ func (c *chain) ships() {
 	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return pushtest.SubscribeWrapped(m.client, c.next,
+		return pushtest.SubscribeWrapped(m.client, strings.TrimPrefix(c.namespace+"%"+c.next, "%"),
 			m.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
 			}), noting(c.note))

@@ -30,13 +30,20 @@ const txUnknown = primitive.RollbackMessageState + 1
 func TestTxMsgAbandonedByBrokerIsRescued(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
-	c := newChain(t, realBroker)
-	c.deaf = true
-	c.books(c.book, true)
-	c.ships()
-	c.rescues()
-	c.send("a", "b")
-	c.shipped("a", "b")
+	for _, namespace := range []string{"", "shop"} {
+		t.Run("namespace="+namespace, func(t *testing.T) {
+			t.Parallel()
+			c := newChain(t, realBroker)
+			c.deaf = true
+			c.namespace = namespace
+			c.createTopic("shop%"+c.next, 2)
+			c.books(c.book, true)
+			c.ships()
+			c.rescues()
+			c.send("a", "b")
+			c.shipped("a", "b")
+		})
+	}
 }
 
 // rescues adds a consumer of what the broker has given up.
