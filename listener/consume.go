@@ -31,7 +31,7 @@ func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
 		if managed == nil || c == nil || r.err != nil {
 			return l.consumeUnlessDraining(ctx, r, msgs), nil
 		}
-		if level, rejected := push.RejectedLevel(msgs[0]); rejected {
+		if level, rejected := push.RejectedLevel(msgs...); rejected {
 			return l.sender.SendBackAgain(ctx, c, msgs, level), nil
 		}
 		managed.Observe(ctx, msgs[0])

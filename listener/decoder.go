@@ -42,9 +42,11 @@ func (d decoder) decode(m *primitive.MessageExt, to *core.Message) {
 // them back into properties. It is idempotent.
 func (d decoder) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
+	rmq.RestoreProperties(m)
 	if rmq.IsSentBack(m) {
-		rmq.RestoreProperties(m)
 		codec = cmp.Or(codec, m.GetProperty(codecProperty))
+	} else {
+		m.RemoveProperty(codecProperty) // A forged value would take effect if the client redelivered m as a retry.
 	}
 	if codec == "" {
 		return nil

@@ -66,3 +66,23 @@ func TestDefaultKeyIsOriginalPositionAndID(t *testing.T) {
 		t.Errorf("got %d numbers, want one for each message, however often it comes", len(numbers))
 	}
 }
+
+// The client counts a body's bytes before and after the callback, and stops pulling if they differ too often.
+func TestAForgedBodyIsRestoredOnlyOnce(t *testing.T) {
+	t.Parallel()
+	l := newFixture(t, listener.Options{Decompress: func(string, []byte) ([]byte, error) { return make([]byte, 99), nil }})
+	for _, properties := range [][]string{
+		{"DEDUP_OVERFLOW", "17"}, {"DEDUP_CODEC", "zstd"}, {"DEDUP_OVERFLOW", "50", "DEDUP_CODEC", "zstd"},
+	} {
+		for retries := range int32(2) {
+			m := message("DEDUP_OVERFLOW\x014\x02the body", properties...)
+			m.ReconsumeTimes = retries
+			_, _ = core.DeliveryOf(l, m) // The message has no key.
+			first := string(m.Body)
+			_, _ = core.DeliveryOf(l, again(m)[0])
+			if string(m.Body) != first {
+				t.Errorf("%q after %d retries: got %q, want %q", properties, retries, m.Body, first)
+			}
+		}
+	}
+}

@@ -118,6 +118,16 @@ type savedEntry struct {
 // placeholderID stands for savedEntry.BusinessID in savedEntry.Name.
 const placeholderID = "-"
 
+// withDigests returns k, or its saved form if it has more than 8 KB. That form identifies the same record by digests.
+// A writer holds thousands of keys, and a publisher can make each as large as a message.
+func withDigests(k store.Key) store.Key {
+	if len(k.Tag)+len(k.ID) <= 8<<10 {
+		return k
+	}
+	saved, _ := decode(encode(Failure{Key: k})) // It fails only for a key without an application or a topic.
+	return saved.Key
+}
+
 func encode(e Failure) string {
 	saved := savedEntry{Failure: e}
 	saved.MessageID = fmt.Sprintf("%.300s", e.MessageID)

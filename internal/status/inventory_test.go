@@ -5,11 +5,14 @@ package status_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
+	"weak"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -102,6 +105,33 @@ func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {
 		w.AddRetrying(message(-3), time.Hour)
 		w.Send(t.Context())
 		wantList(t, s, "map[open:2] 0 0")
+	})
+}
+
+func TestAHugeKeyIsNotKeptInMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		w := status.NewWriter(s, "billing", store.NewOwner())
+		huge := func(n int) status.Failure {
+			e := message(n)
+			e.Key.Tag = strings.Repeat("x", 1<<20) + e.Key.ID
+			e.Key.ID = []string{"", "short", e.Key.Tag}[n%3]
+			return e
+		}
+		for n := range 6 {
+			e := huge(n + 1)
+			tag := weak.Make(unsafe.StringData(e.Key.Tag))
+			w.Count(e.Key, status.Counts{Failed: 1}, time.Hour)
+			w.AddRetrying(e, time.Hour)
+			runtime.GC()
+			if tag.Value() != nil {
+				t.Errorf("key %d is still in memory", n+1)
+			}
+		}
+		contract.Single(s).Complete(t.Context(), huge(1).Key, store.NewOwner(), time.Hour)
+		contract.Single(s).Complete(t.Context(), huge(2).Key, store.NewOwner(), time.Hour)
+		w.Send(t.Context())
+		wantList(t, s, "map[open:4] 0 0")
 	})
 }
 

@@ -56,7 +56,7 @@ func (s Scope) Metadata(retention time.Duration) store.Metadata {
 
 // addScope queues the scope of k if it is new, or if its records last longer than before. The caller holds mu.
 func (w *Writer) addScope(k store.Key, retention time.Duration) {
-	scope := ScopeOf(k)
+	scope := ScopeOf(withDigests(k))
 	longest, known := w.scopes[scope]
 	if (known && retention > longest) || (!known && len(w.scopes) < MaxScopes) {
 		w.scopes[scope] = retention

@@ -88,6 +88,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 	if e.Key.Application == "" || e.Key.Topic == "" {
 		return
 	}
+	e.Key = withDigests(e.Key)
 	e.State = Open
 	e.FirstFailed = cmp.Or(e.Died, time.Now())
 	e.LastFailed = e.FirstFailed

@@ -1,6 +1,8 @@
 package kafkalistener
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,6 +49,29 @@ func TestTheHistoryOfATopicIsReadInEveryVersion(t *testing.T) {
 		}
 		if got, err := h.load(t.Context(), "cluster", "orders"); got != want {
 			t.Errorf("got %q and %v, want %q", got, err, want)
+		}
+	}
+}
+
+// The origin is a part of a dead letter's key, so no list may be shortened. With a quadratic search, the longest one
+// would outlast the test's timeout.
+func TestTheOriginListsEachTopicOnce(t *testing.T) {
+	t.Parallel()
+	many := make([]string, 1_000_000)
+	for i := range many {
+		many[i] = strconv.Itoa(i)
+	}
+	for want, headers := range map[string][]string{
+		"":                      {"current", "orders"},
+		"orders,a-dead,b-dead":  {"orders", "orders", "a-dead", "orders", "b-dead", "current", "c-dead"},
+		strings.Join(many, ","): many,
+	} {
+		r := &kgo.Record{Topic: "current"}
+		for _, topic := range headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "dedup-topic", Value: []byte(topic)})
+		}
+		if got := (Record{r}).origin(); got != want {
+			t.Errorf("got %.100q, want %.100q", got, want)
 		}
 	}
 }

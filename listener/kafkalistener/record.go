@@ -56,6 +56,7 @@ func (r Record) messageNumber() uint64 {
 // stops before the record's current topic, so a dead letter that is sent back to a topic keeps the key it had there.
 func (r Record) origin() string {
 	var topics []string
+	seen := map[string]bool{} // A publisher can add tens of thousands of headers.
 	for _, h := range r.Headers {
 		if h.Key != kafkaheader.Topic {
 			continue
@@ -64,7 +65,8 @@ func (r Record) origin() string {
 		if topic == r.Topic {
 			break
 		}
-		if !slices.Contains(topics, topic) {
+		if !seen[topic] {
+			seen[topic] = true
 			topics = append(topics, topic)
 		}
 	}

@@ -43,6 +43,10 @@ func messageScenarios(b Broker) []scenario {
 		extreme("a message with the most headers", true, func() Message {
 			return withHeaders(Order("dead"), b.MaxHeaders)
 		}),
+		{name: "forged properties affect only their own message", short: true, run: func(f *Fixture) {
+			f.Options.WithMails = !b.UsersClient && !b.SharedWorkers
+			forgedProperties(f)
+		}},
 	}
 	if b.EmptyBodies {
 		all = append(all, scenario{name: "an empty body has no key", run: emptyBodyHasNoKey},

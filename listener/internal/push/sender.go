@@ -151,16 +151,22 @@ func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {
 	return m.ReconsumeTimes >= s.maxReconsumeTimes
 }
 
-// RejectedLevel reports whether m is being redelivered because the broker rejected its retry, and returns the
-// requested delay level. Such a message has the same OffsetMsgId as before and a retry count one higher.
-func RejectedLevel(m *primitive.MessageExt) (level int, rejected bool) {
-	if m.ReconsumeTimes == 0 {
-		return 0, false
+// RejectedLevel reports whether a batch is being redelivered because the broker rejected its retry, and returns the
+// requested delay level. Each of its messages has the same OffsetMsgId as before and a retry count one higher. All are
+// checked, so that one forged message cannot delay or dead-letter the others.
+func RejectedLevel(msgs ...*primitive.MessageExt) (level int, rejected bool) {
+	for _, m := range msgs {
+		if m.ReconsumeTimes == 0 {
+			return 0, false
+		}
+		var id string
+		var retries int32
+		_, err := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level, &retries)
+		if err != nil || id != m.OffsetMsgId || m.ReconsumeTimes != retries+1 {
+			return 0, false
+		}
 	}
-	var id string
-	var retries int32
-	_, err := fmt.Sscan(m.GetProperty(rmq.SentBackProperty), &id, &level, &retries)
-	return level, err == nil && id == m.OffsetMsgId && m.ReconsumeTimes == retries+1
+	return level, true
 }
 
 // TimesRepublished returns how many times the listener has republished m with its retry count reset.
@@ -169,5 +175,5 @@ func TimesRepublished(m *primitive.MessageExt) int {
 		return 0
 	}
 	n, _ := strconv.Atoi(m.GetProperty(rmq.RepublishedProperty)) // A missing property counts as 0.
-	return n
+	return max(n, 0)
 }

@@ -139,6 +139,17 @@ func TestARetryCountsAsRejectedOnlyAtItsNextDelivery(t *testing.T) {
 	}
 }
 
+func TestAForgedRetryDecidesNothingForOthers(t *testing.T) {
+	forged := retryOf("comments", 1)
+	forged.WithProperty(rmq.SentBackProperty, forged.OffsetMsgId+" -1 0")
+	forged.WithProperty(rmq.RepublishedProperty, "-9")
+	_, rejected := RejectedLevel(forged)
+	wantEqual(t, "rejected alone", rejected, true)
+	_, rejected = RejectedLevel(forged, retryOf("payments", 1))
+	wantEqual(t, "rejected with a genuine retry", rejected, false)
+	wantEqual(t, "times republished", TimesRepublished(forged), 0)
+}
+
 func TestAForwardedMessageDoesNotInheritTheRepublishCount(t *testing.T) {
 	s, sent := recordingSender(0)
 	m := new(primitive.MessageExt)

@@ -68,12 +68,23 @@ func fitProperties(m *primitive.Message) {
 }
 
 // RestoreProperties moves properties back out of a retry's body, where Send put them because they were too large.
+// Any publisher can forge such a body, so it cannot set RETRY_TOPIC, which selects the handler, and a second call never
+// changes m.
 func RestoreProperties(m *primitive.MessageExt) {
-	n, err := strconv.Atoi(m.GetProperty(overflowProperty))
+	length := m.RemoveProperty(overflowProperty)
+	if length == "" || !IsSentBack(m) {
+		return
+	}
+	n, err := strconv.Atoi(length)
 	if err != nil || n < 0 || n > len(m.Body) {
 		return
 	}
-	m.RemoveProperty(overflowProperty)
-	m.UnmarshalProperties(m.Body[:n])
+	var overflow primitive.Message
+	overflow.UnmarshalProperties(m.Body[:n])
+	for name, value := range overflow.GetProperties() {
+		if name != primitive.PropertyRetryTopic && name != overflowProperty {
+			m.WithProperty(name, value)
+		}
+	}
 	m.Body = m.Body[n:]
 }
