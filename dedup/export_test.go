@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
@@ -42,3 +43,6 @@ func (o Options) WithMaxPendingWrites(n int) Options {
 
 // Overtaken reports whether the handler succeeded after another run had completed its key.
 var Overtaken = (*Result).overtaken
+
+// StepSkipped returns the flag that fails the run of a handler's context, so that the simulation can plant bugs.
+func StepSkipped(ctx context.Context) *atomic.Bool { return &currentRun(ctx).stepState().skipped }

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -662,6 +663,29 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 		"the lease ends before a StepOnce starts": {time.Minute, func(o *order, ctx context.Context) {
 			_ = o.ok(ctx, dedup.StepOnce[any], "a")
 		}, dedup.Failed},
+		"the start of a StepOnce is not saved": {2 * time.Minute, func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, dedup.StepOnce[any], "a")
+		}, dedup.Failed},
+		"the handler's timeout expires while that start is saved": {5 * time.Second, func(o *order, ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_ = o.ok(ctx, dedup.StepOnce[any], "a")
+		}, dedup.Failed},
+		"the handler's timeout had expired before": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, 0)
+			defer cancel()
+			_ = o.ok(ctx, dedup.StepOnce[any], "a")
+		}},
+		"a transaction has a database error": {time.Second, func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, stepTx, "a")
+		}, dedup.Ran},
+		"a name is used twice": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
+			_ = o.ok(ctx, dedup.Step[any], "a", "a")
+		}},
+		"an outcome is unknown": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
+			_, _ = o.call(ctx, dedup.StepOnce[any], "a", nil, errBoom)
+			_ = o.ok(ctx, dedup.StepOnce[any], "a")
+		}},
 		"an earlier step was not saved": {2 * time.Minute, func(o *order, ctx context.Context) {
 			_ = o.ok(ctx, dedup.Step[any], "a")
 			_ = o.ok(ctx, dedup.Step[any], "b")
@@ -680,7 +704,7 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 					c.handler(o, context.WithoutCancel(ctx))
 					return nil
 				})
-				if got.Outcome != c.want {
+				if got.Outcome != c.want || errors.Is(got.Err, retry.ErrStep) != (c.want == dedup.Failed) {
 					o.t.Errorf("got %v, %v; want %v", got.Outcome, got.Err, c.want)
 				}
 			})
@@ -827,6 +851,21 @@ func TestInShadowModeEveryStepJustRuns(t *testing.T) {
 	})
 }
 
+func TestInShadowModeAStepMaySucceedAfterTheCallersDeadline(t *testing.T) {
+	eachKind(t, func(o *order, _ string, step stepCaller) {
+		ctx, cancel := context.WithTimeout(o.t.Context(), 500*time.Millisecond)
+		defer cancel()
+		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Mode: dedup.Shadow}}
+		want(o.t, o.Deliver(ctx, d, func(ctx context.Context) error {
+			_, err := step(ctx, "a", func(context.Context) (any, error) {
+				time.Sleep(800 * time.Millisecond)
+				return nil, nil
+			})
+			return err
+		}), dedup.Ran, nil)
+	})
+}
+
 func TestInShadowModeABrokenRuleOfStepsIsOnlyLogged(t *testing.T) {
 	for words, c := range map[string]struct {
 		name  string
@@ -874,6 +913,10 @@ func TestDamagedStepsRunNothing(t *testing.T) {
 		}
 		r := o.run(func(ctx context.Context) error { return o.ok(ctx, dedup.Step[any], "a") })
 		wantStepError(o.t, r.Err, "a", "damaged")
+		want(o.t, o.run(func(ctx context.Context) error {
+			_ = o.ok(ctx, dedup.Step[any], "a")
+			return nil
+		}), dedup.Failed, retry.ErrStep)
 		o.wantCalls()
 	})
 }

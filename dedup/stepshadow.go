@@ -50,6 +50,9 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 	if invalid || errors.Is(end, contract.ErrUnknown) { // The function may have committed, and would in each retry.
 		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, opaque(err)))
 	}
+	if err != nil && !IsAlreadyDone(failure) && errors.Is(r.ctx.Err(), context.Canceled) {
+		r.stepState().skipped.Store(true) // The listener is stopping, which rolls the transaction back.
+	}
 	return value, cmp.Or(failure, err)
 }
 

@@ -17,7 +17,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// stepBug is a bug that the simulation of steps must find. Bugs of the engine are planted by changing its store calls.
+// stepBug is a bug that the simulation of steps must find. Bugs of the engine are planted by changing its store calls,
+// or the flag that fails a run.
 type stepBug string
 
 const (
@@ -28,6 +29,9 @@ const (
 	takeoverDropsSteps   stepBug = "a takeover drops the steps"
 	staleOwnerCommits    stepBug = "the transaction of a stale owner is committed"
 	unknownCommitDenied  stepBug = "a commit without a reply counts as not applied and its version is accepted again"
+	unsavedStartIgnored  stepBug = "a StepOnce whose start was not saved counts as having run"
+	missingClaimIgnored  stepBug = "a step that was refused for lack of a claim does not fail the run"
+	dryRunDecides        stepBug = "a dry run after the caller's deadline fails the run"
 )
 
 // stepProcess is a consumer process, and the store as its guard sees it.
@@ -229,6 +233,9 @@ type simTx struct {
 
 type simTxKey struct{}
 
+// errSimRolledBack is the error of a transaction whose context has ended.
+var errSimRolledBack = simStoreError(store.NotApplied)
+
 func (p *stepProcess) TransactStep(ctx context.Context, k store.Key, o store.Owner,
 	do func(context.Context, *sql.Tx) (store.Steps, error)) error {
 	s := p.sim
@@ -237,8 +244,13 @@ func (p *stepProcess) TransactStep(ctx context.Context, k store.Key, o store.Own
 	if err != nil {
 		return err
 	}
-	err = p.call(func(ctx context.Context) error {
-		err := s.save(ctx, k, o, next)
+	if ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", errSimRolledBack, context.Cause(ctx))
+	}
+	err = p.call(func(ctx context.Context) (err error) {
+		if next != "" { // Shadow mode saves no steps.
+			err = s.save(ctx, k, o, next)
+		}
 		if err == nil || s.bug == staleOwnerCommits {
 			s.note("commit", p, tx.step.name)
 			s.takeEffect(tx.step, tx.value)

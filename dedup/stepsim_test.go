@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,8 @@ const (
 	atMostOnce            = "at most once"
 	oneCommit             = "one commit"
 	everyEnd              = "every end"
+	refusedIsNotDone      = "refused is not done"
+	shadowOnlyObserves    = "shadow only observes"
 )
 
 const (
@@ -51,7 +54,7 @@ func stepSeeds(t *testing.T) (first, count uint64) {
 	if tier.Race {
 		return 0, 100
 	}
-	return 0, tier.Pick[uint64](100, 250, 5000)
+	return 0, tier.Pick[uint64](200, 500, 10_000)
 }
 
 func TestRandomSchedulesOfSteps(t *testing.T) {
@@ -72,6 +75,7 @@ func TestRandomSchedulesOfSteps(t *testing.T) {
 	for _, what := range []string{
 		"crash", "pause", "drain", "outage", "late call", "lost reply", "rejected save", "takeover",
 		"saved result", "interrupted step runs again", "unknown outcome", "commit", "done", "dead",
+		"ignored refusal", "unprotected run", "late success in shadow mode",
 	} {
 		if tally[what] == 0 {
 			t.Errorf("%q never happened: the simulation has lost something", what)
@@ -92,6 +96,9 @@ func TestPlantedBugsOfStepsAreFound(t *testing.T) {
 		{startNotSaved, atMostOnce},
 		{staleOwnerCommits, oneCommit},
 		{unknownCommitDenied, oneCommit},
+		{unsavedStartIgnored, refusedIsNotDone},
+		{missingClaimIgnored, refusedIsNotDone},
+		{dryRunDecides, shadowOnlyObserves},
 	} {
 		t.Run(string(c.bug)+" breaks "+c.invariant, func(t *testing.T) {
 			const seeds = 1000
@@ -128,14 +135,28 @@ type stepSim struct {
 // simKey is a key and the steps of its handler.
 type simKey struct {
 	store.Key
-	steps    []*simStep
-	parallel bool
+	steps         []*simStep
+	parallel      bool
+	ignoresErrors bool // the handler goes on after a step's error, and can return nil
 }
+
+// simRun is what has happened in one call of a handler, which finds it in its context.
+type simRun struct {
+	callerErr   func() error // of the delivery's context
+	savesSteps  bool         // it has a claim, and is not in shadow mode
+	returnedNil bool
+	refused     atomic.Pointer[simStep] // a step that the guard did not start, or rolled back
+}
+
+type simRunKey struct{}
+
+func runOf(ctx context.Context) *simRun { return ctx.Value(simRunKey{}).(*simRun) }
 
 // simStep is what has really happened to one step of a key.
 type simStep struct {
 	kind, name string
-	returned   int   // the result that the step has returned to a handler, or 0
+	succeeded  bool  // it has returned a result in any run
+	returned   int   // the result that the step has returned in a run that saves steps, or 0
 	effects    []int // the results of the calls that had an effect; for a StepTx, of those that were committed
 }
 
@@ -150,6 +171,12 @@ func simulateSteps(t *testing.T, seed uint64, bug stepBug, tally map[string]int)
 		s.policy = dedup.Policy{
 			Lease: simLease, StoreWait: time.Second + s.upTo(10*time.Second),
 			MaxAttempts: 5 * s.intN(2), BusyWait: time.Duration(s.intN(2)) * simLease,
+		}
+		if s.chance(20) {
+			s.policy.Mode = dedup.Shadow
+		}
+		if s.chance(20) {
+			s.policy.OnStoreDown = dedup.RunUnprotected
 		}
 		for range 2 + s.intN(2) {
 			s.processes = append(s.processes, s.newProcess())
@@ -176,6 +203,7 @@ func simulateSteps(t *testing.T, seed uint64, bug stepBug, tally map[string]int)
 
 func (s *stepSim) newKey(id int) *simKey {
 	k := &simKey{Key: store.Key{Application: "shop", Topic: "orders", ID: fmt.Sprint("key", id)}, parallel: s.chance(30)}
+	k.ignoresErrors = s.chance(30)
 	for i := range 2 + s.intN(4) {
 		kind := []string{"Step", "StepOnce", "StepTx"}[s.intN(3)]
 		k.steps = append(k.steps, &simStep{kind: kind, name: fmt.Sprintf("%s/%s%d", k.ID, kind, i)})
@@ -187,14 +215,13 @@ func (s *stepSim) newKey(id int) *simKey {
 func (s *stepSim) deliver(k *simKey, message uint64, delay time.Duration) {
 	for time.Sleep(delay); time.Since(s.startedAt) < time.Hour; time.Sleep(s.upTo(simLease)) {
 		p := s.anyProcess()
-		d := dedup.Delivery{Key: k.Key, Policy: s.policy, Message: message}
-		r := p.guard.Deliver(p.ctx, d, func(ctx context.Context) error { return p.handle(ctx, k) })
+		r := p.deliverOnce(k, message)
 		switch {
 		case !p.wake():
 		case r.Outcome.Finished():
 			s.note("done", k.ID)
 			for _, step := range k.steps {
-				s.want(everyEnd, step, "has returned when its key is done", func() bool { return step.returned != 0 })
+				s.want(everyEnd, step, "has returned when its key is done", func() bool { return step.succeeded || k.ignoresErrors })
 			}
 			return
 		case r.Outcome == dedup.Dead:
@@ -205,6 +232,43 @@ func (s *stepSim) deliver(k *simKey, message uint64, delay time.Duration) {
 	s.want(everyEnd, k.steps[0], "belongs to a message that ends", func() bool { return false })
 }
 
+// deliverOnce delivers a message, sometimes with a framework's deadline, and checks what became of a handler's nil.
+func (p *stepProcess) deliverOnce(k *simKey, message uint64) dedup.Result {
+	s := p.sim
+	shadow := s.policy.Mode == dedup.Shadow
+	timeout := time.Hour
+	if s.fault(15) {
+		timeout = s.upTo(simLease)
+	}
+	run := new(simRun)
+	ctx, cancel := context.WithTimeout(context.WithValue(p.ctx, simRunKey{}, run), timeout)
+	defer cancel()
+	run.callerErr = ctx.Err
+	d := dedup.Delivery{Key: k.Key, Policy: s.policy, Message: message}
+	r := p.guard.Deliver(ctx, d, func(ctx context.Context) error {
+		running, _ := dedup.FromContext(ctx)
+		run.savesSteps = !running.Unprotected && !shadow
+		if running.Unprotected && !shadow {
+			s.note("unprotected run", p, k.ID)
+		}
+		err := p.handle(ctx, k)
+		run.returnedNil = err == nil
+		return err
+	})
+	switch refused := run.refused.Load(); {
+	case !run.returnedNil, !p.alive():
+	case refused != nil:
+		s.note("ignored refusal", p, r.Outcome)
+		s.want(refusedIsNotDone, refused, "fails its run", func() bool { return !r.Outcome.Finished() })
+	case shadow:
+		if ctx.Err() != nil {
+			s.note("late success in shadow mode", p, r.Outcome, r.Err)
+		}
+		s.want(shadowOnlyObserves, k.steps[0], "belongs to a run that succeeds", r.Outcome.Finished)
+	}
+	return r
+}
+
 // handle is the handler. It can fail after each step.
 func (p *stepProcess) handle(ctx context.Context, k *simKey) (err error) {
 	s := p.sim
@@ -212,16 +276,22 @@ func (p *stepProcess) handle(ctx context.Context, k *simKey) (err error) {
 	if s.chance(20) {
 		ctx = context.WithoutCancel(ctx)
 	}
+	runStep := func(step *simStep) error {
+		if err := p.runStep(ctx, step); !k.ignoresErrors {
+			return err
+		}
+		return nil
+	}
 	errs := make([]error, len(k.steps))
 	var parallel sync.WaitGroup
 	for i, step := range k.steps {
 		if k.parallel {
 			errs[i] = dedup.ErrGoexit
 			delay := s.upTo(time.Second)
-			parallel.Go(func() { time.Sleep(delay); errs[i] = p.runStep(ctx, step) })
+			parallel.Go(func() { time.Sleep(delay); errs[i] = runStep(step) })
 			continue
 		}
-		if err := cmp.Or(p.runStep(ctx, step), s.mayFail()); err != nil {
+		if err := cmp.Or(runStep(step), s.mayFail()); err != nil {
 			return err
 		}
 	}
@@ -258,6 +328,12 @@ func (p *stepProcess) runStep(ctx context.Context, step *simStep) error {
 		s.note("saved result", p, step.name)
 	}
 	s.note("returned step", p, step.name, value)
+	s.mu.Lock()
+	step.succeeded = true
+	s.mu.Unlock()
+	if !runOf(ctx).savesSteps {
+		return nil
+	}
 	s.want(oneCommit, step, "returns the result of its one commit", func() bool {
 		return step.kind != "StepTx" || (len(step.effects) == 1 && step.effects[0] == value)
 	})
@@ -283,17 +359,50 @@ func (p *stepProcess) callStep(ctx context.Context, step *simStep) (value int, c
 	if errors.Is(err, dedup.ErrStepUnknown) {
 		s.note("unknown outcome", p, step.name)
 		if s.chance(80) { // the handler asks the callee
-			value, err = dedup.Step(ctx, step.name, func(context.Context) (int, error) { called = true; return p.startStep(step), nil })
+			called = false
+			value, err = dedup.Step(ctx, step.name, func(context.Context) (int, error) { called = true; return p.startStep(ctx, step), nil })
 		}
 	}
 	if !p.alive() {
 		runtime.Goexit()
 	}
+	if s.isRefusal(runOf(ctx), step, err, called) {
+		runOf(ctx).refused.Store(step)
+	}
+	s.plantInRun(ctx, step, err)
 	return value, called, err
 }
 
+// isRefusal reports whether a step's error means that the guard has refused the step or rolled it back. The handlers
+// misuse no step, so only an unknown outcome is another reason not to call its function.
+func (s *stepSim) isRefusal(run *simRun, step *simStep, err error, called bool) bool {
+	switch {
+	case err == nil:
+		return false
+	case !called:
+		return !errors.Is(err, dedup.ErrStepUnknown)
+	case step.kind != "StepTx":
+		return false
+	case s.policy.Mode == dedup.Shadow: // A shutdown counts there, but the caller's own deadline does not.
+		return errors.Is(run.callerErr(), context.Canceled)
+	}
+	return errors.Is(err, errSimRolledBack) || errors.Is(err, dedup.ErrLeaseLost)
+}
+
+// plantInRun plants the bugs that change whether a run fails, after a step has returned err.
+func (s *stepSim) plantInRun(ctx context.Context, step *simStep, err error) {
+	_, storeFailed := errors.AsType[*store.Error](err)
+	switch shadow := s.policy.Mode == dedup.Shadow; {
+	case s.bug == unsavedStartIgnored && step.kind == "StepOnce" && storeFailed,
+		s.bug == missingClaimIgnored && !shadow && !runOf(ctx).savesSteps:
+		dedup.StepSkipped(ctx).Store(false)
+	case s.bug == dryRunDecides && shadow && err == nil && ctx.Err() != nil:
+		dedup.StepSkipped(ctx).Store(true)
+	}
+}
+
 // startStep runs at the start of a step's function, and returns the step's result.
-func (p *stepProcess) startStep(step *simStep) (value int) {
+func (p *stepProcess) startStep(ctx context.Context, step *simStep) (value int) {
 	s := p.sim
 	if !p.alive() {
 		runtime.Goexit()
@@ -302,7 +411,7 @@ func (p *stepProcess) startStep(step *simStep) (value int) {
 	s.want(returnedStaysReturned, step, "is not called after it has returned", func() bool {
 		s.values++
 		value = s.values
-		return step.returned == 0
+		return step.returned == 0 || !runOf(ctx).savesSteps
 	})
 	return value
 }
@@ -310,7 +419,7 @@ func (p *stepProcess) startStep(step *simStep) (value int) {
 // callService is the function of a step. It ignores its context, and can fail before or after its effect.
 func (p *stepProcess) callService(ctx context.Context, step *simStep) (int, error) {
 	s := p.sim
-	value := p.startStep(step)
+	value := p.startStep(ctx, step)
 	p.work()
 	if s.fault(10) {
 		return 0, dedup.NotStarted(errSimulated)
@@ -331,10 +440,10 @@ func (s *stepSim) takeEffect(step *simStep, value int) {
 	s.note("effect", step.name, value)
 	s.want(map[string]string{"StepOnce": atMostOnce, "StepTx": oneCommit}[step.kind], step, "has one effect", func() bool {
 		step.effects = append(step.effects, value)
-		if len(step.effects) > 1 && step.kind == "Step" {
+		if len(step.effects) > 1 && step.kind == "Step" && s.policy.Mode != dedup.Shadow {
 			s.tally["interrupted step runs again"]++
 		}
-		return len(step.effects) == 1 || step.kind == "Step"
+		return len(step.effects) == 1 || step.kind == "Step" || s.policy.Mode == dedup.Shadow
 	})
 }
 

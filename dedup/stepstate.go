@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
@@ -23,7 +24,7 @@ type stepState struct {
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
-	skipped atomic.Bool  // a step had no effect, because the run had ended or a store call had failed
+	skipped atomic.Bool  // we refused or rolled back a step, so the run must fail
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
 
@@ -53,15 +54,20 @@ func (r *run) stepState() *stepState {
 }
 
 // do returns the saved result of a step, or runs the step and saves its result. ran is false if the saved state
-// determined the result, or if the step was not admitted.
+// determined the result, or if the step was refused.
 func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool, err error) {
 	s.writes.Add(1)
 	defer s.writes.Add(-1)
 	s.running.Add(1)
 	defer s.running.Add(-1)
+	calledInTime := ctx.Err() == nil
 	defer func() {
-		hadNoEffect := err != nil && (!ran || c.kind == txStep || IsNotStarted(err))
-		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil) {
+		if err == nil || s.run.machine.Config.Shadow { // A dry run decides nothing.
+			return
+		}
+		hadNoEffect := !ran || c.kind == txStep || IsNotStarted(err)
+		waitedTooLong := !ran && calledInTime && errors.Is(ctx.Err(), context.DeadlineExceeded)
+		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil || waitedTooLong) {
 			s.skipped.Store(true)
 		}
 	}()
@@ -96,7 +102,7 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 	case c.kind == txStep:
 		result, err = s.runTx(ctx, c)
 	case c.kind == onceStep:
-		result, err = s.runOnce(ctx, c)
+		return s.runOnce(ctx, c)
 	default:
 		result, err = s.runPlain(ctx, c)
 	}
@@ -113,10 +119,12 @@ func (s *stepState) admit(ctx context.Context, c stepCall) error {
 	}
 	switch {
 	case s.failure != nil:
+		s.skipped.Store(true)
 		return s.failure
 	case s.used[c.name]:
 		return errors.New("step name already used in this run: use a unique name, such as one with the item's ID")
 	case c.kind != plainStep && !s.claimed:
+		s.skipped.Store(true)
 		return errors.New("StepOnce and StepTx cannot run unprotected: use Enforce and WaitForStore")
 	}
 	return s.ended(ctx)
@@ -147,22 +155,21 @@ func (s *stepState) runPlain(ctx context.Context, c stepCall) (string, error) {
 
 // runOnce saves the step as Started, and then calls its function. It removes the saved step again if the function was
 // not called, or has returned [NotStarted].
-func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, err error) {
+func (s *stepState) runOnce(ctx context.Context, c stepCall) (result string, ran bool, err error) {
 	if err := s.save(ctx, steps.Step{State: steps.Started, Name: c.name}); err != nil {
-		return "", err
+		return "", false, err
 	}
 	if cause := s.ended(ctx); cause != nil { // the save may have waited for the store for longer than the lease
-		err = NotStarted(cause)
-	} else {
-		result, err = s.runPlain(ctx, c)
+		return "", false, cmp.Or(s.save(ctx, steps.Step{Name: c.name}), NotStarted(cause))
 	}
+	result, err = s.runPlain(ctx, c)
 	switch {
 	case err == nil, s.failure != nil, s.saved[s.saved.Index(c.name)].State != steps.Started:
-		return result, err
+		return result, true, err
 	case surelyNotStarted(ctx, err):
-		return "", cmp.Or(s.save(ctx, steps.Step{Name: c.name}), err)
+		return "", true, cmp.Or(s.save(ctx, steps.Step{Name: c.name}), err)
 	}
-	return "", Permanent(fmt.Errorf("%w: %w", ErrStepUnknown, err))
+	return "", true, Permanent(fmt.Errorf("%w: %w", ErrStepUnknown, err))
 }
 
 // surelyNotStarted reports whether a step's function has itself marked its whole error as [NotStarted]. It returns
@@ -373,8 +380,9 @@ func (s *stepState) fail(err error) error {
 	return s.failure
 }
 
-var errStepSkipped = errors.New("dedup: the handler returned nil, but a step was stopped " +
-	"(the run ended or the store failed), so the message is retried")
+// errStepSkipped matches retry.ErrStep, as the ignored error did, so that an outage does not use up the retries.
+var errStepSkipped = fmt.Errorf("%w: the handler returned nil, but a step was stopped "+
+	"(the run ended or the store failed), so the message is retried", retry.ErrStep)
 
 // checkNoStepSkipped returns an error if a handler's success must not be recorded. Many callbacks only log an error.
 func (r *run) checkNoStepSkipped() error {
