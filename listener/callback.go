@@ -30,7 +30,8 @@ import (
 // The broker also counts a retry when the listener sends a message back without calling cb, for example because its key
 // is busy. So the concurrent listener lowers the ReconsumeTimes that cb sees to the key's number of failed runs. cb
 // sees the broker's count on the last delivery of a key that has failed before, in a run without a claim, and when it
-// consumes a dead-letter queue.
+// consumes a dead-letter queue. The lowered count leaves out a run that hung, crashed, could not be recorded, or ran
+// without this library, so do not use it to skip your own check for duplicates.
 //
 // A [DedupOrderlyListener] calls cb with one message at a time, and also treats consumer.Commit as success.
 //

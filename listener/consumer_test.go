@@ -280,6 +280,66 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+func TestTwoListenersOfOneGroupWithDifferentTopicsLogAWarning(t *testing.T) {
+	skipRacyClient(t, "its rebalance")
+	t.Parallel()
+	type member struct {
+		group, topic, tag string
+		cluster           int
+		attached          bool
+	}
+	for name, c := range map[string]struct {
+		second             member
+		firstStopped, want bool
+	}{
+		"the same topic":          {second: member{group: "billing", topic: "orders"}},
+		"another topic":           {second: member{group: "billing", topic: "refunds"}, want: true},
+		"another tag":             {second: member{group: "billing", topic: "orders", tag: "paid"}, want: true},
+		"another group":           {second: member{group: "shipping", topic: "refunds"}},
+		"another cluster":         {second: member{group: "billing", topic: "refunds", cluster: 1}},
+		"the first has stopped":   {second: member{group: "billing", topic: "refunds"}, firstStopped: true},
+		"attached, same topic":    {second: member{group: "billing", topic: "orders", attached: true}},
+		"attached, another topic": {second: member{group: "billing", topic: "refunds", attached: true}, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			clusters := []*rmqtest.Broker{rmqtest.Start(t), rmqtest.Start(t)}
+			log := make(logLines, 1000)
+			for _, m := range []member{{group: "billing", topic: "orders"}, c.second} {
+				o := listener.Options{Key: key.Keys(), Logger: slog.New(slog.NewTextHandler(log, nil))}
+				l, err := listener.NewDedupConcurrentListener(m.group, newFixture(t, listener.Options{}).store, o)
+				if err := errors.Join(err, clusters[m.cluster].CreateTopic(m.topic, 1)); err != nil {
+					t.Fatal(err)
+				}
+				defer l.Close()
+				options := unstarted(consumer.WithGroupName(m.group),
+					consumer.WithNameServer([]string{clusters[m.cluster].NameServer()}))
+				selector := consumer.MessageSelector{Type: consumer.TAG, Expression: m.tag}
+				if m.attached {
+					client := newPushConsumer(t, options...)
+					err = errors.Join(client.Subscribe(m.topic, selector, l.Each(succeed)), l.Attach(t.Context(), client))
+				} else {
+					client := consumerOf(t, l, options...)
+					err = errors.Join(client.Subscribe(m.topic, selector, l.Each(succeed)), client.Start())
+				}
+				if c.firstStopped {
+					err = errors.Join(err, l.Close())
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			var logged string
+			for len(log) > 0 {
+				logged += <-log
+			}
+			if strings.Contains(logged, "use different groups") != c.want {
+				t.Errorf("got the log %q, want a warning: %t", logged, c.want)
+			}
+		})
+	}
+}
+
 func TestMiddlewareMayCallTheCallbackTwice(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, listener.Options{})

@@ -84,6 +84,8 @@ func (l *base) run(ctx context.Context, c Stopper, start func(context.Context) e
 			}
 			return fmt.Errorf("listener: run: %w", err)
 		}
+		unregister := push.Register(c, l.core.Log)
+		defer unregister()
 		l.core.LogStart(topics)
 		close(l.ready)
 		<-ctx.Done()

@@ -121,6 +121,14 @@ func offsetsIn(storage any) (*map[primitive.MessageQueue]int64, *sync.RWMutex) {
 	return offsets, pointerTo[sync.RWMutex](privateField(storage, "mutex"))
 }
 
+// nameServersOf resolves the addresses of a push consumer's name servers. It returns nil for other types.
+func nameServersOf(c any) []string {
+	if r := pointerTo[primitive.NsResolver](privateField(c, "defaultConsumer", "option", "Resolver")); r != nil {
+		return (*r).Resolve()
+	}
+	return nil
+}
+
 // optionsOf returns the struct with the options of a push consumer, or the zero Value for other types.
 func optionsOf(c any) reflect.Value { return privateField(c, "defaultConsumer", "option") }
 
