@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -17,6 +18,10 @@ type habit struct {
 	interceptor primitive.Interceptor
 	inBatch     bool // The order has two messages, with different keys, that arrive in one batch.
 	resent      bool // The producer sends the order again after its first run.
+
+	// alter changes the request that stores the order's message. The callback may then see other values than on the
+	// plain client.
+	alter func(fields map[string]string)
 
 	want    ending // with the plain client, and through the library unless there is an exception
 	ordered ending // replaces want for an ordered consumer, unless it is zero
@@ -48,6 +53,10 @@ var (
 	failureIsNotHidden  = difference{"rocketmq.md#interceptors", "A failed handler is retried"}
 	earlyErrorIsRetried = difference{"rocketmq.md#interceptors", "fails before calling `next`"}
 	lateErrorIsDead     = difference{"rocketmq.md#interceptors", "fails after the handler has succeeded"}
+	resendRunsAgain     = difference{"rocketmq.md#interceptors", "a replay or a resend repeats the handler"}
+	firstFailureStands  = difference{"rocketmq.md#interceptors", "the first failure stands"}
+	someRunsAreLeftOut  = difference{habitsInManual, "ran on an instance without the library"}
+	bornTimeIsNew       = difference{habitsInManual, "get a new `BornTimestamp`"}
 )
 
 // habitRetries is the consumers' WithMaxReconsumeTimes.
@@ -101,6 +110,33 @@ var habits = map[string]habit{
 			return failureOf(ctx), nil
 		},
 		want: acked(1),
+	},
+	"checks for a duplicate only on a retry, and the order has run without the library": {
+		alter: func(fields map[string]string) { fields["reconsumeTimes"] = "1" }, onlyConcurrent: true,
+		callback: func(ctx context.Context, m message, o *orderLog) (consumeResult, error) {
+			if m.ReconsumeTimes > 0 { // The check finds the earlier run's work.
+				return success, nil
+			}
+			return charging(ctx, m, o)
+		},
+		want: acked(0), except: []exception{{someRunsAreLeftOut, "", acked(1)}},
+	},
+	"gives up by BornTimestamp, and the broker rejects its retry": {
+		alter: func(fields map[string]string) {
+			fields["bornTimestamp"] = "1"
+			room := 32767 - 130 - len(fields["properties"]) // A retry's own properties do not fit.
+			fields["properties"] += "padding\x01" + strings.Repeat("x", room) + "\x02"
+		},
+		callback: func(ctx context.Context, m message, o *orderLog) (consumeResult, error) {
+			if o.isFirstRun() {
+				return retry, nil
+			}
+			if time.Since(time.UnixMilli(m.BornTimestamp)) > 24*time.Hour {
+				return success, nil
+			}
+			return charging(ctx, m, o)
+		},
+		want: acked(0), except: []exception{{bornTimeIsNew, "", acked(1)}}, onlyConcurrent: true,
 	},
 	"saves the message on its last delivery": {
 		callback: func(ctx context.Context, m message, o *orderLog) (consumeResult, error) {
@@ -197,6 +233,17 @@ var habits = map[string]habit{
 		callback: failingOnce(func(ctx context.Context) (consumeResult, error) { return failureOf(ctx), errBoom }),
 		want:     acked(1),
 	},
+	"an interceptor changes a property, and retries the callback": {
+		interceptor: func(ctx context.Context, request, reply any, next primitive.Invoker) error {
+			if err := next(ctx, request, reply); err == nil {
+				return nil
+			}
+			request.([]message)[0].WithProperty("span", "second")
+			return next(ctx, request, reply)
+		},
+		callback: failingOnce(func(ctx context.Context) (consumeResult, error) { return failureOf(ctx), errBoom }),
+		want:     acked(1), except: []exception{{firstFailureStands, "", acked(2)}},
+	},
 	"an interceptor turns a failure into a success": {
 		interceptor: afterNext(func() (consumeResult, error) { return success, nil }).intercept,
 		callback:    failingOnce(func(ctx context.Context) (consumeResult, error) { return failureOf(ctx), nil }),
@@ -217,6 +264,10 @@ var habits = map[string]habit{
 	"an interceptor returns an error after a success": {
 		interceptor: afterNext(func() (consumeResult, error) { return success, errBoom }).intercept,
 		want:        acked(1), except: []exception{{lateErrorIsDead, "", deadLetter(1)}},
+	},
+	"an interceptor returns an error after a success, and the producer resends": {
+		interceptor: afterNext(func() (consumeResult, error) { return success, errBoom }).intercept, resent: true,
+		want: acked(2), except: []exception{{resendRunsAgain, "", deadLetter(2)}},
 	},
 	"an interceptor returns an error after a batch": {
 		interceptor: afterNext(func() (consumeResult, error) { return success, errBoom }).intercept,

@@ -196,7 +196,20 @@ func (c *habitConsumer) sendTo(queue int, id, habit string) {
 	m := order(c.Topic, fmt.Sprint(id, queue)).WithTag("paid")
 	m.WithProperty("queue", fmt.Sprint(queue))
 	m.WithProperty(habitProperty, habit)
-	c.deliver(m)
+	if habits[habit].alter == nil {
+		c.deliver(m)
+		return
+	}
+	fields := map[string]string{
+		"producerGroup": c.Group, "topic": c.Topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "flag": "0",
+		"queueId": fmt.Sprint(queue), "sysFlag": "0", "properties": m.MarshallProperties(),
+		"bornTimestamp": fmt.Sprint(time.Now().UnixMilli()),
+	}
+	habits[habit].alter(fields)
+	request := &remoting.Command{Code: remoting.SendMessage, ExtFields: fields, Body: m.Body}
+	if _, err := (remoting.Caller{Timeout: wait.Limit}).Ask(c.t.Context(), c.broker, request); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 func (c *habitConsumer) resend() {
@@ -347,7 +360,7 @@ func (c *habitConsumer) check(plain *habitConsumer) {
 			runs = runs[:both]
 			plainRuns = plainRuns[:both]
 		}
-		if !slices.Equal(runs, plainRuns) && !c.hasRepublished(name) && !plain.hasRepublished(name) {
+		if habits[name].alter == nil && !slices.Equal(runs, plainRuns) && !c.hasRepublished(name) && !plain.hasRepublished(name) {
 			c.t.Errorf("%s: %s: the callback got\n%s\nwant, as on the plain client,\n%s", c.name(), name, runs, plainRuns)
 		}
 	}
