@@ -167,8 +167,8 @@
 //	                                         without protection
 //	defaults.on_conflict        dead_letter  for a message whose key is done with a different fingerprint: dead_letter or
 //	                                         skip
-//	defaults.store_wait         1m40s        how long a message waits for a store that is down, before it runs or to
-//	                                         write its record; less if rocketmq.consume_timeout is short
+//	defaults.store_wait         1m40s        how long a message waits for a store that is down, before it runs and
+//	                                         again to write its record; less if rocketmq.consume_timeout is short
 //	defaults.busy_wait          off          how long a duplicate waits for its key before it is sent back; with
 //	                                         kafka.order: none, off means 1s
 //

@@ -264,7 +264,7 @@ func TestSummaryOfLayersMatchesTables(t *testing.T) {
 			"a cache in Redis, 90 % duplicates, all of them recent", "Redis 缓存，重复率 90 %，且都在缓存过期前到达",
 		}),
 		row("filters", "none", "bloom", bilingual{
-			"a Bloom filter, 10 % duplicates that are too late for the cache", "布隆过滤器，10 % 的重复消息到达时缓存已过期",
+			"a Bloom filter, 10 % duplicates that are too late for the cache", "布隆过滤器，重复率 10 %，且都在缓存过期后到达",
 		}),
 		row("filters", "none", "bitmap", bilingual{"the same with a bitmap", "同上，改用位图"}),
 		row("filters", "none", "redis", bilingual{"the same with the filter in Redis", "同上，过滤器放在 Redis 里"}),
