@@ -49,7 +49,8 @@ jobs:
           scripts/services.sh up rocketmq redis
           servers=$(scripts/services.sh env strict)
           eval "$servers"
-          rm test/go.mod # That module needs Go 1.26, but its package install also builds as a part of the root module.
+          # The test module needs Go 1.26, but its package install also builds as a part of the root module.
+          find test -mindepth 1 -maxdepth 1 ! -name install -exec rm -r {} +
           go test -v -run TestAnOldService ./test/install -oldclient
   newest: # the quick tier on the latest Go
     runs-on: ubuntu-latest
