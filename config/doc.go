@@ -180,8 +180,8 @@
 //	                                            the error after a key change lists them
 //	topics[].missing_key        none            By default, a message without its key is retried without running. With
 //	                                            run, it runs under the default key. With dead_letter, it becomes a dead
-//	                                            letter immediately. retry is like the default, but also retries every
-//	                                            message whose key cannot be read
+//	                                            letter immediately. On Kafka, a tombstone runs by default. retry also
+//	                                            retries tombstones, and every message whose key cannot be read
 //	topics[].fingerprint        none            what duplicates must share besides the key, such as json:order.amount;
 //	                                            not with java_compatible
 //	topics[].lease              as in defaults  see defaults.lease

@@ -23,7 +23,7 @@ type Options struct {
 	CallTimeout time.Duration
 
 	// NoErrorText prevents error messages from being saved. By default a listener saves the first 200 characters of each
-	// error, with URL credentials and queries removed, and anyone who can read the store or open the web UI can see
+	// error, with URLs reduced to their scheme and host, and anyone who can read the store or open the web UI can see
 	// them. Set it if your errors may contain customer data. The error's class is always saved; see [WithClass].
 	NoErrorText bool
 

@@ -45,7 +45,7 @@ func TestKeylessMessageFollowsItsTopicPolicy(t *testing.T) {
 				t.Errorf("got %d runs and the event %+v", len(r.ran), e)
 			}
 			if c.level == deadLettered {
-				for _, part := range []string{"topic orders", "json:order.nr", "without running it", "correct the topic's Key"} {
+				for _, part := range []string{"topic orders", "json:order.nr", "not run", "correct the topic's Key"} {
 					if !strings.Contains(e.Err.Error(), part) {
 						t.Errorf("the error does not say %q: %v", part, e.Err)
 					}

@@ -113,7 +113,7 @@ var buttons = map[admin.Action]string{
 // whyBlocked translates the reasons why a message blocks its queue.
 var whyBlocked = map[string]string{
 	status.WhyRunning:    "处理函数仍在执行，或在等待被占用的幂等键",
-	status.WhyCanceled:   "处理函数已被取消，但还没有返回",
+	status.WhyCanceled:   "已请求转入死信队列，但处理函数还没有返回",
 	status.WhyFails:      "处理函数执行失败",
 	status.WhyNoKey:      "消息没有业务键",
 	status.WhyCannotRun:  "消息无法解码、算不出指纹，或它的 Topic 没有处理函数",

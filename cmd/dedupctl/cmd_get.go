@@ -127,13 +127,16 @@ func (g *getCommand) showWithoutRecord(
 		return g.showMessageID(ctx, op, a, list)
 	}
 	var result error = errNoRecord
-	mayHaveMessage := len(list.found) > 0 || !list.Complete
+	mayBeRunning := !list.Complete
+	if len(list.found) > 0 {
+		mayBeRunning = slices.ContainsFunc(list.found, func(m inspect.Message) bool { return !m.Dead })
+	}
 	switch {
 	case doubt != nil:
 		result = errIncomplete
 		op.say("no record, but the order may have run: %v", doubt)
 		op.say("  next: check your own database before you replay or resend it")
-	case mayHaveMessage && op.session.records.Traits().HasTransactions:
+	case mayBeRunning && op.session.records.Traits().HasTransactions:
 		op.say("no record, but the order may be running: an open transaction is not visible until its consumer reports it")
 		op.say("  otherwise a message with this key would run")
 	case !noted:
@@ -255,7 +258,7 @@ func describe(w io.Writer, e admin.Entry) {
 	} else {
 		line(e.Error != "", "last error", "%s", e.Error)
 	}
-	line(e.ErrorText != "", "error text", "%s", e.ErrorText)
+	line(e.ErrorText != "", "error text", "%s", markTruncated(e.ErrorText))
 	line(e.Status != admin.Done && errorTextHint(e) != "", "error text", "%s", errorTextHint(e))
 	for _, s := range e.Steps() {
 		line(true, "step", "%s", describeStep(s))

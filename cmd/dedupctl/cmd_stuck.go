@@ -232,13 +232,13 @@ func printSurvey(ctx context.Context, w io.Writer, op *operator, survey admin.Su
 	if g := survey.Running; g.Count > 0 {
 		fmt.Fprintf(w, "\n%d running too long, or held by a consumer that is gone\n", g.Count)
 		printSome(w, g.Oldest, g.Count)
+		fmt.Fprintln(w, "  if it hangs, restart its process")
 		// A transaction, or a handler that kept running after a release, holds no claim that could be released.
 		holdsClaim := func(e admin.Entry) bool { return e.Record.Status == store.StatusRunning }
 		if i := slices.IndexFunc(g.Oldest, holdsClaim); i >= 0 {
 			release := op.suggestFor("release", g.Oldest[i].Key.String(), "--reason", "WHY")
-			op.offer(ctx, w, "if it hangs"+unlessBlocking, release, admin.Release, g.Oldest[i])
-		} else {
-			fmt.Fprintln(w, "  if it hangs, restart its process")
+			when := "or, only if it stops when canceled (a wrapped callback never does)" + unlessBlocking
+			op.offer(ctx, w, when, release, admin.Release, g.Oldest[i])
 		}
 	}
 	if g := survey.Retrying; g.Count > 0 {

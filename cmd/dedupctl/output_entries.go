@@ -6,8 +6,10 @@ import (
 	"io"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
@@ -29,7 +31,7 @@ func printSome(w io.Writer, entries []admin.Entry, of int) {
 		}
 		fmt.Fprintln(w)
 		if e.ErrorText != "" {
-			fmt.Fprintln(w, "    error text:", e.ErrorText)
+			fmt.Fprintln(w, "    error text:", markTruncated(e.ErrorText))
 		}
 		printSteps(w, e)
 	}
@@ -93,7 +95,7 @@ func printBlockedQueue(w io.Writer, q admin.BlockedQueue) {
 	}
 	fmt.Fprintln(w)
 	if q.ErrorText != "" {
-		fmt.Fprintln(w, "  error text:", q.ErrorText)
+		fmt.Fprintln(w, "  error text:", markTruncated(q.ErrorText))
 	}
 }
 
@@ -106,4 +108,12 @@ func (op *operator) printFinding(w io.Writer, f diag.Finding) {
 	if f.Level != diag.Fine {
 		fmt.Fprintf(w, "%8s why: %s\n%8s fix: %s\n", "", f.Why, "", f.Fix)
 	}
+}
+
+// markTruncated adds a note to a saved error text that has reached its maximum length.
+func markTruncated(text string) string {
+	if utf8.RuneCountInString(text) < errortext.MaxLength {
+		return text
+	}
+	return text + "… (see the consumer's log)"
 }

@@ -243,7 +243,7 @@ func TestAMessageWithoutAKeyOrAHandler(t *testing.T) {
 		"runs with a warning if so configured": {key.MissingRun, keyless, nil, false, "run again if the producer"},
 		"is retried":                           {key.MissingRetry, keyless, consumer.ErrKey, false, "m1"},
 		"is dead after its last retry":         {key.MissingRetry, message{id: "m1", topic: "orders", last: true}, consumer.ErrKey, true, "m1"},
-		"is dead immediately":                  {key.MissingDeadLetter, keyless, consumer.ErrKey, true, "without running it"},
+		"is dead immediately":                  {key.MissingDeadLetter, keyless, consumer.ErrKey, true, "not run"},
 		"waits for a handler first":            {key.MissingDeadLetter, message{id: "m1", topic: "refunds"}, consumer.ErrNoHandler, false, ""},
 	} {
 		f := newFixture(t, consumer.Options{MissingKey: c.missing})

@@ -233,6 +233,7 @@ func Protect(f func() error) (err error) {
 }
 
 // neverRanError means that a message becomes a dead letter because its key or its fingerprint cannot be computed.
+// Its advice is short, because the store saves only the start of an error.
 type neverRanError struct{ err error }
 
 func (e neverRanError) Error() string {
@@ -240,8 +241,7 @@ func (e neverRanError) Error() string {
 	if errors.Is(e.err, errFingerprint) {
 		field = "Fingerprint"
 	}
-	return e.err.Error() + ": moving the message to the dead-letter queue without running it; " +
-		"correct the topic's " + field + " or the producer, then replay the message"
+	return e.err.Error() + ": not run; correct the topic's " + field + " or the producer, then replay"
 }
 
 func (e neverRanError) Unwrap() error { return e.err }

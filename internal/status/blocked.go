@@ -12,7 +12,7 @@ import (
 // The reasons why a message blocks its queue, as shown to operators.
 const (
 	WhyRunning    = "its handler is still running, or waits for a busy key"
-	WhyCanceled   = "its handler was cancelled, and has not returned"
+	WhyCanceled   = "an operator asked to move it aside, but its handler has not returned"
 	WhyFails      = "its handler fails"
 	WhyNoKey      = "it has no business key"
 	WhyCannotRun  = "it cannot be decoded, has no fingerprint, or its topic has no handler"

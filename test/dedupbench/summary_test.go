@@ -175,13 +175,13 @@ Choose this library for how it handles failures, not for speed. Deduplication ad
 With 5 ms handlers and an empty store 1 ms away, that costs %.0f to %.0f%% of your throughput.
 
 At the same number of running handlers, this library has %.2f to %.2f times the throughput of hand-written
-deduplication, because it claims keys ahead. Latency and CPU usage are usually higher. With transactions the ratio is
+deduplication. Latency and CPU usage are usually higher. With transactions the ratio is
 %.2f to %.2f, and with near-empty handlers, %.2f to %.2f. These [figures](docs/benchmarks.md) all compare like with like.
 
 `
 	readmeCostChinese = "\n选择本库，应当是看中它对故障的处理，而不是速度。去重会让每条新消息多两次往返。" +
 		"在处理函数耗时 5 ms、存储为空且往返 1 ms 的条件下，吞吐量因此下降 %.0f%% 到 %.0f%%。\n\n" +
-		"同时执行的处理函数数量相同时，本库靠提前抢占，吞吐量是手写去重的 %.2f 到 %.2f 倍，但延迟和 CPU 开销通常更高。" +
+		"同时执行的处理函数数量相同时，本库的吞吐量是手写去重的 %.2f 到 %.2f 倍，但延迟和 CPU 开销通常更高。" +
 		"使用事务时是 %.2f 到 %.2f 倍；处理函数几乎不耗时的话，是 %.2f 到 %.2f 倍。" +
 		"这里引用的[性能测试](docs/zh/benchmarks.md)都是同等条件下的对比。\n\n"
 )

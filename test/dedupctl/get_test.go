@@ -74,6 +74,21 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 	}, "key: keys", "key: json:no")
 }
 
+func TestADeadLetterOfAMistypedKeyHasItsAdviceAndIsNotRunning(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, "store: {", "store: {type: layered, layered: {index: sqlite}, sqlite: {file: records.db}, ",
+		"key: keys", "key: 'json:nr', missing_key: dead_letter")
+	mistyped := s.consume(t, "true")
+	s.produce(t, "K", "--body", `{"no":"A1"}`)
+	s.produce(t, "K", "--body", "not JSON")
+	s.awaitOutput(t, "stuck", `not found.*then replay\n`, `not JSON.*… \(see the consumer's log\)\n`)
+	mistyped.signal(t, os.Interrupt)
+	mistyped.exits(t, 0)
+	s.write(t, "consumer.yaml", strings.Replace(s.read("consumer.yaml"), "json:nr", "json:no", 1))
+	s.consume(t, "true")
+	s.awaitOutput(t, "get A1", `^no record: a message with this key would run`, ` yes +\S+::A1\n`)
+}
+
 func TestGetAndThePageShowAConflict(t *testing.T) {
 	t.Parallel()
 	onBothBrokers(t, func(t *testing.T, s fixture) {

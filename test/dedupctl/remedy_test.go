@@ -70,7 +70,7 @@ func TestSuggestedCommandsWorkWhenPasted(t *testing.T) {
 		},
 		"a handler that hangs": func(w *world) {
 			w.reach("running", "hang")
-			w.paste(stuck, "if it hangs", "-y", "1 of 1 changed.*code 0$")
+			w.paste(stuck, `if it hangs, restart its process\n.*a wrapped callback never`, "-y", "1 of 1 changed.*code 0$")
 		},
 		"a key that keeps failing": func(w *world) {
 			w.reach("retrying", "fail")
