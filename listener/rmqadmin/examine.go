@@ -75,7 +75,7 @@ func (b *groupBroker) examineTopic(ctx context.Context, topic string) (all []dia
 	if len(known.StoreTimes) > 0 && len(working) == len(sets) && len(sets) > 0 && check == "topic" {
 		_, noOffsets, _ := b.servers.LacksOffsets(ctx, sets) // examineOffsets has reported any error
 		if noOffsets {
-			all = append(all, health.MissingOffsets(b.settings.Group, topic, "mqadmin resetOffsetByTime"))
+			all = append(all, health.MissingOffsets(b.settings.Group, topic, rmq.ResetCommand))
 		}
 	}
 	return all, working

@@ -145,7 +145,7 @@ func (s *clientSettings) validate(l rmq.Settings) error {
 	reject(!s.AutoCommit && l.Orderly, "WithAutoCommit(false) makes the client skip failed messages: remove the option")
 	reject(s.Limiter != nil && l.Orderly, "an orderly consumer ignores WithLimiter: call the limiter in the handler")
 	reject(s.FromWhere == consumer.ConsumeFromTimestamp, "ConsumeFromTimestamp skips messages in the retry topic "+
-		"and in new queues: use mqadmin resetOffsetByTime instead")
+		"and in new queues: instead, use "+rmq.ResetCommand)
 	return errors.Join(errs...)
 }
 

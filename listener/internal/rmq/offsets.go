@@ -16,6 +16,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
+// ResetCommand tells an operator how to set the offsets of a group that has none.
+const ResetCommand = "mqadmin resetOffsetByTime (on RocketMQ 4.9, follow docs/rocketmq.md#set-missing-offsets-on-49)"
+
 // markerQueue is the ID of a queue that does not exist. The group's offset in it serves as a flag on each broker,
 // the marker, which says whether the group has committed all its initial offsets for the topic. This distinguishes a
 // queue that was added later from one that the group's first start has not reached yet.
@@ -114,8 +117,8 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 			return done, fmt.Errorf("%w; cannot determine whether this is the group's first start", err)
 		}
 		if slices.ContainsFunc(queues, func(q QueueState) bool { return q.seen > 0 && !q.recreated }) {
-			return done, fmt.Errorf("the offsets of %s for %s were deleted: choose where to resume with mqadmin "+
-				"resetOffsetByTime, or read from the first offset", g.Group, topic)
+			return done, fmt.Errorf("the offsets of %s for %s were deleted: choose where to resume with %s, "+
+				"or read from the first offset", g.Group, topic, ResetCommand)
 		}
 		first = before.Masters == nil
 	}
