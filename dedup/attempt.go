@@ -173,8 +173,8 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 // handlerReturned passes the handler's result to the state machine. A failure counts toward MaxAttempts, unless the
 // run was counted at its start. shared says that one handler call covered several messages.
 func (g *Guard) handlerReturned(r *run, err error, shared bool) {
-	if err == nil {
-		err = r.checkNoStepSkipped()
+	if err == nil || IsAlreadyDone(err) {
+		err = cmp.Or(r.checkNoStepSkipped(), err)
 	}
 	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err}
 	if err != nil {

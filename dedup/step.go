@@ -34,8 +34,8 @@ var (
 //
 // Return a step's error from the handler. If the handler returns nil instead, the run still fails if a step was refused
 // or rolled back because the steps could not be read or saved in time, the run has no claim or has lost it, or the
-// listener is stopping. After any other ignored error the key is done: fn's own failure, a database error in StepTx, a
-// misuse, [ErrStepUnknown], or a failed save after the last step that the handler called.
+// listener is stopping. After any other ignored error the key is done: fn's own failure, a database error in StepTx
+// (even an outage), a misuse, [ErrStepUnknown], or a failed save after the last step that the handler called.
 //
 // The name must be 1 to 200 printable bytes and unique within the run, so in a loop include the item's ID. The result
 // is saved as JSON, and even the first run gets the decoded value. Every field in the saved JSON must exist in T. A

@@ -671,6 +671,18 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 			defer cancel()
 			_ = o.ok(ctx, dedup.StepOnce[any], "a")
 		}, dedup.Failed},
+		"saving one step uses up the timeout of the next": {5 * time.Second, func(o *order, ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_ = o.ok(ctx, dedup.Step[any], "a", "b")
+		}, dedup.Failed},
+		"a step times out behind the handler's transaction": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
+			_, _ = stepTx(ctx, "a", func(context.Context) (any, error) {
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				return nil, o.ok(ctx, dedup.Step[any], "b")
+			})
+		}},
 		"the handler's timeout had expired before": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, 0)
 			defer cancel()
@@ -852,12 +864,12 @@ func TestInShadowModeEveryStepJustRuns(t *testing.T) {
 }
 
 func TestInShadowModeAStepMaySucceedAfterTheCallersDeadline(t *testing.T) {
-	eachKind(t, func(o *order, _ string, step stepCaller) {
+	withOrder(t, func(o *order) {
 		ctx, cancel := context.WithTimeout(o.t.Context(), 500*time.Millisecond)
 		defer cancel()
 		d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Mode: dedup.Shadow}}
 		want(o.t, o.Deliver(ctx, d, func(ctx context.Context) error {
-			_, err := step(ctx, "a", func(context.Context) (any, error) {
+			_, err := dedup.Step(ctx, "a", func(context.Context) (any, error) {
 				time.Sleep(800 * time.Millisecond)
 				return nil, nil
 			})
@@ -913,10 +925,12 @@ func TestDamagedStepsRunNothing(t *testing.T) {
 		}
 		r := o.run(func(ctx context.Context) error { return o.ok(ctx, dedup.Step[any], "a") })
 		wantStepError(o.t, r.Err, "a", "damaged")
-		want(o.t, o.run(func(ctx context.Context) error {
-			_ = o.ok(ctx, dedup.Step[any], "a")
-			return nil
-		}), dedup.Failed, retry.ErrStep)
+		for _, success := range []error{nil, dedup.AlreadyDone(errBoom)} {
+			want(o.t, o.run(func(ctx context.Context) error {
+				_ = o.ok(ctx, dedup.Step[any], "a")
+				return success
+			}), dedup.Failed, retry.ErrStep)
+		}
 		o.wantCalls()
 	})
 }

@@ -51,7 +51,7 @@ func (c stepCall) callUnrecorded(ctx context.Context, r *run) (value any, failur
 		return nil, Permanent(fmt.Errorf("%w: %w", ErrStepResultLost, opaque(err)))
 	}
 	if err != nil && !IsAlreadyDone(failure) && errors.Is(r.ctx.Err(), context.Canceled) {
-		r.stepState().skipped.Store(true) // The listener is stopping, which rolls the transaction back.
+		r.stepState().skipped.Store(true) // A canceled delivery, as in a shutdown, rolls the transaction back.
 	}
 	return value, cmp.Or(failure, err)
 }

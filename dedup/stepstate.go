@@ -24,6 +24,7 @@ type stepState struct {
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
+	delayed atomic.Bool  // a store call was repeated, or has used up the rest of a step's timeout
 	skipped atomic.Bool  // we refused or rolled back a step, so the run must fail
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
@@ -60,13 +61,12 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 	defer s.writes.Add(-1)
 	s.running.Add(1)
 	defer s.running.Add(-1)
-	calledInTime := ctx.Err() == nil
 	defer func() {
 		if err == nil || s.run.machine.Config.Shadow { // A dry run decides nothing.
 			return
 		}
 		hadNoEffect := !ran || c.kind == txStep || IsNotStarted(err)
-		waitedTooLong := !ran && calledInTime && errors.Is(ctx.Err(), context.DeadlineExceeded)
+		waitedTooLong := !ran && s.delayed.Load() && ctx.Err() != nil
 		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil || waitedTooLong) {
 			s.skipped.Store(true)
 		}
@@ -348,12 +348,16 @@ func (s *stepState) load(ctx context.Context) {
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
 	g := s.run.guard
 	config := &s.run.machine.Config
-	ctx = context.WithoutCancel(ctx)
+	detached := context.WithoutCancel(ctx)
+	hadTime := ctx.Err() == nil
 	start := g.now()
 	for try := 0; ; try++ {
-		limited, done := g.deadlines.Limit(ctx)
+		limited, done := g.deadlines.Limit(detached)
 		err := call(limited)
 		done()
+		if err != nil || (hadTime && errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+			s.delayed.Store(true)
+		}
 		if err == nil {
 			return
 		}
@@ -366,7 +370,7 @@ func (s *stepState) retry(ctx context.Context, call func(context.Context) error)
 			_ = s.fail(err) // the caller reads s.failure
 			return
 		}
-		sleep.For(ctx, pause)
+		sleep.For(detached, pause)
 	}
 }
 
