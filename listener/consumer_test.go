@@ -1,6 +1,7 @@
 package listener_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -295,6 +296,7 @@ func TestTwoListenersOfOneGroupWithDifferentTopicsLogAWarning(t *testing.T) {
 		"the same topic":          {second: member{group: "billing", topic: "orders"}},
 		"another topic":           {second: member{group: "billing", topic: "refunds"}, want: true},
 		"another tag":             {second: member{group: "billing", topic: "orders", tag: "paid"}, want: true},
+		"the same tags":           {second: member{group: "billing", topic: "orders", tag: "b||a"}},
 		"another group":           {second: member{group: "shipping", topic: "refunds"}},
 		"another cluster":         {second: member{group: "billing", topic: "refunds", cluster: 1}},
 		"the first has stopped":   {second: member{group: "billing", topic: "refunds"}, firstStopped: true},
@@ -314,7 +316,7 @@ func TestTwoListenersOfOneGroupWithDifferentTopicsLogAWarning(t *testing.T) {
 				defer l.Close()
 				options := unstarted(consumer.WithGroupName(m.group),
 					consumer.WithNameServer([]string{clusters[m.cluster].NameServer()}))
-				selector := consumer.MessageSelector{Type: consumer.TAG, Expression: m.tag}
+				selector := consumer.MessageSelector{Type: consumer.TAG, Expression: cmp.Or(m.tag, "a || b")}
 				if m.attached {
 					client := newPushConsumer(t, options...)
 					err = errors.Join(client.Subscribe(m.topic, selector, l.Each(succeed)), l.Attach(t.Context(), client))

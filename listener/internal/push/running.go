@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/apache/rocketmq-client-go/v2/consumer"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -24,7 +22,7 @@ func Register(c any, log *slog.Logger) (unregister func()) {
 	}
 	runningConsumers.Store(c, true)
 	for other := range runningConsumers.Range {
-		if GroupOf(other) == group && !maps.Equal(topicsOf(other), topicsOf(c)) && shareNameServer(other, c) {
+		if GroupOf(other) == group && !maps.EqualFunc(tagsOf(other), tagsOf(c), slices.Equal) && shareNameServer(other, c) {
 			log.Warn("dedup: two consumers of one group in this process have different topics or tags, so both will miss "+
 				"messages: subscribe to all of them with one consumer, or use different groups", "consumerGroup", group)
 			break
@@ -33,11 +31,14 @@ func Register(c any, log *slog.Logger) (unregister func()) {
 	return func() { runningConsumers.Delete(c) }
 }
 
-// topicsOf returns a consumer's subscriptions without the retry topic, which the client adds when it starts.
-func topicsOf(c any) map[string]consumer.MessageSelector {
-	topics := Subscriptions(c)
-	delete(topics, rmq.RetryPrefix+GroupOf(c))
-	return topics
+// tagsOf returns the sorted tags of a consumer's topics, except for the retry topic, which is added at its start.
+func tagsOf(c any) map[string][]string {
+	tags := map[string][]string{}
+	for topic, selector := range Subscriptions(c) {
+		tags[topic] = slices.Compact(slices.Sorted(slices.Values(rmq.SplitTags(selector.Expression))))
+	}
+	delete(tags, rmq.RetryPrefix+GroupOf(c))
+	return tags
 }
 
 func shareNameServer(a, b any) bool {
