@@ -91,9 +91,13 @@ func messageEnv(claim dedup.Running, m message) []string {
 	if len(id) > settings.MaxPart {
 		id = claim.Key.Bounded().ID
 	}
+	tag := claim.Key.Tag
+	if len(tag) > 32<<10 { // Only a forged tag is that long, and the command could not be started with it.
+		tag = claim.Key.Bounded().Tag
+	}
 	variables := []string{
 		"DEDUP_TOPIC=" + claim.Key.Topic,
-		"DEDUP_TAG=" + claim.Key.Tag,
+		"DEDUP_TAG=" + tag,
 		"DEDUP_KEY=" + id,
 		"DEDUP_MESSAGE_ID=" + m.id,
 		"DEDUP_RECONSUME_TIMES=" + strconv.Itoa(m.times),

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -146,5 +147,14 @@ func TestTheFilesOfStepsArePrivateAndRemoved(t *testing.T) {
 	r := s.deliver(t.Context())
 	if left, _ := os.ReadDir("."); r.Outcome != dedup.Dead || len(left) > 0 || s.logged() != "lock\n-rw-------\ndrwx------\n" {
 		t.Errorf("got %v, %q and the files %v, want a dead letter, private files and none left", r, s.logged(), left)
+	}
+}
+
+func TestACommandStartsWithAForgedTag(t *testing.T) {
+	t.Parallel()
+	command := exec.CommandContext(t.Context(), "true")
+	command.Env = messageEnv(dedup.Running{Key: store.Key{Tag: strings.Repeat("x", 1<<20)}}, message{})
+	if err := command.Run(); err != nil {
+		t.Error(err)
 	}
 }

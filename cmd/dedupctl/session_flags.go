@@ -134,7 +134,7 @@ func (fl *connectionFlags) applyToConsumer(c *config.Config) error {
 	if fl.nameServers != "" && fl.kafka != "" {
 		return usageError("--name-server and --kafka are mutually exclusive")
 	}
-	if strings.Contains(fl.nameServers+fl.kafka, "@") { // Suggested commands would repeat the password.
+	if strings.ContainsAny(fl.nameServers+fl.kafka, "@=") { // Suggested commands would repeat the password.
 		return usageError("--name-server and --kafka must be HOST:PORT, without credentials")
 	}
 	group := cmp.Or(fl.group, c.Group(), c.RocketMQ.Group)

@@ -121,6 +121,10 @@ func TestAHugeKeyIsNotKeptInMemory(t *testing.T) {
 		for n := range 6 {
 			e := huge(n + 1)
 			tag := weak.Make(unsafe.StringData(e.Key.Tag))
+			if n == 5 {
+				e.Key.ID = e.Key.Tag[:1]
+				e.Key.Tag = ""
+			}
 			w.Count(e.Key, status.Counts{Failed: 1}, time.Hour)
 			w.AddRetrying(e, time.Hour)
 			runtime.GC()

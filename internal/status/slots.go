@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -89,6 +90,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 		return
 	}
 	e.Key = withDigests(e.Key)
+	e.Key.ID = strings.Clone(e.Key.ID) // It may be a small part of a huge property.
 	e.State = Open
 	e.FirstFailed = cmp.Or(e.Died, time.Now())
 	e.LastFailed = e.FirstFailed

@@ -196,6 +196,9 @@ func (b *groupBroker) message(topic string, set rmq.QueueSet, m *primitive.Messa
 	}
 	d, otherNumber, err := b.deliveryOf(m, dead)
 	sequence, born := rmq.FirstStored(m)
+	if born < 0 || born > 1<<47 { // The publisher sets this time, and JSON has only the years 0 to 9999.
+		born = m.StoreTimestamp
+	}
 	found := inspect.Message{
 		Key: d.Key, Number: d.Message, ID: m.MsgId, Sent: time.UnixMilli(born), Sequence: sequence, Tag: m.GetTags(),
 		Topic: topic, Queue: rmq.QueueName(*m.Queue), Offset: m.QueueOffset, Stored: time.UnixMilli(m.StoreTimestamp),

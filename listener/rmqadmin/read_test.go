@@ -28,6 +28,7 @@ func TestADamagedMessageIsReportedAndTheNextIsRead(t *testing.T) {
 	}
 	intact := append(make([]byte, 84), "\x00\x00\x00\x04body\x06orders\x00\x07KEYS\x01a\x02"...)
 	intact[3] = byte(len(intact))
+	intact[41] = 9 // Its publisher has forged a born time that JSON cannot hold.
 	for name, damage := range map[string]struct {
 		at       int
 		value    byte
@@ -51,7 +52,13 @@ func TestADamagedMessageIsReportedAndTheNextIsRead(t *testing.T) {
 		c.mu.Unlock()
 		b := rmqadmin.NewBroker(l, []string{c.nameServer}, patient)
 		read := 0
-		count := func(inspect.Message) bool { read++; return true }
+		count := func(m inspect.Message) bool {
+			if _, err := m.Sent.MarshalJSON(); err != nil {
+				t.Error(err)
+			}
+			read++
+			return true
+		}
 		queue := inspect.Queue{Topic: "orders", Name: "a/0", End: 2}
 		_, errSearch := b.OffsetAt(t.Context(), queue, time.Now())
 		for _, err := range []error{

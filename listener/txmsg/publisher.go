@@ -32,7 +32,7 @@ type Publisher struct {
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that were already warned about
 
-	topicPrefix atomic.Value // the string that the producer puts before a topic: its namespace and "%", or ""
+	namespace atomic.Value // the producer's, as a string; it is not set before Start
 }
 
 var _ primitive.TransactionListener = (*Publisher)(nil)
@@ -92,12 +92,20 @@ func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProd
 	if unconfirmed {
 		return errNotStored
 	}
-	prefix := strings.TrimSuffix(m.Topic, topic)
-	p.topicPrefix.CompareAndSwap(nil, prefix)
-	if p.topicPrefix.Load() != prefix {
+	namespace := addedNamespace(m, topic)
+	p.namespace.CompareAndSwap(nil, namespace)
+	if p.namespace.Load() != namespace {
 		return errors.New("an earlier producer has a different namespace: create one Publisher for each namespace")
 	}
 	return nil
+}
+
+// addedNamespace returns the namespace that a producer has put before the topic of a message that it sent, or "".
+func addedNamespace(sent *primitive.Message, topic string) string {
+	if namespace, _, found := strings.Cut(sent.Topic, "%"+topic); found {
+		return namespace
+	}
+	return ""
 }
 
 // Wrap returns a handler for [listener.DedupConcurrentListener.Tx] that runs h and sends its messages
@@ -180,11 +188,11 @@ func (p *Publisher) send(
 		return fmt.Errorf("txmsg: %w", err)
 	}
 	record := contract.TxRecordFrom(ctx)
-	prefix, started := p.topicPrefix.Load().(string)
+	namespace, started := p.namespace.Load().(string)
 	if !started {
-		prefix = rmq.InNamespace(p.settings.Namespace, "")
+		namespace = p.settings.Namespace
 	}
-	halves, err := txID{record.Key, record.Owner}.label(messages, prefix)
+	halves, err := txID{record.Key, record.Owner}.label(messages, namespace)
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}

@@ -159,12 +159,14 @@ func TestHandlerMessagesAreNotModified(t *testing.T) {
 func TestAPublisherRejectsASecondNamespace(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	err := b.Start(t.Context(), producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
-		m.Topic = "shop%" + m.Topic
-		b.ExecuteLocalTransaction(m)
-		return &primitive.TransactionSendResult{}, nil
-	}), "next")
-	if err == nil || !strings.Contains(err.Error(), "one Publisher for each namespace") {
-		t.Errorf("got %v, want the remedy", err)
+	for sentTo, rejected := range map[string]bool{"shop%next": true, "next_renamed_by_an_interceptor": false} {
+		err := b.Start(t.Context(), producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
+			m.Topic = sentTo
+			b.ExecuteLocalTransaction(m)
+			return &primitive.TransactionSendResult{}, nil
+		}), "next")
+		if (err != nil) != rejected || (rejected && !strings.Contains(err.Error(), "one Publisher for each namespace")) {
+			t.Errorf("%s: got %v, want an error with the remedy: %t", sentTo, err, rejected)
+		}
 	}
 }

@@ -29,7 +29,7 @@ const GivenUpTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
 // creates the topic the first time it gives up on a message.
 //
 // The published message has the same topic, body and properties as the message that the handler returned, and the
-// namespace of the producer that first sent it. It may be published more than once.
+// namespace of the producer that was passed to [Publisher.Start]. It may be published more than once.
 //
 // Use Rescue only if you trust everyone who can both read an outbox topic and publish on its broker; see SECURITY.md.
 func (p *Publisher) Rescue(producer rocketmq.Producer) listener.Callback {
@@ -71,7 +71,7 @@ func (p *Publisher) rescue(ctx context.Context, producer rocketmq.Producer, m *p
 	if _, err := producer.SendSync(ctx, original); err != nil {
 		return err
 	}
-	if original.Topic != m.GetProperty(topicProperty) { // The client has added the producer's namespace.
+	if addedNamespace(original, m.GetProperty(topicProperty)) != "" {
 		return errors.New("the message was sent to " + original.Topic + ": pass a producer without a namespace to Rescue")
 	}
 	p.settings.Log.WarnContext(ctx, "dedup: published a committed message that the broker had given up on",

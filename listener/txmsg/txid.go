@@ -41,7 +41,7 @@ func (id txID) String() string {
 
 // label returns copies of the messages that carry the transaction ID. The originals are not sent, because the
 // client writes a message ID and other properties into a message, and the handler may return the same one again.
-func (id txID) label(messages []*primitive.Message, topicPrefix string) ([]*primitive.Message, error) {
+func (id txID) label(messages []*primitive.Message, namespace string) ([]*primitive.Message, error) {
 	text := id.String()
 	if len(text) > maxTxIDBytes {
 		return nil, fmt.Errorf("the key is %d bytes, too long for a message property: use a shorter key", len(id.key.ID))
@@ -53,7 +53,7 @@ func (id txID) label(messages []*primitive.Message, topicPrefix string) ([]*prim
 		c.Queue = m.Queue
 		c.WithProperties(m.GetProperties())
 		c.WithProperty(rmq.TxProperty, text)
-		c.WithProperty(topicProperty, topicPrefix+m.Topic)
+		c.WithProperty(topicProperty, rmq.InNamespace(namespace, m.Topic))
 		if size := len(c.MarshallProperties()); size > rmq.MaxPropertyBytes { // the broker adds more at the commit
 			return nil, fmt.Errorf("message for topic %s: properties total %d bytes including the key, "+
 				"but the limit is %d: move some properties into the body", m.Topic, size, rmq.MaxPropertyBytes)

@@ -23,11 +23,12 @@ type forgery struct {
 //
 //   - The body, the message ID (UNIQ_KEY), the born time and Kafka's key and timestamp identify only their own message
 //     or its key. See TestAHugeKeyIsNotKeptInMemory and TestALongErrorIsTruncatedWithoutRevealingASecret.
-//   - The retry count makes a message look like a retry, which every message here becomes anyway.
+//   - The retry count makes a message look like a retry, as every message here later is. For a negative one, see
+//     TestTheSenderCorrectsAForgedRetry, which also repeats a property.
 //   - The compression flags and the checksum select a decompressor. See TestDecompressionBombIsNotUnpacked.
 //   - The flag is only copied. The broker sets the topic, the queue, the offsets and the store time.
 //
-// Only Kafka can repeat a header; see TestTheOriginListsEachTopicOnce. SECURITY.md has what we cannot prevent.
+// For repeated Kafka headers, see TestTheOriginListsEachTopicOnce. SECURITY.md has what we cannot prevent.
 func forgeries(otherTopic, body string) []forgery {
 	const (
 		ownKey     = "chooses a key in its own topic"
@@ -41,7 +42,7 @@ func forgeries(otherTopic, body string) []forgery {
 		{"TRACE_CONTEXT", "a", "is passed to the handler"},
 		{"traceparent", "00-1-2-01", "links its own span"},
 		{"tracestate", "a=b", "links its own span"},
-		{"RETRY_TOPIC", otherTopic, "is corrected in a retry"},
+		{"RETRY_TOPIC", otherTopic, "is corrected in a retry, if the broker accepts that retry"},
 		{"ORIGIN_MESSAGE_ID", "FFFF", ownKey},
 		{"DEDUP_ORIGIN", "::", ownKey},
 		{"DEDUP_QUEUE", "broker/-1", "changes its place among replays"},

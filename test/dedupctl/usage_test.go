@@ -127,12 +127,14 @@ func TestErrorsRepeatNoSecretOfTheCommandLine(t *testing.T) {
 func TestAListOfAddressesRevealsNoPartOfAPassword(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{
-		"stats --redis", "doctor --group g --redis", "produce --topic t --key k --kafka",
+		"stats --redis", "doctor --group g --redis", "doctor --group g --redis 127.0.0.1:1 --kafka",
 		"produce --topic t --key k --name-server",
 	} {
-		_, stderr := once(t, 2, append(strings.Fields(command), "u:hunter2,hunter2;hunter2 hunter2@a:1")...)
-		if strings.Contains(stderr, "hunter2") || !strings.Contains(strings.ToLower(stderr), "must be host:port") {
-			t.Errorf("%s: got %q", command, stderr)
+		for _, list := range []string{"u:hunter2,hunter2;hunter2 hunter2@a:1", "a:1,password=hunter2,hunter2"} {
+			_, stderr := once(t, 2, append(strings.Fields(command), list)...)
+			if strings.Contains(stderr, "hunter2") || !strings.Contains(strings.ToLower(stderr), "must be host:port") {
+				t.Errorf("%s: got %q", command, stderr)
+			}
 		}
 	}
 }

@@ -93,15 +93,19 @@ var (
 )
 
 // sanitize returns at most the first maxSearched characters of text, without their secrets. If it truncates the text,
-// it also drops up to MaxLength bytes of the last word, because a secret that is cut in two is not recognized.
+// it also drops the end that the search has left unchanged, because a secret that is cut in two is not recognized.
 func sanitize(text string) string {
 	start := fmt.Sprintf("%.*s", maxSearched, text)
 	clean := withoutSecrets(start)
 	if len(start) == len(text) {
 		return clean
 	}
-	end := max(strings.LastIndex(clean, " ")+1, len(clean)-MaxLength)
-	return strings.ToValidUTF8(clean[:end], "") + omitted
+	const longestSecret = 1000 // bytes
+	dropped := 0
+	for dropped < min(longestSecret, len(clean)) && strings.HasSuffix(start, clean[len(clean)-dropped-1:]) {
+		dropped++
+	}
+	return strings.ToValidUTF8(clean[:len(clean)-dropped], "") + omitted
 }
 
 func withoutSecrets(text string) string {

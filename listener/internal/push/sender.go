@@ -76,11 +76,13 @@ func (s *Sender) SendBackAgain(
 }
 
 // PrepareSendBack adds a property to messages that need a retry, so that they are recognized if the broker rejects
-// the retry and the client redelivers them. If a retry would get the wrong topic, it publishes the retries itself.
+// the retry and the client redelivers them. If a retry would get the wrong topic, or no delay because of a forged
+// negative retry count, it publishes the retries itself.
 func (s *Sender) PrepareSendBack(
 	ctx context.Context, msgs []*primitive.MessageExt, level int,
 ) consumer.ConsumeResult {
-	if slices.ContainsFunc(msgs, rmq.HasForeignRetryTopic) && s.sendAllBack(ctx, msgs, level) {
+	needsCorrection := func(m *primitive.MessageExt) bool { return rmq.HasForeignRetryTopic(m) || m.ReconsumeTimes < 0 }
+	if slices.ContainsFunc(msgs, needsCorrection) && s.sendAllBack(ctx, msgs, level) {
 		return consumer.ConsumeSuccess
 	}
 	for _, m := range msgs {
@@ -98,7 +100,7 @@ func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level in
 	if level == 0 {
 		level = s.defaultLevel(m.ReconsumeTimes)
 	}
-	return s.SendRetry(ctx, m, level, m.ReconsumeTimes+1)
+	return s.SendRetry(ctx, m, level, max(m.ReconsumeTimes, 0)+1)
 }
 
 // SendRetry publishes one message to the retry topic.

@@ -150,6 +150,17 @@ func TestAForgedRetryDecidesNothingForOthers(t *testing.T) {
 	wantEqual(t, "times republished", TimesRepublished(forged), 0)
 }
 
+func TestTheSenderCorrectsAForgedRetry(t *testing.T) {
+	repeated := retryOf("orders", 0)
+	repeated.UnmarshalProperties([]byte("RETRY_TOPIC\x01payments\x02RETRY_TOPIC\x01\x02"))
+	for _, m := range []*primitive.MessageExt{repeated, retryOf("orders", -1<<31)} {
+		m.Topic = "orders"
+		s, sent := recordingSender(0)
+		wantEqual(t, "the result", s.PrepareSendBack(t.Context(), []*primitive.MessageExt{m}, 7), consumer.ConsumeSuccess)
+		wantEqual(t, "sent", *sent, []string{"%RETRY%billing retries=1 level=7 republished="})
+	}
+}
+
 func TestAForwardedMessageDoesNotInheritTheRepublishCount(t *testing.T) {
 	s, sent := recordingSender(0)
 	m := new(primitive.MessageExt)

@@ -131,9 +131,11 @@ func (g GroupClient) sendBack(ctx context.Context, s QueueSet, topic string, off
 
 // HasForeignRetryTopic reports whether m's RETRY_TOPIC property refers to a different topic, as in a forwarded message
 // or dead letter. The client would deliver a retry of m under that topic, and find no callback for it.
+//
+// An empty value counts, too: if the property is repeated, the broker ignores that value and uses an earlier one.
 func HasForeignRetryTopic(m *primitive.MessageExt) bool {
-	topic := m.GetProperty(primitive.PropertyRetryTopic)
-	return topic != "" && topic != m.Topic && !strings.HasPrefix(m.Topic, RetryPrefix)
+	topic, isSet := m.GetProperties()[primitive.PropertyRetryTopic]
+	return isSet && topic != m.Topic && !strings.HasPrefix(m.Topic, RetryPrefix)
 }
 
 // stored reports whether the response to a send means that the broker has the message. Like the client, it accepts
