@@ -37,6 +37,7 @@ type stepStore struct {
 
 	downUntil    time.Time // renewals, loads and saves fail until then
 	loads, saves int
+	saveTime     time.Duration
 	commit       func(save func() error) error // replaces the commit of a step's transaction
 
 	rejectsClaims bool
@@ -66,6 +67,7 @@ func (s *stepStore) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (
 
 func (s *stepStore) SaveSteps(ctx context.Context, k store.Key, t store.Owner, steps store.Steps) error {
 	s.saves++
+	time.Sleep(s.saveTime)
 	if s.down() {
 		return errStoreDown
 	}
@@ -676,6 +678,16 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 			defer cancel()
 			_ = o.ok(ctx, dedup.Step[any], "a", "b")
 		}, dedup.Failed},
+		"a step times out behind another step's slow save": {want: dedup.Failed, handler: func(o *order, ctx context.Context) {
+			o.db.saveTime = 900 * time.Millisecond
+			var first sync.WaitGroup
+			defer first.Wait()
+			first.Go(func() { _ = o.ok(ctx, dedup.Step[any], "a") })
+			synctest.Wait()
+			limited, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			_ = o.ok(limited, dedup.Step[any], "b")
+		}},
 		"a step times out behind the handler's transaction": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
 			_, _ = stepTx(ctx, "a", func(context.Context) (any, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -24,6 +24,7 @@ type stepState struct {
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
+	calling atomic.Bool  // a load or a save is in progress
 	delayed atomic.Bool  // a store call was repeated, or has used up the rest of a step's timeout
 	skipped atomic.Bool  // we refused or rolled back a step, so the run must fail
 
@@ -71,10 +72,14 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 			s.skipped.Store(true)
 		}
 	}()
+	hadTime := ctx.Err() == nil
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
 	case <-ctx.Done():
+		if hadTime && s.calling.Load() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			s.delayed.Store(true)
+		}
 		return "", false, context.Cause(ctx)
 	}
 	if _, called := s.used[c.name]; !called {
@@ -346,6 +351,8 @@ func (s *stepState) load(ctx context.Context) {
 // consumer has taken the key over. Once the context of the delivery has ended, it tries for at most claimTimeout. If
 // the call does not succeed, retry sets s.failure.
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
+	s.calling.Store(true)
+	defer s.calling.Store(false)
 	g := s.run.guard
 	config := &s.run.machine.Config
 	detached := context.WithoutCancel(ctx)
@@ -385,8 +392,8 @@ func (s *stepState) fail(err error) error {
 }
 
 // errStepSkipped matches retry.ErrStep, as the ignored error did, so that an outage does not use up the retries.
-var errStepSkipped = fmt.Errorf("%w: the handler returned nil, but a step was stopped "+
-	"(the run ended or the store failed), so the message is retried", retry.ErrStep)
+var errStepSkipped = fmt.Errorf("%w: the handler reported success, but a step was stopped "+
+	"(the run ended or had no claim, or the store failed), so the message is retried", retry.ErrStep)
 
 // checkNoStepSkipped returns an error if a handler's success must not be recorded. Many callbacks only log an error.
 func (r *run) checkNoStepSkipped() error {
