@@ -93,7 +93,8 @@ var (
 )
 
 // sanitize returns at most the first maxSearched characters of text, without their secrets. If it truncates the text,
-// it also drops the end that the search has left unchanged, because a secret that is cut in two is not recognized.
+// it also drops the last word and the end that the search has left unchanged, because a secret that is cut in two is
+// not recognized.
 func sanitize(text string) string {
 	start := fmt.Sprintf("%.*s", maxSearched, text)
 	clean := withoutSecrets(start)
@@ -101,7 +102,8 @@ func sanitize(text string) string {
 		return clean
 	}
 	const longestSecret = 1000 // bytes
-	dropped := 0
+	lastWord := clean[strings.LastIndex(clean, " ")+1:]
+	dropped := min(len(lastWord), longestSecret)
 	for dropped < min(longestSecret, len(clean)) && strings.HasSuffix(start, clean[len(clean)-dropped-1:]) {
 		dropped++
 	}

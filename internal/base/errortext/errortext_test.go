@@ -71,7 +71,7 @@ func TestASavedTextKeepsOnlyTheSchemeAndHostOfAURL(t *testing.T) {
 
 		"bank:" + strings.Repeat("\r\n\t ", 60) + "503\n": "bank: 503",
 
-		`Get "https://bank/` + strings.Repeat(long, 7) + `": EOF`: `Get "https://bank…`,
+		`Get "https://bank/` + strings.Repeat(long, 7) + `": EOF`: "Get …",
 
 		"a\nb\x1b\xff":           "a b \uFFFD",
 		strings.Repeat("拒", 201): strings.Repeat("拒", 200),
@@ -127,13 +127,14 @@ func TestALongErrorIsTruncatedWithoutRevealingASecret(t *testing.T) {
 	for _, secret := range []string{
 		"u:SECRET@tcp(db)/shop", "redis://u:SECRET@cache", "https://SECRET@bank", `Get "chat/SECRET": EOF`,
 		"password='a SECRET SECRET'", "redis://u:a SECRET SECRET@cache", "https://" + strings.Repeat("S", 210) + "@bank",
+		"u:SECRET&x=yz@tcp(db)/shop", `Get "chat/SECRET/send?a=1&b=2": EOF`,
 	} {
 		for _, filler := range []string{" ", "拒"} {
 			for kept := range len(secret) {
 				err := errors.New(strings.Repeat(filler, 4000-kept) + secret + strings.Repeat(" x", 100))
 				got := errortext.Attr("error", err).Value.String()
 				length := utf8.RuneCountInString(got)
-				if strings.Contains(got+errortext.Of(err), "S") || !utf8.ValidString(got) || length < 3000 || length > 4001 {
+				if strings.Contains(got+errortext.Of(err), "S") || !utf8.ValidString(got) || length < 2900 || length > 4001 {
 					t.Fatalf("%s: got %d characters that end in %q", secret[:kept], length, strings.TrimLeft(got, filler))
 				}
 			}
