@@ -49,7 +49,7 @@
 //  7. A claim stores its Lease and AttemptRetention in the record, and later calls use the
 //     stored ones. Every record has an expiry. If the expiry is removed, a later call sets a new one, and a claim that
 //     does so reports ExpiryRestored. Durations below 1 ms are rejected.
-//  8. Keys are compared byte for byte. Distinct keys never share a record.
+//  8. Keys are compared byte for byte. Distinct keys never share a record, unless Redis shares it with Java.
 //     Parts that are too long are hashed, never truncated.
 //  9. A call that fails or misses its deadline never returns Claimed or Done. It
 //     returns within its deadline. Errors carry an [ErrorClass].

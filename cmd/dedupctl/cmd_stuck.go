@@ -237,7 +237,7 @@ func printSurvey(ctx context.Context, w io.Writer, op *operator, survey admin.Su
 		holdsClaim := func(e admin.Entry) bool { return e.Record.Status == store.StatusRunning }
 		if i := slices.IndexFunc(g.Oldest, holdsClaim); i >= 0 {
 			release := op.suggestFor("release", g.Oldest[i].Key.String(), "--reason", "WHY")
-			when := "or, only if it stops when canceled (a wrapped callback never does)" + unlessBlocking
+			when := "or, only if it stops when canceled (a wrapped callback never gets canceled)" + unlessBlocking
 			op.offer(ctx, w, when, release, admin.Release, g.Oldest[i])
 		}
 	}

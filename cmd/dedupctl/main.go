@@ -49,7 +49,7 @@
 // its standard input, and these variables:
 //
 //	DEDUP_TOPIC            topic, without namespace
-//	DEDUP_TAG              tag; may be empty, as always with Kafka
+//	DEDUP_TAG              tag; may be empty, as always with Kafka; over 32 KB, its SHA-256
 //	DEDUP_KEY              business key; if it is over 255 bytes long, its SHA-256
 //	DEDUP_MESSAGE_ID       message id, for logs; duplicates can have different ones
 //	DEDUP_RECONSUME_TIMES  number of earlier deliveries of the message; 0 with Kafka

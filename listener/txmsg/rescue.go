@@ -29,7 +29,8 @@ const GivenUpTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
 // creates the topic the first time it gives up on a message.
 //
 // The published message has the same topic, body and properties as the message that the handler returned, and the
-// namespace of the producer that was passed to [Publisher.Start]. It may be published more than once.
+// namespace of the producer that was passed to [Publisher.Start]. It may be published more than once. If producer
+// does add a namespace, each retry sends the message to the wrong topic and logs a warning.
 //
 // Use Rescue only if you trust everyone who can both read an outbox topic and publish on its broker; see SECURITY.md.
 func (p *Publisher) Rescue(producer rocketmq.Producer) listener.Callback {

@@ -23,7 +23,7 @@ type forgery struct {
 //
 //   - The body, the message ID (UNIQ_KEY), the born time and Kafka's key and timestamp identify only their own message
 //     or its key. See TestAHugeKeyIsNotKeptInMemory and TestALongErrorIsTruncatedWithoutRevealingASecret.
-//   - The retry count makes a message look like a retry, as every message here later is. For a negative one, see
+//   - The retry count makes a message look like a retry; this test retries them all anyway. For a negative one, see
 //     TestTheSenderCorrectsAForgedRetry, which also repeats a property.
 //   - The compression flags and the checksum select a decompressor. See TestDecompressionBombIsNotUnpacked.
 //   - The flag is only copied. The broker sets the topic, the queue, the offsets and the store time.
@@ -52,7 +52,7 @@ func forgeries(otherTopic, body string) []forgery {
 		{"DEDUP_OVERFLOW", strconv.Itoa(len(body) - 1), "turns its body into properties, but not into RETRY_TOPIC"},
 		{"DEDUP_CODEC", "zstd", "makes its own retries unreadable"},
 		{"DEDUP_TX", "....", "is read only from a half message"},
-		{"DEDUP_TOPIC", otherTopic, "is read only from a half message"},
+		{"DEDUP_TOPIC", otherTopic, "chooses where Rescue publishes a half message"},
 		{"dedup-topic", otherTopic, ownKey},
 		{"dedup-group", "another", retryTopic},
 		{"dedup-place", "0@0@0", retryTopic},

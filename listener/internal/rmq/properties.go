@@ -68,8 +68,8 @@ func fitProperties(m *primitive.Message) {
 }
 
 // RestoreProperties moves properties back out of a retry's body, where Send put them because they were too large.
-// Any publisher can forge such a body, so it cannot set RETRY_TOPIC, which selects the handler, and a second call never
-// changes m.
+// Any publisher can forge such a body, so a RETRY_TOPIC in it, which would select the handler, is ignored. A second
+// call never changes m.
 func RestoreProperties(m *primitive.MessageExt) {
 	length := m.RemoveProperty(overflowProperty)
 	if length == "" || !IsSentBack(m) {
