@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +47,22 @@ func load(t *testing.T, text string) config.Config {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// asOnUnix rewrites what text says about missing files to match the golden files. Windows has other error texts, and
+// a path without a drive is not absolute there, so it is resolved against the folder of configFile.
+func asOnUnix(text, configFile string, missing ...string) string {
+	if runtime.GOOS != "windows" {
+		return text
+	}
+	for _, path := range missing {
+		resolved := filepath.Join(filepath.Dir(configFile), path)
+		text = strings.ReplaceAll(text, strconv.Quote(resolved), strconv.Quote(path))
+		if _, err := os.Stat(resolved); errors.Is(err, os.ErrNotExist) {
+			text = strings.ReplaceAll(text, errors.Unwrap(err).Error(), "no such file or directory")
+		}
+	}
+	return text
 }
 
 // wantProblem loads text and wants exactly one problem.
@@ -131,12 +149,14 @@ func TestShortMaxConsumeShortensTheLease(t *testing.T) {
 }
 
 func TestAllProblemsAreReportedTogether(t *testing.T) {
-	_, err := config.Load(filepath.Join("testdata", "wrong.yaml"))
+	const file = "testdata/wrong.yaml"
+	_, err := config.Load(file)
 	if err == nil {
 		t.Fatal("loaded")
 	}
 	golden := filepath.Join("testdata", "wrong.golden")
-	got := err.Error() + "\n"
+	got := asOnUnix(err.Error(), file, "/nowhere/redis.password") + "\n"
+	got = strings.ReplaceAll(got, strconv.Quote(filepath.Join("testdata", "ca.pem")), `"testdata/ca.pem"`)
 	if *update {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
 			t.Fatal(err)

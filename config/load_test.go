@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -130,7 +131,7 @@ func TestSecretsFromFiles(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
-	wants(fmt.Sprintf("%q: no such file or directory", secret))
+	wants(fmt.Sprintf("%q: %v", secret, syscall.ENOENT))
 	put("\r\n")
 	wants(fmt.Sprintf("%q: the file is empty", secret))
 	put(strings.Repeat("x", 64<<10+1))
@@ -225,7 +226,7 @@ func TestOnlyRegularFilesAreRead(t *testing.T) {
 	for file, want := range map[string]string{
 		folder:                          "not a regular file",
 		os.DevNull:                      "not a regular file",
-		filepath.Join(folder, "c.yaml"): "no such file or directory",
+		filepath.Join(folder, "c.yaml"): syscall.ENOENT.Error(),
 	} {
 		if _, err := config.Load(file); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", file, err, want)

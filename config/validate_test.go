@@ -77,7 +77,8 @@ func TestSettingsThatCannotWork(t *testing.T) {
 		if err == nil {
 			return "LOADED"
 		}
-		return strings.ReplaceAll(err.Error(), file+": ", "")
+		said := asOnUnix(err.Error(), file, "/nowhere", "/ca.pem", "/:memory:")
+		return strings.ReplaceAll(said, file+": ", "")
 	})
 }
 

@@ -143,18 +143,33 @@ func TestLogIncludesGetCommandOnlyWithATracker(t *testing.T) {
 	}
 }
 
+// The log omits a step that took no time, and a coarse clock measures none, so each step takes some fake time.
 func TestLogIncludesMessageOrigin(t *testing.T) {
-	var out bytes.Buffer
-	g := guardWith(t, dedup.Options{Logger: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))})
-	d := dedup.Delivery{Key: key("1"), Redelivered: true, Fallback: true, Policy: realTime()}
-	want(t, g.Deliver(t.Context(), d, fail), dedup.Failed, errBoom)
-	for _, part := range []string{
-		"key=orders:created:eu:1", "redelivered=true", "fallback_key=true", "claim_time=", "run_time=", "settle_time=",
-	} {
-		if !strings.Contains(out.String(), part) {
-			t.Errorf("the log does not say %s: %s", part, out.String())
+	synctest.Test(t, func(t *testing.T) {
+		mem, err := memstore.New(memstore.Options{})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		var out bytes.Buffer
+		logger := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		g, err := dedup.New(unhurried{mem}, dedup.Options{Logger: logger})
+		if err != nil {
+			t.Fatal(err)
+		}
+		failSlowly := func(context.Context) error {
+			time.Sleep(time.Second)
+			return errBoom
+		}
+		d := dedup.Delivery{Key: key("1"), Redelivered: true, Fallback: true}
+		want(t, g.Deliver(t.Context(), d, failSlowly), dedup.Failed, errBoom)
+		for _, part := range []string{
+			"key=orders:created:eu:1", "redelivered=true", "fallback_key=true", "claim_time=", "run_time=", "settle_time=",
+		} {
+			if !strings.Contains(out.String(), part) {
+				t.Errorf("the log does not say %s: %s", part, out.String())
+			}
+		}
+	})
 }
 
 func TestWithoutALoggerTheDefaultOneIsUsed(t *testing.T) {

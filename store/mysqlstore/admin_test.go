@@ -16,6 +16,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -113,6 +114,9 @@ func TestStatementEndsAfterClusterFailover(t *testing.T) {
 	sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: node, Number: 1})
 	ctx := contract.WithTxInfo(within(t, ample), contract.TxInfo{Lease: time.Second}) // It sends no keep-alive.
 	err := f.transact(ctx, func(tx *sql.Tx) error {
+		// The failover must be later than the transaction's last reply, even on a coarse clock.
+		lastReply := time.Now()
+		wait.Until(t, "the clock advances", func() bool { return time.Now().After(lastReply) })
 		sendHeartbeat(t, f.s, store.Heartbeat{Application: "app", Node: node, Number: 2})
 		return errorOf(tx.ExecContext(ctx, "UPDATE orders"))
 	})

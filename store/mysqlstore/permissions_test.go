@@ -158,7 +158,7 @@ func TestAServerThatRejectsTheStoreIsNotRetryable(t *testing.T) {
 func TestAnUnreachableServerIsNotApplied(t *testing.T) {
 	t.Parallel()
 	s := over(t, opened(t, "root:"+password+"@tcp(127.0.0.1:1)/dedup"), "dedup_record")
-	everyStep(t, s, store.NotApplied, "connection refused")
+	everyStep(t, s, store.NotApplied, testserver.ConnRefused().Error())
 }
 
 func TestAPoolOfOneConnectionWorks(t *testing.T) {

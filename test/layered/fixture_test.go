@@ -94,7 +94,7 @@ func onSQLite(t *testing.T) (*sqlitestore.Store, *sql.DB) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Close() })
-	db, err := sql.Open("sqlite", "file://"+path+"?_pragma=busy_timeout(20000)")
+	db, err := sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(20000)")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,6 +73,7 @@ func openFileShop(t *testing.T) (*shop, *sqlitestore.Store) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = records.Close() }) // It holds a connection, and Windows cannot delete an open file.
 	s := &shop{t: t, db: db, orders: "orders"}
 	s.execute("CREATE TABLE orders (id BLOB NOT NULL)")
 	return s, records

@@ -122,7 +122,7 @@ func withBusyTimeout(o sqlitestore.Options, d time.Duration) sqlitestore.Options
 func connect(t testing.TB, path string, pragmas ...string) *sql.DB {
 	t.Helper()
 	q := url.Values{"_pragma": append([]string{fmt.Sprintf("busy_timeout(%d)", wait.Limit.Milliseconds())}, pragmas...)}
-	db, err := sql.Open("sqlite", "file://"+path+"?"+q.Encode())
+	db, err := sql.Open("sqlite", "file:"+path+"?"+q.Encode())
 	if err != nil {
 		t.Fatal(err)
 	}

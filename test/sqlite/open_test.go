@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -51,7 +52,11 @@ func TestTableNameCannotInjectSQL(t *testing.T) {
 func TestAnyPathIsTreatedAsAFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for _, name := range []string{"a b", "a?mode=memory", "a#b", "a%20b", "a%00", "订单", "a&b", "a'b", `a"b`, "a:b"} {
+	names := []string{"a b", "a#b", "a%20b", "a%00", "订单", "a&b", "a'b"}
+	if runtime.GOOS != "windows" { // Windows forbids these characters in a file name.
+		names = append(names, "a?mode=memory", `a"b`, "a:b")
+	}
+	for _, name := range names {
 		s := open(t, filepath.Join(dir, name), sqlitestore.Options{})
 		claim(t, s, "1", store.Claimed)
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
@@ -220,7 +225,7 @@ func TestAReadOnlyDatabaseIsRejected(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	claim(t, open(t, path, sqlitestore.Options{}), "1", store.Claimed)
-	ro, err := sql.Open("sqlite", "file://"+path+"?mode=ro")
+	ro, err := sql.Open("sqlite", "file:"+path+"?mode=ro")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,9 +3,19 @@ package testserver
 import (
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
+	"syscall"
 	"testing"
 )
+
+// ConnRefused returns this system's error for dialing a port on which nothing listens.
+func ConnRefused() error {
+	if runtime.GOOS == "windows" {
+		return syscall.Errno(10061) // WSAECONNREFUSED, which package syscall does not define
+	}
+	return syscall.ECONNREFUSED
+}
 
 // freePort returns a free loopback port and reserves it until the test ends, so that a server gets the same
 // port again after a restart. Tests reserve a TCP port by binding the UDP port of the same number.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 	"testing"
 	"time"
 
@@ -173,7 +172,7 @@ func TestProxyRefusesUntilItIsHealed(t *testing.T) {
 	p.Refuse(true)
 	p.Refuse(true)
 	ended(t, c)
-	if _, err := net.Dial("tcp", p.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := net.Dial("tcp", p.Addr()); !errors.Is(err, testserver.ConnRefused()) {
 		t.Fatalf("dial: got %v, want connection refused", err)
 	}
 	p.Heal()

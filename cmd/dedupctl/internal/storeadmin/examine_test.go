@@ -3,6 +3,7 @@ package storeadmin_test
 import (
 	"log/slog"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,10 @@ func TestMain(m *testing.M) {
 func TestDoctorReportsAccurately(t *testing.T) {
 	t.Parallel()
 	const nobody = "127.0.0.1:1"
+	isDown := "is down: .*; start it"
+	if runtime.GOOS == "windows" { // A refused connection is not ECONNREFUSED there, so it gets the general advice.
+		isDown = "is down or cannot be reached: .*; check that it is running"
+	}
 	silent := func(t *testing.T) string {
 		proxy := testserver.NewProxy(t, nobody)
 		proxy.BlackHole(true)
@@ -45,7 +50,7 @@ func TestDoctorReportsAccurately(t *testing.T) {
 		change func(*config.Store)
 		want   string // a pattern for "level: what; fix" of one finding
 	}{
-		{"Redis is down", fixed(nobody), nil, "problem: Redis is down: .*; start it"},
+		{"Redis is down", fixed(nobody), nil, "problem: Redis " + isDown},
 		{"Redis is silent", silent, func(s *config.Store) { s.Redis.ReadTimeout = 50 * time.Millisecond },
 			"problem: Redis is not responding"},
 		{"a typo in the port", fixed("127.0.0.1:6379x"), nil, "problem: the port of Redis is not a number"},
@@ -62,7 +67,7 @@ func TestDoctorReportsAccurately(t *testing.T) {
 		{"no permission to PING", started("--user", "default", "on", "nopass", "~*", "+@all", "-ping"), nil, "ok: passes"},
 		{"no INFO", started("--rename-command", "INFO", ""), func(s *config.Store) { s.Redis.NoInfo = true },
 			"note: not checked .*no_info is set"},
-		{"MySQL is down", fixed(nobody), mysql, "problem: MySQL is down: .*; start it"},
+		{"MySQL is down", fixed(nobody), mysql, "problem: MySQL " + isDown},
 		{"MySQL is silent", silent, mysql, "problem: MySQL is not responding"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
