@@ -2,8 +2,9 @@
 # The compiler flags of the tests and the linters. They are in GOFLAGS, so that all go commands share one build cache,
 # including those that a test runs.
 
-# With -trimpath, the cache does not depend on where the sources are.
-normal_compiler="$(go env GOFLAGS) -trimpath"
+# With -trimpath, the cache does not depend on where the sources are. The tag synctests makes franz-go build its
+# mutexes from channels. Otherwise a commit that waits for a rebalance stops the fake clock of testing/synctest forever.
+normal_compiler="$(go env GOFLAGS) -trimpath -tags=synctests"
 
 # Without inlining and debug information, compiling takes about half as long.
 fast_compiler="$normal_compiler '-gcflags=all=-l -dwarf=false'"

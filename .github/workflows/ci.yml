@@ -81,7 +81,7 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: go vet work
       - if: runner.os == 'Windows'
-        run: go test -short work
+        run: go test -short -tags=synctests work # scripts/compiler.sh explains the tag.
       - if: runner.os == 'macOS'
         run: brew install redis && /bin/bash scripts/test.sh
   site:
