@@ -3,6 +3,7 @@
 package dedupctl
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -26,6 +27,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -173,6 +175,13 @@ func (d *deployment) order(name string, flags ...string) {
 		d.send(name, append(flags, "--count="+strconv.Itoa(count))...)
 		d.sent += count
 		d.awaitDeliveries(d.sent)
+	}
+	if d.framework || d.otherClient { // Such a listener learns its topic from a message, and saves it a heartbeat later.
+		records := d.openStore()
+		wait.Until(d.t, "the topic is saved", func() bool {
+			scopes, err := status.ReadScopes(d.t.Context(), records, cmp.Or(d.application, d.group))
+			return err == nil && len(scopes) > 0
+		})
 	}
 }
 
