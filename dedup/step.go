@@ -33,9 +33,13 @@ var (
 // the claim has ended, either.
 //
 // Return a step's error from the handler. If the handler returns nil instead, the run still fails if a step was refused
-// or rolled back because the steps could not be read or saved in time, the run has no claim or has lost it, or the
-// listener is stopping. After any other ignored error the key is done: fn's own failure, a database error in StepTx
-// (even an outage), a misuse, [ErrStepUnknown], or a failed save after the last step that the handler called.
+// or rolled back because the steps could not be read or saved, the run has no claim or has lost it, or the listener is
+// stopping. After any other ignored error the key is done: fn's own failure, a database error in StepTx (even an
+// outage), a misuse, [ErrStepUnknown], or a failed save after the last step that the handler called.
+//
+// The end of a context that the handler, or middleware inside it, has created is the handler's own error too, even if a
+// slow store used up the time. If the handler ignores that error, the key is done and the step never runs. So set a
+// timeout inside fn, where it does not include waiting for the store.
 //
 // The name must be 1 to 200 printable bytes and unique within the run, so in a loop include the item's ID. The result
 // is saved as JSON, and even the first run gets the decoded value. Every field in the saved JSON must exist in T. A

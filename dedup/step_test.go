@@ -672,13 +672,13 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			_ = o.ok(ctx, dedup.StepOnce[any], "a")
-		}, dedup.Failed},
+		}, dedup.Ran},
 		"saving one step uses up the timeout of the next": {5 * time.Second, func(o *order, ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			_ = o.ok(ctx, dedup.Step[any], "a", "b")
-		}, dedup.Failed},
-		"a step times out behind another step's slow save": {want: dedup.Failed, handler: func(o *order, ctx context.Context) {
+		}, dedup.Ran},
+		"a step times out behind another step's slow save": {want: dedup.Ran, handler: func(o *order, ctx context.Context) {
 			o.db.saveTime = 900 * time.Millisecond
 			var first sync.WaitGroup
 			defer first.Wait()
@@ -734,6 +734,26 @@ func TestIgnoringAStepThatTheGuardHasStoppedIsNoSuccess(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAHandlerThatFallsBackAfterItsOwnTimeoutPaysOnce(t *testing.T) {
+	withOrder(t, func(o *order) {
+		o.db.downUntil = time.Now().Add(3 * time.Second)
+		pay := func(ctx context.Context) error {
+			limited, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			err := o.ok(limited, dedup.StepOnce[any], "bank-a")
+			if dedup.IsNotStarted(err) {
+				return o.ok(ctx, dedup.StepOnce[any], "bank-b")
+			}
+			return err
+		}
+		first := o.run(pay)
+		second := o.run(pay)
+		o.wantCalls("bank-b")
+		want(o.t, first, dedup.Ran, nil)
+		want(o.t, second, dedup.Skipped, nil)
+	})
 }
 
 func TestAShutdownSavesTheRunningStepAndStartsNoOther(t *testing.T) {

@@ -24,8 +24,6 @@ type stepState struct {
 	writes  atomic.Int64 // above 0 while a step is in progress, and after a step has finished or a save was sent
 	running atomic.Int64 // the steps in progress
 	broken  atomic.Bool  // a store call has failed; unlike failure, it can be read without the lock
-	calling atomic.Bool  // a load or a save is in progress
-	delayed atomic.Bool  // a store call was repeated, or has used up the rest of a step's timeout
 	skipped atomic.Bool  // we refused or rolled back a step, so the run must fail
 
 	fingerprint store.Fingerprint // of the message; it is saved with the steps
@@ -67,19 +65,14 @@ func (s *stepState) do(ctx context.Context, c stepCall) (result string, ran bool
 			return
 		}
 		hadNoEffect := !ran || c.kind == txStep || IsNotStarted(err)
-		waitedTooLong := !ran && s.delayed.Load() && ctx.Err() != nil
-		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil || waitedTooLong) {
+		if hadNoEffect && (s.broken.Load() || s.run.ctx.Err() != nil) {
 			s.skipped.Store(true)
 		}
 	}()
-	hadTime := ctx.Err() == nil
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
 	case <-ctx.Done():
-		if hadTime && s.calling.Load() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			s.delayed.Store(true)
-		}
 		return "", false, context.Cause(ctx)
 	}
 	if _, called := s.used[c.name]; !called {
@@ -351,20 +344,14 @@ func (s *stepState) load(ctx context.Context) {
 // consumer has taken the key over. Once the context of the delivery has ended, it tries for at most claimTimeout. If
 // the call does not succeed, retry sets s.failure.
 func (s *stepState) retry(ctx context.Context, call func(context.Context) error) {
-	s.calling.Store(true)
-	defer s.calling.Store(false)
 	g := s.run.guard
 	config := &s.run.machine.Config
-	detached := context.WithoutCancel(ctx)
-	hadTime := ctx.Err() == nil
+	ctx = context.WithoutCancel(ctx)
 	start := g.now()
 	for try := 0; ; try++ {
-		limited, done := g.deadlines.Limit(detached)
+		limited, done := g.deadlines.Limit(ctx)
 		err := call(limited)
 		done()
-		if err != nil || (hadTime && errors.Is(ctx.Err(), context.DeadlineExceeded)) {
-			s.delayed.Store(true)
-		}
 		if err == nil {
 			return
 		}
@@ -377,7 +364,7 @@ func (s *stepState) retry(ctx context.Context, call func(context.Context) error)
 			_ = s.fail(err) // the caller reads s.failure
 			return
 		}
-		sleep.For(detached, pause)
+		sleep.For(ctx, pause)
 	}
 }
 
