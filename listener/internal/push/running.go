@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// runningConsumers has the push consumers of this process's listeners as its keys. It is global, like the table with
-// which the client rejects a second consumer of a group. That check misses ours, because their instance names differ.
+// runningConsumers maps the push consumers of this process's listeners to their groups. It is global, like the table
+// with which the client rejects a second consumer of a group. That check misses ours, because their instance names
+// differ. The group is saved because an attached consumer writes that field when it starts.
 var runningConsumers sync.Map
 
 // Register notes that c runs until unregister is called. It logs a warning if another consumer of the same group and
@@ -20,9 +21,10 @@ func Register(c any, log *slog.Logger) (unregister func()) {
 	if group == "" || !IsClientConsumer(c) { // A framework hides its consumer.
 		return func() {}
 	}
-	runningConsumers.Store(c, true)
-	for other := range runningConsumers.Range {
-		if GroupOf(other) == group && !maps.EqualFunc(tagsOf(other), tagsOf(c), slices.Equal) && shareNameServer(other, c) {
+	runningConsumers.Store(c, group)
+	tags := tagsOf(c, group)
+	for other, otherGroup := range runningConsumers.Range {
+		if otherGroup == group && !maps.EqualFunc(tagsOf(other, group), tags, slices.Equal) && shareNameServer(other, c) {
 			log.Warn("dedup: two consumers of one group in this process have different topics or tags, so both will miss "+
 				"messages: subscribe to all of them with one consumer, or use different groups", "consumerGroup", group)
 			break
@@ -32,12 +34,12 @@ func Register(c any, log *slog.Logger) (unregister func()) {
 }
 
 // tagsOf returns the sorted tags of a consumer's topics, except for the retry topic, which is added at its start.
-func tagsOf(c any) map[string][]string {
+func tagsOf(c any, group string) map[string][]string {
 	tags := map[string][]string{}
 	for topic, selector := range Subscriptions(c) {
 		tags[topic] = slices.Compact(slices.Sorted(slices.Values(rmq.SplitTags(selector.Expression))))
 	}
-	delete(tags, rmq.RetryPrefix+GroupOf(c))
+	delete(tags, rmq.RetryPrefix+group)
 	return tags
 }
 
