@@ -58,11 +58,16 @@ func (b *groupBroker) send(ctx context.Context, r *kgo.Record) error {
 	return produce(ctx, producer, forwardedRecord(r, b.listener.group, retry, 0, 0, nil))
 }
 
+// createRetryTopic creates the retry topic if it is missing, with as many replicas as the group's other topics. Those
+// include the dead-letter topic, because the tool may not know the subscribed ones.
 func (b *groupBroker) createRetryTopic(ctx context.Context) error {
 	retry := b.listener.options.RetryTopic
 	found, err := describe(ctx, b.admin, retry)
-	if err == nil && !found.Topics.Has(retry) {
-		_, err = create(ctx, b.admin, retry, 1)
+	if err != nil || found.Topics.Has(retry) {
+		return err
 	}
+	others := append(b.listener.sourceTopics(), b.listener.options.DeadLetterTopic)
+	found, _ = describe(ctx, b.admin, others...) // After an error, the topic gets the cluster's default.
+	_, err = create(ctx, b.admin, retry, 1, replicationFactor(found.Topics, others...))
 	return err
 }

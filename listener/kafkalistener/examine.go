@@ -31,12 +31,7 @@ const (
 // user's permissions, and the group's members and offsets. It is read-only.
 func (b *groupBroker) Examine(ctx context.Context) []diag.Finding {
 	l := b.listener
-	sources := l.consumer.Handlers.Topics()
-	for _, t := range l.options.Topics {
-		sources = append(sources, t.Name)
-	}
-	slices.Sort(sources)
-	sources = slices.Compact(sources)
+	sources := l.sourceTopics()
 	names := append(slices.Clip(sources), l.options.RetryTopic, l.options.DeadLetterTopic)
 	found, err := describe(ctx, b.admin, names...)
 	if err != nil {
@@ -49,6 +44,16 @@ func (b *groupBroker) Examine(ctx context.Context) []diag.Finding {
 	sources = slices.DeleteFunc(sources, func(name string) bool { return !found.Topics.Has(name) })
 	return slices.Concat(all, b.examineOwnTopics(ctx, found.Topics, sources), b.members(ctx),
 		b.offsets(ctx, found, sources))
+}
+
+// sourceTopics returns the subscribed topics and those in Options.Topics, sorted.
+func (l *Listener) sourceTopics() []string {
+	topics := l.consumer.Handlers.Topics()
+	for _, t := range l.options.Topics {
+		topics = append(topics, t.Name)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // requestFailed turns the error of a Kafka request into a problem report for dedupctl doctor and the log.

@@ -48,6 +48,7 @@ type member struct {
 	fromEnd   bool                                 // a first start skips old records
 	connected bool                                 // Kafka has responded once, so later errors do not end run
 	previous  map[string]map[int32]kgo.EpochOffset // the offsets at the end of the previous session
+	warned    []string                             // the topics whose single replica has been logged
 }
 
 // session is a group member's state for the lifetime of one Kafka client.
@@ -137,6 +138,7 @@ func (s *session) check(ctx context.Context) error {
 	if err == nil {
 		findings := examineSources(found.Topics, s.topics)
 		err = s.createOwnTopics(call, found.Topics)
+		s.warnOfSingleReplica(found.Topics)
 		s.readiness.checked(findings, err)
 		s.syncTopics(call, found)
 	} else if ctx.Err() == nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -99,7 +100,7 @@ func (s *session) createOwnTopics(ctx context.Context, found kadm.TopicDetails) 
 				partitions = max(partitions, len(found[topic].Partitions))
 			}
 		}
-		id, err := create(ctx, s.admin, name, partitions)
+		id, err := create(ctx, s.admin, name, partitions, replicationFactor(found, s.topics...))
 		if err != nil {
 			return err
 		}
@@ -110,19 +111,70 @@ func (s *session) createOwnTopics(ctx context.Context, found kadm.TopicDetails) 
 	return nil
 }
 
-// create creates a retry topic or a dead-letter topic. It returns no ID if the topic exists already.
-//
-// The topic must accept every record of the subscribed topics with our headers added. So create sets
+// warnOfSingleReplica logs a warning, once per topic, if the retry or dead-letter topic has one replica while a
+// subscribed topic has more.
+func (m *member) warnOfSingleReplica(found kadm.TopicDetails) {
+	replicas := replicationFactor(found, m.topics...)
+	for _, name := range append([]string{m.retryTopic}, m.ownTopics...) {
+		if replicas > 1 && replicationFactor(found, name) == 1 && !slices.Contains(m.warned, name) {
+			m.warned = append(m.warned, name)
+			m.log.Warn("dedup: a retry or dead-letter topic has only one replica, so its messages are lost if that broker "+
+				"loses its disk: add replicas with kafka-reassign-partitions.sh",
+				"consumerGroup", m.group, "topic", name, "recommendedReplicas", replicas)
+		}
+	}
+}
+
+// replicationFactor returns the highest replication factor of the topics, or 0 if none is known. A topic's factor is
+// the smallest replica count of its partitions, because a partition has extra replicas while it is being reassigned.
+func replicationFactor(found kadm.TopicDetails, topics ...string) (highest int) {
+	for _, topic := range topics {
+		var counts []int
+		for _, p := range found[topic].Partitions {
+			counts = append(counts, len(p.Replicas))
+		}
+		if len(counts) > 0 {
+			highest = max(highest, slices.Min(counts))
+		}
+	}
+	return highest
+}
+
+// clusterDefault is the replication factor that asks for the cluster's default.replication.factor.
+const clusterDefault = -1
+
+// create creates a retry topic or a dead-letter topic. It returns no ID if the topic exists already. The topic gets the
+// given number of replicas, unless the cluster's default is known to be at least as high, or the cluster rejects that
+// number.
+func create(ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int) (kadm.TopicID, error) {
+	if replicas > 1 && replicas > defaultFactor(ctx, admin, topic, partitions) {
+		if id, err := createWithFactor(ctx, admin, topic, partitions, replicas); err == nil {
+			return id, nil
+		}
+	}
+	return createWithFactor(ctx, admin, topic, partitions, clusterDefault)
+}
+
+// defaultFactor returns the replication factor that the cluster would give a new topic, or less than 1 if it is
+// unknown. Kafka reports it only to a user with the DescribeConfigs permission on that topic.
+func defaultFactor(ctx context.Context, admin *kadm.Client, topic string, partitions int) int {
+	validated, _ := admin.ValidateCreateTopics(ctx, int32(partitions), clusterDefault, nil, topic) // empty after an error
+	return int(validated[topic].ReplicationFactor)
+}
+
+// createWithFactor creates a topic that accepts every record of the subscribed topics with our headers added. It sets
 // max.message.bytes to 100 MiB, the default limit of a request. If the cluster rejects that, as managed ones may,
 // it tries 8 MiB and then the cluster's default.
-func create(ctx context.Context, admin *kadm.Client, topic string, partitions int) (_ kadm.TopicID, err error) {
+func createWithFactor(
+	ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int,
+) (_ kadm.TopicID, err error) {
 	for _, size := range []int{100 << 20, 8 << 20, 0} {
 		config := map[string]*string{"cleanup.policy": new("delete")}
 		if size > 0 {
 			config["max.message.bytes"] = new(strconv.Itoa(size))
 		}
 		var created kadm.CreateTopicResponse
-		created, err = admin.CreateTopic(ctx, int32(partitions), -1, config, topic)
+		created, err = admin.CreateTopic(ctx, int32(partitions), int16(replicas), config, topic)
 		err = cmp.Or(err, created.Err)
 		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 			return created.ID, nil

@@ -53,8 +53,13 @@ func onEach(t *testing.T, partitions int32, test func(r *fixture)) {
 
 // newFakeFixture is for a bubble of synctest.
 func newFakeFixture(t *testing.T, partitions int32, change ...func(*kfake.Cluster)) *fixture {
+	return newFakeCluster(t, []int{9092}, partitions, change...)
+}
+
+// newFakeCluster is newFakeFixture with a broker for each port.
+func newFakeCluster(t *testing.T, ports []int, partitions int32, change ...func(*kfake.Cluster)) *fixture {
 	var network kfake.VirtualNetwork
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9092), kfake.ListenFn(network.Listen))
+	cluster, err := kfake.NewCluster(kfake.Ports(ports...), kfake.ListenFn(network.Listen))
 	if err != nil {
 		t.Fatal(err)
 	}
