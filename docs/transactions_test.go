@@ -30,7 +30,7 @@ func configuredTx(ctx context.Context, cfg config.Config, l listener.Listener, s
 	c, err := open.PushConsumer(cfg, l)
 	check(err)
 	for _, topic := range cfg.Topics {
-		check(c.Subscribe(topic.Name, consumer.MessageSelector{Expression: topic.Tags}, l.Tx(saveOrder)))
+		check(c.Subscribe(topic.Name, consumer.MessageSelector{}, l.Tx(saveOrder)))
 	}
 	check(l.Run(ctx))
 }

@@ -3,6 +3,8 @@ package open
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -22,7 +24,7 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 		return err
 	}
 	for _, t := range c.Topics {
-		if err := p.Subscribe(t.Name, consumer.MessageSelector{Expression: t.Tags}, l.Each(h)); err != nil {
+		if err := p.Subscribe(t.Name, consumer.MessageSelector{}, l.Each(h)); err != nil {
 			return err
 		}
 	}
@@ -38,6 +40,9 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 // PushConsumer returns the push consumer that c describes, for the listener of the same configuration. Use it
 // instead of [Run] if topics have different handlers or transactions: subscribe, then call the listener's Run.
 //
+// If c has tags for a topic, subscribe to it with an empty selector or "*" to get those tags. Subscribe also accepts a
+// selector with the same tags, and returns an error for any other. For other topics, it uses your selector unchanged.
+//
 // With rocketmq.tls, every RocketMQ client in the process uses TLS, because the client's TLS setting is global.
 func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, error) {
 	if err := connect.ValidateRocketMQ(c); err != nil {
@@ -47,7 +52,48 @@ func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, 
 	if err != nil {
 		return nil, fmt.Errorf("rocketmq.name_servers: %w", err)
 	}
-	return p, nil
+	return &configuredConsumer{PushConsumer: p, topics: slices.Clone(c.Topics)}, nil
+}
+
+// configuredConsumer is a push consumer that subscribes to the tags in the configuration.
+type configuredConsumer struct {
+	rocketmq.PushConsumer
+	topics []config.Topic
+}
+
+// Subscribe applies the configured tags of the topic, if there are any.
+func (c *configuredConsumer) Subscribe(topic string, selector consumer.MessageSelector, cb listener.Callback) error {
+	i := slices.IndexFunc(c.topics, func(t config.Topic) bool { return t.Name == topic })
+	if i < 0 || selectsAll(c.topics[i].Tags) {
+		return c.PushConsumer.Subscribe(topic, selector, cb)
+	}
+	tags := c.topics[i].Tags
+	byTag := selector.Type == "" || selector.Type == consumer.TAG
+	agrees := selectsAll(selector.Expression) || slices.Equal(sortedTags(selector.Expression), sortedTags(tags))
+	if !byTag || !agrees {
+		return fmt.Errorf("topics[%d].tags: the configuration selects %q for topic %s, but Subscribe got a different "+
+			"selector: pass an empty selector, or remove the setting", i, tags, topic)
+	}
+	return c.PushConsumer.Subscribe(topic, listener.Tags(tags), cb)
+}
+
+// selectsAll reports whether a tag expression is blank or "*".
+func selectsAll(expression string) bool {
+	expression = strings.TrimSpace(expression)
+	return expression == "" || expression == "*"
+}
+
+// sortedTags returns the distinct tags of an expression, including those that [listener.Tags] adds for non-ASCII tags.
+func sortedTags(expression string) []string {
+	var tags []string
+	for tag := range strings.SplitSeq(listener.Tags(expression).Expression, "||") {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
+			tags = append(tags, tag)
+		}
+	}
+	slices.Sort(tags)
+	return slices.Compact(tags)
 }
 
 // defaultPullSize is how many messages the client asks a broker for by default. A batch is never larger than one pull.

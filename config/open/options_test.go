@@ -3,6 +3,7 @@ package open_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -120,6 +122,62 @@ func TestTheClientGetsTheSettingsOfTheFile(t *testing.T) {
 			t.Errorf("%s: BatchParallel: got %d, want %d", name, l.BatchParallel, c.RocketMQ.BatchParallel)
 		}
 	}
+}
+
+func TestASelectorMustAgreeWithTheTagsOfTheFile(t *testing.T) {
+	t.Parallel()
+	const rejected = "topics[1].tags"
+	tags := func(expression string) consumer.MessageSelector {
+		return consumer.MessageSelector{Expression: expression}
+	}
+	sql := consumer.MessageSelector{Type: consumer.SQL92, Expression: "amount > 0"}
+	for _, row := range []struct {
+		file     string
+		selector consumer.MessageSelector
+		want     string
+	}{
+		{"a || b", tags(""), "a || b"},
+		{"a || b", tags(" * "), "a || b"},
+		{"a || b", listener.Tags(), "a || b"},
+		{"a || b", tags(" b||a || b||"), "a || b"},
+		{"已支付 || a", listener.Tags("a", "已支付"), listener.Tags("已支付", "a").Expression},
+		{"已支付 || a", tags("a||已支付"), listener.Tags("已支付", "a").Expression},
+		{"a || b", tags("a"), rejected},
+		{"a || b", tags("a || b || c"), rejected},
+		{"a || b", tags("a || *"), rejected},
+		{"a || b", sql, rejected},
+		{"a", consumer.MessageSelector{Type: consumer.SQL92, Expression: "a"}, rejected},
+		{"", tags("c"), "c"},
+		{"*", tags("c"), "c"},
+		{"*", sql, sql.Expression},
+	} {
+		c := unusual()
+		c.RocketMQ.InstanceName = ""
+		c.Topics[1].Tags = row.file
+		records, err := memstore.New(memstore.Options{})
+		must(t, err)
+		l, err := open.Listener(c, records, open.Options{})
+		must(t, err)
+		p, err := open.PushConsumer(c, l)
+		must(t, err)
+		err = p.Subscribe("refunds", row.selector, l.Each(func(context.Context, *primitive.MessageExt) error { return nil }))
+		got, _, _ := strings.Cut(fmt.Sprint(err), ":")
+		if err == nil {
+			got = onlyExpression(p)
+		}
+		if got != row.want {
+			t.Errorf("tags %q with %v: got %q, want %q", row.file, row.selector, got, row.want)
+		}
+	}
+}
+
+// onlyExpression returns the expression of the only subscription of the client's consumer inside p.
+func onlyExpression(p rocketmq.PushConsumer) string {
+	c := reflect.ValueOf(p)
+	for !c.MethodByName("SubscriptionDataList").IsValid() {
+		c = c.Elem().FieldByName("PushConsumer").Elem()
+	}
+	return c.MethodByName("SubscriptionDataList").Call(nil)[0].Index(0).Elem().FieldByName("SubString").String()
 }
 
 func TestEveryConsumerHasAnInstanceNameOfItsOwn(t *testing.T) {

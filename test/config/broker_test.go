@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -39,9 +41,26 @@ func onServers(t *testing.T) config.Config {
 	return c
 }
 
+// runFunc is open.Run or a function like it.
+type runFunc = func(context.Context, config.Config, listener.Listener, listener.Handler) error
+
+// runPushConsumer subscribes to each topic with an empty selector, as the manual does.
+func runPushConsumer(ctx context.Context, c config.Config, l listener.Listener, h listener.Handler) error {
+	p, err := open.PushConsumer(c, l)
+	if err != nil {
+		return err
+	}
+	for _, topic := range c.Topics {
+		if err := p.Subscribe(topic.Name, consumer.MessageSelector{}, l.Each(h)); err != nil {
+			return err
+		}
+	}
+	return l.Run(ctx)
+}
+
 // consumed runs a consumer of c until as many messages as wanted have ended,
 // and returns how often each key ran.
-func consumed(t *testing.T, c config.Config, ended int) map[string]int {
+func consumed(t *testing.T, c config.Config, run runFunc, ended int) map[string]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
@@ -70,7 +89,7 @@ func consumed(t *testing.T, c config.Config, ended int) map[string]int {
 		case <-running.Done():
 		}
 	}()
-	must(t, open.Run(running, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
+	must(t, run(running, c, l, func(ctx context.Context, m *primitive.MessageExt) error {
 		mu.Lock()
 		defer mu.Unlock()
 		claim, _ := dedup.FromContext(ctx)
@@ -119,12 +138,19 @@ func produce(t *testing.T, c config.Config, messages [][3]string) {
 
 func TestAConsumerFromAConfiguration(t *testing.T) {
 	t.Parallel()
-	for name, namespace := range map[string]string{"plain": "", "with a namespace and a URL": "shop"} {
+	for name, row := range map[string]struct {
+		namespace string
+		run       runFunc
+	}{
+		"plain":                      {"", open.Run},
+		"with a namespace and a URL": {"shop", open.Run},
+		"with PushConsumer":          {"", runPushConsumer},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := onServers(t)
-			c.RocketMQ.Namespace = namespace
-			if namespace != "" { // Alibaba Cloud has both.
+			c.RocketMQ.Namespace = row.namespace
+			if row.namespace != "" { // Alibaba Cloud has both.
 				c.RocketMQ.NameServers[0] = "http://" + c.RocketMQ.NameServers[0]
 			}
 			orders := c.Topics[0].Name
@@ -134,7 +160,7 @@ func TestAConsumerFromAConfiguration(t *testing.T) {
 				{orders, "paid", "A2"}, {orders, "paid", "A2"}, {orders, "paid", "fails"},
 				{refunds, "any", "A2"},
 			})
-			got := consumed(t, c, 4)
+			got := consumed(t, c, row.run, 4)
 			want := map[string]int{orders + " A2": 1, orders + " fails": 2, refunds + " A2": 1}
 			if !maps.Equal(got, want) {
 				t.Errorf("runs: got %v, want %v", got, want)

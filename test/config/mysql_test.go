@@ -122,7 +122,7 @@ func TestAConsumerWithItsRecordsInADatabase(t *testing.T) {
 		produce(t, c, [][3]string{
 			{"orders", "paid", "A1"}, {"orders", "paid", "A1"}, {"orders", "paid", "fails"}, {"orders", "paid", "A2"},
 		})
-		got := consumed(t, c, 4)
+		got := consumed(t, c, open.Run, 4)
 		if got["orders A1"] != 1 || got["orders A2"] != 1 || got["orders fails"] != 2 || len(got) != 3 {
 			t.Errorf("runs: got %v, want A1 and A2 once, fails twice", got)
 		}
