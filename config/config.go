@@ -13,8 +13,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// Config is a complete configuration. Read it with [Load], or start from [Default] and call [Config.Validate]. Secrets
-// are redacted when it is printed, encoded or logged.
+// Config is a complete configuration. Read it with [Load] or [FromViper], or start from [Default] and call
+// [Config.Validate]. Do not unmarshal it yourself, because that can silently drop each topic's policy. Secrets are
+// redacted when it is printed, encoded or logged.
 type Config struct {
 	Application  string        `yaml:"application"`   // first part of every key
 	RocketMQ     RocketMQ      `yaml:"rocketmq"`      // the consumer
@@ -25,7 +26,7 @@ type Config struct {
 	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long shutdown waits for running handlers
 	Log          Log           `yaml:"log"`
 
-	file         string          // the file that Load read, or ""
+	file         string          // the file that the settings came from, or ""
 	set          map[string]bool // see IsSet
 	loadWarnings Problems        // warnings about the file or the environment, found by Load
 }

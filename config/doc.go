@@ -7,7 +7,8 @@
 //	consumer.yaml: defaults.lease: 10: needs a unit, e.g. 10s
 //	consumer.yaml: topics[0].nme: unknown key; did you mean "name"?
 //
-// Then log [Config.Warnings], which lists settings that work but are probably not what you want.
+// If your service already reads its settings with viper, use [FromViper] instead. Then log [Config.Warnings], which
+// lists settings that work but are probably not what you want.
 //
 // Stores and listeners validate their own options, such as the table name or whether the retention outlasts the
 // retries. Packages open and openkafka report those problems in the same format. "dedupctl config validate" finds both

@@ -157,7 +157,7 @@ func TestEveryKeyAcceptsItsDocumentedValues(t *testing.T) {
 				if json.Valid([]byte(value)) {
 					settings[row.key] = json.RawMessage(value) // numbers, true and false have no quotes
 				}
-				load(t, nested(t, settings))
+				wantSameFromViper(t, write(t, "c.yaml", nested(t, settings)), "json")
 				if !strings.HasPrefix(row.key, "topics") {
 					t.Setenv("DEDUP_"+strings.ToUpper(strings.ReplaceAll(row.key, ".", "_")), value)
 					load(t, nested(t, around(row.key, value)))

@@ -26,10 +26,16 @@ import (
 // The error is of type [Problems]. Even on error, Load returns as much as it could read, for tools that need only some
 // sections. Never run a consumer with such a Config.
 func Load(file string) (Config, error) {
+	tree, err := parse(file)
+	return load(file, tree, err)
+}
+
+// load builds a Config from the tree of settings and the environment. file is the source of the tree, or "". err is
+// the error from reading the tree, and is reported with the other problems.
+func load(file string, tree map[string]any, err error) (Config, error) {
 	c := Default()
 	c.file = file
 	r := newReport(c.source)
-	tree, err := parse(file)
 	known, _ := schema().known(tree, "", r).(map[string]any)
 	err = errors.Join(err, decode(known, &c, r))
 	c.set = setKeys(known)
@@ -45,7 +51,7 @@ func Load(file string) (Config, error) {
 }
 
 // IsSet reports whether a key, such as "kafka.order" or "topics[0].key", was set in the file or the environment, even
-// if to its default value. It always returns false for a Config that did not come from [Load].
+// if to its default value. It always returns false for a Config that did not come from [Load] or [FromViper].
 func (c Config) IsSet(key string) bool { return c.set[key] }
 
 // setKeys returns the keys that have a value in a parsed file or in the environment.

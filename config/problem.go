@@ -23,8 +23,8 @@ func (p Problem) Error() string {
 	return strings.Join(parts, ": ")
 }
 
-// Problems is the error type returned by [Load], [Config.Validate] and [Config.Explain]. It lists every problem found.
-// Use errors.As to extract a single [Problem].
+// Problems is the error type returned by [Load], [FromViper], [Config.Validate] and [Config.Explain]. It lists every
+// problem found. Use errors.As to extract a single [Problem].
 type Problems []Problem
 
 // Error returns one line per problem.

@@ -62,6 +62,9 @@ func join(path, name string) string {
 	return path + "." + name
 }
 
+// secretInFile starts the warning about a secret that is written in the configuration file.
+const secretInFile = "the file contains a secret"
+
 // known returns the parsed file without its unknown keys, and reports those keys. It never shows their values, which
 // may be secrets under a misspelled name.
 func (n *node) known(tree any, path string, r *report) any {
@@ -84,7 +87,7 @@ func (n *node) known(tree any, path string, r *report) any {
 	case isSection:
 		r.wrong(path, "", "must be a value, not a section")
 	case n.secret():
-		r.warn(path, "the file contains a secret; prefer %s or a file named by %s_file", envName(path), path)
+		r.warn(path, "%s; prefer %s or a file named by %s_file", secretInFile, envName(path), path)
 		return tree
 	default:
 		return tree
