@@ -9,7 +9,9 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      options: --init # Otherwise process 1 reaps no orphans, and tests wait for zombies.
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y ca-certificates
@@ -25,7 +27,9 @@ jobs:
       - run: bash .ci/run
   oldest: # the real Go 1.24, and rocketmq-client-go v2.1.2
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      options: --init # Otherwise process 1 reaps no orphans, and tests wait for zombies.
     timeout-minutes: 20
     env:
       GOTOOLCHAIN: local
@@ -54,7 +58,9 @@ jobs:
           go test -v -run TestAnOldService ./test/install -oldclient
   newest: # the quick tier on the latest Go
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      options: --init # Otherwise process 1 reaps no orphans, and tests wait for zombies.
     timeout-minutes: 45
     env:
       GOTOOLCHAIN: local

@@ -20,7 +20,9 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: debian:12
-      options: ${{ matrix.part == 'clusters' && '--privileged' || '' }} # for OceanBase's network namespace
+      # Without --init, process 1 reaps no orphans, and tests wait for zombies. OceanBase needs --privileged for its
+      # network namespace.
+      options: --init ${{ matrix.part == 'clusters' && '--privileged' || '' }}
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y ca-certificates
