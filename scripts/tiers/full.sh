@@ -12,6 +12,9 @@ own_brokers='/(test/(config|kafka|rocketmq)|kafkalistener|config/open|quickstart
 # This one of them runs alone. Beside the many processes of test/dedupctl, compressing its largest message takes up to
 # 40 s instead of one, and a replay may take only 20.
 runs_alone='/test/rocketmq$'
+# This suite of test/kafka uses only real time and a real Kafka. It runs without the tag synctests, so that the listener
+# is also tested with franz-go's normal mutexes; see compiler.sh.
+real_time_suite='^TestTheScenariosOfEveryBroker$'
 # These packages need no server and keep every core busy. They start no goroutines outside their tests.
 cpu_bound='/(dedup/internal/protocol|scripts|test/install)(/|$)'
 # Compiling the many dependencies of the samples for the race detector would take minutes.
@@ -56,9 +59,17 @@ cpu_bound_tests() {
 # than the tests allow.
 shared_broker_tests() { test_packages "$(packages "$uses_brokers" "$own_brokers")" -p 1 "$@"; }
 
+with_normal_mutexes() {
+  GOFLAGS=${GOFLAGS/ -tags=synctests/} test_packages "$(packages '/test/kafka$')" -run "$real_time_suite"
+}
+
 own_broker_tests() {
-  local code=0
-  test_packages "$(packages "$own_brokers" "$runs_alone")" -p 1 "$@" || code=1
+  local code=0 skip=''
+  if [ $# = 0 ]; then # With flags, everything keeps the tag, because -run could select a test with fake time.
+    with_normal_mutexes || code=1
+    skip=$real_time_suite
+  fi
+  test_packages "$(packages "$own_brokers" "$runs_alone")" -p 1 -skip "$skip" "$@" || code=1
   (cd sample/recipes && test_packages "$selected_recipes" -p 1 "$@") || code=1
   return $code
 }
