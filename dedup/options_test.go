@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -67,21 +68,43 @@ func TestLongDurationsDoNotOverflow(t *testing.T) {
 	})
 }
 
-func TestPolicyReportsEveryBadField(t *testing.T) {
-	bad := dedup.Policy{Lease: time.Millisecond, MaxConsumeTime: -1, Retention: -1, AttemptRetention: -1, MaxAttempts: -1, OnStoreDown: 9,
-		StoreWait: -1, BusyWait: -1,
+// setPolicyField sets a number to n. It sets any other field to a value that is not zero.
+func setPolicyField(t *testing.T, field reflect.Value, n int64) {
+	switch {
+	case field.CanInt():
+		field.SetInt(n)
+	case field.CanUint():
+		field.SetUint(uint64(n))
+	case field.Kind() == reflect.Bool:
+		field.SetBool(true)
+	case field.Kind() == reflect.Func:
+		field.Set(reflect.MakeFunc(field.Type(), nil))
+	default:
+		t.Fatalf("add a case for the type %v to setPolicyField", field.Type())
 	}
-	err := bad.Validate()
-	for _, field := range []string{
-		"Lease", "MaxConsumeTime", "Retention", "AttemptRetention", "MaxAttempts", "OnStoreDown", "StoreWait", "BusyWait",
-	} {
-		if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "Policy."+field) {
-			t.Errorf("got %v, want it to name %s", err, field)
+}
+
+func TestPolicyReportsEveryBadField(t *testing.T) {
+	var all dedup.Policy
+	for field, value := range reflect.ValueOf(&all).Elem().Fields() {
+		if !value.CanInt() && !value.CanUint() {
+			continue
+		}
+		var only dedup.Policy
+		setPolicyField(t, reflect.ValueOf(&only).Elem().FieldByIndex(field.Index), -1)
+		setPolicyField(t, value, -1)
+		for _, err := range []error{only.Validate(), all.Validate()} {
+			if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "Policy."+field.Name) {
+				t.Errorf("got %v, want an error about %s: check it in both Validate and valid", err, field.Name)
+			}
 		}
 	}
-	bad.OnStoreDown = dedup.RunUnprotected
-	if err := bad.Validate(); strings.Contains(err.Error(), "OnStoreDown") {
+	all.OnStoreDown = dedup.RunUnprotected
+	if err := all.Validate(); strings.Contains(err.Error(), "OnStoreDown") {
 		t.Errorf("got %v, want no word about a sound field", err)
+	}
+	if err := (dedup.Policy{Lease: time.Millisecond}).Validate(); !strings.Contains(fmt.Sprint(err), "Policy.Lease") {
+		t.Errorf("got %v, want an error about the short lease", err)
 	}
 	short := dedup.Policy{Lease: time.Minute, MaxConsumeTime: time.Second}
 	if err := short.Validate(); err == nil || !strings.Contains(err.Error(), "longer than MaxConsumeTime") {
@@ -105,31 +128,18 @@ func TestDefaultsFitTogether(t *testing.T) {
 }
 
 func TestPolicyInheritsUnsetFieldsFromItsBase(t *testing.T) {
-	verify := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, nil }
-	base := dedup.Policy{
-		Lease: 1, MaxConsumeTime: 2, Retention: 3, AttemptRetention: 4, MaxAttempts: 5, OnStoreDown: dedup.RunUnprotected, StoreWait: 6,
-		BusyWait: 7, Verifier: verify,
-	}
-	own := dedup.Policy{
-		Lease: 11, MaxConsumeTime: 12, Retention: 13, AttemptRetention: 14, MaxAttempts: 15, OnStoreDown: dedup.RetryLater, StoreWait: 16,
-		BusyWait: 17,
-	}
-	for name, c := range map[string]struct{ over, want dedup.Policy }{
-		"nothing of its own": {dedup.Policy{}, base}, "all of its own": {own, own},
-	} {
-		got := c.over.Over(base)
-		if got.Verifier == nil {
-			t.Errorf("%s: the Verifier is lost", name)
-		}
-		if got, want := plainPolicy(got), plainPolicy(c.want); got != want {
-			t.Errorf("%s: got %s, want %s", name, got, want)
+	for field := range reflect.TypeFor[dedup.Policy]().Fields() {
+		fieldOf := func(p *dedup.Policy) reflect.Value { return reflect.ValueOf(p).Elem().FieldByIndex(field.Index) }
+		var base, own dedup.Policy
+		setPolicyField(t, fieldOf(&base), 1)
+		setPolicyField(t, fieldOf(&own), 2)
+		for _, c := range []struct{ over, want dedup.Policy }{{dedup.Policy{}, base}, {own, own}} {
+			got := c.over.Over(base)
+			if fmt.Sprint(got) != fmt.Sprint(c.want) { // Functions cannot be compared.
+				t.Errorf("Over mishandles %s: got %+v, want %+v", field.Name, got, c.want)
+			}
 		}
 	}
-}
-
-func plainPolicy(p dedup.Policy) string {
-	p.Verifier = nil // functions cannot be compared
-	return fmt.Sprint(p)
 }
 
 func TestNamesOfOutcomesAndPolicies(t *testing.T) {

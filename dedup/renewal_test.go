@@ -60,6 +60,21 @@ func TestLateLeaseResponseChangesNothing(t *testing.T) {
 	})
 }
 
+// The store may have renewed the lease as soon as the request was sent, however late its reply is.
+func TestARenewedLeaseCountsFromTheRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		deaf := &deafRenewals{delay: 1900 * time.Millisecond}
+		b := newFixture(t, func(s store.Store) store.Store { deaf.Store = s.(*memstore.Store); return deaf })
+		start := time.Now()
+		b.Deliver(t.Context(), dedup.Delivery{Key: key("1"), Policy: short()}, holdFor(time.Minute))
+		// The first renewal is sent after 1 s and confirmed after 2.9 s. The second is confirmed only after 4.8 s.
+		if got := time.Since(start).Round(100 * time.Millisecond); got != 4*time.Second {
+			t.Errorf("the handler was canceled after %v, want 4s: the lease of 3s after the first request", got)
+		}
+		time.Sleep(deaf.delay) // the last renewal returns
+	})
+}
+
 func TestFailedRenewalIsRetriedAfterATwelfthOfTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, f := newFlaky(t)

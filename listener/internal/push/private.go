@@ -11,7 +11,7 @@ import (
 )
 
 // Only this file accesses the unexported fields of the client. Add an accessor here for each new one, and a check to
-// DisabledWorkarounds.
+// DisabledWorkarounds and TestTheClientHasEveryFieldThatWeRead.
 
 // IsClientConsumer reports whether c is the client's own push consumer, and not a wrapper.
 func IsClientConsumer(c any) bool {

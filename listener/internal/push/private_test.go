@@ -6,7 +6,56 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 )
+
+func TestTheClientHasEveryFieldThatWeRead(t *testing.T) {
+	c, err := consumer.NewPushConsumer(consumer.WithGroupName("billing"), consumer.WithInstance(t.Name()),
+		consumer.WithNameServer([]string{"127.0.0.1:1"}))
+	selector := consumer.MessageSelector{Type: consumer.TAG, Expression: "paid"}
+	if err != nil || c.Subscribe("orders", selector, nil) != nil {
+		t.Fatalf("cannot create and subscribe a consumer: %v", err)
+	}
+	need := func(name string, present bool) {
+		t.Helper()
+		if !present { // Later fields may be inside this one.
+			t.Fatalf("the client lacks %s, or has changed its type: adapt private.go or newRequest", name)
+		}
+	}
+	need("pushConsumer.done", doneOf(c) != nil)
+	need("pushConsumer.defaultConsumer", privateField(c, "defaultConsumer").IsValid())
+	need("defaultConsumer.consumerGroup", GroupOf(c) == "billing")
+	need("defaultConsumer.processQueueTable", processQueuesOf(c) != nil)
+	need("a method of processQueue", hasQueueMethods())
+	need("defaultConsumer.storage", storageOf(c).IsValid())
+	offsets, mu := offsetsIn(consumer.NewRemoteOffsetStore("", nil, nil))
+	need("remoteBrokerOffsetStore.OffsetTable", offsets != nil)
+	need("remoteBrokerOffsetStore.mutex", mu != nil)
+
+	need("defaultConsumer.option", optionsOf(c).IsValid())
+	need("consumerOptions.filterMessageHooks", optionsOf(c).FieldByName("filterMessageHooks").IsValid())
+	need("consumerOptions.Resolver", optionsOf(c).FieldByName("Resolver").IsValid())
+
+	subscriptions := Subscriptions(c)
+	need("pushConsumer.SubscriptionDataList", subscriptions != nil)
+	got, hasTopic := subscriptions["orders"]
+	need("SubscriptionData.Topic", hasTopic)
+	need("SubscriptionData.ExpType", got.Type == selector.Type)
+	need("SubscriptionData.SubString", got.Expression == selector.Expression)
+
+	client := sharedClientOf(c)
+	need("defaultConsumer.client", client.IsValid())
+	need("a method of heartbeatSender", heartbeatSenderOf(c) != nil)
+	need("RMQClient.GetNameSrv or its FindBrokerAddrByName", routesOf(client) != nil)
+	need("namesrvs.brokerAddressesMap", brokersOf(client) != nil)
+	invoke := client.MethodByName("InvokeSync")
+	need("RMQClient.InvokeSync", invoke.IsValid())
+	for _, name := range []string{"Code", "Opaque", "ExtFields"} {
+		_, found := invoke.Type().In(2).Elem().FieldByName(name)
+		need("RemotingCommand."+name, found)
+	}
+}
 
 func TestMissingClientFieldIsNil(t *testing.T) {
 	type inner struct{ name string }

@@ -30,6 +30,20 @@ func TestShutdownWaitsForTheLastCommit(t *testing.T) {
 	}
 }
 
+// A higher offset would lose the next order, and a lower one would redeliver the last.
+func TestShutdownCommitsTheOffsetAfterTheLastMessage(t *testing.T) {
+	f := newFixture(t, "A-1")
+	c := f.start(succeed)
+	f.awaitOffset(c, 1)
+	push.StopPulling(c)
+	push.AwaitOffsets()
+	f.commit(0)
+	f.must(push.Shutdown(c))
+	if got := f.offset(); got != 1 {
+		t.Errorf("got the offset %d, want 1", got)
+	}
+}
+
 // waitsForCommit starts a consumer, and reports whether its shutdown waits for a slow broker to acknowledge the commit.
 func (f *fixture) waitsForCommit(shutdown func(push.Stopper) error) bool {
 	const delay = 2 * time.Second
