@@ -19,6 +19,7 @@ tidy:
 generate:
 	go run ./scripts/gate -write
 	go test ./test/pairs -run Rejections -write
+	go test ./config -run 'TestAllProblems|TestSettingsThat' -update
 
 screenshots:
 	DEDUP_TEST_STRICT=1 go test ./admin/console -count=1 -run Screenshots -write

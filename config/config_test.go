@@ -2,6 +2,7 @@ package config_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -77,6 +79,50 @@ func wantProblem(t *testing.T, text, want string) {
 	if got := strings.ReplaceAll(err.Error(), file+": ", ""); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
+}
+
+// wantGolden compares got with a golden file, and prints the lines that differ. With -update, it rewrites the file.
+func wantGolden(t *testing.T, file, got string) {
+	t.Helper()
+	if *update {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	golden, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := string(golden); got != want {
+		lines := linesOnlyIn(want, got, "-") + linesOnlyIn(got, want, "+")
+		t.Errorf("%s differs; if that is intended, run make generate:\n%s", file, cmp.Or(lines, "the order has changed"))
+	}
+}
+
+// linesOnlyIn returns the lines of text that other lacks, each with the mark and its number.
+func linesOnlyIn(text, other, mark string) string {
+	var only strings.Builder
+	others := goldenLines(other)
+	for i, line := range goldenLines(text) {
+		if !slices.Contains(others, line) {
+			fmt.Fprintf(&only, "%s%d: %s", mark, i+1, line.text)
+		}
+	}
+	return only.String()
+}
+
+// goldenLine is a line of a golden file. The same indented line can appear under several headings.
+type goldenLine struct{ heading, text string }
+
+func goldenLines(text string) (lines []goldenLine) {
+	heading := ""
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(line, "\t") {
+			heading = line
+		}
+		lines = append(lines, goldenLine{heading, line})
+	}
+	return lines
 }
 
 func TestTheExampleHasNoWarnings(t *testing.T) {
@@ -154,21 +200,9 @@ func TestAllProblemsAreReportedTogether(t *testing.T) {
 	if err == nil {
 		t.Fatal("loaded")
 	}
-	golden := filepath.Join("testdata", "wrong.golden")
 	got := asOnUnix(err.Error(), file, "/nowhere/redis.password") + "\n"
 	got = strings.ReplaceAll(got, strconv.Quote(filepath.Join("testdata", "ca.pem")), `"testdata/ca.pem"`)
-	if *update {
-		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(golden)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
+	wantGolden(t, "testdata/wrong.golden", got)
 	if strings.Contains(got, "hunter2") {
 		t.Error("a secret is in the text")
 	}

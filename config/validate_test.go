@@ -57,17 +57,7 @@ func judge(t *testing.T, file string, say func(yaml string) string) {
 			}
 		}
 	}
-	if *update {
-		if err := os.WriteFile(file, []byte(now.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want := strings.Split(string(golden), "\n")
-	for i, line := range strings.Split(now.String(), "\n") {
-		if !*update && (i >= len(want) || line != want[i]) {
-			t.Fatalf("%s:%d: got\n%s\nin\n%s", file, i+1, line, now.String())
-		}
-	}
+	wantGolden(t, file, now.String())
 }
 
 func TestSettingsThatCannotWork(t *testing.T) {
