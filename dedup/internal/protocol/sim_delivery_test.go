@@ -109,7 +109,7 @@ func (d *simDelivery) next(in Input) Action {
 	}
 	a := d.machine.Step(s.bug.distort(in))
 	if s.log != nil {
-		s.note("process %d, key %d, token %d: input %d %v %v: phase %d, action %d",
+		s.note("process %d, key %d, token %d: input %v %v %v: phase %v, action %v",
 			d.p.id, d.key.id, d.token, in.Kind, in.ClaimResult.State, in.Err, d.machine.phase, a.Kind)
 	}
 	s.checker.returns(d, in, a)
