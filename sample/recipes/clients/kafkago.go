@@ -16,11 +16,12 @@ import (
 )
 
 // ConsumeKafkaGo is like [ConsumeReader], but does not use a kafka.Reader. Partitions run in parallel, so h must be
-// safe for concurrent use. It avoids three problems that the Reader has:
+// safe for concurrent use. It avoids four problems that the Reader has:
 //
 //   - It never runs an aborted record. Instead, it returns an error at the first record of any Kafka transaction.
-//   - It loses no records if the group's offset is past the end of a partition. It rewinds to the oldest record.
+//   - If it finds the group's offset past the end of a partition, it rewinds to the oldest record.
 //   - It never commits an offset for a partition that it no longer owns.
+//   - It does not panic on the empty batches of a compacted topic.
 func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylistener.Listener, h KafkaGoHandler) error {
 	c.WatchPartitionChanges = true
 	if err := c.Validate(); err != nil { // It also sets the default Dialer.
