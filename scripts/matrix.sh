@@ -36,7 +36,7 @@ results=bin/matrix-results
 fetch_lowest_drivers() {
   local files
   files=$(go list -m -f '{{.GoMod}}') || return 1
-  xargs -d '\n' grep -hoE '[^[:space:]]+ v[0-9][^ ]*' <<<"$files" | grep -v /rocketmq-dedup/ | tr ' ' @ | sort -u |
+  xargs -d '\n' grep -hoE '[^[:space:]]+ v[0-9][^ ]*' <<<"$files" | grep -v /rocketmq-dedup-go | tr ' ' @ | sort -u |
     xargs go -C / mod download || return $unavailable # Outside a module, this changes no go.sum.
 }
 

@@ -56,7 +56,8 @@
 //  10. Two applications never see each other's records.
 //  11. Saved [Steps] survive renewals, releases, takeovers and dead letters. They are deleted when the key is
 //     completed or forgotten, and when its record expires. A claim on a record with steps raises its
-//     AttemptRetention to the record's remaining retention, so that the steps do not expire sooner.
+//     AttemptRetention to the record's remaining retention, so that the steps do not expire sooner. The remaining
+//     retention does not include any time that is left of the previous lease.
 //  12. A done record keeps its [Fingerprint]. Every result that reports the key as done includes the fingerprint.
 //
 // Records are not guaranteed to survive if the server loses its data. Handlers for one key can also overlap, if the

@@ -21,7 +21,8 @@ type Inspector interface {
 	// Scan reads at most q.Limit records after q.After and returns those that match q. A page may be empty even if more
 	// pages follow: the scan ends when Next is "". A record that changes during the scan may be missed or repeated. Every
 	// other record is returned once, or more than once if the driver's documentation says so. If the store cannot list its
-	// records, the error wraps [errors.ErrUnsupported].
+	// records, the error wraps [errors.ErrUnsupported]. If q.After is neither "" nor a cursor that this store returns as
+	// Next, the error wraps [ErrInvalid] and the page is empty.
 	Scan(ctx context.Context, q Query) (Page, error)
 
 	// Forget removes k's record, so that the key can be processed again. It returns ErrNoRecord if there is no record, and
