@@ -18,11 +18,14 @@ import (
 // section "" is the top level. FromViper does not change v, and v must not be changed during the call.
 //
 // Each key gets the value that v.Get returns, whether that comes from a file in any format, a configuration server, a
-// flag or a variable. DEDUP_ variables override those values. It is an error if the section is missing or has an unknown
-// key, or if a variable or flag that is named like a section hides one of its keys.
+// flag or a variable. DEDUP_ variables override those values. It is an error if the section is missing or has an
+// unknown key, or if a variable or flag that is named like a section hides one of its keys.
 //
-// Relative paths are resolved against the directory of v.ConfigFileUsed, or else the working directory. So do not pass
-// the result of v.Sub, which has no file.
+// Relative paths are resolved against the directory of v.ConfigFileUsed, which is the file that v read last, or else
+// the working directory. Do not pass the result of v.Sub, which has no file and no flags.
+//
+// The key topics is one list, and only AutomaticEnv can override a setting inside it. v.Get, and so FromViper, does not
+// find a key that is also an alias, or a dotted key inside a map that came from Set, SetDefault or a remote provider.
 func FromViper(v *viper.Viper, section string) (Config, error) {
 	if v == nil {
 		return load("", nil, errors.New("the viper is nil: pass your service's viper and the name of the section"))
@@ -69,8 +72,8 @@ func (s viperSection) read() (map[string]any, error) {
 		if value := s.get(key); value != nil {
 			values[key] = value
 		} else if s.isHidden(key, listed) {
-			return nil, fmt.Errorf("viper hides %s, because a variable, flag or value has the name of a section that "+
-				"contains it: rename or remove that one", s.fullKey(key))
+			return nil, fmt.Errorf("viper hides %s, because a variable, flag or value is named like one of its parent "+
+				"sections: rename or remove that variable, flag or value", s.fullKey(key))
 		}
 	}
 	tree := map[string]any{}
@@ -115,6 +118,9 @@ func (s viperSection) isHidden(key string, listed bool) bool {
 // name, which known reports.
 func (n *node) put(tree map[string]any, path []string, value any) {
 	name := path[0]
+	if rest := strings.Join(path, "."); n.keys[name] == nil && hasSecret.MatchString(rest) {
+		name = rest // The first name alone may be a part of a password, and known would show it.
+	}
 	if len(path) == 1 || n.keys[name] == nil {
 		tree[name] = value
 		return

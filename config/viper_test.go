@@ -171,6 +171,7 @@ func TestFromViperDropsNothingSilently(t *testing.T) {
 		"no space after a colon":     {more: "defaults: {retention:72h}", want: "defaults.…: unknown key"},
 		"the same in a topic":        {more: "  - {name: refunds, retention:72h}", want: "topics[1].…: unknown key"},
 		"a comma in a password":      {more: "kafka: {sasl: {password: a,hunter2.b}}", want: "kafka.sasl.…: unknown key"},
+		"a dot in a password":        {more: "kafka: {sasl: {password: a,hunter2.b=: c}}", want: "kafka.sasl.…: unknown key"},
 		"braces around a password":   {more: "kafka: {sasl: {password: {hunter2}}}", want: "password: must be a value"},
 		"a dotted key below a value": {more: "log: {level: warn, level.x: 1}", want: "log.level: must be a value"},
 		"a value as a section":       {more: "log: debug", variable: "APP_DEDUP_LOG_FORMAT", want: "log: must be a section"},
