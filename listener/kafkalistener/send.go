@@ -158,7 +158,9 @@ func create(ctx context.Context, admin *kadm.Client, topic string, partitions, r
 // defaultFactor returns the replication factor that the cluster would give a new topic, or less than 1 if it is
 // unknown. Kafka reports it only to a user with the DescribeConfigs permission on that topic.
 func defaultFactor(ctx context.Context, admin *kadm.Client, topic string, partitions int) int {
-	validated, _ := admin.ValidateCreateTopics(ctx, int32(partitions), clusterDefault, nil, topic) // empty after an error
+	config := map[string]*string{"cleanup.policy": new("delete")} // A policy may reject a request without it.
+	// After an error, the response is empty.
+	validated, _ := admin.ValidateCreateTopics(ctx, int32(partitions), clusterDefault, config, topic)
 	return int(validated[topic].ReplicationFactor)
 }
 

@@ -112,7 +112,7 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		}
 	}
 	rejectsLargeRecords := func(topic kmsg.CreateTopicsRequestTopic) *kerr.Error {
-		if len(topic.Configs) > 1 {
+		if len(topic.Configs) != 1 { // It accepts only cleanup.policy.
 			return kerr.PolicyViolation
 		}
 		return nil
@@ -124,13 +124,14 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		want     int
 		warnings []string
 	}{
-		"the highest factor counts": {topicRules{defaultFactor: 1}, 3, 3, nil},
-		"the default is higher":     {topicRules{defaultFactor: 3}, 2, 3, nil},
-		"the default is hidden":     {topicRules{defaultFactor: 1, hidesDefault: true}, 3, 3, nil},
-		"nothing is replicated":     {topicRules{defaultFactor: 1}, 1, 1, nil},
-		"only the default is":       {topicRules{defaultFactor: 2, hidesDefault: true}, 1, 2, nil},
-		"the size is rejected":      {topicRules{defaultFactor: 1, rejects: rejectsLargeRecords}, 3, 3, nil},
-		"a policy rejects it":       {topicRules{defaultFactor: 2, rejects: rejectsFactor(kerr.PolicyViolation)}, 3, 2, nil},
+		"the highest factor counts":      {topicRules{defaultFactor: 1}, 3, 3, nil},
+		"the default is higher":          {topicRules{defaultFactor: 3}, 2, 3, nil},
+		"the default is hidden":          {topicRules{defaultFactor: 1, hidesDefault: true}, 3, 3, nil},
+		"nothing is replicated":          {topicRules{defaultFactor: 1}, 1, 1, nil},
+		"only the default is":            {topicRules{defaultFactor: 2, hidesDefault: true}, 1, 2, nil},
+		"the size is rejected":           {topicRules{defaultFactor: 1, rejects: rejectsLargeRecords}, 3, 3, nil},
+		"a policy checks the validation": {topicRules{defaultFactor: 3, rejects: rejectsLargeRecords}, 2, 3, nil},
+		"a policy rejects it":            {topicRules{defaultFactor: 2, rejects: rejectsFactor(kerr.PolicyViolation)}, 3, 2, nil},
 		"brokers are missing": {
 			topicRules{defaultFactor: 1, rejects: rejectsFactor(kerr.InvalidReplicationFactor)}, 3, 1, both,
 		},
