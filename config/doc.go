@@ -7,8 +7,8 @@
 //	consumer.yaml: defaults.lease: 10: needs a unit, e.g. 10s
 //	consumer.yaml: topics[0].nme: unknown key; did you mean "name"?
 //
-// If your service already reads its settings with viper, use [FromViper] instead. Then log [Config.Warnings], which
-// lists settings that work but are probably not what you want.
+// If your service already reads its settings with viper, use [FromViper] instead. After either, log
+// [Config.Warnings], which lists settings that work but are probably not what you want.
 //
 // Stores and listeners validate their own options, such as the table name or whether the retention outlasts the
 // retries. Packages open and openkafka report those problems in the same format. "dedupctl config validate" finds both
@@ -17,7 +17,8 @@
 // # Strictness
 //
 // Keys must be spelled exactly and appear only once. Durations need a unit, strings that look like numbers need quotes,
-// and numbers must not have leading zeros. A file must contain a single YAML document of at most 1 MiB.
+// and numbers must not have leading zeros. A file must contain a single YAML document of at most 1 MiB. With
+// [FromViper], viper parses the file instead. It ignores the case of keys, and reads 010 in YAML as octal.
 //
 // # Environment and secrets
 //

@@ -15,9 +15,9 @@ type Stopper interface{ Shutdown() error }
 // Attach is used instead of [DedupConcurrentListener.Start] when a framework creates and starts the consumer. It runs
 // the same checks and background tasks, but does not start c. The context applies only to this call.
 //
-// Call Attach after the framework has created the consumer and subscribed, ideally before the consumer starts. If
-// Attach fails, stop the service. On shutdown, call [DedupConcurrentListener.Close] before the framework stops. Close
-// waits for running handlers and then calls c.Shutdown.
+// Call Attach after the framework has created the consumer and subscribed, ideally before the consumer starts, and
+// never while it is starting. If Attach fails, stop the service. On shutdown, call [DedupConcurrentListener.Close]
+// before the framework stops. Close waits for running handlers and then calls c.Shutdown.
 //
 // Pass the rocketmq.PushConsumer itself if possible. With any other Stopper, the listener only discovers a topic when
 // its first message arrives, and cannot check its tags.

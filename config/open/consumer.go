@@ -40,8 +40,9 @@ func Run(ctx context.Context, c config.Config, l listener.Listener, h listener.H
 // PushConsumer returns the push consumer that c describes, for the listener of the same configuration. Use it
 // instead of [Run] if topics have different handlers or transactions: subscribe, then call the listener's Run.
 //
-// If c has tags for a topic, subscribe to it with an empty selector or "*" to get those tags. Subscribe also accepts a
-// selector with the same tags, and returns an error for any other. For other topics, it uses your selector unchanged.
+// If c has tags other than "*" for a topic, subscribe to it with an empty selector or "*" to get those tags. Subscribe
+// also accepts a selector with the same tags, and returns an error for any other. For other topics, it uses your
+// selector unchanged.
 //
 // With rocketmq.tls, every RocketMQ client in the process uses TLS, because the client's TLS setting is global.
 func PushConsumer(c config.Config, l listener.Listener) (rocketmq.PushConsumer, error) {

@@ -58,8 +58,8 @@ func (b *groupBroker) send(ctx context.Context, r *kgo.Record) error {
 	return produce(ctx, producer, forwardedRecord(r, b.listener.group, retry, 0, 0, nil))
 }
 
-// createRetryTopic creates the retry topic if it is missing, with as many replicas as the group's other topics. Those
-// include the dead-letter topic, because the tool may not know the subscribed ones.
+// createRetryTopic creates the retry topic if it is missing, with the highest replication factor of the group's other
+// topics. Those include the dead-letter topic, because the tool may not know the subscribed ones.
 func (b *groupBroker) createRetryTopic(ctx context.Context) error {
 	retry := b.listener.options.RetryTopic
 	found, err := describe(ctx, b.admin, retry)

@@ -11,7 +11,7 @@ import (
 
 // runningConsumers maps the push consumers of this process's listeners to their groups. It is global, like the table
 // with which the client rejects a second consumer of a group. That check misses ours, because their instance names
-// differ. The group is saved because an attached consumer writes that field when it starts.
+// differ. The group is saved because an attached consumer writes its group field when it starts.
 var runningConsumers sync.Map
 
 // Register notes that c runs until unregister is called. It logs a warning if another consumer of the same group and
