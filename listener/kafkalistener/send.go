@@ -143,24 +143,42 @@ func replicationFactor(found kadm.TopicDetails, topics ...string) (highest int) 
 // clusterDefault is the replication factor that asks for the cluster's default.replication.factor.
 const clusterDefault = -1
 
-// create creates a retry topic or a dead-letter topic. It returns no ID if the topic exists already. The topic gets the
-// given number of replicas, unless the cluster's default is known to be at least as high, or the cluster rejects that
-// number.
-func create(ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int) (kadm.TopicID, error) {
-	if replicas > 1 && replicas > defaultFactor(ctx, admin, topic, partitions) {
-		if id, err := createWithFactor(ctx, admin, topic, partitions, replicas); err == nil {
-			return id, nil
+// create creates a retry topic or a dead-letter topic for topics with the given number of replicas. It returns no ID if
+// the topic exists already.
+func create(
+	ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int,
+) (id kadm.TopicID, err error) {
+	for _, factor := range factorsToTry(ctx, admin, topic, replicas) {
+		id, err = createWithFactor(ctx, admin, topic, partitions, factor)
+		if err == nil {
+			break
 		}
 	}
-	return createWithFactor(ctx, admin, topic, partitions, clusterDefault)
+	return id, err
+}
+
+// factorsToTry returns the replication factors to request, in order. It avoids a factor below the cluster's default,
+// because the cluster's min.insync.replicas could then block writes while one broker is down.
+func factorsToTry(ctx context.Context, admin *kadm.Client, topic string, replicas int) []int {
+	if replicas <= 1 {
+		return []int{clusterDefault}
+	}
+	reported := defaultFactor(ctx, admin, topic)
+	switch {
+	case reported >= replicas:
+		return []int{clusterDefault}
+	case reported < 1 && replicas == 2: // The default is unknown, and is often 3.
+		return []int{3, 2, clusterDefault}
+	}
+	return []int{replicas, clusterDefault}
 }
 
 // defaultFactor returns the replication factor that the cluster would give a new topic, or less than 1 if it is
 // unknown. Kafka reports it only to a user with the DescribeConfigs permission on that topic.
-func defaultFactor(ctx context.Context, admin *kadm.Client, topic string, partitions int) int {
-	config := map[string]*string{"cleanup.policy": new("delete")} // A policy may reject a request without it.
-	// After an error, the response is empty.
-	validated, _ := admin.ValidateCreateTopics(ctx, int32(partitions), clusterDefault, config, topic)
+func defaultFactor(ctx context.Context, admin *kadm.Client, topic string) int {
+	const partitions = 1                                                                       // Even validated partitions count against the quota for creating them.
+	config := map[string]*string{"cleanup.policy": new("delete")}                              // A policy may reject a request without it.
+	validated, _ := admin.ValidateCreateTopics(ctx, partitions, clusterDefault, config, topic) // empty after an error
 	return int(validated[topic].ReplicationFactor)
 }
 

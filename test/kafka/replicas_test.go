@@ -39,6 +39,9 @@ func (rules topicRules) apply(cluster *kfake.Cluster) {
 		if rules.rejects != nil && strings.HasPrefix(topic.Topic, "billing") {
 			rejection = rules.rejects(*topic)
 		}
+		if request.ValidateOnly && topic.NumPartitions > 1 { // On Kafka, the creation after it would be throttled.
+			rejection = kerr.ThrottlingQuotaExceeded
+		}
 		if topic.ReplicationFactor == -1 {
 			topic.ReplicationFactor = rules.defaultFactor
 		}
@@ -117,6 +120,12 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		}
 		return nil
 	}
+	rejectsThree := func(topic kmsg.CreateTopicsRequestTopic) *kerr.Error {
+		if topic.ReplicationFactor == 3 {
+			return kerr.InvalidReplicationFactor
+		}
+		return nil
+	}
 	both := []string{"-retry", "-dead"}
 	for name, c := range map[string]struct {
 		rules    topicRules
@@ -127,6 +136,9 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		"the highest factor counts":      {topicRules{defaultFactor: 1}, 3, 3, nil},
 		"the default is higher":          {topicRules{defaultFactor: 3}, 2, 3, nil},
 		"the default is hidden":          {topicRules{defaultFactor: 1, hidesDefault: true}, 3, 3, nil},
+		"the hidden default is higher":   {topicRules{defaultFactor: 3, hidesDefault: true}, 2, 3, nil},
+		"there are only two brokers":     {topicRules{defaultFactor: 1, hidesDefault: true, rejects: rejectsThree}, 2, 2, nil},
+		"the default is lower":           {topicRules{defaultFactor: 1}, 2, 2, nil},
 		"nothing is replicated":          {topicRules{defaultFactor: 1}, 1, 1, nil},
 		"only the default is":            {topicRules{defaultFactor: 2, hidesDefault: true}, 1, 2, nil},
 		"the size is rejected":           {topicRules{defaultFactor: 1, rejects: rejectsLargeRecords}, 3, 3, nil},
