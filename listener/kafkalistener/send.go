@@ -176,9 +176,10 @@ func factorsToTry(ctx context.Context, admin *kadm.Client, topic string, replica
 // defaultFactor returns the replication factor that the cluster would give a new topic, or less than 1 if it is
 // unknown. Kafka reports it only to a user with the DescribeConfigs permission on that topic.
 func defaultFactor(ctx context.Context, admin *kadm.Client, topic string) int {
-	const partitions = 1                                                                       // Even validated partitions count against the quota for creating them.
-	config := map[string]*string{"cleanup.policy": new("delete")}                              // A policy may reject a request without it.
-	validated, _ := admin.ValidateCreateTopics(ctx, partitions, clusterDefault, config, topic) // empty after an error
+	// A policy may reject a request without this setting.
+	config := map[string]*string{"cleanup.policy": new("delete")}
+	// One partition is enough, and more could use up the quota for creating them. After an error, the response is empty.
+	validated, _ := admin.ValidateCreateTopics(ctx, 1, clusterDefault, config, topic)
 	return int(validated[topic].ReplicationFactor)
 }
 
