@@ -150,6 +150,9 @@ func create(
 ) (id kadm.TopicID, err error) {
 	for _, factor := range factorsToTry(ctx, admin, topic, replicas) {
 		id, err = createWithFactor(ctx, admin, topic, partitions, factor)
+		if errors.Is(err, kerr.ThrottlingQuotaExceeded) { // The factor is fine, and the client waits out the throttling.
+			id, err = createWithFactor(ctx, admin, topic, partitions, factor)
+		}
 		if err == nil {
 			break
 		}

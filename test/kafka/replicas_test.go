@@ -126,6 +126,14 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		}
 		return nil
 	}
+	throttled := false
+	throttlesOnce := func(topic kmsg.CreateTopicsRequestTopic) *kerr.Error {
+		if throttled || topic.ReplicationFactor == -1 {
+			return nil
+		}
+		throttled = true
+		return kerr.ThrottlingQuotaExceeded
+	}
 	both := []string{"-retry", "-dead"}
 	for name, c := range map[string]struct {
 		rules    topicRules
@@ -139,6 +147,7 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		"the hidden default is higher":   {topicRules{defaultFactor: 3, hidesDefault: true}, 2, 3, nil},
 		"there are only two brokers":     {topicRules{defaultFactor: 1, hidesDefault: true, rejects: rejectsThree}, 2, 2, nil},
 		"the default is lower":           {topicRules{defaultFactor: 1}, 2, 2, nil},
+		"the quota is used up":           {topicRules{defaultFactor: 1, rejects: throttlesOnce}, 3, 3, nil},
 		"nothing is replicated":          {topicRules{defaultFactor: 1}, 1, 1, nil},
 		"only the default is":            {topicRules{defaultFactor: 2, hidesDefault: true}, 1, 2, nil},
 		"the size is rejected":           {topicRules{defaultFactor: 1, rejects: rejectsLargeRecords}, 3, 3, nil},
