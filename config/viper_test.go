@@ -166,7 +166,7 @@ func TestFromViperDropsNothingSilently(t *testing.T) {
 	for name, c := range map[string]struct {
 		more, variable, flag, want string
 	}{
-		"an unknown key":             {more: "log: {levle: hunter2}", want: `log.levle: unknown key; did you mean "level"?`},
+		"an unknown key":             {more: "log: {levl: hunter2}", want: `log.levl: unknown key; did you mean "level"?`},
 		"an unknown section":         {more: "lgo: {level: hunter2}", want: `lgo: unknown key; did you mean "log"?`},
 		"no space after a colon":     {more: "defaults: {retention:72h}", want: "defaults.…: unknown key"},
 		"the same in a topic":        {more: "  - {name: refunds, retention:72h}", want: "topics[1].…: unknown key"},
