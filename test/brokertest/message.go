@@ -123,16 +123,20 @@ func (f *Fixture) Replay(id string) {
 		return
 	}
 	a := f.admin()
-	entries, _, err := a.Select(f.Context(), admin.Selection{})
-	f.Must(err)
-	entries = slices.DeleteFunc(entries, func(e admin.Entry) bool { return e.Key.ID != id })
-	if len(entries) != 1 {
-		f.Fatalf("got %d records of %s, want 1", len(entries), id)
-	}
+	var entries []admin.Entry
+	f.Await("the last run of "+id+" to be recorded", func() bool { // A run is counted when it starts.
+		all, _, err := a.Select(f.Context(), admin.Selection{})
+		f.Must(err)
+		entries = slices.DeleteFunc(all, func(e admin.Entry) bool { return e.Key.ID != id })
+		if len(entries) != 1 {
+			f.Fatalf("got %d records of %s, want 1", len(entries), id)
+		}
+		return entries[0].Status != admin.Running
+	})
 	replay := admin.Change{Action: admin.Replay, Who: "test", Reason: "the handler is fixed", Wait: waitTimeout}
 	replay.Force = entries[0].Status == admin.Done
 	var failed error
-	err = a.Apply(f.Context(), replay, entries, func(r admin.Result) { failed = r.Err })
+	err := a.Apply(f.Context(), replay, entries, func(r admin.Result) { failed = r.Err })
 	if !errors.Is(failed, admin.ErrRunFailed) {
 		err = errors.Join(err, failed)
 	}
