@@ -10,8 +10,13 @@ import (
 	"time"
 )
 
-// lookupTimeout limits the DNS lookups of all name servers together. The RocketMQ client waits for them.
-const lookupTimeout = 5 * time.Second
+const (
+	// lookupTimeout limits the DNS lookups of all name servers together. The RocketMQ client waits for them.
+	lookupTimeout = 5 * time.Second
+	// firstLookupTimeout applies instead until a lookup has succeeded, because the start fails without an address. It
+	// leaves time for a lost DNS query, which is usually repeated after 5 seconds.
+	firstLookupTimeout = 15 * time.Second
+)
 
 // Resolver is a primitive.NsResolver. The client calls it again every two minutes, so the servers may change their
 // addresses. It is safe for concurrent use.
@@ -39,7 +44,7 @@ func HostPort(address string) string {
 
 // Resolve returns the addresses, in the order of the hosts.
 func (n *Resolver) Resolve() []string {
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), n.timeout())
 	defer cancel()
 	var found []string
 	for _, hostPort := range n.hosts {
@@ -64,6 +69,15 @@ func (n *Resolver) Resolve() []string {
 
 // Description lists the hosts, for use in the client's errors.
 func (n *Resolver) Description() string { return "lookup of " + strings.Join(n.hosts, ", ") }
+
+func (n *Resolver) timeout() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.last) == 0 {
+		return firstLookupTimeout
+	}
+	return lookupTimeout
+}
 
 // addresses returns the IPv4 addresses of a host, or its IPv6 addresses if it has no others.
 func (n *Resolver) addresses(ctx context.Context, host string) []string {

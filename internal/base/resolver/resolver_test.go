@@ -1,3 +1,5 @@
+//go:build go1.26
+
 package resolver
 
 import (
@@ -6,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestHostNamesOfNameServersAreLookedUp(t *testing.T) {
@@ -29,6 +33,35 @@ func TestHostNamesOfNameServersAreLookedUp(t *testing.T) {
 	if got := r.Resolve(); !slices.Equal(got, want) {
 		t.Errorf("without DNS: got %v, want the last result %v", got, want)
 	}
+}
+
+func TestLookupsGetMoreTimeUntilOneHasSucceeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New([]string{"a:1"})
+		for _, step := range []struct {
+			name        string
+			delay, wait time.Duration
+			want        []string
+		}{
+			{"DNS is down", time.Hour, 15 * time.Second, nil},
+			{"a lost query is repeated", 6 * time.Second, 6 * time.Second, []string{"10.0.0.1:1"}},
+			{"a later query is lost", 6 * time.Second, 5 * time.Second, []string{"10.0.0.1:1"}},
+		} {
+			r.lookup = func(ctx context.Context, _ string) ([]net.IPAddr, error) {
+				select {
+				case <-time.After(step.delay):
+					return []net.IPAddr{{IP: net.IPv4(10, 0, 0, 1)}}, nil
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}
+			start := time.Now()
+			got := r.Resolve()
+			if waited := time.Since(start); !slices.Equal(got, step.want) || waited != step.wait {
+				t.Errorf("%s: got %v after %v, want %v after %v", step.name, got, waited, step.want, step.wait)
+			}
+		}
+	})
 }
 
 func TestOtherFormsOfAddressesAreLeftToTheClient(t *testing.T) {
