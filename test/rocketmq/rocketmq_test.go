@@ -47,6 +47,7 @@ func TestRocketMQOnlyFeatures(t *testing.T) {
 	}{
 		{"a topic spreads to a trimmed broker while the group is down", all, true, spreads},
 		{"an interrupted first start is still a first start", direct, true, interruptedFirstStart},
+		{"a first start logs how many messages it skips", all, true, skipsAtFirstStart},
 		{"a group that has consumed nothing has offsets", direct, false, offsetsWithoutMessages},
 		{"a group of another client is not new", direct, true, groupOfAnotherClient},
 		{"a queue loses its end under a consumer", direct, false, truncatedUnderConsumer},
@@ -118,6 +119,30 @@ func createOldTopic(f *brokertest.Fixture) (old []string) {
 	return f.SendOrders("old", 6, 0, 1, 2)
 }
 
+// skipsAtFirstStart also covers a group that has lost both its offsets and its history, which looks like a new one.
+func skipsAtFirstStart(f *brokertest.Fixture, _ *driver) {
+	old := createOldTopic(f)
+	f.Must(f.Consume().Stop())
+	waiting := f.SendOrders("waiting", 3, 0, 1, 2)
+	f.Consume()
+	f.AwaitRuns(1, waiting...)
+	f.AwaitRuns(0, old...)
+	wantSkipped(f, len(old))
+}
+
+// wantSkipped checks the numbers in the log's warnings about skipped messages.
+func wantSkipped(f *brokertest.Fixture, want ...int) {
+	f.Helper()
+	var got []string
+	warning := regexp.MustCompile(`level=WARN .*resetOffsetByTime.* skipped=(\d+)`)
+	for _, match := range warning.FindAllStringSubmatch(f.Logged(), -1) {
+		got = append(got, match[1])
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		f.Errorf("got warnings about %v skipped messages, want %v", got, want)
+	}
+}
+
 // interruptedFirstStart lets each start write once more than the one before, until all queues have an offset.
 func interruptedFirstStart(f *brokertest.Fixture, d *driver) {
 	old := createOldTopic(f)
@@ -138,6 +163,8 @@ func interruptedFirstStart(f *brokertest.Fixture, d *driver) {
 	f.AwaitRuns(1, f.SendOrders("new", 6, 0, 1, 2)...)
 	f.AwaitRuns(0, old...)
 	f.WantNoReset()
+	// The last interrupted start warns, too. It has committed every offset, and cannot know whether its marker was saved.
+	wantSkipped(f, len(old), len(old))
 }
 
 func groupOfAnotherClient(f *brokertest.Fixture, d *driver) {

@@ -254,6 +254,11 @@ func (c *Consumer) prepare(
 	for _, r := range prepared.Resets {
 		c.brokers.Health.Reset(ctx, r)
 	}
+	if prepared.Skipped > 0 {
+		c.log.Warn("dedup: the group has no offsets for this topic, so it skips the existing messages, including any that "+
+			"it handled before; if the group is not new, stop the consumers, and use mqadmin resetOffsetByTime to go back "+
+			"to just before the oldest unfinished message", "topic", topic, "skipped", prepared.Skipped)
+	}
 	if prepared.FirstOffsets != nil {
 		name := strings.TrimPrefix(topic, rmq.InNamespace(c.settings.Namespace, ""))
 		c.brokers.Health.SaveFirstOffsets(ctx, name, prepared.FirstOffsets)

@@ -18,19 +18,44 @@ import (
 )
 
 func TestAFirstStartCommitsTheOffsetsThatTheUserAsksFor(t *testing.T) {
-	for from, want := range map[consumer.ConsumeFromWhere]int64{
-		consumer.ConsumeFromFirstOffset: 2, consumer.ConsumeFromLastOffset: 9,
+	for name, c := range map[string]struct {
+		from   consumer.ConsumeFromWhere
+		queue  fakeQueue
+		offset int64
+		log    []string
+	}{
+		"from the first offset": {consumer.ConsumeFromFirstOffset, fakeQueue{oldest: 2, end: 9}, 2, nil},
+		"from the last offset":  {consumer.ConsumeFromLastOffset, fakeQueue{oldest: 2, end: 9}, 9, []string{"skipped=7\n"}},
+		"no message is left":    {consumer.ConsumeFromLastOffset, fakeQueue{oldest: 9, end: 9}, 9, nil},
 	} {
-		withMember(t, func(t *testing.T, m *member) {
-			m.setQueue(fakeQueue{oldest: 2, end: 9})
-			m.configure(consumer.WithConsumeFromWhere(from))
-			must(t, m.start())
-			m.wantOffset(want)
-			m.wantLog(t)
-			wantEqual(t, "where the client starts a new queue", m.applied.FromWhere, consumer.ConsumeFromFirstOffset)
-			wantEqual(t, "the retry topic's marker", m.broker.offset(retryTopic, markerID), time.Now().UnixMilli())
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.setQueue(c.queue)
+				m.configure(consumer.WithConsumeFromWhere(c.from))
+				must(t, m.start())
+				m.wantOffset(c.offset)
+				m.wantLog(t, c.log...)
+				wantEqual(t, "where the client starts a new queue", m.applied.FromWhere, consumer.ConsumeFromFirstOffset)
+				wantEqual(t, "the retry topic's marker", m.broker.offset(retryTopic, markerID), time.Now().UnixMilli())
+			})
 		})
 	}
+}
+
+func TestSkippedMessagesAreLoggedOnceForEachTopic(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.broker.put(ordersTopic, 0, fakeQueue{oldest: 1, end: 4})
+		m.setQueue(fakeQueue{end: 9})
+		m.broker.respondWith(remoting.UpdateOffset, hangUp)
+		wantError(t, m.start(), "offsets of "+ordersTopic)
+		m.wantLog(t)
+		m.broker.respondWith(remoting.UpdateOffset, remoting.Success)
+		m.run()
+		m.wantLog(t, "topic="+ordersTopic+" skipped=12\n")
+		m.setQueue(fakeQueue{offset: 9, end: 20})
+		must(t, m.CheckNewTopic("orders", allTags))
+		m.wantLog(t)
+	})
 }
 
 func TestAConsumerStartsOnlyOnce(t *testing.T) {
@@ -92,6 +117,7 @@ func TestANewTopicOfARunningConsumerIsCheckedAndPrepared(t *testing.T) {
 		filter := consumer.MessageSelector{Type: consumer.SQL92, Expression: "a > 1"}
 		wantError(t, m.CheckNewTopic("refunds", filter), "rejected the filter")
 		must(t, m.CheckNewTopic("refunds", allTags))
+		m.wantLog(t, "topic=shop%refunds skipped=4\n")
 		wantEqual(t, "the offset", m.broker.offset("shop%refunds", 0), 4)
 		m.wantRebalance("shop%refunds", 0, 1)
 	})

@@ -75,6 +75,7 @@ type Prepared struct {
 	Moves   []QueueState // recreated queues whose offsets other members may still overwrite
 
 	FirstOffsets map[string]int64 // by queue name; nil unless this is the group's first start on the topic
+	Skipped      int64            // how many messages the group's first start has skipped
 }
 
 // PrepareOffsets ensures that the group has a valid offset in every queue of a topic. The result lists the offsets that
@@ -245,6 +246,11 @@ func (g GroupClient) storeOffsets(
 			return done, err
 		}
 		offsets[q.Queue] = offset
+	}
+	if first {
+		for _, q := range queues { // This includes the offsets that an interrupted first start has committed.
+			done.Skipped += max(offsets[q.Queue]-q.Oldest, 0)
+		}
 	}
 	if first && len(done.Resets) == 0 {
 		done.FirstOffsets = offsets
