@@ -19,6 +19,15 @@ func envName(path string) string {
 	return "DEDUP_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
+// variableOf returns the environment variable that can set a field, or "" if there is none, as for a topic's settings.
+func variableOf(field string) string {
+	key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
+	if schema().leaves("")[key] == nil {
+		return ""
+	}
+	return envName(key)
+}
+
 // decode merges the parsed file and the environment into the Config. It binds every variable by name, because
 // viper's automatic lookup misses keys that are absent from the file, and lets a variable named like a section hide
 // that whole section.
@@ -65,12 +74,16 @@ type zero struct{}
 
 func meansZero(path string, raw any) bool { return slices.Contains(zeroWords[path], fmt.Sprint(raw)) }
 
-// reportMismatches adds each value of the wrong type in the decoder's error to r. It returns the remaining errors,
-// which are not the file's fault.
+// reportMismatches adds each placeholder and each value of the wrong type in the decoder's error to r. It returns the
+// remaining errors, which are not the file's fault.
 //
 //nolint:errorlint // This function walks the tree of errors itself.
 func reportMismatches(err error, r *report) error {
 	if field, ok := err.(*mapstructure.DecodeError); ok {
+		if field.Unwrap() == errPlaceholder {
+			r.wrong(field.Name(), "", "%v; %s", errPlaceholder, placeholderRemedy(field.Name()))
+			return nil
+		}
 		if why, ok := field.Unwrap().(*mismatch); ok {
 			r.wrong(field.Name(), why.value, "%s", why.want)
 			return nil
@@ -98,6 +111,27 @@ func (m *mismatch) Error() string { return m.value + ": " + m.want }
 // secretLine matches a value that includes the next line's password because of wrong indentation or quotes.
 var secretLine = regexp.MustCompile(`\s"?(password|secret_key|dsn)"?\s*[:=]`)
 
+// placeholder matches $(NAME) as in Kubernetes, and ${NAME} as in Spring and Compose. The latter may have a default or
+// another modifier, as in ${NAME:dev} or ${NAME:-${OTHER}}.
+var placeholder = regexp.MustCompile(`\$\([A-Za-z_][\w.-]*\)|\$\{[A-Za-z_][\w.-]*([:?+-]([^{}]|\{[^{}]*\})*)?\}`)
+
+// errPlaceholder does not quote the placeholder, because its default may be a secret.
+var errPlaceholder = errors.New("contains a placeholder such as ${NAME} or $(NAME), which is not expanded")
+
+// hasPlaceholder reports whether a value contains a placeholder. A secret may contain any text, so it counts only if
+// it consists of nothing else.
+func hasPlaceholder(text string, isSecret bool) bool {
+	found := placeholder.FindString(text)
+	return found != "" && (!isSecret || found == strings.TrimSpace(text))
+}
+
+func placeholderRemedy(field string) string {
+	if variable := variableOf(field); variable != "" {
+		return "set " + variable + " to the actual value"
+	}
+	return "write the actual value instead"
+}
+
 // convert is the decoder's hook: it turns a value of the file or the environment into exactly the type of its key,
 // so that the decoder never applies its own lenient conversions.
 func convert(from, to reflect.Value) (any, error) {
@@ -105,22 +139,26 @@ func convert(from, to reflect.Value) (any, error) {
 	if _, isZero := raw.(zero); isZero {
 		return reflect.Zero(to.Type()).Interface(), nil
 	}
-	if text, _ := raw.(string); to.Type() != reflect.TypeFor[Secret]() && secretLine.MatchString(text) {
+	text, isText := raw.(string)
+	isSecret := to.Type() == reflect.TypeFor[Secret]()
+	if !isSecret && secretLine.MatchString(text) {
 		return nil, &mismatch{"", "the value includes a line that sets a secret; check the indentation and quoting"}
+	}
+	if hasPlaceholder(text, isSecret) {
+		return nil, errPlaceholder
 	}
 	switch to.Type() {
 	case reflect.TypeFor[time.Duration]():
 		return toDuration(raw)
 	case reflect.TypeFor[Secret]():
-		text, ok := raw.(string)
-		if !ok {
+		if !isText {
 			return nil, &mismatch{"", "must be a string; put it in quotes"}
 		}
 		return Secret(text), nil
 	}
 	switch to.Kind() {
 	case reflect.String:
-		if _, ok := raw.(string); !ok {
+		if !isText {
 			return nil, notText(raw)
 		}
 	case reflect.Int:
@@ -128,7 +166,7 @@ func convert(from, to reflect.Value) (any, error) {
 	case reflect.Bool:
 		return toBool(raw)
 	case reflect.Slice:
-		if text, ok := raw.(string); ok {
+		if isText {
 			if to.Type() == reflect.TypeFor[[]time.Duration]() { // the broker's messageDelayLevel has spaces
 				text = strings.Join(strings.Fields(text), ",")
 			}

@@ -27,9 +27,13 @@
 // DEDUP_ROCKETMQ_, DEDUP_KAFKA_, DEDUP_STORE_ or DEDUP_DEFAULTS_ is an error, and any other unknown DEDUP_ variable is
 // a warning.
 //
-// Put secrets in the environment, or in a file named by the corresponding _file key; trailing newlines are removed. A
-// database's entire DSN is treated as a secret. Paths are relative to the configuration file's directory. Printing a
-// Config never reveals a secret.
+// Placeholders are not expanded. A value that contains ${NAME}, ${NAME:default} or $(NAME) is an error, unless a
+// variable overrides it. A key template therefore cannot have a $ before a brace. A secret is rejected only if it is
+// nothing but a placeholder, and $NAME is ordinary text.
+//
+// Put secrets in the environment, or in a file named by the corresponding _file key. Line breaks at the end of that
+// file are removed; at the end of a variable, they are kept and cause a warning. A database's entire DSN is treated as
+// a secret. Paths are relative to the configuration file's directory. Printing a Config never reveals a secret.
 //
 // # Keys
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -78,9 +79,8 @@ func setKeys(tree map[string]any) map[string]bool {
 
 // source returns the environment variable or the file that sets a key, or "config" if no file was read.
 func (c Config) source(field string) string {
-	key, _, _ := strings.Cut(field, "[") // the items of a list share one variable
-	if os.Getenv(envName(key)) != "" && schema().leaves("")[key] != nil {
-		return "environment " + envName(key)
+	if variable := variableOf(field); os.Getenv(variable) != "" {
+		return "environment " + variable
 	}
 	return cmp.Or(c.file, "config")
 }
@@ -206,11 +206,15 @@ var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 var sectionVariable = regexp.MustCompile(`^DEDUP_(ROCKETMQ|KAFKA|STORE|DEFAULTS)_`)
 
 // checkVariables reports the DEDUP_ environment variables that match no configuration key. It only warns about those
-// that may belong to the user's own program.
+// that may belong to the user's own program, and about settings that end with a line break.
 func checkVariables(r *report) {
 	var known []string
-	for path := range schema().leaves("") {
+	for _, path := range slices.Sorted(maps.Keys(schema().leaves(""))) {
 		known = append(known, envName(path))
+		// The value is not trimmed, because the server may have been set up from the same Kubernetes Secret.
+		if value := os.Getenv(envName(path)); value != strings.TrimRight(value, "\r\n") {
+			r.warn(path, "the value ends with a line break, as echo adds one; remove it, unless the server expects it too")
+		}
 	}
 	slices.Sort(known)
 	entries := os.Environ()

@@ -100,6 +100,92 @@ environment DEDUP_ROCKETMQ_TLS: rocketmq.tls: "yes": must be true or false
 environment DEDUP_STORE_REDIS_DB: store.redis.db: "zero": must be an integer`)
 }
 
+func TestAPlaceholderIsRejectedInEverySource(t *testing.T) {
+	const problem = "contains a placeholder such as ${NAME} or $(NAME), which is not expanded; "
+	for _, c := range []struct{ key, value string }{
+		{"application", "${APP}"},
+		{"application", "billing-${app.env}-1"},
+		{"application", "${APP:hunter2}"},
+		{"application", "${APP:-hunter2}"},
+		{"application", "${APP:?is required}"},
+		{"application", "${APP:}"},
+		{"application", "$(APP)"},
+		{"rocketmq.group", "${rocketmq.consumer-group}"},
+		{"rocketmq.name_servers", "${NAMESRV:a:1,b:1}"},
+		{"store.redis.db", "${DB}"},
+		{"store.redis.password_file", "$(SECRETS)/redis"},
+		{"store.redis.password", "${hunter2}"},
+		{"store.redis.password", "$(hunter2)\n"},
+		{"store.redis.password", "${PASSWORD:${OTHER:hunter2}}"},
+		{"defaults.lease", "${LEASE:30}s"},
+	} {
+		t.Run(c.key+"="+c.value, func(t *testing.T) {
+			variable := "DEDUP_" + strings.ToUpper(strings.ReplaceAll(c.key, ".", "_"))
+			want := c.key + ": " + problem + "set " + variable + " to the actual value"
+			v := newViper(t, write(t, "c.yaml", minimal))
+			v.Set(c.key, c.value)
+			_, inViper := config.FromViper(v, "")
+			file := filepath.Join(t.TempDir(), "c.yaml")
+			if err := v.WriteConfigAs(file); err != nil {
+				t.Fatal(err)
+			}
+			_, inFile := config.Load(file)
+			t.Setenv(variable, c.value)
+			_, inVariable := config.Load(write(t, "c.yaml", minimal))
+			for _, err := range []error{inViper, inFile, inVariable} {
+				if _, got, _ := strings.Cut(fmt.Sprint(err), ": "); got != want {
+					t.Errorf("got  %v\nwant %s", err, want)
+				}
+			}
+		})
+	}
+	wantProblem(t, with("topics: [{name: orders, key: keys, tags: 'paid || ${ORDER_TAGS}'}]"),
+		"topics[0].tags: "+problem+"write the actual value instead")
+	wantProblem(t, with("topics: [{name: orders, key: keys, same_key_as: [body, 'json:$(OLD)']}]"),
+		"topics[0].same_key_as[1]: "+problem+"write the actual value instead")
+	wantProblem(t, with("store: {redis: {addrs: ['${REDIS}:6379']}}"),
+		"store.redis.addrs[0]: "+problem+"set DEDUP_STORE_REDIS_ADDRS to the actual value")
+}
+
+func TestAVariableOverridesAPlaceholder(t *testing.T) {
+	t.Setenv("DEDUP_APPLICATION", "billing")
+	t.Setenv("DEDUP_STORE_REDIS_ADDRS", "a:1")
+	t.Setenv("DEDUP_STORE_REDIS_PASSWORD", "hunter2")
+	c := load(t, with("store: {redis: {addrs: ['${A}', '${B}'], password: '${PASSWORD}'}}\napplication: ${APP}"))
+	if got := fmt.Sprint(c.Application, c.Store.Redis.Addrs, c.Store.Redis.Password.Reveal()); got != "billing[a:1]hunter2" {
+		t.Errorf("got %s, want the values of the variables", got)
+	}
+}
+
+func TestOtherTextWithADollarSignIsKept(t *testing.T) {
+	for _, c := range []struct{ prefix, password string }{
+		{"a$b:", "x${A}"}, {"$:", "${A}x"}, {"$(1):", "${A:b}x${C}"}, {"$A:", "$(A)$(B)"}, {"${:", "${a#b}"},
+	} {
+		t.Setenv("DEDUP_STORE_REDIS_PREFIX", c.prefix)
+		t.Setenv("DEDUP_STORE_REDIS_PASSWORD", c.password)
+		if got := load(t, minimal).Store.Redis; got.Prefix != c.prefix || got.Password.Reveal() != c.password {
+			t.Errorf("got %q and %q, want %+v", got.Prefix, got.Password.Reveal(), c)
+		}
+	}
+}
+
+func TestALineBreakAtTheEndOfAVariableIsKeptWithAWarning(t *testing.T) {
+	t.Setenv("DEDUP_STORE_REDIS_USERNAME", "ann\r")
+	t.Setenv("DEDUP_STORE_REDIS_PASSWORD", "hunter2\n")
+	t.Setenv("DEDUP_STORE_REDIS_PREFIX", "a\nb")
+	t.Setenv("DEDUP_KEY", "A42\n") // dedupctl sets it for its commands
+	c := load(t, minimal)
+	const text = "the value ends with a line break, as echo adds one; remove it, unless the server expects it too"
+	want := "environment DEDUP_STORE_REDIS_PASSWORD: store.redis.password: " + text + "\n" +
+		"environment DEDUP_STORE_REDIS_USERNAME: store.redis.username: " + text
+	if got := config.Problems(c.Warnings()).Error(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	if got := c.Store.Redis.Password.Reveal(); got != "hunter2\n" {
+		t.Errorf("got the password %q, want it with its line break", got)
+	}
+}
+
 // YAML reads 010 as 8, and drops the zeros of 000: https://github.com/spf13/viper/issues/1289
 func TestANumberWithALeadingZeroIsRejected(t *testing.T) {
 	for _, value := range []string{"db: 010", "db: +0_10", "db: 09", `db: !!int "010"`, "password: 0123", "username: 000"} {
@@ -137,9 +223,9 @@ func TestSecretsFromFiles(t *testing.T) {
 	put(strings.Repeat("x", 64<<10+1))
 	wants(fmt.Sprintf("%q: larger than 65536 bytes", secret))
 
-	put(" hunter2 \r\n")
+	put(" ${hunter2} \r\n")
 	c, err := config.Load(file)
-	if err != nil || c.Store.Redis.Password.Reveal() != " hunter2 " {
+	if err != nil || c.Store.Redis.Password.Reveal() != " ${hunter2} " {
 		t.Errorf("got %q, %v, want the file without its line end", c.Store.Redis.Password.Reveal(), err)
 	}
 	t.Setenv("DEDUP_STORE_REDIS_PASSWORD", "other")
