@@ -17,12 +17,14 @@ import (
 // FromViper is like [Load], but takes the settings from a section of v, such as "dedup" or "services.billing". The
 // section "" is the top level. FromViper does not change v, and v must not be changed during the call.
 //
-// Each key gets the value that v.Get returns, whether that comes from a file in any format, a configuration server, a
-// flag or a variable. DEDUP_ variables override those values. It is an error if the section is missing or has an
+// Each key gets the value that v.Get returns, whether that comes from a YAML, JSON or TOML file, a configuration
+// server, a flag or a variable. A bound flag's default counts as a setting, so an empty list flag for kafka.retries
+// turns the retries off. DEDUP_ variables override those values. It is an error if the section is missing or has an
 // unknown key, or if a variable or flag that is named like a section hides one of its keys.
 //
-// Relative paths are resolved against the directory of v.ConfigFileUsed, which is the file that v read last, or else
-// the working directory. Do not pass the result of v.Sub, which has no file and no flags.
+// Use absolute paths. Relative ones are resolved against the directory of v.ConfigFileUsed, or else the working
+// directory, and v forgets its file when it searches for another that does not exist. A relative SQLite path can then
+// open an empty database. Do not pass the result of v.Sub, which has no file and no flags.
 //
 // The key topics is one list, and only AutomaticEnv can override a setting inside it. v.Get, and so FromViper, does not
 // find a key that is also an alias, or a dotted key inside a map that came from Set, SetDefault or a remote provider.
@@ -62,7 +64,7 @@ func newViperSection(v *viper.Viper, section string) viperSection {
 // keys without a value, hidden keys, and values that only AutomaticEnv provides.
 func (s viperSection) read() (map[string]any, error) {
 	values := map[string]any{}
-	for _, key := range s.v.AllKeys() {
+	for _, key := range s.allKeys() {
 		if name, inSection := strings.CutPrefix(key, s.prefix); inSection {
 			values[strings.ReplaceAll(name, s.delimiter, ".")] = normalize(s.v.Get(key))
 		}
@@ -90,6 +92,17 @@ func (s viperSection) read() (map[string]any, error) {
 		}
 	}
 	return tree, nil
+}
+
+// allKeys is like viper's AllKeys, but also returns the keys of a section inside a list, such as "consumers.0".
+func (s viperSection) allKeys() []string {
+	keys := s.v.AllKeys()
+	if section := s.v.Sub(strings.TrimSuffix(s.prefix, s.delimiter)); section != nil {
+		for _, key := range section.AllKeys() {
+			keys = append(keys, s.prefix+key)
+		}
+	}
+	return keys
 }
 
 func (s viperSection) fullKey(key string) string {

@@ -199,6 +199,34 @@ func TestFromViperDropsNothingSilently(t *testing.T) {
 	}
 }
 
+func TestFromViperChecksASectionInsideAList(t *testing.T) {
+	t.Setenv("REDIS_PASSWORD", "hunter2")
+	for name, c := range map[string]struct{ more, bound, want string }{
+		"valid settings":             {more: "defaults: {Retention: 72h}", want: "72h0m0s"},
+		"a dotted key":               {more: "defaults.retention: 72h", want: "72h0m0s"},
+		"an unknown key":             {more: "defaults: {retension: 72h}", want: "defaults.retension: unknown key"},
+		"an unknown section":         {more: "default: {retention: 72h}", want: "default: unknown key"},
+		"a value as a section":       {more: "defaults: 72h", want: "defaults: must be a section"},
+		"another key has a variable": {"default: {retention: 72h}", "store.redis.password", "default: unknown key"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			item := strings.ReplaceAll(minimal+c.more, "\n", "\n    ")
+			v := newViper(t, write(t, "c.yaml", "consumers:\n  - {other: 1}\n  -"+item))
+			if c.bound != "" {
+				v.MustBindEnv("consumers.1."+c.bound, "REDIS_PASSWORD")
+			}
+			loaded, err := config.FromViper(v, "consumers.1")
+			got := loaded.Defaults.Retention.String()
+			if err != nil {
+				got = err.Error()
+			}
+			if !strings.Contains(got, c.want) {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
 func TestFromViperReportsAMissingSection(t *testing.T) {
 	v := newViper(t, write(t, "c.yaml", inSection(minimal)))
 	for _, section := range []string{"dedupe", "ded", "http.port"} {
