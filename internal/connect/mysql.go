@@ -123,7 +123,7 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 // rejectedDSN turns the driver's error about a DSN into a configuration problem. It keeps only messages that do not
 // quote the DSN, which contains the password.
 func rejectedDSN(err error) error {
-	text := "the driver cannot parse the DSN; check its parameter values"
+	text := cmp.Or(mysqldsn.Explain(err), "the driver cannot parse the DSN; check its parameter values")
 	if reason, ok := strings.CutPrefix(err.Error(), "invalid DSN: "); ok {
 		text = reason
 	}

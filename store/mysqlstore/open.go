@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/mysqldsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
@@ -57,6 +58,9 @@ func (s *Store) Close() error {
 
 func openDB(dsn string) (*sql.DB, error) {
 	c, err := mysql.ParseDSN(dsn)
+	if reason := mysqldsn.Explain(err); reason != "" {
+		return nil, errors.New("mysqlstore: open: " + reason)
+	}
 	if err != nil || dsn == "" {
 		return nil, errDSN
 	}

@@ -34,10 +34,15 @@ func TestOpenCreatesTheTableAndCloseClosesOnlyItsOwnPool(t *testing.T) {
 
 func TestOpenDoesNotQuoteAMalformedDSN(t *testing.T) {
 	t.Parallel()
-	for _, dsn := range []string{"", "root:secret/orders", "root@tcp(db)/orders?parseTime=secret"} {
+	for dsn, want := range map[string]string{
+		"":                                      "malformed",
+		"root:secret/orders":                    "malformed",
+		"root@tcp(db)/orders?parseTime=secret":  "malformed",
+		"root@tcp(db)/orders?loc=Asia%2Fsecret": "time zone is unknown; check its name, and install tzdata",
+	} {
 		_, err := mysqlstore.Open(t.Context(), dsn, mysqlstore.Options{})
-		if err == nil || !strings.Contains(err.Error(), "malformed") || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%q: got %v, want an error without the secret", dsn, err)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: got %v, want an error with %q and without the secret", dsn, err, want)
 		}
 	}
 }

@@ -170,6 +170,9 @@ func TestDatabasesThatDoNotFit(t *testing.T) {
 		{"a DSN that turns autocommit off", "store.mysql: .*autocommit", func(m *config.MySQL) {
 			*m = withDSN(*m, "root@tcp("+m.Address+")/dedup?autocommit=0")
 		}},
+		{"a DSN with an unknown time zone", "config: store.mysql.dsn: .*time zone is unknown.*tzdata", func(m *config.MySQL) {
+			*m = withDSN(*m, "root@tcp("+m.Address+")/dedup?loc="+secret)
+		}},
 		{"a DSN with an unknown parameter", "store.mysql: .*Unknown system variable", func(m *config.MySQL) {
 			*m = withDSN(*m, "root@tcp("+m.Address+")/dedup?no_such_variable=1")
 		}},

@@ -254,6 +254,15 @@ func TestSentinels(t *testing.T) {
 	wrongPassword.Store.Redis.Sentinel.Password = secret + "!"
 	fails(t, wrongPassword, "store.redis.sentinel.password")
 
+	fails(t, at(set.Replica.Addr()), "store.redis.addrs: .*replica")
+
+	unnamed := at(set.Sentinels[0].Addr())
+	unnamed.Store.Redis.Password = secret
+	for db := range 2 { // With a database other than 0, the client's first command is SELECT.
+		unnamed.Store.Redis.DB = db
+		fails(t, unnamed, "store.redis.sentinel.master_name")
+	}
+
 	absent := c
 	absent.Store.Redis.Addrs = []string{"127.0.0.1:1"}
 	failsWithin(t, 2*time.Second, absent, "store.redis: ")

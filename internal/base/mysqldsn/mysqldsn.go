@@ -1,4 +1,5 @@
-// Package mysqldsn parses lists of MySQL DSNs, such as a list of shards, without linking the driver.
+// Package mysqldsn parses lists of MySQL DSNs, such as a list of shards, and explains errors about a DSN. It does not
+// link the driver.
 package mysqldsn
 
 import (
@@ -25,4 +26,13 @@ func Split(list string) (all []string) {
 		}
 	}
 	return all
+}
+
+// Explain returns the cause and the remedy if the driver has rejected a DSN because its time zone is unknown, and ""
+// for any other error. The text contains no part of the DSN.
+func Explain(err error) string {
+	if err == nil || !strings.HasPrefix(err.Error(), "unknown time zone ") { // time.LoadLocation has no error type.
+		return ""
+	}
+	return "the DSN's time zone is unknown; check its name, and install tzdata or import the Go package time/tzdata"
 }
