@@ -3,6 +3,7 @@ package kafkalistener
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
@@ -36,6 +37,30 @@ func TestARecordBlocksOnlyIfALaterOneWaitsForIt(t *testing.T) {
 		s.add(items)
 		if got := items[0].WaitsFor(consumer.Position{}); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// The tests in test/kafka cannot cover this, because kfake gives all partitions of a topic the same replica count.
+func TestTheReplicationFactorIgnoresAReassignment(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas map[string][]int // the count of each partition, by topic
+		want     int
+	}{
+		"a partition has extra replicas": {map[string][]int{"orders": {2, 4, 2}}, 2},
+		"another topic has more":         {map[string][]int{"orders": {4, 2}, "refunds": {3, 3}}, 3},
+		"no topic exists":                {nil, 0},
+	} {
+		found := kadm.TopicDetails{}
+		for topic, counts := range c.replicas {
+			partitions := kadm.PartitionDetails{}
+			for i, n := range counts {
+				partitions[int32(i)] = kadm.PartitionDetail{Replicas: make([]int32, n)}
+			}
+			found[topic] = kadm.TopicDetail{Partitions: partitions}
+		}
+		if got := replicationFactor(found, "orders", "refunds"); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 }

@@ -170,7 +170,7 @@ func factorsToTry(ctx context.Context, admin *kadm.Client, topic string, replica
 	switch {
 	case reported >= replicas:
 		return []int{clusterDefault}
-	case reported < 1 && replicas == 2: // The default is unknown, and is often 3.
+	case replicas == 2: // The cluster's min.insync.replicas is often 2, even if its default factor is 1.
 		return []int{3, 2, clusterDefault}
 	}
 	return []int{replicas, clusterDefault}

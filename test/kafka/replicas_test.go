@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
@@ -146,7 +147,9 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 		"the default is hidden":          {topicRules{defaultFactor: 1, hidesDefault: true}, 3, 3, nil},
 		"the hidden default is higher":   {topicRules{defaultFactor: 3, hidesDefault: true}, 2, 3, nil},
 		"there are only two brokers":     {topicRules{defaultFactor: 1, hidesDefault: true, rejects: rejectsThree}, 2, 2, nil},
-		"the default is lower":           {topicRules{defaultFactor: 1}, 2, 2, nil},
+		"the default is 1":               {topicRules{defaultFactor: 1}, 2, 3, nil},
+		"the same with two brokers":      {topicRules{defaultFactor: 1, rejects: rejectsThree}, 2, 2, nil},
+		"the default is 2":               {topicRules{defaultFactor: 2}, 2, 2, nil},
 		"the quota is used up":           {topicRules{defaultFactor: 1, rejects: throttlesOnce}, 3, 3, nil},
 		"nothing is replicated":          {topicRules{defaultFactor: 1}, 1, 1, nil},
 		"only the default is":            {topicRules{defaultFactor: 2, hidesDefault: true}, 1, 2, nil},
@@ -195,13 +198,27 @@ func TestAnExistingTopicWithOneReplicaIsLoggedOnceAndNotChanged(t *testing.T) {
 	}
 }
 
+func TestTheDoctorsCommandForAMissingTopicHasAReplicationFactor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newReplicatedFixture(t, topicRules{defaultFactor: 1})
+		l, _ := r.listenerOf(kafkalistener.OrderNone, r.orders)
+		all := l.Broker(r.client).(diag.Examiner).Examine(t.Context())
+		for _, suffix := range []string{"-retry", "-dead"} {
+			want := "--create --topic " + r.group + suffix + " --replication-factor N"
+			if !slices.ContainsFunc(all, func(f diag.Finding) bool { return strings.Contains(f.Fix, want) }) {
+				t.Errorf("got %q, want a fix with %q", all, want)
+			}
+		}
+	})
+}
+
 func TestTheToolsRetryTopicGetsTheReplicasOfTheGroupsTopics(t *testing.T) {
 	for name, c := range map[string]struct {
 		payments, dead int16 // 0: missing
 		want           int
 	}{
 		"the subscribed topic":  {3, 1, 3},
-		"the dead-letter topic": {0, 2, 2},
+		"the dead-letter topic": {0, 3, 3},
 		"neither":               {0, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
