@@ -7,6 +7,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -16,7 +17,8 @@ import (
 
 func _(ctx context.Context, dsn string) {
 	saveOrder := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
-		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", m.GetKeys()); err != nil {
+		run, _ := dedup.FromContext(ctx)
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", run.Key.ID); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, "UPDATE stock SET items = items - 1 WHERE id = 7")
@@ -27,7 +29,7 @@ func _(ctx context.Context, dsn string) {
 	records, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{})
 	check(err)
 	defer records.Close()
-	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.Keys()})
+	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("order.no")})
 	check(err)
 	c, err := l.NewPushConsumer(consumer.WithNameServer([]string{"127.0.0.1:9876"}))
 	check(err)
