@@ -118,8 +118,8 @@ var placeholder = regexp.MustCompile(`\$\([A-Za-z_][\w.-]*\)|\$\{[A-Za-z_][\w.-]
 // errPlaceholder does not quote the placeholder, because its default may be a secret.
 var errPlaceholder = errors.New("contains a placeholder such as ${NAME} or $(NAME), which is not expanded")
 
-// hasPlaceholder reports whether a value contains a placeholder. A secret may contain any text, so it counts only if
-// it consists of nothing else.
+// hasPlaceholder reports whether a value contains a placeholder. A secret may contain any text, so it is rejected
+// only if the whole value is a placeholder.
 func hasPlaceholder(text string, isSecret bool) bool {
 	found := placeholder.FindString(text)
 	return found != "" && (!isSecret || found == strings.TrimSpace(text))

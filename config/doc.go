@@ -28,8 +28,8 @@
 // a warning.
 //
 // Placeholders are not expanded. A value that contains ${NAME}, ${NAME:default} or $(NAME) is an error, unless a
-// variable overrides it. A key template therefore cannot have a $ before a brace. A secret is rejected only if it is
-// nothing but a placeholder, and $NAME is ordinary text.
+// variable overrides it. A key template therefore cannot have a $ directly before a field, as in ${json:amount}. A
+// secret is rejected only if it is nothing but a placeholder, and $NAME is ordinary text.
 //
 // Put secrets in the environment, or in a file named by the corresponding _file key. Line breaks at the end of that
 // file are removed; at the end of a variable, they are kept and cause a warning. A database's entire DSN is treated as

@@ -206,14 +206,14 @@ var behindName = regexp.MustCompile(`(?s)[:\s].*`)
 var sectionVariable = regexp.MustCompile(`^DEDUP_(ROCKETMQ|KAFKA|STORE|DEFAULTS)_`)
 
 // checkVariables reports the DEDUP_ environment variables that match no configuration key. It only warns about those
-// that may belong to the user's own program, and about settings that end with a line break.
+// that may belong to the user's own program. It also warns if a known variable ends with a line break.
 func checkVariables(r *report) {
 	var known []string
 	for _, path := range slices.Sorted(maps.Keys(schema().leaves(""))) {
 		known = append(known, envName(path))
 		// The value is not trimmed, because the server may have been set up from the same Kubernetes Secret.
 		if value := os.Getenv(envName(path)); value != strings.TrimRight(value, "\r\n") {
-			r.warn(path, "the value ends with a line break, as echo adds one; remove it, unless the server expects it too")
+			r.warn(path, "the value ends with a line break, probably from echo; remove it, unless the server expects it too")
 		}
 	}
 	slices.Sort(known)

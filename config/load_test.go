@@ -175,7 +175,7 @@ func TestALineBreakAtTheEndOfAVariableIsKeptWithAWarning(t *testing.T) {
 	t.Setenv("DEDUP_STORE_REDIS_PREFIX", "a\nb")
 	t.Setenv("DEDUP_KEY", "A42\n") // dedupctl sets it for its commands
 	c := load(t, minimal)
-	const text = "the value ends with a line break, as echo adds one; remove it, unless the server expects it too"
+	const text = "the value ends with a line break, probably from echo; remove it, unless the server expects it too"
 	want := "environment DEDUP_STORE_REDIS_PASSWORD: store.redis.password: " + text + "\n" +
 		"environment DEDUP_STORE_REDIS_USERNAME: store.redis.username: " + text
 	if got := config.Problems(c.Warnings()).Error(); got != want {

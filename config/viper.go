@@ -18,9 +18,10 @@ import (
 // section "" is the top level. FromViper does not change v, and v must not be changed during the call.
 //
 // Each key gets the value that v.Get returns, whether that comes from a YAML, JSON or TOML file, a configuration
-// server, a flag or a variable. A bound flag's default counts as a setting, so an empty list flag for kafka.retries
-// turns the retries off. DEDUP_ variables override those values. It is an error if the section is missing or has an
-// unknown key, or if a variable or flag that is named like a section hides one of its keys.
+// server, a flag or a variable. DEDUP_ variables override those values. It is an error if the section is missing or has
+// an unknown key, or if a variable or flag that is named like a section hides one of its keys.
+//
+// A bound flag's default counts as a setting, so a kafka.retries flag that defaults to an empty list turns retries off.
 //
 // Use absolute paths. Relative ones are resolved against the directory of v.ConfigFileUsed, or else the working
 // directory, and v forgets its file when it searches for another that does not exist. A relative SQLite path can then

@@ -100,7 +100,8 @@ var redisHints = []hint{
 		"sentinel.master_name", "the sentinels do not recognize this master"},
 	{hasText("unknown command 'eval", "unknown command `eval", "unknown command 'select", "unknown command `select"),
 		"sentinel.master_name", "if the server is a sentinel, set this to the name of its master"},
-	{hasText("READONLY "), "addrs", "the server is a replica: list the master, or the sentinels with sentinel.master_name"},
+	{hasText("READONLY "), "addrs", "the server is a replica: list the master, or list the sentinels and set " +
+		"sentinel.master_name"},
 	{redisProblem("maxmemory-policy"), "allow_eviction", "the server may drop records when its memory is full"},
 	{redisProblem("INFO"), "no_info", "set this to true for a server that does not support INFO"},
 	{redisProblem("client"), "cluster", "the server belongs to a cluster: set this to true"},
