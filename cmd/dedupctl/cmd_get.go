@@ -214,11 +214,11 @@ func (g *getCommand) followReplays(ctx context.Context, op *operator, entries []
 	if !anySent || g.timeout == 0 || op.session.whyNoBroker() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.timeout)
-	defer cancel()
 	if err := op.session.openBroker(ctx); err != nil {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
 	if a, err := op.admin(ctx); err == nil {
 		a.FollowReplays(ctx, entries)
 	}

@@ -139,11 +139,11 @@ func printOpenDeadLetters(ctx context.Context, op *operator, list messageList) {
 }
 
 func (g *getCommand) search(ctx context.Context, op *operator, k store.Key) ([]inspect.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, g.timeout)
-	defer cancel()
-	if err := op.session.openBroker(ctx); err != nil {
+	if err := op.session.openBroker(ctx); err != nil { // Its DNS lookups must not use up the timeout.
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
 	// The broker knows the topics and retries of this consumer only.
 	op.session.application = op.session.config.KeyApplication()
 	a, err := op.admin(ctx)
