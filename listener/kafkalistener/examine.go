@@ -108,7 +108,8 @@ func (b *groupBroker) examineOwnTopics(ctx context.Context, found kadm.TopicDeta
 		case !found.Has(name):
 			f = diag.Found("topic", "%s does not exist", name).
 				If(true, diag.Warning, "failed records are sent to this topic", "start a consumer, or "+createTopic+name+
-					" --replication-factor N, where N is the highest factor of the subscribed topics")
+					" --replication-factor N, where N is the highest factor of the subscribed topics, but 3 instead of 2 if "+
+					"there are enough brokers")
 		case denies(found[name].AuthorizedOperations, kadm.OpWrite):
 			f = diag.Found("topic", "the user is not authorized to write to %s", name).
 				If(true, diag.Problem, blocks, "grant Write permission on the topic")

@@ -204,7 +204,8 @@ func TestTheDoctorsCommandForAMissingTopicHasAReplicationFactor(t *testing.T) {
 		l, _ := r.listenerOf(kafkalistener.OrderNone, r.orders)
 		all := l.Broker(r.client).(diag.Examiner).Examine(t.Context())
 		for _, suffix := range []string{"-retry", "-dead"} {
-			want := "--create --topic " + r.group + suffix + " --replication-factor N"
+			want := "--create --topic " + r.group + suffix + " --replication-factor N, where N is the highest factor of the " +
+				"subscribed topics, but 3 instead of 2"
 			if !slices.ContainsFunc(all, func(f diag.Finding) bool { return strings.Contains(f.Fix, want) }) {
 				t.Errorf("got %q, want a fix with %q", all, want)
 			}
