@@ -25,7 +25,7 @@ func TestAFirstStartCommitsTheOffsetsThatTheUserAsksFor(t *testing.T) {
 		log    []string
 	}{
 		"from the first offset": {consumer.ConsumeFromFirstOffset, fakeQueue{oldest: 2, end: 9}, 2, nil},
-		"from the last offset":  {consumer.ConsumeFromLastOffset, fakeQueue{oldest: 2, end: 9}, 9, []string{"skipped=7\n"}},
+		"from the last offset":  {consumer.ConsumeFromLastOffset, fakeQueue{oldest: 8, end: 9}, 9, []string{"skipped=1\n"}},
 		"no message is left":    {consumer.ConsumeFromLastOffset, fakeQueue{oldest: 9, end: 9}, 9, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
