@@ -111,9 +111,9 @@ func (m *mismatch) Error() string { return m.value + ": " + m.want }
 // secretLine matches a value that includes the next line's password because of wrong indentation or quotes.
 var secretLine = regexp.MustCompile(`\s"?(password|secret_key|dsn)"?\s*[:=]`)
 
-// placeholder matches $(NAME) as in Kubernetes, and ${NAME} as in Spring and Compose. The latter may have a default or
-// another modifier, as in ${NAME:dev} or ${NAME:-${OTHER}}.
-var placeholder = regexp.MustCompile(`\$\([A-Za-z_][\w.-]*\)|\$\{[A-Za-z_][\w.-]*([:?+-]([^{}]|\{[^{}]*\})*)?\}`)
+// placeholder matches $(NAME) as in Kubernetes, and ${NAME} as in Spring and Compose. The braces may contain any text,
+// as in ${NAME:dev} or ${NAME:-${OTHER}}.
+var placeholder = regexp.MustCompile(`\$\([A-Za-z_][\w.-]*\)|\$\{([^{}]|\{[^{}]*\})+\}`)
 
 // errPlaceholder does not quote the placeholder, because its default may be a secret.
 var errPlaceholder = errors.New("contains a placeholder such as ${NAME} or $(NAME), which is not expanded")

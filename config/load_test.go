@@ -108,7 +108,8 @@ func TestAPlaceholderIsRejectedInEverySource(t *testing.T) {
 		{"application", "${APP:hunter2}"},
 		{"application", "${APP:-hunter2}"},
 		{"application", "${APP:?is required}"},
-		{"application", "${APP:}"},
+		{"application", "${apps[0]}"},
+		{"application", "${应用}"},
 		{"application", "$(APP)"},
 		{"rocketmq.group", "${rocketmq.consumer-group}"},
 		{"rocketmq.name_servers", "${NAMESRV:a:1,b:1}"},
@@ -159,7 +160,7 @@ func TestAVariableOverridesAPlaceholder(t *testing.T) {
 
 func TestOtherTextWithADollarSignIsKept(t *testing.T) {
 	for _, c := range []struct{ prefix, password string }{
-		{"a$b:", "x${A}"}, {"$:", "${A}x"}, {"$(1):", "${A:b}x${C}"}, {"$A:", "$(A)$(B)"}, {"${:", "${a#b}"},
+		{"a$b:", "x${A}"}, {"$:", "${A}x"}, {"$(1):", "${A:b}x${C}"}, {"$A:", "$(A)$(B)"}, {"${:", "$(a#b)"},
 	} {
 		t.Setenv("DEDUP_STORE_REDIS_PREFIX", c.prefix)
 		t.Setenv("DEDUP_STORE_REDIS_PASSWORD", c.password)

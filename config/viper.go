@@ -29,6 +29,7 @@ import (
 //
 // The key topics is one list, and only AutomaticEnv can override a setting inside it. v.Get, and so FromViper, does not
 // find a key that is also an alias, or a dotted key inside a map that came from Set, SetDefault or a remote provider.
+// In a section inside a list, such as "consumers.0", calling v.Set for one key hides the file's unknown keys.
 func FromViper(v *viper.Viper, section string) (Config, error) {
 	if v == nil {
 		return load("", nil, errors.New("the viper is nil: pass your service's viper and the name of the section"))

@@ -209,21 +209,22 @@ func TestFromViperChecksASectionInsideAList(t *testing.T) {
 		"a value as a section":       {more: "defaults: 72h", want: "defaults: must be a section"},
 		"another key has a variable": {"default: {retention: 72h}", "store.redis.password", "default: unknown key"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			item := strings.ReplaceAll(minimal+c.more, "\n", "\n    ")
-			v := newViper(t, write(t, "c.yaml", "consumers:\n  - {other: 1}\n  -"+item))
+		for _, delimiter := range []string{".", "::"} {
+			key := func(name string) string { return strings.ReplaceAll(name, ".", delimiter) }
+			item := strings.ReplaceAll(minimal+key(c.more), "\n", "\n    ")
+			v := newViper(t, write(t, "c.yaml", "consumers:\n  - {other: 1}\n  -"+item), viper.KeyDelimiter(delimiter))
 			if c.bound != "" {
-				v.MustBindEnv("consumers.1."+c.bound, "REDIS_PASSWORD")
+				v.MustBindEnv(key("consumers.1."+c.bound), "REDIS_PASSWORD")
 			}
-			loaded, err := config.FromViper(v, "consumers.1")
+			loaded, err := config.FromViper(v, key("consumers.1"))
 			got := loaded.Defaults.Retention.String()
 			if err != nil {
 				got = err.Error()
 			}
 			if !strings.Contains(got, c.want) {
-				t.Errorf("got %s, want %s", got, c.want)
+				t.Errorf("%s, delimiter %q: got %s, want %s", name, delimiter, got, c.want)
 			}
-		})
+		}
 	}
 }
 
