@@ -164,6 +164,10 @@ func interruptedFirstStart(f *brokertest.Fixture, d *driver) {
 	f.AwaitRuns(0, old...)
 	f.WantNoReset()
 	// The last interrupted start warns, too. It has committed every offset, and cannot know whether its marker was saved.
+	if d.on == v4 { // It counts the deleted message of each queue that has an offset, because 4.9 reports it as the oldest.
+		wantSkipped(f, len(old)+2, len(old)+3)
+		return
+	}
 	wantSkipped(f, len(old), len(old))
 }
 
