@@ -249,7 +249,7 @@ func (g GroupClient) storeOffsets(
 	}
 	if first {
 		for _, q := range queues { // This includes the offsets that an interrupted first start has committed.
-			done.Skipped += offsets[q.Queue] - q.Oldest
+			done.Skipped += max(offsets[q.Queue]-q.Oldest, 0)
 		}
 	}
 	if first && len(done.Resets) == 0 {
