@@ -54,7 +54,6 @@ func TestACallWaitsForTheLockNoLongerThanBusyTimeout(t *testing.T) {
 }
 
 func TestACallCanceledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
-	t.Parallel()
 	entered := make(chan struct{})
 	goOn := make(chan struct{})
 	sqlite.MustRegisterScalarFunction("wait_for_the_test", 0,
@@ -63,6 +62,7 @@ func TestACallCanceledWhileItIsAppliedHasAnUnknownOutcome(t *testing.T) {
 			<-goOn
 			return int64(0), nil
 		})
+	t.Parallel() // It comes after the registration, which would race with other tests that open a connection.
 	path := filepath.Join(t.TempDir(), "dedup.db")
 	s := open(t, path, sqlitestore.Options{})
 	execute(t, connect(t, path), `CREATE TRIGGER slow BEFORE INSERT ON dedup_record BEGIN SELECT wait_for_the_test(); END`)
