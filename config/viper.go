@@ -96,12 +96,16 @@ func (s viperSection) read() (map[string]any, error) {
 	return tree, nil
 }
 
-// allKeys is like viper's AllKeys, but also returns the keys of a section inside a list, such as "consumers.0".
+// allKeys is like viper's AllKeys, but also returns the keys of a section inside a list, such as "consumers.0". It adds
+// no key whose value is hidden, as by a flag for a parent section, because its nil would replace the parent's value.
 func (s viperSection) allKeys() []string {
 	keys := s.v.AllKeys()
 	if section := s.v.Sub(strings.TrimSuffix(s.prefix, s.delimiter)); section != nil {
 		for _, key := range section.AllKeys() {
-			keys = append(keys, s.prefix+key)
+			hidden := section.InConfig(key) && s.v.Get(s.prefix+key) == nil
+			if !hidden {
+				keys = append(keys, s.prefix+key)
+			}
 		}
 	}
 	return keys

@@ -199,12 +199,37 @@ func TestFromViperDropsNothingSilently(t *testing.T) {
 	}
 }
 
+func TestFromViperKeepsDefaultsBelowAFlagThatIsNotPassed(t *testing.T) {
+	for name, c := range map[string]struct{ more, flag, want string }{
+		"a subsection":        {"defaults: {retention: 72h}", "dedup.defaults", "72h0m0s"},
+		"a nested subsection": {"defaults: {retention: 72h}", "dedup.store", "72h0m0s"},
+		"an unknown key":      {"defaults: {retension: 72h}", "dedup.defaults", "defaults.retension: unknown key"},
+	} {
+		v := viper.New()
+		v.SetDefault("dedup", newViper(t, write(t, "c.yaml", minimal+c.more)).AllSettings())
+		_ = v.BindFlagValue(c.flag, unchangedFlag{}) // It fails only for nil.
+		if got := retentionOrError(v, "dedup"); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// retentionOrError returns the default retention that FromViper finds in a section, or the text of its error.
+func retentionOrError(v *viper.Viper, section string) string {
+	c, err := config.FromViper(v, section)
+	if err != nil {
+		return err.Error()
+	}
+	return c.Defaults.Retention.String()
+}
+
 func TestFromViperChecksASectionInsideAList(t *testing.T) {
 	t.Setenv("REDIS_PASSWORD", "hunter2")
 	for name, c := range map[string]struct{ more, bound, want string }{
 		"valid settings":             {more: "defaults: {Retention: 72h}", want: "72h0m0s"},
 		"a dotted key":               {more: "defaults.retention: 72h", want: "72h0m0s"},
 		"an unknown key":             {more: "defaults: {retension: 72h}", want: "defaults.retension: unknown key"},
+		"the same without a value":   {more: "defaults: {retension: }", want: "defaults.retension: unknown key"},
 		"an unknown section":         {more: "default: {retention: 72h}", want: "default: unknown key"},
 		"a value as a section":       {more: "defaults: 72h", want: "defaults: must be a section"},
 		"another key has a variable": {"default: {retention: 72h}", "store.redis.password", "default: unknown key"},
@@ -216,12 +241,7 @@ func TestFromViperChecksASectionInsideAList(t *testing.T) {
 			if c.bound != "" {
 				v.MustBindEnv(key("consumers.1."+c.bound), "REDIS_PASSWORD")
 			}
-			loaded, err := config.FromViper(v, key("consumers.1"))
-			got := loaded.Defaults.Retention.String()
-			if err != nil {
-				got = err.Error()
-			}
-			if !strings.Contains(got, c.want) {
+			if got := retentionOrError(v, key("consumers.1")); !strings.Contains(got, c.want) {
 				t.Errorf("%s, delimiter %q: got %s, want %s", name, delimiter, got, c.want)
 			}
 		}
