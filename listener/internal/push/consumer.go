@@ -256,8 +256,9 @@ func (c *Consumer) prepare(
 	}
 	if prepared.Skipped > 0 {
 		c.log.Warn("dedup: the group has no offsets for this topic, so it skips the existing messages (the count includes "+
-			"any that were already handled); if the group is not new, stop the consumers, and use mqadmin resetOffsetByTime "+
-			"to go back to just before the oldest unfinished message", "topic", topic, "skipped", prepared.Skipped)
+			"any that were already handled); if the group has read this topic before, stop the consumers, and use mqadmin "+
+			"resetOffsetByTime to go back to just before the oldest unfinished message",
+			"topic", topic, "skipped", prepared.Skipped)
 	}
 	if prepared.FirstOffsets != nil {
 		name := strings.TrimPrefix(topic, rmq.InNamespace(c.settings.Namespace, ""))
