@@ -14,6 +14,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -37,15 +38,24 @@ func TestASlowLookupOfOneNameServerLeavesTimeForTheSearch(t *testing.T) {
 
 	original := net.DefaultResolver
 	defer func() { net.DefaultResolver = original }()
-	outlastTheSearch := sync.OnceFunc(func() { time.Sleep(11 * time.Second) })
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		outlastTheSearch()
-		return nil, os.ErrDeadlineExceeded
-	}}
-
-	var stdout, stderr strings.Builder
-	run(t.Context(), []string{"get", "billing:orders::A1", "--body", "--timeout", "10s", "-c", file}, nil, &stdout, &stderr, nil)
-	if !strings.Contains(stdout.String(), "seven apples") {
-		t.Errorf("got\n%s%s\nwant the message from the other name server", &stdout, &stderr)
+	wantOutput := func(command string, firstLookup time.Duration, want string) {
+		t.Helper()
+		delay := sync.OnceFunc(func() { time.Sleep(firstLookup) })
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+			delay()
+			return nil, os.ErrDeadlineExceeded
+		}}
+		var stdout, stderr strings.Builder
+		run(t.Context(), append(strings.Fields(command), "-c", file), nil, &stdout, &stderr, nil)
+		if !strings.Contains(stdout.String(), want) {
+			t.Errorf("%s: got\n%s%s\nwant %q", command, &stdout, &stderr, want)
+		}
 	}
+	const get = "get billing:orders::A1 --body --timeout 10s"
+	wantOutput(get, 11*time.Second, "seven apples")
+
+	// If a replay is pending, get opens the broker earlier, to find out whether that message is still waiting.
+	broker.RejectRequests(remoting.GetConnections, -1, remoting.SystemError) // The replay then needs no consumer.
+	wantOutput("replay billing:orders::A1 --force --wait 0 --yes --reason test", 0, "not yet run")
+	wantOutput(get, 11*time.Second, "not yet run\n")
 }

@@ -113,3 +113,13 @@ func TestAnExpiredCertificateIsReportedOnce(t *testing.T) {
 		t.Errorf("got %v, want one error", err)
 	}
 }
+
+// Redis 6 quotes a command with backticks, and later versions with apostrophes.
+func TestASentinelIsRecognizedInEveryRedisVersion(t *testing.T) {
+	for _, command := range []string{"`evalsha`", "`select`", "'evalsha'", "'select'"} {
+		err := ExplainRedis(errors.New("ERR unknown command "+command+", with args beginning with: "), false)
+		if want := "store.redis.sentinel.master_name: "; !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want it to start with %q", err, want)
+		}
+	}
+}

@@ -58,6 +58,17 @@ func TestSkippedMessagesAreLoggedOnceForEachTopic(t *testing.T) {
 	})
 }
 
+// A queue's oldest offset is above its end if the topic is deleted between the two requests.
+func TestAQueueWithAnInvalidRangeDoesNotHideSkippedMessages(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.broker.put(ordersTopic, markerID, fakeQueue{offset: rmq.MarkerStarting}) // A first start was interrupted.
+		m.broker.put(ordersTopic, 0, fakeQueue{offset: 25, oldest: 20, end: 0})
+		m.setQueue(fakeQueue{end: 9})
+		must(t, m.start())
+		m.wantLog(t, "an offset was out of range", "topic="+ordersTopic+" skipped=9\n")
+	})
+}
+
 func TestAConsumerStartsOnlyOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*member)
