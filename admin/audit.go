@@ -227,7 +227,7 @@ func (au *auditor) run(ctx context.Context) error {
 	return nil
 }
 
-// loadDeadLetters lets triage distinguish a dead letter from a pending message. The offset cannot, because an earlier
+// loadOpenDead lets triage distinguish a dead letter from a pending message. The offset cannot, because an earlier
 // message of the queue may hold it back.
 func (au *auditor) loadOpenDead(ctx context.Context) error {
 	list, err := status.ReadInventory(ctx, au.database, au.reader.application)

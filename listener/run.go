@@ -23,8 +23,9 @@ import (
 // start, and starts the consumer. While it runs, it detects lost records, saves statistics for dedupctl, and deletes
 // expired records.
 //
-// Run fails immediately if the store is unusable, a topic or the group does not exist, permission is denied, or a
-// topic's key setting has changed (see [key.Topic].SameKeyAs). It waits up to 30 seconds for each topic's brokers. If
+// Run fails immediately if the store is unusable, a topic or the group does not exist, the name servers list no master
+// for a topic, permission is denied, or a topic's key setting has changed (see [key.Topic].SameKeyAs). It does not wait
+// for a broker to come back, but a broker that does not respond can delay it by up to 30 seconds for each topic. If
 // startup fails, Run can be called again.
 //
 // When ctx is canceled, Run stops starting handlers, waits for the running ones to finish and be recorded, stops the

@@ -88,7 +88,7 @@ func memory(t *testing.T) *memstore.Store {
 	return s
 }
 
-// abandon claims a key as a process does that dies then.
+// abandon claims a key and never releases it, like a process that crashes.
 func abandon(t *testing.T, s store.Store, id string) {
 	t.Helper()
 	if v := take(t, s, id, store.NewOwner()); v.State != store.Claimed {
@@ -107,7 +107,7 @@ func take(t *testing.T, s store.Store, id string, token store.Owner) store.Claim
 	return v
 }
 
-// reconciler is one with the functions of w. It logs to o.Logger only.
+// reconciler returns a Reconciler that calls w's Verify and Retry. It discards its log unless o.Logger is set.
 func reconciler(t *testing.T, s store.Store, w *world, o reconcile.Options) *reconcile.Reconciler {
 	t.Helper()
 	o.Verifier = w.Verify

@@ -19,7 +19,7 @@ type chainChecker struct {
 	chainFigures
 }
 
-// chainFigures are what a chainJudge has counted.
+// chainFigures holds the counts of a chainChecker.
 type chainFigures struct {
 	shipRuns, shipFailed           int
 	deliveries                     int // to the second step
