@@ -66,12 +66,13 @@ func newViperSection(v *viper.Viper, section string) viperSection {
 // keys without a value, hidden keys, and values that only AutomaticEnv provides.
 func (s viperSection) read() (map[string]any, error) {
 	values := map[string]any{}
-	for _, key := range s.allKeys() {
+	known := append(slices.Sorted(maps.Keys(schema().leaves(""))), "topics")
+	for _, key := range s.allKeys(known) {
 		if name, inSection := strings.CutPrefix(key, s.prefix); inSection {
 			values[strings.ReplaceAll(name, s.delimiter, ".")] = normalize(s.v.Get(key))
 		}
 	}
-	for _, key := range append(slices.Sorted(maps.Keys(schema().leaves(""))), "topics") {
+	for _, key := range known {
 		_, listed := values[key]
 		if value := s.get(key); value != nil {
 			values[key] = value
@@ -96,14 +97,15 @@ func (s viperSection) read() (map[string]any, error) {
 	return tree, nil
 }
 
-// allKeys is like viper's AllKeys, but also returns the keys of a section inside a list, such as "consumers.0". It adds
-// no key whose value is hidden, as by a flag for a parent section, because its nil would replace the parent's value.
-func (s viperSection) allKeys() []string {
+// allKeys is like viper's AllKeys, but also returns the keys of a section inside a list, such as "consumers.0". It
+// leaves out a known key that a flag for a parent section hides, because that key's nil would replace its value in the
+// section. An unknown key always stays, so that it is reported.
+func (s viperSection) allKeys(known []string) []string {
 	keys := s.v.AllKeys()
 	if section := s.v.Sub(strings.TrimSuffix(s.prefix, s.delimiter)); section != nil {
 		for _, key := range section.AllKeys() {
 			hidden := section.InConfig(key) && s.v.Get(s.prefix+key) == nil
-			if !hidden {
+			if !hidden || !slices.Contains(known, strings.ReplaceAll(key, s.delimiter, ".")) {
 				keys = append(keys, s.prefix+key)
 			}
 		}

@@ -248,6 +248,15 @@ func TestFromViperChecksASectionInsideAList(t *testing.T) {
 	}
 }
 
+func TestFromViperReportsAnUnknownKeyThatAVariableHides(t *testing.T) {
+	t.Setenv("APP_CONSUMERS_0_DEFAULTS", "x")
+	item := strings.ReplaceAll(minimal+"defaults: {retension: 72h}", "\n", "\n    ")
+	v := newViper(t, write(t, "c.yaml", "consumers:\n  -"+item))
+	if got, want := retentionOrError(v, "consumers.0"), "defaults.retension: unknown key"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestFromViperReportsAMissingSection(t *testing.T) {
 	v := newViper(t, write(t, "c.yaml", inSection(minimal)))
 	for _, section := range []string{"dedupe", "ded", "http.port"} {
