@@ -25,8 +25,9 @@ import (
 //
 // Run fails immediately if the store is unusable, a topic or the group does not exist, the name servers list no master
 // for a topic, permission is denied, or a topic's key setting has changed (see [key.Topic].SameKeyAs). It does not wait
-// for a broker to come back. A broker that does not respond delays the start, and fails it if a topic has no other
-// broker. It can also fail the group's first start. If startup fails, Run can be called again.
+// for a broker to come back. A broker that does not respond delays the start, and fails it if none of the topic's
+// other brokers responds. It can also fail the group's first start on a topic. If startup fails, Run can be called
+// again.
 //
 // When ctx is canceled, Run stops starting handlers, waits for the running ones to finish and be recorded, stops the
 // consumer and returns nil. The rest of the group takes over immediately, and no retries are used up. If
