@@ -352,7 +352,8 @@ func saramaRecipe(ctx context.Context, r *benchRun) error {
 	client, err := sarama.NewClient([]string{r.kafka}, clients.SaramaConfig())
 	check(err)
 	defer client.Close()
-	saveDeadLetter := clients.KafkaGoDeadLetter([]string{r.kafka}, r.topic+"-dead")
+	saveDeadLetter, err := clients.SaramaDeadLetter([]string{r.kafka}, r.topic+"-dead")
+	check(err)
 	l, err := anylistener.New(r.group, r.store(), saveDeadLetter, anylistener.Options{
 		Topics: []key.Topic{{Name: r.topic, Key: key.JSON(benchkit.KeyPath)}},
 	})

@@ -30,6 +30,8 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 				"a member joins while a handler runs and loses nothing":      joinDuringRun,
 				"only a Reader lowers the offset of a partition it has lost": moveDuringPause,
 				"a dead letter has its topic, position and cause":            deadLetterHeaders,
+				"a dead letter has the record's key, value and headers":      deadLettersMatch,
+				"a handler's changes do not reach the dead letter":           changedDeadLettersMatch,
 			}
 			if client != "Reader" { // See TestAReaderRunsAbortedOrdersAndIsStoppedAtTheMarker.
 				scenarios["no aborted order runs"] = abortThenCommit

@@ -82,6 +82,9 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		for _, header := range r.Headers {
 			m.Headers[string(header.Key)] = string(header.Value)
 		}
+		if d.overwrite {
+			defer overwriteSarama(r)
+		}
 		return h(ctx, m)
 	}}
 	return l.Run(ctx, func(ctx context.Context) error {
@@ -95,7 +98,7 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, Timeout: time.Minute,
 		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	}
-	charge := func(ctx context.Context, r kafka.Message) error { return h(ctx, messageOf(r)) }
+	charge := d.kafkaGoHandler(h)
 	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, group, l, charge) })
 }
 
@@ -107,8 +110,17 @@ func withReader(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		IsolationLevel: kafka.ReadCommitted, Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	})
 	defer reader.Close()
-	charge := func(ctx context.Context, r kafka.Message) error { return h(ctx, messageOf(r)) }
+	charge := d.kafkaGoHandler(h)
 	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeReader(ctx, reader, l, charge) })
+}
+
+func (d *driver) kafkaGoHandler(h brokertest.Handler) clients.KafkaGoHandler {
+	return func(ctx context.Context, r kafka.Message) error {
+		if d.overwrite {
+			defer overwriteKafkaGo(r)
+		}
+		return h(ctx, messageOf(r))
+	}
 }
 
 func messageOf(r kafka.Message) brokertest.Message {
@@ -127,6 +139,7 @@ type driver struct {
 	kafka                  *kgo.Client
 	admin                  *kadm.Client
 	transactional          bool         // Send commits a transaction
+	overwrite              bool         // the handler changes its record
 	startOffset            int64        // for the Reader
 	started                atomic.Int64 // the number of clients so far
 	suspended              []*consumer  // the consumers that wait until Create has created their topic
@@ -251,6 +264,17 @@ func (d *driver) produce(producer *kgo.Client, t brokertest.Topic, messages []br
 }
 
 func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
+	for _, r := range d.records(t) {
+		m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
+		for _, h := range r.Headers {
+			m.Headers[h.Key] = string(h.Value)
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+func (d *driver) records(t brokertest.Topic) (all []*kgo.Record) {
 	starts, _ := d.admin.ListStartOffsets(d.t.Context(), d.Name(t)) // A missing topic has no ends.
 	n := 0
 	for p, end := range d.ends(t) {
@@ -264,13 +288,7 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	for len(all) < n {
-		for _, r := range c.PollFetches(ctx).Records() {
-			m := brokertest.Message{Body: r.Value, Headers: map[string]string{}}
-			for _, h := range r.Headers {
-				m.Headers[h.Key] = string(h.Value)
-			}
-			all = append(all, m)
-		}
+		all = append(all, c.PollFetches(ctx).Records()...)
 		d.must(ctx.Err())
 	}
 	return all
@@ -334,9 +352,19 @@ func (d *driver) awaitFailure() error {
 	return err
 }
 
+func (d *driver) deadLetterFunc() (anylistener.DeadLetterFunc, error) {
+	if d.client == "Sarama" {
+		return clients.SaramaDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters))
+	}
+	return clients.KafkaGoDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters)), nil
+}
+
 // run gives c a new listener and client, and waits until the listener is ready.
 func (d *driver) run(c *consumer, s store.Store, o brokertest.Options, h brokertest.Handler) error {
-	saveDeadLetter := clients.KafkaGoDeadLetter([]string{d.address}, d.Name(brokertest.DeadLetters))
+	saveDeadLetter, err := d.deadLetterFunc()
+	if err != nil {
+		return err
+	}
 	l, err := anylistener.New(d.group, s, saveDeadLetter, anylistener.Options{
 		Topics: []key.Topic{{Name: d.Name(brokertest.Orders), Fingerprint: o.Fingerprint}},
 		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,

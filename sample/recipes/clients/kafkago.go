@@ -155,7 +155,7 @@ func (p *partition) handle(ctx context.Context, r *kafka.Record) error {
 	}
 	m := anylistener.Message{
 		Topic: p.topic, Key: string(key), Body: value, Headers: map[string]string{},
-		ID: anylistener.KafkaID(p.ID, r.Offset, r.Time), NoMarkers: true,
+		ID: anylistener.KafkaID(p.ID, r.Offset, r.Time), NoMarkers: true, Source: cloneKafkaGo(key, r.Headers),
 	}
 	for _, header := range r.Headers {
 		m.Headers[header.Key] = string(header.Value)

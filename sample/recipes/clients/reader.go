@@ -1,10 +1,12 @@
 package clients
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log"
+	"slices"
 
 	"github.com/segmentio/kafka-go"
 
@@ -28,6 +30,7 @@ func ConsumeReader(ctx context.Context, reader *kafka.Reader, l *anylistener.Lis
 		}
 		m := anylistener.Message{Topic: r.Topic, Key: string(r.Key), Body: r.Value, Headers: map[string]string{}}
 		m.ID = anylistener.KafkaID(r.Partition, r.Offset, r.Time)
+		m.Source = cloneKafkaGo(r.Key, r.Headers)
 		for _, header := range r.Headers {
 			m.Headers[header.Key] = string(header.Value)
 		}
@@ -47,7 +50,28 @@ func KafkaGoDeadLetter(brokers []string, topic string) anylistener.DeadLetterFun
 		BatchSize: 1, BatchBytes: 100 << 20, Compression: kafka.Zstd,
 	}
 	return func(ctx context.Context, m anylistener.Message, cause error) error {
-		headers := anylistener.KafkaDeadLetterHeaders[kafka.Header](m, cause)
-		return dead.WriteMessages(ctx, kafka.Message{Key: []byte(m.Key), Value: m.Body, Headers: headers})
+		source, ok := m.Source.(kafkaGoSource)
+		if ok {
+			m.Headers = nil // The source has them all, in order.
+		} else {
+			source.key = []byte(m.Key)
+		}
+		headers := slices.Concat(source.headers, anylistener.KafkaDeadLetterHeaders[kafka.Header](m, cause))
+		return dead.WriteMessages(ctx, kafka.Message{Key: source.key, Value: m.Body, Headers: headers})
 	}
+}
+
+// kafkaGoSource keeps a nil key and repeated headers for the dead letter. Message.Key and Message.Headers lose them.
+type kafkaGoSource struct {
+	key     []byte
+	headers []kafka.Header
+}
+
+// cloneKafkaGo copies a record's key and headers, because the handler may change them.
+func cloneKafkaGo(key []byte, headers []kafka.Header) kafkaGoSource {
+	source := kafkaGoSource{key: bytes.Clone(key)}
+	for _, h := range headers {
+		source.headers = append(source.headers, kafka.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
+	}
+	return source
 }

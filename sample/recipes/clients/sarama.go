@@ -1,9 +1,11 @@
 package clients
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log"
+	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -17,7 +19,7 @@ type SaramaHandler struct {
 	Charge   func(context.Context, *sarama.ConsumerMessage) error
 }
 
-// SaramaConfig returns the settings that the consumer group needs.
+// SaramaConfig returns the settings that the consumer group needs. Add your TLS and SASL settings here.
 func SaramaConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Consumer.IsolationLevel = sarama.ReadCommitted // The default runs aborted orders.
@@ -64,6 +66,7 @@ func (h SaramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.
 	for r := range claim.Messages() {
 		m := anylistener.Message{Topic: r.Topic, Key: string(r.Key), Body: r.Value, Headers: map[string]string{}}
 		m.ID = anylistener.KafkaID(r.Partition, r.Offset, r.Timestamp)
+		m.Source = cloneSarama(r)
 		m.NoMarkers = true
 		m.HasBacklog = func() bool { return len(claim.Messages()) > 0 }
 		for _, header := range r.Headers {
@@ -76,4 +79,47 @@ func (h SaramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.
 		s.MarkMessage(r, "")
 	}
 	return nil
+}
+
+// SaramaDeadLetter returns a function for anylistener.New that writes dead letters to a topic. Call it once, because
+// its producer stays open until the process exits.
+func SaramaDeadLetter(brokers []string, topic string) (anylistener.DeadLetterFunc, error) {
+	config := SaramaConfig()
+	config.Metadata.AllowAutoTopicCreation = true
+	config.Producer.Return.Successes = true
+	config.Producer.RequiredAcks = sarama.WaitForAll // The default can lose a dead letter in a failover.
+	config.Producer.MaxMessageBytes = 99 << 20       // The default rejects a record above 1 MB before compressing it.
+	config.Producer.Compression = sarama.CompressionZSTD
+	dead, err := sarama.NewSyncProducer(brokers, config)
+	if err != nil {
+		return nil, err
+	}
+	return func(_ context.Context, m anylistener.Message, cause error) error {
+		source, ok := m.Source.(saramaSource)
+		if ok {
+			m.Headers = nil // The source has them all, in order.
+		} else {
+			source.key = []byte(m.Key)
+		}
+		headers := slices.Concat(source.headers, anylistener.KafkaDeadLetterHeaders[sarama.RecordHeader](m, cause))
+		_, _, err := dead.SendMessage(&sarama.ProducerMessage{
+			Topic: topic, Key: sarama.ByteEncoder(source.key), Value: sarama.ByteEncoder(m.Body), Headers: headers,
+		})
+		return err
+	}, nil
+}
+
+// saramaSource keeps a nil key and repeated headers for the dead letter. Message.Key and Message.Headers lose them.
+type saramaSource struct {
+	key     []byte
+	headers []sarama.RecordHeader
+}
+
+// cloneSarama copies a record's key and headers, because the handler may change them.
+func cloneSarama(r *sarama.ConsumerMessage) saramaSource {
+	source := saramaSource{key: bytes.Clone(r.Key)}
+	for _, h := range r.Headers {
+		source.headers = append(source.headers, sarama.RecordHeader{Key: bytes.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return source
 }
