@@ -55,14 +55,24 @@ func Property(name string) *Extractor {
 // if a non-empty body is not JSON, or if the value is an object or array. The listener rejects an empty path.
 //
 // Numbers are used exactly as written: long IDs keep all their digits, and 1 and 1.0 are different keys. The string "1"
-// and the number 1 are the same key. If a field appears twice, the first one is used.
+// and the number 1 are the same key.
+//
+// It is also an error if a field on the path is repeated with different values, because your handler could read a
+// different value from the key. Names that differ in letter case are different fields. Repeats are not detected in a
+// query's condition, or from a wildcard, a modifier, "#.", a {...} multipath or a second multipath onward.
 func JSON(path string) *Extractor {
 	if path == "" {
 		return invalid("key.JSON: a path is required, such as order.no")
 	}
+	fields := fieldsOf(path)
 	return builtin("json:"+path, func(m *Message) (string, error) {
 		if len(m.Body) > 0 && !validJSON(m.Body) {
 			return "", fmt.Errorf("key.JSON %s: the body is not JSON: fix the producer, or change this setting", path)
+		}
+		for _, f := range fields {
+			if f.ambiguous(m.Body) {
+				return "", fmt.Errorf("key.JSON %s: a field on this path is repeated with different values: fix the producer", path)
+			}
 		}
 		return scalar(path, gjson.GetBytes(m.Body, path)) // the result does not point into the body
 	})

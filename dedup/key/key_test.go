@@ -86,7 +86,7 @@ func TestJSON(t *testing.T) {
 		{"a number stays as it is written", path("id"), message(`{"id":1.50e3}`), "1.50e3", ""},
 		{"a truth value", path("ok"), message(`{"ok":false}`), "false", ""},
 		{"a count", path("items.#"), message(`{"items":[1,2,3]}`), "3", ""},
-		{"the first of two members counts", path("id"), message(`{"id":"1","id":"2"}`), "1", ""},
+		{"two different values are rejected", path("id"), message(`{"id":"1","id":"2"}`), "", "key.JSON id: a field"},
 		{"the old name of a renamed field", path("[o.id,o.no].0"), message(`{"o":{"no":"A1"}}`), "A1", ""},
 		{"the new name of a renamed field", path("[o.id,o.no].0"), message(`{"o":{"id":"A1"}}`), "A1", ""},
 		{"neither name is no key", path("[o.id,o.no].0"), message(`{"o":{}}`), "", ""},
@@ -156,12 +156,14 @@ func FuzzJSON(f *testing.F) {
 		{`{"no":"A1"}`, "no"}, {`{"no":1}`, "no"}, {`{"no":null}`, "no"}, {`[1,"x"]`, "1"}, {`{`, "no"},
 		{`{"a":{"b":[1]}}`, "a.b.0"}, {`{"a":"\ud800"}`, "a"}, {`{"a":1}`, "@pretty"}, {`{"a":[{"b":1}]}`, "a.#(b==1).b"},
 		{`{"a":1}`, "{a,a}"}, {`{"a":1}`, "@this|@join:{"}, {`"A"`, "@fromstr"}, {`{"no":{}}`, "no"},
+		{`{"a":[{"b":1,"b":2}],"a":[]}`, "a.0.b"}, {`{"a":{"b":"\\"},"\u0061":{"c":1}}`, `[a.b,a.c].#(!="")`},
+		{`["\u0061"]`, `#(\)|!{).a`},
 	} {
 		f.Add(seed.body, seed.path)
 	}
 	f.Fuzz(func(t *testing.T, body, path string) {
 		_, err := key.JSON(path).Extract(message(body))
-		if err == nil && !json.Valid([]byte(body)) {
+		if err == nil && body != "" && !json.Valid([]byte(body)) {
 			t.Fatalf("accepted a body that is not JSON")
 		}
 		checkMember(t, body)

@@ -117,6 +117,7 @@ func errorTexts(f *Fixture) {
 		"step":      {body, "does not decode"},
 		"conflict":  {`{"amount":"` + secret + `"}`, "fingerprint"},
 		"not-json":  {"{" + secret, "not JSON"},
+		"repeated":  {`{"amount":1,"amount":"` + secret + `"}`, "is repeated"},
 		"an-object": {`{"amount":` + body + `}`, "an object or array"},
 	}
 	f.Options.Retries = 1

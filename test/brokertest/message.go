@@ -43,6 +43,7 @@ func messageScenarios(b Broker) []scenario {
 		extreme("a message with the most headers", true, func() Message {
 			return withHeaders(Order("dead"), b.MaxHeaders)
 		}),
+		{name: "a key field with two values does not run and uses up no key", short: true, run: repeatedKeyField},
 		{name: "forged properties affect only their own message", short: true, run: func(f *Fixture) {
 			f.Options.WithMails = !b.UsersClient && !b.SharedWorkers
 			forgedProperties(f)
@@ -178,4 +179,22 @@ func emptyBodyHasNoKey(f *Fixture) {
 	f.Send(Orders, tombstone)
 	f.AwaitRuns(1, "tombstone")
 	f.AwaitLog("level=WARN", "no business key")
+}
+
+// repeatedKeyField sends a body in which gjson reads the order A1 and encoding/json reads A2, and then both orders.
+func repeatedKeyField(f *Fixture) {
+	f.Options.Key = key.JSON("no")
+	f.Options.Retries = 1
+	order := func(id, body string) Message { return Message{Body: []byte(body), Headers: Order(id).Headers} }
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, order("ambiguous", `{"no":"A1","no":"A2"}`))
+	f.Await("a run or a dead letter", func() bool { return len(f.Runs()) > 0 || len(f.Read(DeadLetters)) > 0 })
+	if len(f.Runs()) > 0 {
+		f.Fatal("the ambiguous message ran, want a dead letter")
+	}
+	f.Send(Orders, order("A1", `{"no":"A1"}`), order("A2", `{"no":"A2"}`))
+	f.AwaitRuns(1, "A1", "A2")
+	f.AwaitRuns(0, "ambiguous")
+	f.AwaitLog("level=ERROR", "key.JSON no", "is repeated")
 }
