@@ -173,6 +173,7 @@ type auditItem struct {
 	id, tag     string
 	key         store.Key
 	number      uint64
+	checksum    uint32
 	fingerprint store.Fingerprint
 	stored      time.Time
 	unreadable  bool // its key or its fingerprint cannot be computed

@@ -233,7 +233,9 @@ func (au *auditor) readKeys(ctx context.Context, batch []*auditItem) ([]keyTrace
 	groups := make([]string, len(batch))
 	for i, it := range batch {
 		au.limiter.Wait(ctx)
-		entries[i] = status.Failure{Key: it.key, Number: it.number, Fingerprint: it.fingerprint, Conflict: it.unreadable}
+		entries[i] = status.Failure{
+			Key: it.key, Number: it.number, Checksum: it.checksum, Fingerprint: it.fingerprint, Conflict: it.unreadable,
+		}
 		groups[i] = status.KeyGroup(it.key)
 	}
 	keys, err := au.readRecords(ctx, batch)

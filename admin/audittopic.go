@@ -50,7 +50,7 @@ type auditedQueue struct {
 func (t *auditedTopic) observe(m *inspect.Message) auditItem {
 	it := auditItem{
 		queue: t.queues[m.Queue], offset: m.Offset, id: strings.Clone(m.ID), tag: strings.Clone(m.Tag), key: m.Key,
-		number: m.Number, fingerprint: m.Fingerprint, stored: m.Stored, unreadable: m.Err != nil,
+		number: m.Number, checksum: m.Checksum, fingerprint: m.Fingerprint, stored: m.Stored, unreadable: m.Err != nil,
 	}
 	it.key.ID = strings.Clone(m.Key.ID)
 	it.key.Tag = strings.Clone(m.Key.Tag)

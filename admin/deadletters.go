@@ -32,7 +32,8 @@ type MessageRef struct {
 	Note string `json:"note,omitempty"` // why a plain replay may not work
 
 	deadLetter   status.FailureID
-	withoutSteps bool // the consumer saw that the key had no steps when the message became a dead letter
+	fullID       status.FailureID // of the dead letter
+	withoutSteps bool             // the consumer saw that the key had no steps when the message became a dead letter
 }
 
 // DeadLetters lists the open dead letters. A dead letter is open until its key is done or an operator dismisses it.
@@ -222,7 +223,7 @@ func (l *deadLetter) asRetrying(e Entry) Entry {
 // entry returns the dead letter as it is listed. queueRead means that the whole dead-letter queue was read.
 func (l *deadLetter) entry(queueRead bool) Entry {
 	m := &MessageRef{
-		ID: l.messageID(), Name: l.name(), deadLetter: l.ID(),
+		ID: l.messageID(), Name: l.name(), deadLetter: l.ID(), fullID: l.FullID(),
 		Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
 		withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
 	}
@@ -249,11 +250,21 @@ type deadLetterSet struct {
 	byID               map[status.FailureID]*deadLetter
 	byKey              map[store.Key]keySummary // without the resolved ones
 	retrying           map[store.Key]time.Time  // the last failure of the open messages that are not dead letters
+	superseded         map[recordRef]*deadLetter
 	errStore, errQueue error
+}
+
+// recordRef is how a record refers to a message.
+type recordRef struct {
+	key    store.Key
+	number uint64
 }
 
 func (set deadLetterSet) add(l *deadLetter) {
 	set.byID[l.ID()] = l
+	if l.Superseded {
+		set.superseded[recordRef{l.Key.Bounded(), l.Number}] = l
+	}
 	if l.State != status.Resolved {
 		ofKey := set.byKey[l.Key.Bounded()]
 		ofKey.add(l)
@@ -263,18 +274,32 @@ func (set deadLetterSet) add(l *deadLetter) {
 
 // of returns the dead letter of a message, or nil.
 func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
-	l := set.byID[status.FailureIDOf(m.Key, m.Number)]
+	id := status.FailureIDOf(m.Key, m.Number)
+	l := cmp.Or(set.byID[id.With(m.Checksum)], set.byID[id])
 	if l == nil && m.OtherNumber != 0 {
 		return set.byID[status.FailureIDOf(m.Key, m.OtherNumber)]
 	}
+	if l != nil && l.Checksum != 0 && l.Checksum != m.Checksum { // It is another record at that position.
+		return nil
+	}
 	return l
+}
+
+// ofRecord returns the dead letter of the message that an entry's record refers to, or nil.
+func (set deadLetterSet) ofRecord(e Entry) *deadLetter {
+	ref := recordRef{e.Key.Bounded(), e.Record.Owner.Message()}
+	latest := set.byID[status.FailureIDOf(e.Key, ref.number)]
+	if latest != nil && latest.Key.Bounded() == ref.key {
+		return latest
+	}
+	return cmp.Or(set.superseded[ref], latest)
 }
 
 // isRetried reports whether a message with the key of e was left to the broker for a retry, and has not become a dead
 // letter since. A failed transaction leaves the record as it was, so the failures that the inventory lists after since
 // count too.
 func (set deadLetterSet) isRetried(e Entry, since time.Time) bool {
-	last := set.byID[status.FailureIDOf(e.Key, e.Record.Owner.Message())] // nil unless the record names a dead letter
+	last := set.ofRecord(e)
 	byRecord := e.Status == Retrying && (last == nil || last.diedBefore(e.written))
 	return byRecord || set.retrying[e.Key.Bounded()].After(since)
 }
@@ -298,8 +323,7 @@ func (set deadLetterSet) namedBy(e Entry) *deadLetter {
 	case e.Record.Status == 0: // A failed transaction leaves no record that could identify its message.
 		return set.byKey[k].open
 	}
-	named := set.byID[status.FailureIDOf(e.Key, e.Record.Owner.Message())]
-	return cmp.Or(named, set.byID[status.FailureIDOf(e.Key, 0)])
+	return cmp.Or(set.ofRecord(e), set.byID[status.FailureIDOf(e.Key, 0)])
 }
 
 // keySummary sums up the dead letters of one key, which share its steps.
@@ -342,11 +366,13 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 	}
 	set := deadLetterSet{byID: map[status.FailureID]*deadLetter{}, byKey: map[store.Key]keySummary{}, errQueue: errQueue}
 	set.retrying = map[store.Key]time.Time{}
+	set.superseded = map[recordRef]*deadLetter{}
 	if list.MissingDead > 0 {
 		set.errStore = fmt.Errorf("the store's dead-letter list is incomplete (missing up to %d): unlisted messages are "+
 			"shown only if the broker still has them", list.MissingDead)
 	}
 	entries, earlier := useListedNumbers(queued, list.Entries)
+	queued = useListedIDs(queued, entries)
 	for _, e := range entries {
 		m, inQueue := queued[e.ID()]
 		if inQueue || e.Dead() {
@@ -365,6 +391,7 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 		if set.byID[id] == nil {
 			unlisted = append(unlisted, status.Failure{
 				Key: m.Key, Number: m.Number, Fingerprint: m.Fingerprint, Conflict: m.Err != nil, Died: m.Stored,
+				Checksum: m.Checksum, Superseded: id != status.FailureIDOf(m.Key, m.Number), SharesState: true,
 			})
 		}
 	}
@@ -444,7 +471,8 @@ func (lr deadLetterReader) leavesOut(l *deadLetter) bool {
 	return l.otherGroup != "" && lr.reader.application != ""
 }
 
-// readQueue returns up to maxSelected of the latest messages in the dead-letter queue. On error, there may be more.
+// readQueue returns up to maxSelected of the latest messages in the dead-letter queue. On error, there may be more. Of
+// several messages with one ID, each but the last is under its full ID.
 func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]inspect.Message, error) {
 	if lr.broker == nil {
 		return nil, errQueueNotRead
@@ -473,6 +501,10 @@ func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]
 		m.Body = nil
 		m.Send = nil
 		id := status.FailureIDOf(m.Key, m.Number)
+		if earlier, seen := found[id]; seen && earlier.Checksum != m.Checksum {
+			found[id.With(earlier.Checksum)] = earlier
+			delete(found, id.With(m.Checksum))
+		}
 		if m.OrderKey == "" { // Another copy may identify the queue.
 			m.OrderKey = found[id].OrderKey
 		}

@@ -97,7 +97,7 @@ func (w writer) dismiss(ctx context.Context, c Change, s *keyChange) error {
 			return err
 		}
 	}
-	ids := []status.FailureID{s.deadLetter.ID()}
+	ids := []status.FailureID{s.deadLetter.FullID()}
 	if s.deadLetter.earlierID != "" {
 		ids = append(ids, s.deadLetter.earlierID)
 	}

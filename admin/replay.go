@@ -118,13 +118,16 @@ func (mf messageFinder) findByNumber(ctx context.Context, c Change, changes []*k
 	}
 	wanted := map[status.FailureID]*keyChange{}
 	for _, s := range changes {
-		wanted[s.Entry.Message.deadLetter] = s
+		wanted[s.Entry.Message.fullID] = s
 		search.keys = append(search.keys, s.Entry.Key)
 	}
 	err := mf.scan(ctx, search, func(m inspect.Message) bool {
-		if id := status.FailureIDOf(m.Key, m.Number); wanted[id] != nil {
-			wanted[id].setMessage(m)
-			delete(wanted, id)
+		plain := status.FailureIDOf(m.Key, m.Number)
+		for _, id := range []status.FailureID{plain.With(m.Checksum), plain} {
+			if wanted[id] != nil {
+				wanted[id].setMessage(m)
+				delete(wanted, id)
+			}
 		}
 		return len(wanted) > 0
 	})
@@ -204,7 +207,7 @@ func (w writer) saveResolved(ctx context.Context, c Change, changes []keyChange)
 	var ids []status.FailureID
 	for _, s := range changes {
 		if !c.DryRun && s.deadLetter != nil && s.Err == nil && (!s.sent.IsZero() || s.Skipped) {
-			ids = append(ids, s.deadLetter.ID())
+			ids = append(ids, s.deadLetter.FullID())
 		}
 	}
 	return status.SetState(context.WithoutCancel(ctx), w.store, status.Resolved, "", ids...)

@@ -233,7 +233,10 @@ func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
 		risks = append(risks, "an earlier replay already sent it, and a consumer without this library may have run it")
 	}
 	if s.deadLetter != nil && s.deadLetter.State == status.Dismissed {
-		risks = append(risks, "an operator dismissed it")
+		risks = append(risks, "it was dismissed")
+	}
+	if s.deadLetter != nil && s.deadLetter.Superseded && s.deadLetter.SharesState {
+		risks = append(risks, "it may have been closed before a later record took its position")
 	}
 	if s.deadLetter != nil && s.deadLetter.otherGroup != "" {
 		risks = append(risks, "it is a dead letter from group "+s.deadLetter.otherGroup+", but would run in this group")

@@ -111,6 +111,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.dead = useListedIDs(s.dead, list.Entries)
 	var messages []status.Failure
 	deadLetters := map[status.FailureID]bool{}
 	for _, m := range list.Entries {

@@ -311,7 +311,7 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 		return w.restore(ctx, s.Entry, err)
 	}
 	if s.deadLetter != nil {
-		if err := status.SetReplayed(ctx, w.store, s.deadLetter.ID()); err != nil {
+		if err := status.SetReplayed(ctx, w.store, s.deadLetter.FullID()); err != nil {
 			return w.restore(ctx, s.Entry, err)
 		}
 	}

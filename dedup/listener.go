@@ -42,6 +42,7 @@ type Failure struct {
 	Fingerprint Fingerprint
 	Retention   time.Duration // how long the key stays done or dead; 0 if it is not known
 	Result      Result
+	Properties  interface{ GetProperty(name string) string }
 
 	// These are set only for TrackFailure.
 	AttemptRetention time.Duration

@@ -84,7 +84,7 @@ func (rp *reporter) report(ctx context.Context, a *attempt, pending *PendingEven
 		c := &a.machine.Config
 		rp.tracker.TrackFailure(ctx, Failure{
 			Key: e.Key, Message: a.message, Fingerprint: c.Fingerprint, Retention: c.Retention, Result: e.Result,
-			AttemptRetention: c.AttemptRetention, Final: e.isFinal(),
+			AttemptRetention: c.AttemptRetention, Final: e.isFinal(), Properties: a.properties,
 		})
 	}
 	result := e.Result
@@ -173,6 +173,7 @@ func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, reco
 	rp.tracker.TrackDeadLetter(ctx, Failure{
 		Key: d.Key, Message: d.Message, Fingerprint: d.Fingerprint, Retention: record.retention(d.Policy), Result: *r,
 		MessageID: d.MessageID, Rejected: d.Err != nil, HasSteps: record.hasSteps, StepsUnknown: record.unknown,
+		Properties: d.Properties,
 	})
 }
 

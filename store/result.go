@@ -3,6 +3,8 @@ package store
 import (
 	"fmt"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // State is the outcome of a claim. The zero State is invalid. If a State is zero or unrecognized, have the message
@@ -39,8 +41,12 @@ type ClaimResult struct {
 // fingerprints. Zero means none.
 type Fingerprint uint64
 
-// ConflictsWith reports whether f and other belong to different messages. Zero matches every fingerprint.
-func (f Fingerprint) ConflictsWith(other Fingerprint) bool { return f != 0 && other != 0 && f != other }
+// ConflictsWith reports whether f and other belong to different messages. Zero matches every fingerprint. One that a
+// listener has built from a checksum matches every fingerprint from the user's setting, which may be added later.
+func (f Fingerprint) ConflictsWith(other Fingerprint) bool {
+	sameKind := settings.IsChecksumFingerprint(uint64(f)) == settings.IsChecksumFingerprint(uint64(other))
+	return f != 0 && other != 0 && f != other && sameKind
+}
 
 // CompleteResult describes the state in which Complete found the record. The zero CompleteResult is invalid.
 type CompleteResult uint8

@@ -80,9 +80,9 @@ func (b *listedBroker) withKeys(
 
 // correct sets a message's key or fingerprint to the one that the consumers saved. It returns only store errors.
 func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.Functions) error {
-	known, err := b.find(ctx, status.FailureIDOf(m.Key, m.Number))
+	known, err := b.find(ctx, status.FailureIDOf(m.Key, m.Number), m.Checksum)
 	if err == nil && known.key.ID == "" && m.OtherNumber != 0 {
-		known, err = b.find(ctx, status.FailureIDOf(m.Key, m.OtherNumber))
+		known, err = b.find(ctx, status.FailureIDOf(m.Key, m.OtherNumber), m.Checksum)
 	}
 	if f.Fingerprint {
 		m.Fingerprint = known.fingerprint
@@ -101,7 +101,7 @@ func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.
 }
 
 // find returns the key of a message, or the zero value if no consumer has listed or recorded it.
-func (b *listedBroker) find(ctx context.Context, id status.FailureID) (messageKey, error) {
+func (b *listedBroker) find(ctx context.Context, id status.FailureID, checksum uint32) (messageKey, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if time.Since(b.read) > inventoryMaxAge {
@@ -117,7 +117,7 @@ func (b *listedBroker) find(ctx context.Context, id status.FailureID) (messageKe
 		}
 		b.read = time.Now()
 	}
-	return cmp.Or(b.listed[id], b.recorded[id]), nil
+	return cmp.Or(b.listed[id.With(checksum)], b.listed[id], b.recorded[id]), nil
 }
 
 // readRecords remembers which messages the business keys' records refer to, under any tag.

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -37,6 +40,21 @@ type Failure struct {
 	MessageID   string            `json:"message_id,omitempty"` // of a dead letter
 	Fingerprint store.Fingerprint `json:"fingerprint,omitempty"`
 
+	// Checksum is a hash of a Kafka record's key and value, or 0 if it is unknown. In a recreated topic, another record
+	// can have the same Number. The business key cannot tell them apart, because a corrected key setting changes it too.
+	Checksum uint32 `json:"checksum,omitempty"`
+
+	// Superseded is set by readers if another listed message has the same Number, and takes precedence.
+	Superseded bool `json:"-"`
+
+	// SharesState is set by readers if the entry was saved without a checksum. Its state is then saved under the plain
+	// ID only, where another message can replace it.
+	SharesState bool `json:"-"`
+
+	// These tell the [Writer] whether a dismissed message is only being redelivered, and so stays dismissed.
+	HandlerFailed bool `json:"-"`
+	DeadBefore    bool `json:"-"` // the store has rejected it as a dead letter, under a key that no other message has
+
 	// Groups are the consumer groups in which the message has failed. Several groups can share one application.
 	Groups []string `json:"groups,omitempty"`
 
@@ -58,6 +76,7 @@ type Failure struct {
 	Note `json:"-"`
 
 	doneUntil time.Time // when the done record that resolves the message expires
+	savedAt   time.Time // when the entry was last saved; zero unless it was read from the inventory
 }
 
 // FailureID identifies a message across its deliveries.
@@ -74,8 +93,35 @@ func FailureIDOf(k store.Key, number uint64) FailureID {
 	return FailureID(fmt.Sprintf("%v %x", k, number))
 }
 
-// ID returns the ID of the entry's message.
-func (e *Failure) ID() FailureID { return FailureIDOf(e.Key, e.Number) }
+// With returns the full ID of the message with that ID and [Failure.Checksum].
+func (id FailureID) With(checksum uint32) FailureID {
+	if checksum == 0 {
+		return id
+	}
+	return FailureID(fmt.Sprintf("%s @%08x", id, checksum))
+}
+
+// cutChecksum splits a text before the suffix that [FailureID.With] appends. The suffix is "" if there is none.
+func cutChecksum(text string) (before, suffix string) {
+	if i := len(text) - len(" @") - 8; i >= 0 && strings.HasPrefix(text[i:], " @") {
+		if _, err := strconv.ParseUint(text[i+len(" @"):], 16, 32); err == nil {
+			return text[:i], text[i:]
+		}
+	}
+	return text, ""
+}
+
+// ID returns the ID under which the entry's message is listed. It includes the checksum only if the entry is
+// superseded, so that a record or a report, which has no checksum, leads to the latest message with its number.
+func (e *Failure) ID() FailureID {
+	if e.Superseded {
+		return e.FullID()
+	}
+	return FailureIDOf(e.Key, e.Number)
+}
+
+// FullID returns the ID with the checksum. Use it to save the message's state.
+func (e *Failure) FullID() FailureID { return FailureIDOf(e.Key, e.Number).With(e.Checksum) }
 
 // Dead reports whether the message has become a dead letter. It remains true while a replay is being retried.
 func (e *Failure) Dead() bool { return !e.Died.IsZero() }
@@ -101,6 +147,12 @@ func Merge(a, b Failure) Failure {
 	}
 	b.Groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Groups, b.Groups))))
 	b.MessageID = cmp.Or(b.MessageID, a.MessageID)
+	b.Checksum = cmp.Or(b.Checksum, a.Checksum)
+	b.HandlerFailed = b.HandlerFailed || a.HandlerFailed
+	b.SharesState = b.SharesState && a.SharesState
+	if a.savedAt.After(b.savedAt) {
+		b.savedAt = a.savedAt
+	}
 	b.Process = cmp.Or(b.Process, a.Process)
 	b.Steps = b.Steps || a.Steps
 	b.StepsUnknown = b.StepsUnknown || a.StepsUnknown
@@ -152,10 +204,25 @@ func decode(text string) (Failure, error) {
 		k.ID = string(saved.BusinessID)
 	}
 	saved.Key = k
+	if saved.SharesState = saved.Checksum == 0; saved.SharesState {
+		saved.Checksum = checksumInKey(k.ID)
+	}
 	saved.Error = readError(saved.Error)
 	saved.ErrorText = readError(saved.ErrorText)
 	escape(&saved.Process)
 	return saved.Failure, err
+}
+
+var kafkaDefaultKey = regexp.MustCompile(`^\d+@\d+@-?[0-9a-z]+@([0-9a-f]{8})$`)
+
+// checksumInKey returns the checksum in a default key of Kafka, or 0. An entry of format 1 has no other.
+func checksumInKey(id string) uint32 {
+	match := kafkaDefaultKey.FindStringSubmatch(id)
+	if match == nil {
+		return 0
+	}
+	checksum, _ := strconv.ParseUint(match[1], 16, 32) // The pattern has checked it.
+	return uint32(checksum)
 }
 
 // indexItem describes the page that has the item's name.

@@ -36,45 +36,71 @@ func ReadInventory(ctx context.Context, s store.Store, application string) (Inve
 	}
 	positions := map[FailureID]int{}
 	for part := range slices.Chunk(groups, pagesPerCall) {
+		asked := time.Now()
 		items, err := get(ctx, s, part...)
 		if err != nil {
 			return Inventory{}, err
 		}
 		for _, item := range items {
-			if item.Text != removed && !list.add(item.Text, positions) {
+			if item.Text != removed && !list.add(item.Text, asked.Add(-item.Age), positions) {
 				list.addMissing(pages[item.Group], 1)
 			}
 		}
 	}
+	slices.SortFunc(list.Entries, byFirstFailure)
+	list.separate()
 	for i := range list.Entries {
 		list.Entries[i].Error = cmp.Or(list.Entries[i].Error, "unknown")
 	}
-	slices.SortFunc(list.Entries, func(a, b Failure) int {
-		return cmp.Or(a.FirstFailed.Compare(b.FirstFailed), cmp.Compare(a.Number, b.Number), cmp.Compare(a.Key.ID, b.Key.ID))
-	})
 	if err := FillStates(ctx, s, list.Entries); err != nil {
 		return Inventory{}, err
 	}
 	return list, nil
 }
 
+func byFirstFailure(a, b Failure) int {
+	return cmp.Or(a.FirstFailed.Compare(b.FirstFailed), cmp.Compare(a.Number, b.Number), cmp.Compare(a.Key.ID, b.Key.ID))
+}
+
+// separate handles the sorted entries that differ only in their checksums. Each but the last is superseded. An entry
+// without a checksum is merged with its neighbor, which keeps the position of the earlier one.
+func (l *Inventory) separate() {
+	latest := make(map[FailureID]int, len(l.Entries))
+	kept := l.Entries[:0]
+	for _, e := range l.Entries {
+		id := e.ID()
+		i, known := latest[id]
+		switch {
+		case known && (e.Checksum == 0 || kept[i].Checksum == 0):
+			kept[i] = Merge(kept[i], e)
+			continue
+		case known:
+			kept[i].Superseded = true
+		}
+		latest[id] = len(kept)
+		kept = append(kept, e)
+	}
+	l.Entries = kept
+}
+
 // add adds a saved entry to the list, and reports whether it could. positions has the index of each listed message.
-func (l *Inventory) add(text string, positions map[FailureID]int) bool {
+func (l *Inventory) add(text string, savedAt time.Time, positions map[FailureID]int) bool {
 	e, err := decode(text)
 	if err != nil {
 		return false
 	}
+	e.savedAt = savedAt
 	if !e.Dead() && time.Now().After(e.Expires) { // The store keeps an entry longer if it was saved late.
 		return true
 	}
-	if i, known := positions[e.ID()]; known {
+	if i, known := positions[e.FullID()]; known {
 		l.Entries[i] = Merge(l.Entries[i], e)
 		return true
 	}
 	if len(l.Entries) == maxRead {
 		return false
 	}
-	positions[e.ID()] = len(l.Entries)
+	positions[e.FullID()] = len(l.Entries)
 	l.Entries = append(l.Entries, e)
 	return true
 }

@@ -66,6 +66,83 @@ func TestAKeylessMessageIsDismissedReopenedAndResolved(t *testing.T) {
 	wantList(t, s, "map[resolved:1] 0 0")
 }
 
+// slowNotes is a store that takes a while to start reading the states of messages.
+type slowNotes struct{ store.Store }
+
+func (s slowNotes) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if strings.HasPrefix(groups[0], "inventory message") {
+		time.Sleep(5 * time.Second)
+	}
+	return s.Store.GetMetadata(ctx, groups)
+}
+
+// An entry or a state without a checksum is from format 1, or from a consumer of that version in the same group.
+func TestChecksumsSeparateMessagesAndAcceptEntriesWithoutOne(t *testing.T) {
+	plain := message(1)
+	first := plain
+	first.Checksum = 1
+	second := plain
+	second.Checksum = 2
+	failed := first
+	failed.HandlerFailed = true
+	rejected := first
+	rejected.DeadBefore = true
+	withDefaultKey := plain
+	withDefaultKey.Key.ID = "0@7@loyw3v28@00000001"
+	type step func(context.Context, store.Store, *status.Writer) error
+	save := func(e status.Failure) step {
+		return func(ctx context.Context, s store.Store, _ *status.Writer) error {
+			return status.SaveDeadLetters(ctx, s, e)
+		}
+	}
+	redeliver := func(e status.Failure) step {
+		return func(ctx context.Context, _ store.Store, w *status.Writer) error { return w.SaveDead(ctx, e) }
+	}
+	dismiss := func(e status.Failure) step {
+		return func(ctx context.Context, s store.Store, _ *status.Writer) error {
+			return status.SetState(ctx, s, status.Dismissed, "", e.FullID())
+		}
+	}
+	resend := func(e status.Failure) step {
+		return func(ctx context.Context, _ store.Store, w *status.Writer) error {
+			return w.SaveReplaced(ctx, e.FullID(), "")
+		}
+	}
+	for name, c := range map[string]struct {
+		steps []step
+		want  string
+	}{
+		"both versions list it":              {[]step{save(plain), save(first), save(plain)}, "open:1"},
+		"another record dies":                {[]step{save(first), dismiss(first), redeliver(second)}, "dismissed:1 open:1"},
+		"the later one is dismissed":         {[]step{save(first), save(second), dismiss(second)}, "dismissed:1 open:1"},
+		"it is redelivered":                  {[]step{save(first), dismiss(first), redeliver(first)}, "dismissed:1"},
+		"its handler fails again":            {[]step{save(first), dismiss(first), redeliver(failed)}, "open:1"},
+		"it fails again without a checksum":  {[]step{save(first), dismiss(first), save(plain)}, "open:1"},
+		"an old dismissal has the same key":  {[]step{save(plain), dismiss(plain), redeliver(rejected)}, "dismissed:1"},
+		"an old dismissal may be of another": {[]step{save(plain), dismiss(plain), redeliver(second)}, "open:1"},
+		"its copy has finished":              {[]step{save(first), resend(first)}, "dismissed:1"},
+		"another event has its headers":      {[]step{save(first), resend(second)}, "open:1"},
+		"an old entry has a default key":     {[]step{save(withDefaultKey), resend(first), save(second)}, "dismissed:1 open:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newStore()
+				w := status.NewWriter(s, "billing", store.NewOwner())
+				for _, do := range c.steps {
+					if err := do(t.Context(), s, w); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Second)
+				}
+				wantList(t, s, "map["+c.want+"] 0 0")
+				if name != "it fails again without a checksum" { // A slow store cannot show which came first.
+					wantList(t, slowNotes{s}, "map["+c.want+"] 0 0")
+				}
+			})
+		})
+	}
+}
+
 func TestDeadLettersBeyondTheDailyLimitAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()

@@ -93,13 +93,16 @@ func (q *queue) len(s section) int {
 
 // sendUnlessPaused is like send, but is a no-op shortly after a failure, so that an outage does not block every caller.
 func (q *queue) sendUnlessPaused(ctx context.Context, s section) error {
-	q.mu.Lock()
-	paused := time.Since(q.failed[s]) < sendPause
-	q.mu.Unlock()
-	if paused {
+	if q.paused(s) {
 		return nil
 	}
 	return q.send(ctx, s)
+}
+
+func (q *queue) paused(s section) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return time.Since(q.failed[s]) < sendPause
 }
 
 // send saves the entries of a section in the order of their groups. After an error, the next call saves the rest.

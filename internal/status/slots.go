@@ -75,7 +75,7 @@ func (s *slots) addDead(e Failure) {
 	if e.Died.After(e.LastFailed) {                  // A later time would say that the message has failed again.
 		e.LastFailed = e.Died
 	}
-	if r := s.retrying[e.ID()]; r != nil {
+	if r := s.retrying[e.FullID()]; r != nil {
 		e = Merge(r.Failure, e)
 		s.remove(r)
 	}
@@ -95,7 +95,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 	e.FirstFailed = cmp.Or(e.Died, time.Now())
 	e.LastFailed = e.FirstFailed
 	retention = min(max(retention, settings.MinDuration), DeadLetterRetention)
-	id := e.ID()
+	id := e.FullID()
 	if r := s.retrying[id]; r != nil {
 		r.Failure = Merge(r.Failure, e)
 		r.checked = time.Time{}
@@ -118,15 +118,15 @@ func (s *slots) due() (entries []Failure) {
 	return entries
 }
 
-// applyChecks takes the messages of due after their keys were looked up. It frees the slots of those that are done or
-// expired, and queues the entries of those that have failed again since their last check.
+// applyChecks takes the messages of due after their keys were looked up. It frees the slots of those that are done,
+// dismissed or expired, and queues the entries of those that have failed again since their last check.
 func (s *slots) applyChecks(checked []Failure) {
 	for _, e := range checked {
-		r := s.retrying[e.ID()]
+		r := s.retrying[e.FullID()]
 		if r == nil {
 			continue
 		}
-		done := e.State == Resolved && e.LastFailed.Equal(r.LastFailed)
+		done := e.State != Open && e.LastFailed.Equal(r.LastFailed)
 		if done || time.Since(r.LastFailed) > r.retention {
 			s.remove(r)
 		} else if r.checked.IsZero() {
@@ -166,20 +166,21 @@ func (s *slots) takeSlot(t *table, retention time.Duration) (slot int, ok bool) 
 }
 
 func (s *slots) remove(r *retryingEntry) {
-	delete(s.retrying, r.ID())
+	delete(s.retrying, r.FullID())
 	r.table.free = append(r.table.free, r.slot)
 	if r.saved {
 		s.queue.add(inventorySection, r.table.item(r.slot, removed, settings.MinDuration))
 	}
 }
 
-// queueEntry queues three writes for a message: the line of the index for its page, a note that sets its state to Open,
+// queueEntry queues the writes for a message: the line of the index for its page, the notes that set its state to Open,
 // and its entry. The queue sends groups in the order of their names, which is this order. So if the entry is saved,
 // readers can find its page, and no older note marks the message as resolved or dismissed.
 func (s *slots) queueEntry(t *table, slot int, e Failure, retention time.Duration) {
 	e.Expires = time.Now().Add(retention)
 	s.queueIndex(t, t.page(slot), 0)
-	s.queue.add(inventorySection, noteOf(e.ID(), Open, ""), t.item(slot, encode(e), retention))
+	notes := notesOf(e.FullID(), Open, "", settings.MinDuration) // They only have to replace earlier ones.
+	s.queue.add(inventorySection, append(notes, t.item(slot, encode(e), retention))...)
 }
 
 func (s *slots) queueIndex(t *table, page string, dropped int) {

@@ -32,6 +32,8 @@ type Note struct {
 	At     time.Time // when the state was saved; zero if it is not saved
 
 	Replayed time.Time // when an open message was replayed; zero if it has failed since, or after a day
+
+	hasChecksum bool // it was saved for a message with a known checksum
 }
 
 // replayed is the saved form of Open with Note.Replayed.
@@ -39,27 +41,31 @@ const replayed State = "replayed"
 
 // SetReplayed reopens a message and records that it was just replayed.
 func SetReplayed(ctx context.Context, m store.Monitor, id FailureID) error {
-	note := noteOf(id, replayed, "")
-	note.Retention = day
-	return put(ctx, m, []store.Metadata{note})
+	return put(ctx, m, notesOf(id, replayed, "", day))
 }
 
-// SetState saves the state of messages. It applies until they fail again. The reason is truncated to 1,000 characters.
+// SetState saves the state of messages, given their full IDs. It applies until their handler fails again. The reason is
+// truncated to 1,000 characters.
 func SetState(ctx context.Context, m store.Monitor, state State, reason string, ids ...FailureID) error {
-	notes := make([]store.Metadata, len(ids))
-	for i, id := range ids {
-		notes[i] = noteOf(id, state, reason)
+	var notes []store.Metadata
+	for _, id := range ids {
+		notes = append(notes, notesOf(id, state, reason, NoteRetention)...)
 	}
 	return put(ctx, m, notes)
 }
 
-func noteOf(id FailureID, state State, reason string) store.Metadata {
+// notesOf returns the entries that save a message's state. The first is under its full ID. If that has a checksum, a
+// second one under the plain ID serves the readers that do not know the checksum, and ends with it.
+func notesOf(id FailureID, state State, reason string, retention time.Duration) []store.Metadata {
 	text := fmt.Sprintf("%s %.1000s", state, reason)
-	note := store.Metadata{Group: noteGroup(id), Name: "state", Text: text, Retention: NoteRetention}
-	if state == Open { // A message without a note is open, so this one only has to replace an earlier one.
-		note.Retention = settings.MinDuration
+	notes := []store.Metadata{{Group: noteGroup(id), Name: "state", Text: text, Retention: retention}}
+	if plain, checksum := cutChecksum(string(id)); checksum != "" {
+		shared := notes[0]
+		shared.Group = noteGroup(FailureID(plain))
+		shared.Text += checksum
+		notes = append(notes, shared)
 	}
-	return note
+	return notes
 }
 
 // FillStates sets the Note of each entry from its saved state, or else from its key. It does not modify the store.
@@ -75,20 +81,45 @@ func FillStates(ctx context.Context, s store.Store, entries []Failure) error {
 	return nil
 }
 
+// ageError allows for the rounding of ages in the store.
+const ageError = 10 * time.Millisecond
+
+// readNotes sets the Note of each entry to the later of its two saved states; see notesOf.
 func readNotes(ctx context.Context, m store.Monitor, entries []Failure) error {
-	groups := make([]string, len(entries))
+	var groups []string
 	for i := range entries {
-		groups[i] = noteGroup(entries[i].ID())
+		e := &entries[i]
+		groups = append(groups, noteGroup(FailureIDOf(e.Key, e.Number)), noteGroup(e.FullID()))
 	}
 	asked := time.Now()
-	items, err := get(ctx, m, groups...)
+	items, err := get(ctx, m, slices.Compact(slices.Sorted(slices.Values(groups)))...)
+	maxError := time.Since(asked) + ageError // The store may have measured the ages at any time during the call.
 	notes := map[string]Note{}
+	checksums := map[string]string{}
 	for _, item := range items {
-		state, reason, _ := strings.Cut(item.Text, " ")
-		notes[item.Group] = Note{State: State(state), Reason: printable.Line(reason), At: asked.Add(-item.Age)}
+		text, checksum := cutChecksum(item.Text)
+		checksums[item.Group] = checksum
+		state, reason, _ := strings.Cut(text, " ")
+		notes[item.Group] = Note{
+			State: State(state), Reason: printable.Line(reason), At: asked.Add(-item.Age), hasChecksum: checksum != "",
+		}
 	}
 	for i := range entries {
-		switch note := notes[groups[i]]; note.State {
+		plain := groups[2*i]
+		full := groups[2*i+1]
+		note := notes[plain]
+		if full != plain {
+			if !strings.HasSuffix(full, checksums[plain]) { // It belongs to another message.
+				note = Note{}
+			}
+			// Saving an entry reopens its message, but a writer without checksums replaces only the plain note.
+			reopened := entries[i].savedAt.After(notes[full].At.Add(maxError))
+			if !reopened && !note.At.After(notes[full].At) {
+				note = notes[full]
+				note.hasChecksum = true
+			}
+		}
+		switch note.State {
 		case Resolved, Dismissed:
 			entries[i].Note = note
 		case replayed:
@@ -96,6 +127,27 @@ func readNotes(ctx context.Context, m store.Monitor, entries []Failure) error {
 		default:
 			entries[i].Note = Note{State: Open}
 		}
+	}
+	return err
+}
+
+// findDismissed sets the state Dismissed in the entries that were dismissed, and whose handler has not failed again.
+func findDismissed(ctx context.Context, m store.Monitor, entries []Failure) error {
+	redelivered := slices.DeleteFunc(slices.Clone(entries), func(e Failure) bool { return e.HandlerFailed })
+	if len(redelivered) == 0 {
+		return nil
+	}
+	err := readNotes(ctx, m, redelivered)
+	for i := range entries {
+		if entries[i].HandlerFailed {
+			continue
+		}
+		// A dismissal without a checksum may be that of another record, which would hide this one.
+		e := &redelivered[0]
+		if isOwn := e.hasChecksum || e.Checksum == 0 || e.DeadBefore; isOwn && e.State == Dismissed {
+			entries[i].State = Dismissed
+		}
+		redelivered = redelivered[1:]
 	}
 	return err
 }
@@ -208,13 +260,12 @@ func resolvedNotes(entries []Failure) (notes []store.Metadata) {
 		if e.State != Resolved || !e.At.IsZero() {
 			continue
 		}
-		note := noteOf(e.ID(), Resolved, "")
 		switch {
 		case e.Dead():
-			notes = append(notes, note)
+			notes = append(notes, notesOf(e.FullID(), Resolved, "", NoteRetention)...)
 		case e.Expires.After(e.doneUntil):
-			note.Retention = min(max(time.Until(e.Expires), settings.MinDuration), NoteRetention)
-			notes = append(notes, note)
+			retention := min(max(time.Until(e.Expires), settings.MinDuration), NoteRetention)
+			notes = append(notes, notesOf(e.FullID(), Resolved, "", retention)...)
 		}
 	}
 	return notes

@@ -130,7 +130,14 @@ func (w *Writer) Dismiss(id FailureID, reason string) {
 	if r := w.slots.retrying[id]; r != nil {
 		w.slots.remove(r)
 	}
-	w.queue.add(inventorySection, noteOf(id, Dismissed, reason)) // Another process may have listed the message.
+	w.queue.add(inventorySection, notesOf(id, Dismissed, reason, NoteRetention)...) // Another process may have listed it.
+}
+
+// SaveReplaced dismisses the message with a full ID, and no message with another or an unknown checksum. It handles
+// errors the same way as SaveDead.
+func (w *Writer) SaveReplaced(ctx context.Context, id FailureID, reason string) error {
+	w.queue.add(inventorySection, notesOf(id, Dismissed, reason, NoteRetention)[0])
+	return w.queue.sendUnlessPaused(ctx, inventorySection)
 }
 
 // AddDead queues a dead letter's entry. Zero times default to the current time.
@@ -141,8 +148,16 @@ func (w *Writer) AddDead(e Failure) {
 }
 
 // SaveDead is like AddDead, but saves the entry immediately. On error, the entry stays queued, and for the next 30
-// seconds SaveDead only queues entries, so that an outage does not delay every dead letter.
+// seconds SaveDead only queues entries, so that an outage does not delay every dead letter. It does nothing for a
+// dismissed dead letter that is only being redelivered.
 func (w *Writer) SaveDead(ctx context.Context, e Failure) error {
+	entries := []Failure{e}
+	if !w.queue.paused(inventorySection) {
+		_ = findDismissed(ctx, w.store, entries) // When in doubt, the dead letter is listed.
+	}
+	if entries[0].State == Dismissed {
+		return nil
+	}
 	w.AddDead(e)
 	return w.queue.sendUnlessPaused(ctx, inventorySection)
 }
@@ -207,7 +222,7 @@ func (w *Writer) send(ctx context.Context, s section) error {
 }
 
 // checkRetrying removes the retrying messages whose keys are done, and queues the entries that have changed. After an
-// error the messages are listed unchecked; ReadInventory checks them again.
+// error the messages whose handler has failed are listed unchecked; ReadInventory checks them again.
 func (w *Writer) checkRetrying(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 	defer cancel()
@@ -216,6 +231,11 @@ func (w *Writer) checkRetrying(ctx context.Context) (err error) {
 	w.mu.Unlock()
 	for part := range slices.Chunk(due, pageSize) {
 		if err == nil {
+			err = findDismissed(ctx, w.store, part)
+		}
+		if err != nil { // Listing them now could reopen a dismissed message.
+			part = slices.DeleteFunc(part, func(e Failure) bool { return !e.HandlerFailed })
+		} else {
 			err = resolveDone(ctx, w.store, part)
 		}
 		w.mu.Lock()

@@ -116,6 +116,10 @@ type Message struct {
 	// number if the message failed before its group switched protocols.
 	OtherNumber uint64
 
+	// Checksum is a hash of a Kafka record's key and value, and 0 on RocketMQ. It distinguishes records that have the same
+	// Number because their topic was recreated.
+	Checksum uint32
+
 	// A retry or dead letter has the Sent and Sequence of its original.
 	Sent     time.Time
 	Sequence int64 // increases with the offset among the messages that were sent to one queue

@@ -61,6 +61,15 @@ func (t *Tracker) TrackDeadLetter(ctx context.Context, f dedup.Failure) {
 	}
 }
 
+// Replaced dismisses a dead letter immediately, because another message has taken its place.
+func (t *Tracker) Replaced(id status.FailureID, reason string) {
+	ctx, cancel := context.WithTimeout(context.Background(), t.Writer.Timeout)
+	defer cancel()
+	if err := t.Writer.SaveReplaced(ctx, id, reason); err != nil {
+		t.warn("could not close a dead letter that was published again; will retry later", err)
+	}
+}
+
 // TrackHeartbeat starts the next round of saving.
 func (t *Tracker) TrackHeartbeat(loss time.Time, servers map[string]string) {
 	select {
@@ -106,10 +115,20 @@ func (t *Tracker) addError(f *dedup.Failure) {
 func (t *Tracker) entryOf(f *dedup.Failure) status.Failure {
 	return status.Failure{
 		Key: f.Key, Number: f.Message, MessageID: f.MessageID, Fingerprint: f.Fingerprint,
-		Conflict: f.Result.Conflict || f.Rejected, Error: resultClass(&f.Result), ErrorText: t.errorText(f.Result.Err),
+		Checksum: ChecksumOf(f.Properties), HandlerFailed: f.Result.HandlerFailed,
+		DeadBefore: wasDeadBefore(&f.Result) && !settings.IsChecksumFingerprint(uint64(f.Fingerprint)),
+		Conflict:   f.Result.Conflict || f.Rejected, Error: resultClass(&f.Result), ErrorText: t.errorText(f.Result.Err),
 		Process: t.Writer.Process(), Steps: f.HasSteps, StepsUnknown: f.StepsUnknown,
 		Groups: []string{t.options.Group},
 	}
+}
+
+// ChecksumOf returns the [status.Failure].Checksum of a message, given its dedup.Delivery.Properties.
+func ChecksumOf(properties any) uint32 {
+	if p, ok := properties.(interface{ Checksum() uint32 }); ok {
+		return p.Checksum()
+	}
+	return 0
 }
 
 // errorText returns the text that may be saved in the store for an error.
