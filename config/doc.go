@@ -69,8 +69,9 @@
 //	kafka.brokers             required         list of host:port; omit the rocketmq section if you set it
 //	kafka.group               required         consumer group
 //	kafka.consume_from        first            first or last message of the topic: where a new group starts
-//	kafka.order               key              which messages keep their order: key, those with the same Kafka key;
-//	                                           partition, all of a partition; none
+//	kafka.order               key              which messages keep their order: key, those with the same Kafka key,
+//	                                           and a partition's messages without one; key_only, only those with the
+//	                                           same Kafka key; partition, all of a partition; none
 //	kafka.parallel            32               messages that run concurrently, 1 to 10000
 //	kafka.window              10000            how far a partition may be read beyond its first unfinished message, 1 to
 //	                                           1000000

@@ -66,7 +66,7 @@ func (k Kafka) check(r *report) {
 		r.warn("kafka.sasl.mechanism", "plain without kafka.tls.enabled sends the password in clear text")
 	}
 	r.oneOf("kafka.consume_from", k.ConsumeFrom, "first", "last")
-	r.oneOf("kafka.order", k.Order, "key", "partition", "none")
+	r.oneOf("kafka.order", k.Order, "key", "key_only", "partition", "none")
 	r.notZero("kafka.parallel", k.Parallel)
 	r.notZero("kafka.window", k.Window)
 	r.notZero("kafka.buffer_mb", k.BufferMB)

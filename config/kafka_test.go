@@ -45,7 +45,7 @@ func TestKafkaSettingsThatCannotWork(t *testing.T) {
 		", group: billing":           {"", "kafka.group: required; set it to the consumer group"},
 		"10.0.0.1:9092":              {"10.0.0.1", `kafka.brokers[0]: "10.0.0.1": must be host:port, one per entry`},
 		"store:":                     {"rocketmq: {group: b}\nstore:", "kafka.brokers: the rocketmq section is also set; a file can configure only one consumer"},
-		"group:":                     {"order: random, group:", `kafka.order: "random": must be key, partition or none`},
+		"group:":                     {"order: random, group:", `kafka.order: "random": must be key, key_only, partition or none`},
 		"billing":                    {"billing, instance_id: $POD", `kafka.instance_id: "$POD": must be 1 to 249 letters, digits and . _ -`},
 		"{brokers":                   {"{sasl: {username: u}, brokers", "kafka.sasl.mechanism: required; must be plain, scram-sha-256 or scram-sha-512"},
 		" {brokers": {

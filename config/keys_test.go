@@ -49,7 +49,7 @@ var (
 
 	// explained are the values that a description names within its sentences.
 	explained = map[string]string{
-		"kafka.sasl.mechanism": "none", "kafka.order": "key partition none",
+		"kafka.sasl.mechanism": "none", "kafka.order": "key key_only partition none",
 		"mode": "enforce shadow", "on_store_down": "wait retry run", "missing_key": "retry dead_letter run",
 		"on_conflict": "dead_letter skip",
 	}

@@ -78,6 +78,7 @@ func Example_fingerprint() {
 }
 
 func Example_keyFunction() {
+	orderNo := key.JSON("order.no")
 	afterPrefix := key.Func(func(m *key.Message) (string, error) {
 		if len(m.Body) == 0 {
 			return "", nil // A tombstone has no key.
@@ -85,7 +86,7 @@ func Example_keyFunction() {
 		if len(m.Body) < 5 || m.Body[0] != 0 {
 			return "", dedup.Permanent(errors.New("the body has no schema prefix"))
 		}
-		no, err := key.JSON("order.no").Extract(&key.Message{Body: m.Body[5:]})
+		no, err := orderNo.Extract(&key.Message{Body: m.Body[5:]})
 		if err != nil {
 			return "", dedup.Permanent(err)
 		}

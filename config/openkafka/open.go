@@ -68,7 +68,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 		Parallel: k.Parallel, Window: k.Window, BufferMB: k.BufferMB, Retries: k.Retries,
 		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic, Logger: o.Logger,
 	}
-	for order := kafkalistener.OrderKey; order <= kafkalistener.OrderNone; order++ {
+	for order := kafkalistener.OrderKey; order <= kafkalistener.OrderKeyOnly; order++ {
 		if order.String() == k.Order {
 			out.Order = order
 		}

@@ -39,7 +39,7 @@ type Broker[M any] struct {
 	// Decode converts a broker message to its broker-neutral form. The Message is zeroed before the call.
 	Decode func(M, *Message)
 
-	// MessageID is optional. Errors and logs use it for a message that has no ID. If it is nil, they use DefaultKey.
+	// MessageID is optional. Errors use it for a message that has no ID. If it is nil, they use DefaultKey.
 	MessageID func(*key.Message) string
 
 	// CopyFields is optional. It returns a deep copy to pass to a custom key or fingerprint function.
@@ -60,6 +60,9 @@ type Broker[M any] struct {
 	// OneTry is true if the listener uses a [OneTry]. As with Ordered, each dead letter gets a record in the store,
 	// so that it is recognized when it is redelivered.
 	OneTry bool
+
+	// ReusesIDs is true if different messages can have the same ID, and DefaultKey does not distinguish them.
+	ReusesIDs bool
 
 	// NoBatches is empty if the listener can pass several messages to a handler. Otherwise a [Handler].TxBatch is
 	// rejected, and this text is appended to the error to explain why or what to change.
@@ -125,6 +128,14 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	c.Health = health.NewReporter(o.Group, c.Log, s, c.tracker.Writer, c.Keys)
 	c.Lifecycle = c.newLifecycle()
 	return c, nil
+}
+
+// TxRetention returns the retention of a topic that has a transaction handler, and 0 for any other topic.
+func (c *Consumer[M]) TxRetention(topic string) time.Duration {
+	if h := c.Handlers.find(topic, Route[M]{}); h == nil || h.Tx == nil {
+		return 0
+	}
+	return c.Rules.of(topic).Policy.Retention
 }
 
 type gaugerFunc func() []store.Gauge

@@ -94,6 +94,7 @@ func FingerprintValue(f *key.Extractor, m *key.Message) (value string, missing b
 // function: the message does not run, except in shadow mode.
 func (r *Rules[M]) fillFingerprint(d *dedup.Delivery, m *Message, t *key.Topic) error {
 	if t.Fingerprint == nil {
+		r.fillChecksumFingerprint(d, m)
 		return nil
 	}
 	value, missing, err := FingerprintValue(t.Fingerprint, &m.Fields)
@@ -129,6 +130,7 @@ func (r *Rules[M]) missingKey(d *dedup.Delivery, m *Message, t *key.Topic, err e
 	if (err == nil && t.MissingKey == key.MissingRun) || t.Policy.Mode == dedup.Shadow {
 		d.Fallback = true
 		if d.Key.ID, err = r.broker.DefaultKey.Extract(&m.Fields); err == nil {
+			r.fillChecksumFingerprint(d, m)
 			return nil
 		}
 	}
@@ -198,13 +200,18 @@ func (r *Rules[M]) DeadDelivery(it *Item[M]) dedup.Delivery {
 	return d
 }
 
-// messageID identifies a message in errors and logs: by its ID or, as in Kafka, by its partition and offset.
+// messageID identifies a message in errors: by its ID or, as in Kafka, by its partition and offset.
 func (r *Rules[M]) messageID(m *Message) string {
-	if m.Fields.ID != "" {
-		return m.Fields.ID
-	}
 	if r.broker.MessageID != nil {
 		return r.broker.MessageID(&m.Fields)
+	}
+	return r.loggedID(m)
+}
+
+// loggedID identifies a message in the log. For a message without an ID it is the default key, which dedupctl can find.
+func (r *Rules[M]) loggedID(m *Message) string {
+	if m.Fields.ID != "" {
+		return m.Fields.ID
 	}
 	position, _ := r.broker.DefaultKey.Extract(&m.Fields) // A message without a position has no ID.
 	return position

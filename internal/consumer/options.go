@@ -35,6 +35,8 @@ type Options struct {
 	Sweep        sweep.Options
 
 	Guard dedup.Options
+
+	withJava bool // the store shares its records with the Java library; set by withDefaults
 }
 
 // Validate reports all invalid options together. Each error is prefixed with the listener's package name.
@@ -157,7 +159,8 @@ func (o Options) TopicWithoutKey() string {
 
 func (o Options) withDefaults(s store.Store, defaultKey *key.Extractor) Options {
 	o.Application = cmp.Or(o.Application, o.Group)
-	if o.Namespace != "" && !s.Traits().SharesWithJava { // The Java library's keys have no namespace.
+	o.withJava = s.Traits().SharesWithJava
+	if o.Namespace != "" && !o.withJava { // The Java library's keys have no namespace.
 		o.Application = o.Namespace + "%" + o.Application
 	}
 	o.Key = cmp.Or(o.Key, defaultKey)

@@ -111,6 +111,6 @@ func (r *Rules[M]) warnOnce(m *Message, text string) { r.logOnce(slog.LevelWarn,
 func (r *Rules[M]) logOnce(level slog.Level, m *Message, text string) {
 	if !m.preview && r.once.firstTime(text, m.Topic) {
 		r.once.log.Log(context.Background(), level, "dedup: "+text,
-			"consumerGroup", r.Options.Group, "topic", m.Topic, "msgId", r.messageID(m))
+			"consumerGroup", r.Options.Group, "topic", m.Topic, "msgId", r.loggedID(m))
 	}
 }

@@ -50,8 +50,8 @@ func (r Reset) Advice() (why, fix string) {
 	case Trimmed:
 		return "the broker deleted messages before the group had finished them", resend
 	case Lost:
-		return "the group lost its offsets and is rereading the topic; messages whose records have expired will run again",
-			"unless this is the retry topic, stop the consumers and set only this topic's offsets to just before the " +
+		return "the group lost its offset and is rereading the queue; messages whose records have expired will run again",
+			"unless this is the retry topic, stop the consumers and set only the lost offsets to just before the " +
 				"oldest unfinished message's timestamp (Kafka expects UTC)"
 	case Truncated:
 		return "the end of the queue was lost; messages written to it before this reset may not run", resend

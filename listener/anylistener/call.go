@@ -19,6 +19,7 @@ const runWarningDelay = 5 * time.Second
 // call is the state of one call to Handle or HandleTx.
 type call struct {
 	message   Message
+	original  Message // a deep copy of message, which the handler cannot change
 	retries   int
 	head      *consumer.Head
 	deadEvent *consumer.DeadEvent
@@ -41,6 +42,9 @@ func (c *call) run(ctx context.Context, tx *sql.Tx) error {
 	}
 	return c.handler(ctx)
 }
+
+// GetProperty returns the named header, for tracing.
+func (c *call) GetProperty(name string) string { return c.message.GetProperty(name) }
 
 // WaitsFor implements [consumer.Backlog].
 func (c *call) WaitsFor(consumer.Position) bool {

@@ -53,7 +53,7 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 
 // deliverUntilFinished returns nil when the message is done or the DeadLetterFunc has accepted it.
 func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
-	original := c.message.clone()
+	c.original = c.message.clone()
 	for pause := time.Duration(0); c.pause(ctx, pause); {
 		var action consumer.Action
 		var cause error
@@ -61,11 +61,12 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 		if action == consumer.Acknowledge {
 			return nil
 		}
-		c.message.restore(&original)
+		c.message.restore(&c.original)
 		if action == consumer.DeadLetter {
 			c.head.Publishing()
 			c.message.group = l.consumer.Rules.Options.Group
 			c.message.retries = c.retries
+			c.message.noErrorText = l.options.Guard.NoErrorText
 			err := l.deadLetter(ctx, c.message, cause)
 			c.deadEvent.Report(err == nil)
 			return err
@@ -84,6 +85,9 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 	it.AfterDelivery(c.head)
 	interrupted := l.consumer.Interrupted(ctx, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
+	if action == consumer.Acknowledge || action == consumer.DeadLetter {
+		l.closeOriginal(it)
+	}
 	if action == consumer.DeadLetter {
 		c.deadEvent = l.consumer.TakeDeadEvent(it)
 		l.consumer.Guard.MarkDead(ctx, l.consumer.Rules.DeadDelivery(it), it.Result)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
@@ -19,14 +20,17 @@ type header interface {
 }
 
 // KafkaID returns the Message.ID of a Kafka record. A recreated or mirrored topic can have a different record with the
-// same partition, offset and timestamp. Without a business key, that record is skipped as a duplicate.
+// same partition, offset and timestamp. So where this ID is the key, Message.Key and Message.Body are the fingerprint,
+// and such a record becomes a dead letter instead of being skipped. That does not apply if you set your own
+// fingerprint, or if the store shares its records with the Java library.
 func KafkaID[P int | int32](partition P, offset int64, timestamp time.Time) string {
 	return kafkaheader.FormatPosition(int32(partition), offset, timestamp)
 }
 
 // KafkaDeadLetterHeaders returns the headers for a dead letter, given the arguments of a [DeadLetterFunc]. The result
 // contains m.Headers, followed by the headers that package kafkalistener writes: the topic, the group, the position
-// (m.ID), the number of retries and the error. H is the header type of your client, such as kafka.Header or
+// (m.ID), the number of retries and the error, or only its class with Guard.NoErrorText.
+// H is the header type of your client, such as kafka.Header or
 // sarama.RecordHeader.
 func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
 	var headers []H
@@ -40,8 +44,28 @@ func KafkaDeadLetterHeaders[H header](m Message, cause error) []H {
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		add(name, m.Headers[name])
 	}
-	kafkaheader.Write(add, m.Topic, m.group, m.ID, m.retries, cause)
+	kafkaheader.Write(add, m.Topic, m.group, m.ID, m.retries)
+	if cause != nil {
+		add(kafkaheader.Error, kafkaheader.ErrorText(cause, m.noErrorText))
+	}
 	return headers
+}
+
+// Checksum returns the checksum of a message with a [KafkaID]. It returns 0 for any other, because other brokers may
+// deliver different bodies under one ID.
+func (c *call) Checksum() uint32 {
+	if _, _, _, isKafka := kafkaheader.ParsePosition(c.original.ID); !isKafka {
+		return 0
+	}
+	return kafkaheader.Checksum([]byte(c.original.Key), c.original.Body)
+}
+
+// closeOriginal closes the dead letter that a finished message is a copy of, if any.
+func (l *Listener) closeOriginal(it *consumer.Item[*call]) {
+	m := &it.Source.original
+	if id := kafkaheader.ResentPosition(m.GetProperty, m.Topic, l.consumer.Rules.Options.Group); id != "" {
+		l.consumer.CloseOriginal(it, numberOf(id))
+	}
 }
 
 // mayBeMarker reports whether m looks like a marker, the control record that ends a Kafka transaction. A marker's key

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/anylistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -37,15 +38,23 @@ type fixture struct {
 	store      *faultyStore
 	runs       atomic.Int64
 
-	mu   sync.Mutex // guards the fields below
-	log  strings.Builder
-	dead []error
+	mu       sync.Mutex // guards the fields below
+	log      strings.Builder
+	dead     []error
+	lastDead anylistener.Message
 }
 
 type faultyStore struct {
 	*memstore.Store
 	settleFails, renewFails atomic.Bool
 	checkErr                error
+	withJava                bool
+}
+
+func (s *faultyStore) Traits() store.Traits {
+	traits := s.Store.Traits()
+	traits.SharesWithJava = s.withJava
+	return traits
 }
 
 func (s *faultyStore) Check(context.Context) error { return s.checkErr }
@@ -78,9 +87,10 @@ func newFixture(t *testing.T) *fixture {
 		Key: key.Keys(), Retries: []time.Duration{time.Second, time.Minute},
 		Logger: slog.New(slog.NewTextHandler(f, nil)),
 	}
-	f.deadLetter = func(_ context.Context, _ anylistener.Message, cause error) error {
+	f.deadLetter = func(_ context.Context, m anylistener.Message, cause error) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		f.lastDead = m
 		f.dead = append(f.dead, cause)
 		return nil
 	}
@@ -166,6 +176,43 @@ func background(f func() error) <-chan error {
 
 func order(id string) anylistener.Message { return anylistener.Message{Topic: "orders", Key: id} }
 
+func kafkaRecord(offset int64, body string) anylistener.Message {
+	id := anylistener.KafkaID(0, offset, time.Unix(1, 0))
+	return anylistener.Message{Topic: "orders", ID: id, Key: "A", Body: []byte(body), Headers: map[string]string{}}
+}
+
+// reuseKafkaID handles a record twice, and then another one with its ID.
+func (f *fixture) reuseKafkaID(isKafka bool) {
+	f.start()
+	for _, body := range []string{"old", "old", "new"} {
+		m := kafkaRecord(0, body)
+		if !isKafka {
+			m.ID = "message-1"
+		}
+		f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
+	}
+}
+
+// resent returns the last dead letter as a new record, headers included.
+func (f *fixture) resent(offset int64) anylistener.Message {
+	type header struct{ Key, Value []byte }
+	m := kafkaRecord(offset, string(f.lastDead.Body))
+	for _, h := range anylistener.KafkaDeadLetterHeaders[header](f.lastDead, f.dead[len(f.dead)-1]) {
+		m.Headers[string(h.Key)] = string(h.Value)
+	}
+	return m
+}
+
+func (f *fixture) wantOpen(want int) {
+	f.Helper()
+	list, err := status.ReadInventory(f.Context(), f.store, "billing")
+	f.want(err, nil)
+	open := slices.DeleteFunc(list.Entries, func(e status.Failure) bool { return e.State != status.Open })
+	if len(open) != want {
+		f.Errorf("got the open dead letters %v, want %d", open, want)
+	}
+}
+
 func returns(err error) func(context.Context) error {
 	return func(context.Context) error { return err }
 }
@@ -192,6 +239,74 @@ func TestHandle(t *testing.T) {
 			if got := time.Since(start).Round(time.Second); got != 61*time.Second {
 				f.Errorf("it took %v, want 61 s", got)
 			}
+		},
+		"another record with the same KafkaID is a dead letter, and runs when it is sent again": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			f.reuseKafkaID(true)
+			f.wantCounts(1, 1)
+			f.want(f.dead[0], dedup.ErrConflict)
+			f.wantOpen(1)
+			f.want(<-f.handle(f.Context(), f.resent(7), returns(nil)), nil)
+			f.wantCounts(2, 1)
+			f.wantOpen(0)
+		},
+		"so is one that runs without its business key": func(f *fixture) {
+			f.options.MissingKey = key.MissingRun
+			f.options.Key = key.Property("absent")
+			f.reuseKafkaID(true)
+			f.wantCounts(1, 1)
+		},
+		"the user's fingerprint is not replaced": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			f.options.Fingerprint = key.Keys()
+			f.reuseKafkaID(true)
+			f.wantCounts(1, 0)
+		},
+		"a fingerprint can be added and removed": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			for i, fingerprint := range []*key.Extractor{nil, key.Body(), nil} {
+				f.options.Fingerprint = fingerprint
+				stop := f.start()
+				for offset := range int64(i + 1) {
+					f.want(<-f.handle(f.Context(), kafkaRecord(offset, "paid"), returns(nil)), nil)
+				}
+				f.want(stop(), nil)
+			}
+			f.wantCounts(3, 0)
+		},
+		"a business key gets no fingerprint": func(f *fixture) {
+			f.reuseKafkaID(true)
+			f.wantCounts(1, 0)
+		},
+		"records that are shared with Java get no fingerprint": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			f.store.withJava = true
+			f.reuseKafkaID(true)
+			f.wantCounts(1, 0)
+		},
+		"the ID of another broker gets no fingerprint": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			f.reuseKafkaID(false)
+			f.wantCounts(1, 0)
+		},
+		"only a copy with the same key and body closes a dead letter": func(f *fixture) {
+			f.options.Key = key.MessageID()
+			f.options.Guard.NoErrorText = true
+			f.start()
+			m := kafkaRecord(1, "old")
+			f.want(<-f.handle(f.Context(), m, func(context.Context) error {
+				clear(m.Body)
+				return dedup.Permanent(errTry)
+			}), nil)
+			if got := f.resent(2).Headers["dedup-error"]; got != "error" {
+				f.Errorf("got the header %q, want only the class", got)
+			}
+			other := f.resent(2)
+			other.Body = []byte("new")
+			f.want(<-f.handle(f.Context(), other, returns(nil)), nil)
+			f.wantOpen(1)
+			f.want(<-f.handle(f.Context(), f.resent(3), returns(nil)), nil)
+			f.wantOpen(0)
 		},
 		"retries and dead letters have the message as it was passed": func(f *fixture) {
 			checkAndOverwrite := func(who string, m *anylistener.Message) {

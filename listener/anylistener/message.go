@@ -42,6 +42,8 @@ type Message struct {
 	group   string
 	retries int
 
+	noErrorText bool // the listener's Guard.NoErrorText
+
 	// identity equals ID, or is random if ID is empty, so that messages without an ID are not treated as duplicates.
 	identity string
 }
@@ -52,10 +54,10 @@ func (m *Message) GetProperty(name string) string { return m.Headers[name] }
 // defaultKey is the key of a message that has no business key.
 var defaultKey = key.Func(func(m *key.Message) (string, error) { return m.Source.(*Message).identity, nil })
 
-// number returns a hash of the message's identity, for use as dedup.Delivery.Message.
-func (m *Message) number() uint64 {
+// numberOf returns a hash of a message's identity, for use as dedup.Delivery.Message.
+func numberOf(identity string) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(m.identity)) // It never fails.
+	_, _ = h.Write([]byte(identity)) // It never fails.
 	return h.Sum64()
 }
 
@@ -105,8 +107,8 @@ func (l *Listener) decode(c *call, to *consumer.Message) {
 	m := &c.message
 	to.Fields = key.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Key, WholeKeys: true, ID: m.ID, Body: m.Body, Source: m}
 	to.Topic = m.Topic
-	to.Number = m.number()
-	to.Properties = m
+	to.Number = numberOf(m.identity)
+	to.Properties = c
 	to.Origin = m.origin()
 	to.Redelivered = c.retries > 0
 	to.Last = c.retries >= len(l.options.Retries)

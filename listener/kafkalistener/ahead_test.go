@@ -20,7 +20,7 @@ func TestRevokedPartitionIsIdleAfterEarlyClaimsAreReleased(t *testing.T) {
 				if respondedFirst {
 					respond()
 				}
-				idle := s.drop(map[string][]int32{"orders": {0}})[0]
+				idle := s.drop(map[string][]int32{"orders": {0}})[0].idle
 				if !respondedFirst {
 					respond()
 				}

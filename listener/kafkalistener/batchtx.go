@@ -11,6 +11,16 @@ func (r *run) mayShareTx(it *item) bool {
 	return it.retries == 0 && r.consumer.Handlers.SharesTx(it.record.Topic)
 }
 
+// warnOfKeylessBatch says once why a batch handler gets the records of a partition one by one.
+func (r *run) warnOfKeylessBatch(first *item) {
+	if first.record.Key == nil && first.ordered && !r.warnedOfBatch {
+		r.warnedOfBatch = true
+		r.consumer.Log.Warn("dedup: records without a Kafka key keep their order, so a batch gets only one from each "+
+			"partition: if they need no order, set Options.Order to OrderKeyOnly (kafka.order: key_only)",
+			"consumerGroup", r.group, "topic", first.record.Topic)
+	}
+}
+
 // deliverTxBatch delivers records that share one transaction. After a rollback they run one at a time, because they
 // have only one worker.
 func (r *run) deliverTxBatch(ctx context.Context, items []*item) {

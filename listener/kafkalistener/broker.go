@@ -55,10 +55,10 @@ func (b *groupBroker) send(ctx context.Context, r *kgo.Record) error {
 		return err
 	}
 	defer producer.Close()
-	return produce(ctx, producer, forwardedRecord(r, b.listener.group, retry, 0, 0, nil))
+	return produce(ctx, producer, retryRecord(r, b.listener.group, retry, 0, 0))
 }
 
-// createRetryTopic creates the retry topic if it is missing, with the highest replication factor of the group's other
+// createRetryTopic creates the retry topic if it is missing, with the replicas and the retention of the group's other
 // topics. Those include the dead-letter topic, because the tool may not know the subscribed ones.
 func (b *groupBroker) createRetryTopic(ctx context.Context) error {
 	retry := b.listener.options.RetryTopic
@@ -68,6 +68,7 @@ func (b *groupBroker) createRetryTopic(ctx context.Context) error {
 	}
 	others := append(b.listener.sourceTopics(), b.listener.options.DeadLetterTopic)
 	found, _ = describe(ctx, b.admin, others...) // After an error, the topic gets the cluster's default.
-	_, err = create(ctx, b.admin, retry, 1, replicationFactor(found.Topics, others...))
+	log := b.listener.consumer.Log.With("consumerGroup", b.listener.group)
+	_, err = create(ctx, b.admin, log, retry, 1, found.Topics, others)
 	return err
 }

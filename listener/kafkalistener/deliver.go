@@ -16,7 +16,7 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	to.Fields = key.Message{Topic: r.Topic, Keys: string(r.Key), WholeKeys: true, Body: r.Value, Source: r}
 	to.Topic = r.Topic
 	to.Number = r.messageNumber()
-	to.Properties = r
+	to.Properties = properties{r}
 	to.Origin = r.origin()
 	to.Tombstone = r.Value == nil
 	to.Redelivered = it.retries > 0
@@ -45,15 +45,14 @@ const (
 	deadLetter          // send it to the dead-letter topic
 )
 
-// noHandlerPause is how long a record waits if its topic has no handler in this process. In the meantime, its partition
-// may be reassigned to a process that has one.
-const noHandlerPause = time.Minute
-
 // nextAction calls [consumer.NextAction], which may increment it.retries. If the record must be delivered again, it
 // also decides whether that happens in place or through the retry topic.
 func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (action, time.Duration) {
 	if r.Outcome == 0 { // It was a duplicate of another record of its batch, and has not been delivered.
 		return retryInPlace, 0
+	}
+	if errors.Is(r.Err, consumer.ErrNoHandler) { // Waiting for a process with a handler could hold the offset forever.
+		r = &dedup.Result{Outcome: dedup.Failed, Err: r.Err}
 	}
 	next, pause := consumer.NextAction(r, interrupted, o.Retries, &it.retries)
 	switch {
@@ -61,8 +60,6 @@ func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (actio
 		return acknowledge, 0
 	case next == consumer.DeadLetter:
 		return deadLetter, 0
-	case errors.Is(r.Err, consumer.ErrNoHandler):
-		return retryInPlace, noHandlerPause
 	case o.Order != OrderNone:
 		return retryInPlace, pause
 	case errors.Is(r.Err, dedup.ErrBusy) && r.Outcome == dedup.Deferred && !r.Unrecorded:

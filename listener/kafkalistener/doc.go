@@ -31,11 +31,11 @@
 // handler fails, panics or crashes, the record is retried.
 //
 // Up to Options.Parallel handlers run concurrently. An offset is committed only after all earlier records have
-// finished, so no record is lost, whatever order they finish in. After a crash or a rebalance, Kafka redelivers all
-// records from the committed offset, and the finished ones are skipped. A successful record counts as finished only
-// once the store has recorded it, however long that takes.
+// finished, so no record is lost, whatever order they finish in. At a clean stop or a rebalance, the commit also lists
+// the finished records after its offset, which are not delivered again. After a crash they are redelivered, and skipped
+// as duplicates. A successful record counts as finished only once the store has recorded it, however long that takes.
 //
-// Depending on the [Order], a failed record is either retried before the next record with the same Kafka key, or moved
+// Depending on the [Order], a failed record is either retried before the records that must follow it, or moved
 // to a retry topic. Once Options.Retries is exhausted, or immediately after a [dedup.Permanent] error, it goes to the
 // dead-letter topic (billing-dead in this example).
 //

@@ -171,7 +171,7 @@ func (b *groupBroker) members(ctx context.Context) []diag.Finding {
 			If(true, diag.Problem, "new consumers cannot join", "add the range balancer to the existing members, or stop them")
 	}
 	return []diag.Finding{
-		f, diag.Subscriptions(subscriptions, diag.Warning, "a retry stalls on any member that has no handler for its topic"),
+		f, diag.Subscriptions(subscriptions, diag.Warning, "a retry fails on any member that has no handler for its topic"),
 	}
 }
 
@@ -192,7 +192,7 @@ func (b *groupBroker) offsets(ctx context.Context, cluster kadm.Metadata, topics
 			return at.topic == topic
 		})
 		if !committed && read == cluster.Topics[topic].ID.String() && topic != b.listener.options.RetryTopic {
-			all = append(all, health.MissingOffsets(b.listener.group, topic, "kafka-consumer-groups.sh --reset-offsets"))
+			all = append(all, health.MissingOffsets(b.listener.group, topic, resetCommand(b.listener.group, topic)))
 		}
 	}
 	return all

@@ -3,6 +3,8 @@ package kafkalistener
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
@@ -21,28 +23,51 @@ const (
 type history struct {
 	group string
 	store *health.Reporter
-	saved sync.Map // the state of each topic as this process last saved it, by metadata group
+	saved sync.Map // each text as this process last saved it, by historyEntry
 }
 
-func (h *history) metadataGroup(cluster, topic string) string {
-	return fmt.Sprintf("kafka topic %q %q %q", cluster, h.group, topic)
+type historyEntry struct{ metadataGroup, name string }
+
+func (h *history) entry(cluster, topic, name string) historyEntry {
+	return historyEntry{fmt.Sprintf("kafka topic %q %q %q", cluster, h.group, topic), name}
 }
 
-func (h *history) load(ctx context.Context, cluster, topic string) (string, error) {
-	group := h.metadataGroup(cluster, topic)
-	if state, ok := h.saved.Load(group); ok {
-		return state.(string), nil
+func (h *history) read(ctx context.Context, e historyEntry) (string, error) {
+	if text, ok := h.saved.Load(e); ok {
+		return text.(string), nil
 	}
-	texts, err := h.store.LoadHistory(ctx, group)
-	return texts["state"], err
+	texts, err := h.store.LoadHistory(ctx, e.metadataGroup)
+	return texts[e.name], err
+}
+
+func (h *history) write(ctx context.Context, e historyEntry, text string) {
+	before, _ := h.saved.Swap(e, text)
+	if before != text {
+		h.store.SaveHistory(ctx, e.metadataGroup, map[string]string{e.name: text})
+	}
+}
+
+// load returns the state of a topic.
+func (h *history) load(ctx context.Context, cluster, topic string) (string, error) {
+	return h.read(ctx, h.entry(cluster, topic, "state"))
 }
 
 func (h *history) save(ctx context.Context, cluster, topic, state string) {
-	group := h.metadataGroup(cluster, topic)
-	before, _ := h.saved.Swap(group, state)
-	if before != state {
-		h.store.SaveHistory(ctx, group, map[string]string{"state": state})
-	}
+	h.write(ctx, h.entry(cluster, topic, "state"), state)
+}
+
+// loadPartitions returns how many of a topic's first partitions have had an offset. One of them that has none now has
+// lost it, whereas a later one may be new.
+func (h *history) loadPartitions(ctx context.Context, cluster, topic, id string) int {
+	text, _ := h.read(ctx, h.entry(cluster, topic, "partitions")) // After an error, only the report is lost.
+	count, _ := strconv.Atoi(strings.TrimPrefix(text, id+" "))    // It is 0 for a topic with another ID.
+	return count
+}
+
+// savePartitions raises the count of loadPartitions.
+func (h *history) savePartitions(ctx context.Context, cluster, topic, id string, count int) {
+	count = max(count, h.loadPartitions(ctx, cluster, topic, id))
+	h.write(ctx, h.entry(cluster, topic, "partitions"), fmt.Sprint(id, " ", count))
 }
 
 // saveMissing records that a topic does not exist, so that the topic is read from its oldest record once it is

@@ -107,7 +107,8 @@ func (l *Listener) SubscribeTx(topic string, h TxHandler) error {
 }
 
 // SubscribeTxBatch is like SubscribeTx, but h saves up to 32 pending records in one transaction. It does not support
-// [OrderPartition]. With [OrderKey], records with the same Kafka key never share a transaction.
+// [OrderPartition]. Records that must run in order never share a transaction, so with [OrderKey], a
+// batch has at most one record without a Kafka key from each partition.
 func (l *Listener) SubscribeTxBatch(topic string, h TxBatchHandler) error {
 	return l.subscribe(topic, consumer.NewTxBatchHandler(h, func(it *item) *kgo.Record { return cloneRecord(it.record) }))
 }

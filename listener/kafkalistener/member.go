@@ -41,6 +41,10 @@ type member struct {
 
 	assign func(*kgo.Client, map[string][]int32) // optional; gets the newly assigned partitions
 
+	// resume is optional. It gets each newly assigned partition with its committed offset, before any of its records
+	// is fetched.
+	resume func(at topicPartition, topicID kadm.TopicID, committed kadm.Offset)
+
 	// rewind is optional. It discards the fetched records of a partition whose log was truncated to the offset
 	// end. It returns the offset to continue at: end, or that of the first unfinished record if it is lower.
 	rewind func(at topicPartition, end int64) int64
@@ -59,7 +63,7 @@ type session struct {
 	end    context.CancelCauseFunc
 
 	mu  sync.Mutex
-	ids map[string]string // guarded by mu: the IDs of the topics that the client reads, by name
+	ids map[string]kadm.TopicID // guarded by mu: the IDs of the topics that the client reads, by name
 }
 
 // run consumes until ctx ends, with a new client whenever a topic was deleted.
@@ -75,7 +79,7 @@ func (m *member) run(ctx context.Context, user []kgo.Opt) (err error) {
 func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 	ctx, end := context.WithCancelCause(parent)
 	defer end(nil)
-	s := &session{member: m, end: end, ids: map[string]string{}}
+	s := &session{member: m, end: end, ids: map[string]kadm.TopicID{}}
 	s.client, err = m.connect(append(slices.Clip(o),
 		// The client must not move an offset on its own: initOffsets and reset do that, and report it.
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
@@ -164,7 +168,7 @@ func (s *session) syncTopics(ctx context.Context, found kadm.Metadata) {
 		case id == "":
 			added = append(added, name)
 			s.mu.Lock()
-			s.ids[name] = topic.ID.String()
+			s.ids[name] = topic.ID
 			s.mu.Unlock()
 		case id != topic.ID.String():
 			s.end(errRecreated)
@@ -173,10 +177,19 @@ func (s *session) syncTopics(ctx context.Context, found kadm.Metadata) {
 	s.client.AddConsumeTopics(added...)
 }
 
+// id returns the ID of a topic as text, or "" if the client does not read that topic.
 func (s *session) id(topic string) string {
+	if id, reads := s.topicID(topic); reads {
+		return id.String()
+	}
+	return ""
+}
+
+func (s *session) topicID(topic string) (id kadm.TopicID, reads bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ids[topic]
+	id, reads = s.ids[topic]
+	return id, reads
 }
 
 // verify checks that no topic was recreated since the client subscribed to it, and returns the cluster ID.

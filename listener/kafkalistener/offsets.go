@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
@@ -38,7 +39,7 @@ func (s *session) initTopics(ctx context.Context, assigned offsets) error {
 	if err != nil {
 		return err
 	}
-	return parallel.Each(len(topics), func(i int) error {
+	err = parallel.Each(len(topics), func(i int) error {
 		topic := topics[i]
 		if slices.Contains(slices.Collect(maps.Values(assigned[topic])), kgo.NewOffset().AtStart()) {
 			if err := s.commitFirstOffsets(ctx, cluster, topic, assigned[topic]); err != nil {
@@ -48,15 +49,42 @@ func (s *session) initTopics(ctx context.Context, assigned offsets) error {
 		s.history.save(ctx, cluster, topic, s.id(topic))
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	committed, err := fetchOffsets(ctx, s.admin, s.group)
+	if err != nil {
+		return err
+	}
+	return parallel.Each(len(topics), func(i int) error {
+		topic := topics[i]
+		s.history.savePartitions(ctx, cluster, topic, s.id(topic), firstWithoutOffset(committed[topic]))
+		if id, _ := s.topicID(topic); s.resume != nil {
+			for p := range assigned[topic] {
+				s.resume(topicPartition{topic, p}, id, committed[topic][p])
+			}
+		}
+		return nil
+	})
+}
+
+// firstWithoutOffset returns the lowest partition number that has no committed offset.
+func firstWithoutOffset(committed map[int32]kadm.Offset) int {
+	for p := 0; ; p++ {
+		if _, found := committed[int32(p)]; !found {
+			return p
+		}
+	}
 }
 
 // commitFirstOffsets fills in and commits the offsets that are missing. If the group has none for the topic,
-// one commit covers all its partitions, so a partition without an offset must have been added after that.
+// one commit covers all its partitions, so a partition without an offset was added after that, or has lost it.
 //
 // The order of the reads matters if two members start concurrently. The committed offsets are read last, so this member
 // either sees the other's commit, or has read end offsets from before it and so skips no newer records.
 func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string, assigned map[int32]kgo.Offset) error {
 	before, errHistory := s.history.load(ctx, cluster, topic)
+	known := s.history.loadPartitions(ctx, cluster, topic, s.id(topic))
 	oldest, errOldest := s.admin.ListStartOffsets(ctx, topic)
 	ends, errEnds := s.admin.ListCommittedOffsets(ctx, topic) // these end offsets stop before any open transaction
 	committed, errCommitted := fetchOffsets(ctx, s.admin, s.group)
@@ -73,9 +101,8 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 	case before == topicUnknown:
 		starts = ends[topic]
 	case before == s.id(topic):
-		err := fmt.Errorf("the offsets of %s for %s have expired or were deleted: reset them to just before the oldest "+
-			"unfinished message's timestamp, with kafka-consumer-groups.sh --reset-offsets --execute --topic %[2]s "+
-			"--to-datetime (in UTC)", s.group, topic)
+		err := fmt.Errorf("the offsets of %s for %s have expired or were deleted: reset them with %s",
+			s.group, topic, resetCommand(s.group, topic))
 		s.end(err)
 		return err
 	}
@@ -94,7 +121,7 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 			switch end := ends[topic][p].Offset; {
 			case recreated:
 				resets = append(resets, newReset(topicPartition{topic, p}, s.previous[topic][p].Offset, at, status.Recreated))
-			case lost && end > 0:
+			case (lost || int(p) < known) && end > 0:
 				resets = append(resets, newReset(topicPartition{topic, p}, end, at, status.Lost))
 			case !noOffsets && at > 0:
 				resets = append(resets, newReset(topicPartition{topic, p}, 0, at, status.Trimmed))
@@ -118,6 +145,14 @@ func (s *session) commitFirstOffsets(ctx context.Context, cluster, topic string,
 		s.readiness.Reset(ctx, r)
 	}
 	return nil
+}
+
+// resetCommand says how to set a group's missing offsets. It names the topic, because a reset of the retry topic would
+// skip or repeat retries.
+func resetCommand(group, topic string) string {
+	return fmt.Sprintf("kafka-consumer-groups.sh --bootstrap-server BROKER --group %s --reset-offsets --execute "+
+		"--topic %s --to-datetime TIME, where TIME is in UTC and just before the oldest unfinished message's timestamp, "+
+		"such as 2026-03-14T03:00:00.000", printable.ShellWord(group), topic)
 }
 
 // handleErrors resets out-of-range offsets and reports other fetch errors. Call it only after the records of the

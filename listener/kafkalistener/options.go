@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -22,17 +24,19 @@ const defaultBusyWait = time.Second
 type Order uint8
 
 const (
-	// OrderKey processes records with the same Kafka key sequentially, and all others concurrently. Until a failed record
-	// succeeds or runs out of retries, later records with the same key wait. Records without a key are not ordered.
+	// OrderKey processes records with the same Kafka key sequentially. A partition's records without a key also run
+	// sequentially. Until a failed record succeeds or runs out of retries, those that must follow it wait.
 	OrderKey Order = iota + 1
 	// OrderPartition processes each partition's records sequentially.
 	OrderPartition
 	// OrderNone processes records in any order. A record is retried through Options.RetryTopic if it fails, or if another
 	// consumer holds its key for longer than Policy.BusyWait.
 	OrderNone
+	// OrderKeyOnly is like OrderKey, but processes records without a Kafka key concurrently, in any order.
+	OrderKeyOnly
 )
 
-var orders = [...]string{"", "key", "partition", "none"}
+var orders = [...]string{"", "key", "partition", "none", "key_only"}
 
 // String returns the order's name as used in configuration files.
 func (o Order) String() string {
@@ -40,6 +44,18 @@ func (o Order) String() string {
 		return orders[o]
 	}
 	return fmt.Sprintf("Order(%d)", uint8(o))
+}
+
+// groupOf returns what a record shares with those records of its original partition that must run in order with it:
+// its Kafka key with a prefix, or "". ordered is false if the record waits for no other.
+func (o Order) groupOf(r *kgo.Record) (group string, ordered bool) {
+	switch {
+	case o == OrderNone, o == OrderKeyOnly && r.Key == nil:
+		return "", false
+	case o == OrderPartition, r.Key == nil:
+		return "", true
+	}
+	return " " + string(r.Key), true
 }
 
 // Options configures a listener. Set Key; the other fields have sensible defaults.
@@ -149,8 +165,8 @@ func (o Options) validate() error {
 			reject(field, n, "must be between 1 and %d", limit)
 		}
 	}
-	if o.Order > OrderNone {
-		reject("Options.Order", o.Order, "must be OrderKey, OrderPartition or OrderNone")
+	if o.Order > OrderKeyOnly {
+		reject("Options.Order", o.Order, "must be OrderKey, OrderKeyOnly, OrderPartition or OrderNone")
 	}
 	checkCount("Options.Parallel", o.Parallel, 10_000)
 	checkCount("Options.Window", o.Window, 1_000_000)
@@ -190,7 +206,7 @@ func (o Options) checkTopic(name string) error {
 // noBatches returns the remedy if the listener cannot pass several records to a handler, or else "".
 func (o Options) noBatches() string {
 	if o.Order == OrderPartition {
-		return "or set Options.Order (kafka.order) to OrderKey or OrderNone"
+		return "or set Options.Order (kafka.order) to OrderKey, OrderKeyOnly or OrderNone"
 	}
 	return ""
 }

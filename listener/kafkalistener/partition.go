@@ -22,6 +22,9 @@ type partition struct {
 	truncated bool          // the broker's log was truncated, so the fetched offsets must not be committed
 	idle      chan struct{} // nil until the partition is revoked; closed once none of its records is running
 
+	owner    string         // see rangesOwner
+	finished finishedRanges // the records that a previous owner has finished, and that were not fetched again yet
+
 	pausedBehind atomic.Pointer[item] // the first item of the window while the partition is paused
 }
 
@@ -30,6 +33,7 @@ type item struct {
 	record  *kgo.Record   // the record as it was stored; nil once the item is finished
 	offset  int64         // the offset at which the record was fetched
 	epoch   int32         // the leader epoch at which the record was fetched
+	recheck bool          // see run.mustRecheck
 	retries int           // the number of retries so far
 	pause   time.Duration // the delay before the first run
 

@@ -17,13 +17,18 @@ func TestARecordBlocksOnlyIfALaterOneWaitsForIt(t *testing.T) {
 	defer client.Close()
 	for name, c := range map[string]struct {
 		order Order
-		keys  string // one record for each letter
+		keys  string // one record for each letter; - has no key, and 0 an empty one
 		want  bool
 	}{
 		"it is alone":                       {OrderKey, "a", false},
 		"other Kafka keys follow":           {OrderKey, "abc", false},
 		"its Kafka key follows":             {OrderKey, "aba", true},
 		"other keys have filled the window": {OrderKey, "abcd", true},
+		"both have no Kafka key":            {OrderKey, "--", true},
+		"only the first has no Kafka key":   {OrderKey, "-a", false},
+		"the other has an empty Kafka key":  {OrderKey, "-0", false},
+		"only Kafka keys are ordered":       {OrderKeyOnly, "--", false},
+		"its Kafka key follows, too":        {OrderKeyOnly, "a-a", true},
 		"it is alone in its partition":      {OrderPartition, "a", false},
 		"its partition has another key":     {OrderPartition, "ab", true},
 	} {
@@ -31,6 +36,9 @@ func TestARecordBlocksOnlyIfALaterOneWaitsForIt(t *testing.T) {
 		var items []*item
 		for _, key := range []byte(c.keys) {
 			it := &item{record: &kgo.Record{Key: []byte{key}}}
+			if special, found := map[byte][]byte{'-': nil, '0': {}}[key]; found {
+				it.record.Key = special
+			}
 			s.reserve(client, topicPartition{"orders", 0}, it)
 			items = append(items, it)
 		}

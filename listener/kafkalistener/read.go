@@ -361,7 +361,8 @@ func (b *groupBroker) message(q *inspect.Queue, stored *kgo.Record) inspect.Mess
 	d, err := consumer.DeliveryOf(b.listener.consumer, &item{record: r})
 	id := strconv.Itoa(int(r.Partition)) + "@" + strconv.FormatInt(r.Offset, 10)
 	return inspect.Message{
-		Key: d.Key, Number: d.Message, ID: id, Sent: r.Timestamp, Sequence: r.Offset,
+		Key: d.Key, Number: d.Message, Checksum: kafkaheader.Checksum(r.Key, r.Value),
+		ID: id, Sent: r.Timestamp, Sequence: r.Offset,
 		Topic: q.Topic, Queue: q.Name, Offset: stored.Offset, Stored: stored.Timestamp,
 		Policy: d.Policy, Ordered: d.Ordered, OrderKey: b.orderKey(r), Err: err,
 		Retries: retries, Dead: dead, Body: r.Value, Fingerprint: d.Fingerprint,
@@ -371,13 +372,11 @@ func (b *groupBroker) message(q *inspect.Queue, stored *kgo.Record) inspect.Mess
 
 // orderKey returns a string that is the same for all records that the listener runs in order.
 func (b *groupBroker) orderKey(r *kgo.Record) string {
-	if b.listener.options.Order != OrderKey {
-		return strconv.Itoa(int(r.Partition))
-	}
-	if r.Key == nil { // A record without a key is not ordered.
+	group, ordered := b.listener.options.Order.groupOf(r)
+	if !ordered {
 		return fmt.Sprintf("%d@%d", r.Partition, r.Offset)
 	}
-	return strconv.Itoa(int(r.Partition)) + " " + string(r.Key)
+	return strconv.Itoa(int(r.Partition)) + group
 }
 
 // unreadable explains a failed request. It wraps inspect.ErrIncomplete if Kafka responded with an error code, such as

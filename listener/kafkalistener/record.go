@@ -2,8 +2,6 @@ package kafkalistener
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -45,25 +43,15 @@ func positionAndChecksumKey(m *key.Message) (string, error) {
 	if !ok {
 		return "", errors.New("kafkalistener: default key: the message is not a Kafka record")
 	}
-	return fmt.Sprintf("%s@%x", r.position(), r.checksum()), nil
+	return fmt.Sprintf("%s@%08x", r.position(), kafkaheader.Checksum(r.Key, r.Value)), nil
 }
 
-// checksum returns the first four bytes of the SHA-256 of the Kafka key and the value. Each is preceded by its length,
-// or by -1 if it is nil. Headers are left out, because a tracing hook can rewrite them in a retry.
-func (r Record) checksum() []byte {
-	hash := sha256.New()
-	for _, field := range [][]byte{r.Key, r.Value} {
-		length := len(field)
-		if field == nil {
-			length = -1
-		}
-		hash.Write(binary.BigEndian.AppendUint32(nil, uint32(length)))
-		hash.Write(field)
-	}
-	return hash.Sum(nil)[:4]
-}
+// properties is a record with the checksum that package tracker saves for a failed message.
+type properties struct{ Record }
 
-// messageID identifies a record in errors and logs. It omits the default key's checksum, because the store saves only
+func (p properties) Checksum() uint32 { return kafkaheader.Checksum(p.Key, p.Value) }
+
+// messageID identifies a record in errors. It omits the default key's checksum, because the store saves only
 // the start of an error.
 func messageID(m *key.Message) string { return m.Source.(Record).position() }
 
@@ -111,17 +99,23 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	return &c
 }
 
+func retryRecord(r *kgo.Record, group, topic string, retries int, pause time.Duration) *kgo.Record {
+	return forwardedRecord(r, group, topic, retries, kafkaheader.Pause, pause.String())
+}
+
+func deadLetterRecord(r *kgo.Record, group, topic string, retries int, cause string) *kgo.Record {
+	return forwardedRecord(r, group, topic, retries, kafkaheader.Error, cause)
+}
+
 // forwardedRecord copies a record for the retry topic or the dead-letter topic. It adds headers with the group, the
-// original position, the retry count, and either the retry delay or the error.
-func forwardedRecord(r *kgo.Record, group, topic string, retries int, pause time.Duration, cause error) *kgo.Record {
+// original position and the retry count, and one last header.
+func forwardedRecord(r *kgo.Record, group, topic string, retries int, lastName, lastValue string) *kgo.Record {
 	c := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: slices.Clone(r.Headers)}
 	add := func(name, value string) {
 		c.Headers = append(c.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
-	kafkaheader.Write(add, r.Topic, group, Record{r}.position(), retries, cause)
-	if cause == nil {
-		add(kafkaheader.Pause, pause.String())
-	}
+	kafkaheader.Write(add, r.Topic, group, Record{r}.position(), retries)
+	add(lastName, lastValue)
 	return c
 }
 
@@ -162,24 +156,17 @@ func original(r *kgo.Record) *kgo.Record {
 	own, added := splitHeaders(r)
 	c.Topic = cmp.Or(added[kafkaheader.Topic], r.Topic)
 	c.Headers = own
-	position := strings.Split(added[kafkaheader.Position], "@")
-	if len(position) != 3 {
-		return &c
-	}
-	partition, err1 := strconv.ParseInt(position[0], 10, 32)
-	offset, err2 := strconv.ParseInt(position[1], 10, 64)
-	millis, err3 := strconv.ParseInt(position[2], 36, 64)
-	if errors.Join(err1, err2, err3) == nil {
-		c.Partition = int32(partition)
+	if partition, offset, timestamp, ok := kafkaheader.ParsePosition(added[kafkaheader.Position]); ok {
+		c.Partition = partition
 		c.Offset = offset
-		c.Timestamp = time.UnixMilli(millis)
+		c.Timestamp = timestamp
 	}
 	return &c
 }
 
 // parseRetry returns the original record, the retry count and the remaining delay of a record from the retry
 // topic. The delay does not start over after a restart, and clock skew cannot lengthen it. A dead letter that an
-// operator copied into the retry topic runs like a new record.
+// operator copied into the retry topic runs like one that was published to its topic again.
 func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration) {
 	o = original(r)
 	_, added := splitHeaders(r)
@@ -187,6 +174,7 @@ func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration)
 		o.Partition = r.Partition
 		o.Offset = r.Offset
 		o.Timestamp = r.Timestamp
+		o.Headers = r.Headers
 		return o, 0, 0
 	}
 	retries, _ = strconv.Atoi(added[kafkaheader.Retries]) // a malformed header counts as 0

@@ -1,21 +1,36 @@
 package kafkalistener
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
-// drop discards the waiting records of revoked partitions. It returns one channel for each partition, which is
-// closed when no record of that partition is being processed any more.
-func (s *scheduler) drop(of map[string][]int32) (idle []<-chan struct{}) {
+// drop discards the waiting records of revoked partitions, and returns those partitions.
+func (s *scheduler) drop(of map[string][]int32) (dropped []*partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for topic, partitions := range of {
 		for _, n := range partitions {
-			if p := s.partitions[topicPartition{topic, n}]; p != nil {
-				idle = append(idle, s.release(p))
+			p := s.partitions[topicPartition{topic, n}]
+			if p == nil {
+				continue
+			}
+			delete(s.partitions, p.topicPartition)
+			dropped = append(dropped, p)
+			if p.idle == nil { // Otherwise close has released it.
+				s.release(p)
 			}
 		}
 	}
 	s.resumeAllWithRoom() // The shares of the remaining partitions have grown.
-	return idle
+	return dropped
+}
+
+// assigned returns the partitions that have not been revoked, even after close.
+func (s *scheduler) assigned() []*partition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.partitions))
 }
 
 // rewind discards the fetched records of a partition whose log was truncated to the offset end. It returns the
@@ -28,7 +43,9 @@ func (s *scheduler) rewind(at topicPartition, end int64) int64 {
 		return end
 	}
 	p.truncated = true
+	delete(s.partitions, at)
 	s.release(p)
+	s.partition(p.client, at).owner = p.owner
 	if first := p.window.first(); first != nil {
 		return min(first.offset, end)
 	}
@@ -43,7 +60,6 @@ func (s *scheduler) released(p *partition) bool {
 }
 
 func (s *scheduler) release(p *partition) <-chan struct{} {
-	delete(s.partitions, p.topicPartition)
 	p.idle = make(chan struct{})
 	p.resume() // otherwise the partition would still be paused when it is assigned again
 	s.closeIfIdle(p)

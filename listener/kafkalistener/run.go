@@ -12,18 +12,19 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
-
-// commitTime is the timeout for committing offsets, and for flushing the write-back queue at shutdown.
-const commitTime = 10 * time.Second
 
 // run is the state of a running Listener.
 type run struct {
 	*Listener
 	scheduler   *scheduler
 	fetchSizer  *fetchSizer
-	sending     sync.RWMutex // A send takes the read lock, or the write lock to run exclusively; see sendLockAfter.
-	otherGroups sync.Map     // the groups whose skipped retries were logged
+	drained     chan struct{} // closed when shutdown no longer waits for handlers
+	sending     sync.RWMutex  // A send takes the read lock, or the write lock to run exclusively; see sendLockAfter.
+	otherGroups sync.Map      // the groups whose skipped retries were logged
+
+	warnedOfBatch bool // only dispatch uses it
 }
 
 // Run consumes the subscribed topics until ctx is done. Pass the client options needed to connect to Kafka, such as
@@ -52,7 +53,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New("kafkalistener: Run has already been called")
 	}
-	r := &run{Listener: l, scheduler: newScheduler(l.options)}
+	r := &run{Listener: l, scheduler: newScheduler(l.options), drained: make(chan struct{})}
 	r.fetchSizer = newFetchSizer(r.scheduler.buffer.limit / 4)
 	l.consumer.SelectAll(topics)
 	return l.consumer.Lifecycle.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
@@ -67,11 +68,12 @@ func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 		retryTopic: r.options.RetryTopic, ownTopics: r.options.ownTopics(),
 		history:  &history{group: r.group, store: r.readiness.Reporter},
 		defaults: producerOptions(), connect: r.connect, assign: r.scheduler.assign, rewind: r.scheduler.rewind,
+		resume: r.loadRanges,
 		consume: func(session context.Context, s *session) error {
 			r.poll(session, s)
 			if ctx.Err() != nil {
-				_ = drain() // The drain needs the client. Its error is returned below.
-				r.commit(s.client)
+				_ = drain()                                // The drain needs the client. Its error is returned below.
+				r.commit(s.client, r.scheduler.assigned()) // If this fails, closing the client tries again.
 			}
 			return nil
 		},
@@ -135,6 +137,7 @@ func (r *run) newItem(raw *kgo.Record) *item {
 	if raw.Topic == r.options.RetryTopic {
 		it.record, it.retries, it.pause = parseRetry(it.record)
 	}
+	it.recheck = r.mustRecheck(it.record.Topic, raw.Timestamp)
 	return it
 }
 
@@ -179,6 +182,7 @@ func (r *run) dispatch(ctx context.Context) {
 	settle := func(it *consumer.Item[*item]) { r.settle(ctx, it) }
 	for items := r.scheduler.take(limit); items != nil; items = r.scheduler.take(limit) {
 		if r.usesTx && r.mayShareTx(items[0]) {
+			r.warnOfKeylessBatch(items[0])
 			go r.deliverTxBatch(ctx, r.scheduler.takeTxBatch(items[0]))
 			continue
 		}
@@ -258,24 +262,42 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 	if next != deadLetter {
 		delivered.Report(false)
 	}
+	if next == acknowledge || next == deadLetter {
+		r.closeOriginal(delivered)
+	}
 	switch next {
 	case acknowledge:
 		r.scheduler.finish(it)
 	case retryInPlace:
 		r.scheduler.retryAfter(it, pause)
 	case retryInTopic:
-		go r.forward(it, forwardedRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause, nil), nil)
+		go r.forward(it, retryRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause), nil)
 	case deadLetter:
 		it.head.Publishing()
 		go r.forwardDead(it, delivered.Delivery, *result, r.consumer.TakeDeadEvent(delivered))
 	}
 }
 
+// closeOriginal closes the dead letter that a finished record is a copy of, if any.
+func (r *run) closeOriginal(delivered *consumer.Item[*item]) {
+	record := Record{delivered.Source.record}
+	position := kafkaheader.ResentPosition(record.GetProperty, record.Topic, r.group)
+	if partition, offset, timestamp, ok := kafkaheader.ParsePosition(position); ok {
+		original := Record{&kgo.Record{Partition: partition, Offset: offset, Timestamp: timestamp}}
+		r.consumer.CloseOriginal(delivered, original.messageNumber())
+	}
+}
+
 // forwardDead notes in the store that a record is a dead letter, and sends it to the dead-letter topic.
 func (r *run) forwardDead(it *item, d dedup.Delivery, result dedup.Result, event *consumer.DeadEvent) {
 	d.MessageID = fmt.Sprintf("%d@%d", it.record.Partition, it.record.Offset)
+	if errors.Is(result.Err, consumer.ErrNoHandler) { // This process may not have the topic's key setting.
+		d.Key.ID = ""
+		d.Fingerprint = 0
+	}
 	r.consumer.Guard.MarkDead(context.Background(), d, result)
-	r.forward(it, forwardedRecord(it.record, r.group, r.options.DeadLetterTopic, it.retries, 0, result.Err), event)
+	cause := kafkaheader.ErrorText(result.Err, r.options.Guard.NoErrorText)
+	r.forward(it, deadLetterRecord(it.record, r.group, r.options.DeadLetterTopic, it.retries, cause), event)
 }
 
 // revoked is the OnPartitionsRevoked callback. It waits for those partitions' running handlers and commits offsets.
@@ -286,13 +308,15 @@ func (r *run) revoked(ctx context.Context, client *kgo.Client, partitions map[st
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for _, idle := range r.scheduler.drop(partitions) {
+	dropped := r.scheduler.drop(partitions)
+	for _, p := range dropped {
 		select {
-		case <-idle:
+		case <-p.idle:
+		case <-r.drained:
 		case <-ctx.Done():
 		}
 	}
-	r.commit(client)
+	r.commit(client, dropped)
 }
 
 // lost is the OnPartitionsLost callback. It discards those partitions' queued records without committing offsets.
@@ -300,17 +324,9 @@ func (r *run) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int
 	r.scheduler.drop(partitions)
 }
 
-func (r *run) commit(client *kgo.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), commitTime)
-	defer cancel()
-	if err := client.CommitMarkedOffsets(ctx); err != nil {
-		r.consumer.Log.Warn("dedup: offsets could not be committed: finished records will be redelivered and skipped",
-			"consumerGroup", r.group, "error", err)
-	}
-}
-
 // drain waits for the running handlers, and then for the store to record their successes.
 func (r *run) drain() error {
+	defer close(r.drained)
 	ctx, cancel := context.WithTimeout(context.Background(), r.consumer.Rules.Options.DrainTimeout)
 	defer cancel()
 	err := r.consumer.Lifecycle.Drain(ctx, r.scheduler.runningCount, r.scheduler.close()...)

@@ -75,6 +75,11 @@ func (s *scheduler) reserve(client *kgo.Client, at topicPartition, it *item) boo
 	defer s.mu.Unlock()
 	p := s.partition(client, at)
 	it.partition = p
+	if p.finished.take(it.offset, it.epoch) && !it.recheck {
+		it.finished = true
+		it.record = nil
+		it.size = 0
+	}
 	p.bytes += itemBytes + it.size
 	s.buffer.used += itemBytes + it.size
 	if p.bytes >= s.buffer.pauseAt(len(s.partitions)) {
@@ -134,15 +139,10 @@ func (s *scheduler) partitionRoom() int64 {
 // enqueue queues a record for the workers, or behind the previous record of its key or partition if order matters.
 func (s *scheduler) enqueue(it *item) {
 	p := it.partition
-	switch {
-	case s.order == OrderPartition:
-		it.ordered = true
-		if it.record.Topic != p.topic { // In the retry topic, a replay waits only for those from its original partition.
-			it.key = fmt.Sprint(it.record.Partition, "@", it.record.Topic)
-		}
-	case s.order == OrderKey && it.record.Key != nil:
-		it.ordered = true
-		it.key = string(it.record.Key)
+	it.key, it.ordered = s.order.groupOf(it.record)
+	isReplay := it.record.Topic != p.topic
+	if isReplay && it.ordered && it.key == "" { // It waits only for the replays from its original partition.
+		it.key = fmt.Sprint(it.record.Partition, "@", it.record.Topic)
 	}
 	if it.ordered {
 		before := p.last[it.key]

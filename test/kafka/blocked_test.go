@@ -72,7 +72,7 @@ func TestAPartitionClaimsItsNextRecordWhileASuccessIsRecorded(t *testing.T) {
 func TestADeadLetterRequestSparesItsBatchAndReachesTheNextOwner(t *testing.T) {
 	t.Parallel()
 	d := newDriver(t)
-	d.order = kafkalistener.OrderKey // The records have no Kafka keys, so they run together.
+	d.order = kafkalistener.OrderKeyOnly // The records have no Kafka keys, so they run together.
 	f := brokertest.NewFixture(t, d)
 	moved := make(chan struct{})
 	f.Handle = func(ctx context.Context, m brokertest.Message, _ int) error {

@@ -323,13 +323,13 @@ func TestACutConnectionToKafkaLosesNothing(t *testing.T) {
 }
 
 // During a deployment, an old process can get the retries of a topic that only new ones know.
-func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
+func TestARetryOfAnUnknownTopicRunsInAProcessThatKnowsIt(t *testing.T) {
 	tier.Require(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		ran := &handlerLog{}
 		fail := fails(1, errTry)
-		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Minute}}
+		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Retries: []time.Duration{time.Minute, 4 * time.Minute}}
 		stop := r.start(o, func(_ context.Context, m *kgo.Record) error { return fail(string(m.Value)) })
 		r.send("a")
 		r.eventually("it moves to the retry topic", func() bool { return r.lag() == 0 && r.end(r.group+"-retry") == 1 })
@@ -344,9 +344,9 @@ func TestARetryOfAnUnknownTopicWaitsForAProcessThatKnowsIt(t *testing.T) {
 			t.Errorf("the handler of refunds got a record of %s", m.Topic)
 			return nil
 		})
-		time.Sleep(time.Hour)
+		time.Sleep(2 * time.Minute)
 		if got := fmt.Sprint(log.all()); !strings.Contains(got, "no handler for this topic") {
-			t.Errorf("got the log %s, want it to say why the retry waits", got)
+			t.Errorf("got the log %s, want it to say why the retry has failed", got)
 		}
 		if err := stop(); err != nil {
 			t.Fatal(err)
@@ -405,7 +405,7 @@ func TestAPartitionMovesWithItsOffsets(t *testing.T) {
 	})
 }
 
-func TestRetriesOfAnUnknownTopicWaitInABatchAndWithoutAKey(t *testing.T) {
+func TestRetriesOfAnUnknownTopicAreRetriedInABatchAndWithoutAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeFixture(t, 1)
 		o := kafkalistener.Options{Order: kafkalistener.OrderNone, Parallel: 1, MissingKey: key.MissingDeadLetter}
@@ -419,9 +419,9 @@ func TestRetriesOfAnUnknownTopicWaitInABatchAndWithoutAKey(t *testing.T) {
 		if err := r.client.ProduceSync(t.Context(), retries...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Minute)
-		if dead, retried := r.end(r.group+"-dead"), r.end(r.group+"-retry"); dead != 0 || retried != 4 {
-			t.Errorf("got %d dead letters and %d retries, want the 4 retries to wait", dead, retried)
+		time.Sleep(20 * time.Minute)
+		if dead, retried := r.end(r.group+"-dead"), r.end(r.group+"-retry"); dead != 4 || retried != 4*9 {
+			t.Errorf("got %d dead letters and %d retries, want 4 after 8 more retries each", dead, retried)
 		}
 	})
 }

@@ -108,6 +108,16 @@ func (r *fixture) send(bodies ...string) {
 	}
 }
 
+// produce publishes a record to the partition that it names, with a new client, which knows no deleted topic.
+func (r *fixture) produce(record *kgo.Record) {
+	r.Helper()
+	c, err := kgo.NewClient(append(slices.Clip(r.kafka),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0))...)
+	r.must(err)
+	defer c.Close()
+	r.must(c.ProduceSync(r.Context(), record).FirstErr())
+}
+
 // start runs a consumer of the group billing until stop is called or the test ends.
 func (r *fixture) start(o kafkalistener.Options, h kafkalistener.Handler) (stop func() error) {
 	r.Helper()

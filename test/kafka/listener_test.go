@@ -74,6 +74,32 @@ func keepsOrder(r *fixture) {
 	}
 }
 
+func TestRecordsWithoutAKafkaKeyKeepTheirOrder(t *testing.T) {
+	onEach(t, 1, func(r *fixture) {
+		var records []*kgo.Record
+		var want []string
+		for i := range 200 {
+			want = append(want, fmt.Sprint(i))
+			records = append(records, &kgo.Record{Topic: r.orders, Value: []byte(want[i])})
+		}
+		r.must(r.client.ProduceSync(r.Context(), records...).FirstErr())
+		ran := &handlerLog{}
+		fail := fails(1, errTry)
+		r.start(kafkalistener.Options{Retries: []time.Duration{time.Millisecond}}, func(_ context.Context, m *kgo.Record) error {
+			time.Sleep(time.Duration(m.Offset%3) * time.Millisecond)
+			if m.Offset%50 == 0 && fail(string(m.Value)) != nil {
+				return errTry
+			}
+			ran.add(string(m.Value))
+			return nil
+		})
+		r.eventually("all run", func() bool { return len(ran.all()) >= len(want) })
+		if got := ran.all(); !slices.Equal(got, want) {
+			r.Errorf("got %v, want them in order", got)
+		}
+	})
+}
+
 func TestPermanentFailureGoesToDeadLetterTopic(t *testing.T) {
 	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderPartition, kafkalistener.OrderNone} {
 		t.Run(order.String(), func(t *testing.T) {

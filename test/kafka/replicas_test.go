@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -49,8 +50,11 @@ func (rules topicRules) apply(cluster *kfake.Cluster) {
 		switch {
 		case rejection != nil:
 			result.ErrorCode = rejection.Code
-		case !request.ValidateOnly || !rules.hidesDefault:
+		case !request.ValidateOnly:
 			return nil, nil, false
+		case !rules.hidesDefault: // Unlike Kafka, kfake reports only the requested settings.
+			result.ReplicationFactor = topic.ReplicationFactor
+			result.Configs = []kmsg.CreateTopicsResponseTopicConfig{{Name: "retention.ms", Value: new("604800000")}}
 		}
 		response := request.ResponseKind().(*kmsg.CreateTopicsResponse)
 		response.Topics = append(response.Topics, result)
@@ -173,6 +177,66 @@ func TestRetryAndDeadLetterTopicsGetTheReplicasOfTheSubscribedTopics(t *testing.
 					}
 				}
 				r.wantWarnings(logged, c.warnings...)
+			})
+		})
+	}
+}
+
+func retentionOf(ctx context.Context, kafka *kadm.Client, topic string) string {
+	configs, _ := kafka.DescribeTopicConfigs(ctx, topic) // The result is then empty.
+	for _, resource := range configs {
+		for _, c := range resource.Configs {
+			if c.Key == "retention.ms" {
+				return c.MaybeValue()
+			}
+		}
+	}
+	return ""
+}
+
+func TestRetryAndDeadLetterTopicsGetTheRetentionOfTheSubscribedTopics(t *testing.T) {
+	days := func(n int64) string { return fmt.Sprint(n * 86_400_000) }
+	rejects := func(name string) topicRules {
+		return topicRules{defaultFactor: 1, rejects: func(topic kmsg.CreateTopicsRequestTopic) *kerr.Error {
+			if slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool { return c.Name == name }) {
+				return kerr.PolicyViolation
+			}
+			return nil
+		}}
+	}
+	plain := topicRules{defaultFactor: 1}
+	for name, c := range map[string]struct {
+		rules          topicRules
+		setting, value string // of the other subscribed topic
+		want           string
+		warnings       int
+	}{
+		"it is longer":              {plain, "retention.ms", days(30), days(30), 0},
+		"it is shorter":             {plain, "retention.ms", days(1), days(7), 0},
+		"it is a year":              {plain, "retention.ms", days(365), days(31), 0},
+		"it is forever":             {plain, "retention.ms", "-1", days(31), 0},
+		"the topic is compacted":    {plain, "cleanup.policy", "compact", days(31), 0},
+		"the default is hidden":     {topicRules{defaultFactor: 1, hidesDefault: true}, "retention.ms", days(30), days(7), 2},
+		"the retention is rejected": {rejects("retention.ms"), "retention.ms", days(30), days(7), 2},
+		"the segments are rejected": {rejects("segment.ms"), "retention.ms", days(30), days(30), 0},
+		"the size is rejected":      {rejects("max.message.bytes"), "retention.ms", days(30), days(30), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newReplicatedFixture(t, c.rules)
+				kafka := kadm.NewClient(r.client)
+				_, err := kafka.CreateTopic(t.Context(), 1, 1, map[string]*string{c.setting: &c.value}, "payments")
+				r.must(err)
+				l, logged := r.listenerOf(kafkalistener.OrderNone, r.orders, "payments")
+				r.must(l.Start(t.Context(), r.kafka...))
+				for _, suffix := range []string{"-retry", "-dead"} {
+					if got := retentionOf(t.Context(), kafka, r.group+suffix); got != c.want {
+						t.Errorf("%s: got %s ms, want %s", suffix, got, c.want)
+					}
+				}
+				if got := strings.Count(fmt.Sprint(logged.all()), "check its retention.ms"); got != c.warnings {
+					t.Errorf("got %d warnings, want %d: %v", got, c.warnings, logged.all())
+				}
 			})
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -142,6 +143,34 @@ func TestABatchTransactionTakesOneWorkerAndKeepsTheOrderOfKeys(t *testing.T) {
 			t.Errorf("got %s and a lag of %d, want %s and none", got, r.lag(), want)
 		}
 	})
+}
+
+func TestRecordsWithoutAKafkaKeyShareATransactionOnlyIfTheyNeedNoOrder(t *testing.T) {
+	for order, want := range map[kafkalistener.Order]string{kafkalistener.OrderKey: "1 1 1", kafkalistener.OrderKeyOnly: "3"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newFakeFixture(t, 1)
+			sizes := &handlerLog{}
+			logged := &handlerLog{}
+			l, err := kafkalistener.New(r.group, &transacting{Store: r.store}, kafkalistener.Options{
+				Key: body, Order: order, Logger: slog.New(slog.NewTextHandler(logged, nil)),
+			})
+			r.must(err)
+			r.must(l.SubscribeTxBatch(r.orders, func(_ context.Context, _ *sql.Tx, records []*kgo.Record) error {
+				sizes.add(fmt.Sprint(len(records)))
+				return nil
+			}))
+			for _, body := range numbered("a", 3) {
+				r.produce(&kgo.Record{Topic: r.orders, Value: []byte(body)})
+			}
+			r.must(l.Start(t.Context(), r.kafka...))
+			time.Sleep(time.Minute)
+			r.must(l.Close())
+			warnings := strings.Count(fmt.Sprint(logged.all()), "OrderKeyOnly")
+			if got := strings.Join(sizes.all(), " "); got != want || (warnings == 1) != (order == kafkalistener.OrderKey) {
+				t.Errorf("%v: got the batches %s and %d warnings, want %s", order, got, warnings, want)
+			}
+		})
+	}
 }
 
 func TestAnOutageDuringATransactionCostsNoRetry(t *testing.T) {

@@ -48,6 +48,8 @@ func TestTheScenariosOfKafka(t *testing.T) {
 	all := sharedScenarios()
 	all["expired offsets are rejected"] = expiredOffsets
 	all["lost offsets are reported with the default start"] = lostOffsets
+	all["the lost offset of one partition is reported, and a new partition is not"] = lostPartitionOffset
+	all["our topics get the retention of their source"] = retentionOfSource
 	all["doctor and replay see members with the new group protocol"] = newGroupProtocol
 	all["a topic is missing at the first start and filled while the group is down"] = filledWhileDown
 	all["a record above the broker's default limit becomes a dead letter"] = aboveDefaultLimit
@@ -174,10 +176,14 @@ func expiredOffsets(f *brokertest.Fixture, d *driver) {
 	waiting := f.SendOrders("waiting", 5)
 	_, err := d.admin.DeleteGroup(f.Context(), d.group)
 	f.Must(err)
+	remedy := "--group " + d.group + " --reset-offsets --execute --topic " + d.Name(orders) +
+		" --to-datetime TIME, where TIME is in UTC and just before the oldest unfinished message's timestamp"
 	f.WantProblem("has no offsets")
+	if got := fmt.Sprint(d.Operator(f.Store, f.Options).Examine(f.Context())); !strings.Contains(got, remedy) {
+		f.Errorf("got the findings %s, want the remedy", got)
+	}
 	_, err = f.TryConsume()
-	remedy := "oldest unfinished message's timestamp, with kafka-consumer-groups.sh --reset-offsets --execute --topic "
-	if err == nil || !strings.Contains(err.Error(), remedy+d.Name(orders)+" --to-datetime (in UTC)") {
+	if err == nil || !strings.Contains(err.Error(), remedy) {
 		f.Fatalf("got %v, want an error with the remedy", err)
 	}
 	f.Commit(0)
@@ -200,6 +206,31 @@ func lostOffsets(f *brokertest.Fixture, d *driver) {
 	f.WantReset(f.Consume(), orders, "lost", 7)
 	f.AwaitLog("cause=lost", "unless this is the retry topic", "just before the oldest unfinished message's timestamp")
 	f.AwaitRuns(1, append(finished, waiting...)...)
+}
+
+func lostPartitionOffset(f *brokertest.Fixture, d *driver) {
+	d.order = kafkalistener.OrderKey
+	f.Create(orders, 2)
+	c := f.Consume()
+	f.AwaitRuns(1, f.SendOrders("finished", 6, 0, 1)...)
+	f.Must(c.Stop())
+	d.Resize(orders, 3)
+	deleted, err := d.admin.DeleteOffsets(f.Context(), d.group, kadm.TopicsSet{d.Name(orders): {1: {}}})
+	d.must(err, deleted.Error())
+	added := f.SendOrders("added", 2, 2)
+	c = f.Consume()
+	f.AwaitRuns(1, added...)
+	f.AwaitLog("level=ERROR", "queue=1 cause=lost offsets=3 ")
+	f.AwaitGauge(c, "offset_resets_total", 1)
+}
+
+func retentionOfSource(f *brokertest.Fixture, d *driver) {
+	const month = "2592000000"
+	d.createWith(orders, 1, map[string]*string{"retention.ms": new(month)})
+	f.Consume()
+	for _, topic := range []brokertest.Topic{retries, deadLetters} {
+		f.Await("the retention of "+d.Name(topic), func() bool { return retentionOf(f.Context(), d.admin, d.Name(topic)) == month })
+	}
 }
 
 func newGroupProtocol(f *brokertest.Fixture, d *driver) {

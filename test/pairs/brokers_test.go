@@ -221,6 +221,7 @@ func (b *kafka) send(messages ...message) {
 
 var kafkaOrders = map[string]kafkalistener.Order{
 	"Kafka by key":       kafkalistener.OrderKey,
+	"Kafka by key only":  kafkalistener.OrderKeyOnly,
 	"Kafka by partition": kafkalistener.OrderPartition,
 	"Kafka unordered":    kafkalistener.OrderNone,
 }

@@ -25,8 +25,8 @@ type space map[string][]string
 // like the first value of its dimension.
 var dimensions = space{
 	"listener": {
-		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by partition", "Kafka unordered",
-		"any client",
+		"concurrent", "orderly", "orderly with defaults", "Kafka by key", "Kafka by key only",
+		"Kafka by partition", "Kafka unordered", "any client",
 	},
 	"subject":       {"first in its queue", "claimed early"},
 	"push consumer": {"limits in Options", "limits in the client's options"},

@@ -35,7 +35,8 @@ var rejections = []struct {
 		"顺序监听器，或 Kafka 按 key、按分区保序，搭配 `on_store_down: run`",
 		"remove it, or use unordered consumption",
 		func(c testCase) bool {
-			return (c.orderly() || c.is("listener", "Kafka by key", "Kafka by partition")) && c.is("OnStoreDown", "run")
+			ordered := c.orderly() || c.is("listener", "Kafka by key", "Kafka by key only", "Kafka by partition")
+			return ordered && c.is("OnStoreDown", "run")
 		},
 	},
 	{
