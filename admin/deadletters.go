@@ -279,7 +279,7 @@ func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
 	if l == nil && m.OtherNumber != 0 {
 		return set.byID[status.FailureIDOf(m.Key, m.OtherNumber)]
 	}
-	if l != nil && l.Checksum != 0 && l.Checksum != m.Checksum { // It is another record at that position.
+	if l != nil && l.Checksum != 0 && m.Checksum != 0 && l.Checksum != m.Checksum { // It is another record's.
 		return nil
 	}
 	return l

@@ -434,3 +434,21 @@ func TestABusinessIDIncludesItsUnfinishedKeysWithoutARecord(t *testing.T) {
 		}
 	})
 }
+
+// The inventory takes a checksum from a key that looks like Kafka's default key, but a RocketMQ message has none.
+func TestAReplayNoticesADismissalWhateverTheKeyLooksLike(t *testing.T) {
+	for _, id := range []string{"A1", "3@17@mk2x9a1b@0a1b2c3d"} {
+		f := newDeadLetterFixture(t)
+		f.watch(time.Time{})
+		f.add(id, inspect.Message{Dead: true}, &status.Failure{})
+		listed := f.list().Open
+		for _, action := range []admin.Action{admin.Dismiss, admin.Replay} {
+			c := admin.Change{Action: action, Who: "test", Reason: "test", Wait: -1}
+			f.check(f.admin.Apply(t.Context(), c, listed, func(r admin.Result) {
+				if r.Changed != (action == admin.Dismiss) {
+					t.Errorf("%s, %v: got the change %v with %v, want only the dismissal", id, action, r.Changed, r.Err)
+				}
+			}))
+		}
+	}
+}

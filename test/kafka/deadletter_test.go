@@ -332,11 +332,12 @@ func TestARetryOfAnUnsubscribedTopicBecomesADeadLetter(t *testing.T) {
 			onEach(t, 1, func(r *fixture) {
 				in := newIncident(r, key.Keys())
 				in.options.Order = kafkalistener.OrderNone
-				in.options.Retries = []time.Duration{3 * time.Second, time.Second}
+				in.options.Retries = []time.Duration{3 * time.Second, time.Second, time.Second}
 				r.send("a")
-				stop := r.start(in.options, func(context.Context, *kgo.Record) error { return errTry })
-				r.eventually("it moves to the retry topic", func() bool { return r.end(r.group+"-retry") > 0 })
-				r.must(stop())
+				var failed atomic.Bool
+				stop := r.start(in.options, func(context.Context, *kgo.Record) error { failed.Store(true); return errTry })
+				r.eventually("it fails", failed.Load)
+				r.must(stop()) // The stop waits until it is in the retry topic.
 
 				orders := r.orders
 				r.orders = r.create("refunds")
@@ -348,9 +349,10 @@ func TestARetryOfAnUnsubscribedTopicBecomesADeadLetter(t *testing.T) {
 				r.must(stop())
 				offsets, err := kadm.NewClient(r.client).FetchOffsets(r.Context(), r.group)
 				r.must(err)
-				got := fmt.Sprint(dead.GetProperty("dedup-retries"), " ", r.end(r.group+"-retry")-offsets[r.group+"-retry"][0].At)
-				if got != "2 0" {
-					r.Errorf("got the retries and the lag %s, want 2 and 0", got)
+				lag := r.end(r.group+"-retry") - offsets[r.group+"-retry"][0].At
+				got := fmt.Sprint(lag, " ", dead.GetProperty("dedup-retries"), " ", dead.GetProperty("dedup-error"))
+				if !strings.HasPrefix(got, "0 3 dedup: no handler for this topic") {
+					r.Errorf("got the lag, the retries and the error %q, want 0, 3 and a missing handler", got)
 				}
 
 				r.orders = orders
