@@ -134,9 +134,7 @@ func (s *scenario) mixRetries() {
 	s.await("rule 5: a log line about the topic without a handler", func() bool {
 		return strings.Contains(s.logged(), refunds)
 	})
-	if s.rocketMQ() { // On Kafka the retry waits for a member that has its topic.
-		s.await("rule 1: the dead letter of the topic without a handler", func() bool { return s.isDead(refundRetry) })
-	}
+	s.await("rule 1: the dead letter of the topic without a handler", func() bool { return s.isDead(refundRetry) })
 }
 
 // addTopic starts a member with both topics, which must run the refunds that have waited.
@@ -144,9 +142,6 @@ func (s *scenario) addTopic() {
 	s.down.Store(false)
 	s.start(payments, refunds)
 	s.awaitDone(refund)
-	if s.is("listener", "Kafka unordered") {
-		s.awaitDone(refundRetry)
-	}
 }
 
 func (s *scenario) subjectMessage() message {
