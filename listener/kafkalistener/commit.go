@@ -110,7 +110,7 @@ func commitWithMetadata(
 	return err
 }
 
-// loadRanges gives a newly assigned partition the ranges that its previous owner has saved.
+// loadRanges reads from a commit's metadata which records of a newly assigned partition are already finished.
 func (r *run) loadRanges(at topicPartition, topicID kadm.TopicID, committed kadm.Offset) {
 	owner := rangesOwner(r.group, r.consumer.Rules.Options.Application, topicID, at.partition)
 	r.scheduler.setFinished(at, owner, decodeRanges(committed.Metadata, owner, committed.At))

@@ -64,7 +64,7 @@ func (h *history) loadPartitions(ctx context.Context, cluster, topic, id string)
 	return count
 }
 
-// savePartitions raises the count of loadPartitions.
+// savePartitions records that a topic's first count partitions have an offset. It never lowers the saved count.
 func (h *history) savePartitions(ctx context.Context, cluster, topic, id string, count int) {
 	count = max(count, h.loadPartitions(ctx, cluster, topic, id))
 	h.write(ctx, h.entry(cluster, topic, "partitions"), fmt.Sprint(id, " ", count))

@@ -46,7 +46,7 @@ func positionAndChecksumKey(m *key.Message) (string, error) {
 	return fmt.Sprintf("%s@%08x", r.position(), kafkaheader.Checksum(r.Key, r.Value)), nil
 }
 
-// properties is a record with the checksum that package tracker saves for a failed message.
+// properties gives the engine a record's headers, and the checksum that is saved if the record fails.
 type properties struct{ Record }
 
 func (p properties) Checksum() uint32 { return kafkaheader.Checksum(p.Key, p.Value) }
