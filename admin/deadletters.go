@@ -279,7 +279,7 @@ func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
 	if l == nil && m.OtherNumber != 0 {
 		return set.byID[status.FailureIDOf(m.Key, m.OtherNumber)]
 	}
-	if l != nil && l.Checksum != 0 && m.Checksum != 0 && l.Checksum != m.Checksum { // It is another record's.
+	if l != nil && l.Checksum != 0 && l.Checksum != m.Checksum { // It is another record's.
 		return nil
 	}
 	return l
@@ -391,7 +391,7 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 		if set.byID[id] == nil {
 			unlisted = append(unlisted, status.Failure{
 				Key: m.Key, Number: m.Number, Fingerprint: m.Fingerprint, Conflict: m.Err != nil, Died: m.Stored,
-				Checksum: m.Checksum, Superseded: id != status.FailureIDOf(m.Key, m.Number), SharesState: true,
+				Checksum: m.Checksum, Superseded: id != status.FailureIDOf(m.Key, m.Number),
 			})
 		}
 	}

@@ -435,7 +435,7 @@ func TestABusinessIDIncludesItsUnfinishedKeysWithoutARecord(t *testing.T) {
 	})
 }
 
-// The inventory takes a checksum from a key that looks like Kafka's default key, but a RocketMQ message has none.
+// A RocketMQ message has no checksum, even if its key looks like Kafka's default key.
 func TestAReplayNoticesADismissalWhateverTheKeyLooksLike(t *testing.T) {
 	for _, id := range []string{"A1", "3@17@mk2x9a1b@0a1b2c3d"} {
 		f := newDeadLetterFixture(t)

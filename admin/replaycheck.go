@@ -235,7 +235,7 @@ func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
 	if s.deadLetter != nil && s.deadLetter.State == status.Dismissed {
 		risks = append(risks, "it was dismissed")
 	}
-	if s.deadLetter != nil && s.deadLetter.Superseded && s.deadLetter.SharesState {
+	if s.deadLetter != nil && s.deadLetter.Superseded && !s.deadLetter.recorded {
 		risks = append(risks, "it may have been closed before a later record took its position")
 	}
 	if s.deadLetter != nil && s.deadLetter.otherGroup != "" {

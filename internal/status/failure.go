@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,10 +45,6 @@ type Failure struct {
 
 	// Superseded is set by readers if another listed message has the same Number, and takes precedence.
 	Superseded bool `json:"-"`
-
-	// SharesState is set by readers if the entry was saved without a checksum. Its state is then saved under the plain
-	// ID only, where another message can replace it.
-	SharesState bool `json:"-"`
 
 	// These tell the [Writer] whether a dismissed message is only being redelivered, and so stays dismissed.
 	HandlerFailed bool `json:"-"`
@@ -149,7 +144,6 @@ func Merge(a, b Failure) Failure {
 	b.MessageID = cmp.Or(b.MessageID, a.MessageID)
 	b.Checksum = cmp.Or(b.Checksum, a.Checksum)
 	b.HandlerFailed = b.HandlerFailed || a.HandlerFailed
-	b.SharesState = b.SharesState && a.SharesState
 	if a.savedAt.After(b.savedAt) {
 		b.savedAt = a.savedAt
 	}
@@ -204,25 +198,10 @@ func decode(text string) (Failure, error) {
 		k.ID = string(saved.BusinessID)
 	}
 	saved.Key = k
-	if saved.SharesState = saved.Checksum == 0; saved.SharesState {
-		saved.Checksum = checksumInKey(k.ID)
-	}
 	saved.Error = readError(saved.Error)
 	saved.ErrorText = readError(saved.ErrorText)
 	escape(&saved.Process)
 	return saved.Failure, err
-}
-
-var kafkaDefaultKey = regexp.MustCompile(`^\d+@\d+@-?[0-9a-z]+@([0-9a-f]{8})$`)
-
-// checksumInKey returns the checksum in a default key of Kafka, or 0. An entry of format 1 has no other.
-func checksumInKey(id string) uint32 {
-	match := kafkaDefaultKey.FindStringSubmatch(id)
-	if match == nil {
-		return 0
-	}
-	checksum, _ := strconv.ParseUint(match[1], 16, 32) // The pattern has checked it.
-	return uint32(checksum)
 }
 
 // indexItem describes the page that has the item's name.

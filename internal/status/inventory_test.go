@@ -87,8 +87,6 @@ func TestChecksumsSeparateMessagesAndAcceptEntriesWithoutOne(t *testing.T) {
 	failed.HandlerFailed = true
 	rejected := first
 	rejected.DeadBefore = true
-	withDefaultKey := plain
-	withDefaultKey.Key.ID = "0@7@loyw3v28@00000001"
 	type step func(context.Context, store.Store, *status.Writer) error
 	save := func(e status.Failure) step {
 		return func(ctx context.Context, s store.Store, _ *status.Writer) error {
@@ -122,7 +120,6 @@ func TestChecksumsSeparateMessagesAndAcceptEntriesWithoutOne(t *testing.T) {
 		"an old dismissal may be of another": {[]step{save(plain), dismiss(plain), redeliver(second)}, "open:1"},
 		"its copy has finished":              {[]step{save(first), resend(first)}, "dismissed:1"},
 		"another event has its headers":      {[]step{save(first), resend(second)}, "open:1"},
-		"an old entry has a default key":     {[]step{save(withDefaultKey), resend(first), save(second)}, "dismissed:1 open:1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
