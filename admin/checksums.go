@@ -1,23 +1,19 @@
 package admin
 
 import (
-	"cmp"
-
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // useListedIDs files each message of the dead-letter queue under the ID of the entry with its checksum. A message
-// without such an entry gets its full ID if an entry has its plain one. An entry without a checksum gets that of the
-// latest message with its ID.
+// without such an entry gets its full ID if an entry has its plain one.
 func useListedIDs(
 	queued map[status.FailureID]inspect.Message, entries []status.Failure,
 ) map[status.FailureID]inspect.Message {
 	listedAs := map[status.FailureID]status.FailureID{}
 	taken := map[status.FailureID]bool{}
-	for i := range entries {
-		e := &entries[i]
-		if e.Checksum = cmp.Or(e.Checksum, queued[e.ID()].Checksum); e.Checksum != 0 {
+	for _, e := range entries {
+		if e.Checksum != 0 {
 			listedAs[e.FullID()] = e.ID()
 			taken[e.ID()] = true
 		}

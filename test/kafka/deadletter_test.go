@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
 
@@ -194,6 +195,28 @@ func TestAFinishedCopyClosesItsDeadLetter(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Format 1 lists a dead letter without its checksum, so no copy can be matched with it.
+func TestADeadLetterWithoutAChecksumCanBeDismissedAfterItsCopy(t *testing.T) {
+	onEach(t, 1, func(r *fixture) {
+		in := newIncident(r, kafkalistener.DefaultKey())
+		r.send("a")
+		in.consume(in.handle)
+		list, err := status.ReadInventory(r.Context(), r.store, r.group)
+		r.must(err)
+		entry := list.Entries[0]
+		entry.Checksum = 0
+		r.expireRecords()
+		r.must(status.SaveDeadLetters(r.Context(), r.store, entry))
+
+		in.broken.Store(false)
+		dead := r.read(r.group+"-dead", 1)[0]
+		r.produce(&kgo.Record{Topic: r.orders, Key: dead.Key, Value: dead.Value, Headers: dead.Headers})
+		in.consume(in.handle)
+		in.apply(admin.Change{Action: admin.Dismiss}, in.wantOpen(1))
+		in.wantOpen(0)
+	})
 }
 
 // fillRecreated recreates the topic, and sends five records with the timestamp.
