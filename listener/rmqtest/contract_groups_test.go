@@ -11,12 +11,11 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // A consumer that returns gets what it had not finished and what has come since.
-// The first one leaves after a retry: a client that is shut down while it is still checking its topics registers with
-// the broker once more.
 func playRestart(s *contractEnv) {
 	p := s.produceWith()
 	in := newInbox()
@@ -40,7 +39,7 @@ func playRestart(s *contractEnv) {
 		retries, retried := behind["%RETRY%"+s.group]
 		return behind[s.topic] == 2 && retried && retries == 0
 	})
-	if err := c.Shutdown(); err != nil {
+	if err := pushtest.Leave(c); err != nil {
 		s.t.Fatal(err)
 	}
 	wait.Until(s.t, "the offset is stored", func() bool { return s.offset(remoting.QueryOffset) == 2 })
@@ -134,7 +133,7 @@ func playRebalance(s *contractEnv) {
 	share("first")
 	second := s.consume(h.member("second"))
 	share("first", "second")
-	if err := second.Shutdown(); err != nil {
+	if err := pushtest.Leave(second); err != nil {
 		s.t.Fatal(err)
 	}
 	share("first")

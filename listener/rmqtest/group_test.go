@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
@@ -24,7 +25,7 @@ func TestMembersShareTheQueuesAndTakeThemOver(t *testing.T) {
 		shares := clientsOf(b.DeliveriesTo("billing"))
 		return shares[first] > 0 && shares[other] > 0
 	})
-	if err := second.Shutdown(); err != nil {
+	if err := pushtest.Leave(second); err != nil {
 		t.Fatal(err)
 	}
 	var last []rmqtest.Delivery

@@ -28,6 +28,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -221,7 +222,7 @@ func (d *deployment) consumeWithoutLibrary() {
 	d.must(c.Subscribe(d.topic, listener.Tags(), d.callback))
 	d.must(c.Start())
 	d.withFile(d.t).awaits("audit --verbose --recheck 1ms", "pending: +0")
-	d.must(c.Shutdown())
+	d.must(pushtest.Leave(c))
 }
 
 // member is a listener that has started.

@@ -57,7 +57,7 @@ func TestBrokerARebalanceUnderLoadLosesNothingAndRunsNothingTwice(t *testing.T) 
 		s.work(a, b)
 		c := s.join(listener.Options{}, taking(50*time.Millisecond))
 		s.work(a, b, c)
-		if err := pushtest.ClientOf(a.client).Shutdown(); err != nil {
+		if err := pushtest.Leave(a.client); err != nil {
 			t.Error(err)
 		}
 		s.work(b, c)

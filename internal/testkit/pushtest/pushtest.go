@@ -122,6 +122,22 @@ func Shutdown(c interface{ Shutdown() error }) {
 	}
 }
 
+// Leave calls the client's own Shutdown once no heartbeat is outstanding. Use it if the test needs the group afterwards.
+// A heartbeat that overlaps with Shutdown makes the consumer a member again, which then keeps its share of the queues
+// for two minutes (TestClientDoesNotWaitForAHeartbeatInShutdown).
+func Leave(c rocketmq.PushConsumer) error {
+	c = ClientOf(c)
+	fields := reflect.ValueOf(c).Elem()
+	field := fields.FieldByName("client")
+	client := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(interface {
+		UnregisterConsumer(group string)
+		SendHeartbeatToAllBrokerWithLock()
+	})
+	client.UnregisterConsumer(fields.FieldByName("consumerGroup").String())
+	client.SendHeartbeatToAllBrokerWithLock() // This waits for the previous heartbeat.
+	return c.Shutdown()
+}
+
 // Main runs the tests of a package, n at a time unless -parallel is set. It is for tests that mostly wait.
 func Main(m *testing.M, n int) {
 	flag.Parse()
