@@ -1,12 +1,50 @@
 # shellcheck shell=bash disable=SC2154 # services.sh sets what is not set here
-# The SQL servers of services.sh, which reads this file: MariaDB from the distribution, and the MySQL of an entry of
-# the version matrix. How each is started, and what "works" means.
+# The SQL servers of services.sh, which reads this file: MariaDB from the distribution, and the MariaDB or MySQL of an
+# entry of the version matrix. How each is started, and what "works" means.
 
 # mariadbd is in /usr/sbin, which by default is only on root's PATH.
 PATH=$PATH:/usr/sbin
 unset MYSQL_PWD # It is meant for the user's own server.
 
 fetch_mariadb() { installed mariadbd mariadb || install_packages mariadb-server-core mariadb-client-core; }
+
+# fetch_debian_mariadb unpacks the entry's MariaDB from the release of Debian that has it, together with that release's
+# libraries. conda-forge has no MariaDB server. apt gets its own lists, so the system's packages stay as they are.
+fetch_debian_mariadb() {
+  local part=$conda_prefix.part keys=/usr/share/keyrings/debian-archive-keyring.gpg file
+  installed mariadb || install_packages mariadb-client-core
+  [ ! -d "$conda_prefix" ] || return 0
+  [ "$entry" = mariadb-11.8 ] || unavailable "cannot download $entry: the only version of MariaDB is mariadb-11.8"
+  [ -e $keys ] || install_packages debian-archive-keyring
+  say "fetching $entry (about 35 MB, once)"
+  rm -rf "$part"
+  mkdir -p "$part"/{bin,apt/{lists,archives}/partial}
+  echo "deb [signed-by=$keys] http://deb.debian.org/debian trixie main" >"$part/apt/sources.list"
+  local apt=(apt-get -qq -o Dir::Etc::SourceList="$part/apt/sources.list" -o Dir::Etc::SourceParts=-
+    -o Dir::State="$part/apt" -o Dir::State::Status=/dev/null -o Dir::Cache="$part/apt" -o Debug::NoLocking=1)
+  download 'the package list of Debian 13' "${apt[@]}" update --error-on=any
+  download "$entry" "${apt[@]}" install --download-only --no-install-recommends mariadb-server-core
+  (cd "$part/apt/archives" && download "$entry" "${apt[@]}" download mariadb-client-core) # for my_print_defaults
+  for file in "$part"/apt/archives/*.deb; do dpkg -x "$file" "$part"; done
+  rm -r "$part/apt"
+  for file in sbin/mariadbd bin/{my_print_defaults,resolveip}; do use_own_libraries "$part" $file; done
+  ln -s ../usr/sbin/mariadbd "$part/bin"
+  printf '#!/usr/bin/env bash\nexec %q "$@" --basedir=%q\n' "$conda_prefix/usr"{/bin/mariadb-install-db,} \
+    >"$part/bin/mariadb-install-db"
+  chmod +x "$part/bin/mariadb-install-db"
+  mv "$part" "$conda_prefix"
+}
+
+# use_own_libraries FOLDER PROGRAM replaces FOLDER/usr/PROGRAM with a script that runs it with the entry's C library,
+# which can be newer than the system's.
+use_own_libraries() {
+  local program=$1/usr/$2 loader=("$1"/usr/lib/*/ld-linux*)
+  loader=("${loader[0]/#"$1"/"$conda_prefix"}")
+  mv "$program" "$program.real"
+  printf '#!/usr/bin/env bash\nexec %q --library-path %q %q "$@"\n' \
+    "${loader[0]}" "${loader[0]%/*}" "$conda_prefix/usr/$2.real" >"$program"
+  chmod +x "$program"
+}
 
 # MySQL and MariaDB refuse to run as root unless they get --user=root.
 sql_user() { [ "$(id -u)" != 0 ] || echo --user=root; }
