@@ -202,6 +202,10 @@ func errorNumber(err error) uint16 {
 func isDeadlock(err error) bool    { return errorNumber(err) == erDeadlock }
 func isLockTimeout(err error) bool { return errorNumber(err) == erLockWaitTimeout }
 
+// isConflict reports whether the server has rolled back a transaction because of a concurrent one, so that a new one
+// can succeed. Besides a deadlock, that is MariaDB's error for a row that has changed since the snapshot.
+func isConflict(err error) bool { return isDeadlock(err) || errorNumber(err) == erRecordChanged }
+
 // isRejection reports whether the server responded with an error that is known to leave the data unchanged. A
 // deadlock does not count: a Galera node can report one after losing contact with the others, which may still commit.
 func isRejection(err error) bool {
@@ -284,6 +288,7 @@ var remedies = map[uint16]string{
 	erBinlogFormat:    rowFormat,
 	erNeedsPrimaryKey: "run the statement yourself, and add the column row_id BIGINT AUTO_INCREMENT PRIMARY KEY",
 	erSafeUpdates:     "add sql_safe_updates=0 to the DSN",
+	erRecordChanged:   "add innodb_snapshot_isolation=0 to the DSN, or use READ COMMITTED",
 	erNoVariable:      "remove the DSN parameter that this server does not support",
 }
 

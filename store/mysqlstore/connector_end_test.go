@@ -5,11 +5,10 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -258,31 +257,73 @@ func TestRejectedTransactionReleasesItsConnection(t *testing.T) {
 	})
 }
 
-// MariaDB undoes a transaction, too, that writes what has changed since it looked.
+// With snapshot isolation, MariaDB also rolls back a transaction that writes a row which has changed since its first
+// read. All transactions here use one connection, so a setting that we left behind would show.
 func TestTransactionRolledBackByChangedRowIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
 	b := newShop(t, address, connectorTo(t, address, "innodb_snapshot_isolation=1"))
-	k := newKey()
+	b.through.SetMaxOpenConns(1)
 	stock := b.newStock()
-	_, err := b.transact(k, func(ctx context.Context, tx *sql.Tx, attempt int) error {
-		if err := tx.QueryRowContext(ctx, "SELECT n FROM "+stock+" WHERE id = 1").Scan(new(int)); err != nil {
-			return err
+	executes(t, b.db, "CREATE FUNCTION %s() RETURNS INT BEGIN UPDATE %[1]s SET n = n + 1; RETURN 0; END", stock)
+	t.Cleanup(func() { drop(t, b.db, "FUNCTION "+stock) })
+	if err := b.deliver(newKey(), b.sellStep(newKey(), nil)); err != nil {
+		t.Fatal(err)
+	}
+	for query, want := range map[string]uint16{
+		"UPDATE {t} SET n = n + 1":             1020,
+		"INSERT IGNORE INTO {t} VALUES (1, 0)": 1020,
+		"SELECT n FROM {t} FOR UPDATE":         1020,
+		"DO {t}()":                             0, // The error becomes a warning.
+	} {
+		for kind, transact := range b.kindsOfTransactions(t.Context()) {
+			if kind == "batch" && want == 0 { // A batch rejects DO.
+				continue
+			}
+			k := newKey()
+			err := transact(k, func(ctx context.Context, tx *sql.Tx) error {
+				if err := errors.Join(b.sell(k)(ctx, tx, 0), drained(tx.QueryContext(ctx, "SELECT n FROM "+stock))); err != nil {
+					t.Error(err)
+				}
+				executes(t, b.db, "UPDATE %s SET n = n + 7", stock)
+				if err := drained(tx.QueryContext(ctx, strings.ReplaceAll(query, "{t}", stock))); serverError(err) != want {
+					t.Errorf("%s, %s: got %v, want error %d", kind, query, err, want)
+				}
+				if err := b.sell(k)(ctx, tx, 0); err == nil {
+					t.Errorf("%s, %s: a statement after that is not rejected", kind, query)
+				}
+				return nil
+			})
+			fails(t, kind, err, store.NotApplied)
+			b.sold(k, 0)
+			if kind != "step" {
+				b.wantTxState(k, store.Claimed)
+			}
 		}
-		executes(t, b.db, "UPDATE %s SET n = 7 WHERE id = 1", stock)
-		var met *mysql.MySQLError
-		_, err := tx.ExecContext(ctx, "UPDATE "+stock+" SET n = n + 1 WHERE id = 1")
-		if !errors.As(err, &met) || met.Number != 1020 {
-			t.Errorf("got %v, want error 1020", err)
-		}
-		if err := b.sell(k)(ctx, tx, attempt); err == nil {
-			t.Error("a statement after that is not rejected")
-		}
-		return nil
-	})
-	fails(t, "transact", err, store.NotApplied)
-	b.sold(k, 0)
-	b.wantTxState(k, store.Claimed)
+	}
+}
+
+// kindsOfTransactions returns the ways to run do in a transaction that writes the record of a key.
+func (b *shop) kindsOfTransactions(ctx context.Context) map[string]func(store.Key, func(context.Context, *sql.Tx) error) error {
+	return map[string]func(store.Key, func(context.Context, *sql.Tx) error) error{
+		"handler": func(k store.Key, do func(context.Context, *sql.Tx) error) error {
+			return errorOf(b.s.Transact(ctx, txRequests([]store.Key{k})[0], func(ctx context.Context, tx *sql.Tx, _ int) error {
+				return do(ctx, tx)
+			}))
+		},
+		"batch": func(k store.Key, do func(context.Context, *sql.Tx) error) error {
+			return errorOf(b.s.TransactBatch(ctx, txRequests([]store.Key{k}), func(ctx context.Context, tx *sql.Tx, _ []int) error {
+				return do(ctx, tx)
+			}))
+		},
+		"step": func(k store.Key, do func(context.Context, *sql.Tx) error) error {
+			c := request(k, store.NewOwner())
+			claims(b.t, b.s, c, 1)
+			return b.s.TransactStep(ctx, k, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+				return store.NewSteps(1, ""), do(ctx, tx)
+			})
+		},
+	}
 }
 
 // A statement of the pool stays prepared on its connections, transaction after

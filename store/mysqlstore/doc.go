@@ -183,9 +183,6 @@
 // [Store.TransactStep], which runs dedup.StepTx, needs SAVEPOINT. It fails before it starts behind a proxy without
 // savepoints, and on MySQL with a driver wrapper that prepares every statement.
 //
-// On MariaDB 11.6.2 or later, use READ COMMITTED or innodb_snapshot_isolation=0. Otherwise a step that has read a table
-// fails with error 1020 if the lease is renewed while it runs.
-//
 // # The binary log
 //
 // A single message adds 0.9 KB to MySQL's binary log, and 1.6 KB to MariaDB's, which also logs the text of

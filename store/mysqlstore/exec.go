@@ -10,7 +10,7 @@ import (
 const (
 	maxRows            = 128 // the most rows that one statement handles
 	maxSaves           = 16  // the most saves of steps in one statement, which then stays below 1 MiB
-	maxDeadlockRetries = 8   // how often a statement is retried after a deadlock
+	maxConflictRetries = 8   // how often a statement is retried after a conflict; see isConflict
 )
 
 // executor passes each call of a batch to the part of the Store that handles its operation.

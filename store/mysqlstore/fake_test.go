@@ -32,6 +32,7 @@ const (
 	sqlTimeouts = "SELECT @@innodb_lock_wait_timeout,"
 	sqlSet      = "SET innodb_lock_wait_timeout"
 	sqlSave     = "SET data = CASE"
+	sqlSnapshot = "@@innodb_snapshot_isolation"
 )
 
 var (
@@ -126,6 +127,9 @@ func (f *fakeServer) reply(query string) any {
 			f.used[text]++
 			return replies[min(f.used[text], len(replies))-1]
 		}
+	}
+	if strings.Contains(query, sqlSnapshot) {
+		return resultSet{{int64(1), false}}
 	}
 	if strings.HasPrefix(query, "SELECT @@read_only") {
 		return resultSet{{false}}

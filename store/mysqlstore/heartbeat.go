@@ -18,7 +18,7 @@ type heartbeats struct {
 	table *table
 }
 
-// send writes a heartbeat, and tries again after a deadlock. A heartbeat that reports a loss writes two rows, so it can
+// send writes a heartbeat, and tries again after a conflict. A heartbeat that reports a loss writes two rows, so it can
 // deadlock with a statement that locks the gap between them.
 func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (reply store.HeartbeatReply, err error) {
 	err = h.pool.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
@@ -27,7 +27,7 @@ func (h *heartbeats) send(ctx context.Context, p store.Heartbeat) (reply store.H
 			return err
 		}
 		// Without READ WRITE, a read-only session rejects heartbeats just as it rejects records.
-		return retryDeadlocks(ctx, func() error { return inTransaction(ctx, conn, "START TRANSACTION", send) })
+		return retryConflicts(ctx, func() error { return inTransaction(ctx, conn, "START TRANSACTION", send) })
 	})
 	return reply, h.pool.checkTableLock(ctx, err)
 }

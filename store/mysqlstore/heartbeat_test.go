@@ -3,6 +3,8 @@ package mysqlstore_test
 import (
 	"context"
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -79,6 +81,28 @@ func TestAnExpiredHeartbeatAndAnExpiredSuspectedLossAreForgotten(t *testing.T) {
 			t.Errorf("after SuspectedLossRetention: got %+v, want nothing before and no doubt", b)
 		}
 	})
+}
+
+// A heartbeat reads before it writes, and all consumers report a loss in the same row.
+func TestAHeartbeatSucceedsIfItsRowChangesAfterItsSnapshot(t *testing.T) {
+	t.Parallel()
+	address := testserver.Shared(t, "DEDUP_TEST_MARIADB")
+	var b *shop
+	var armed atomic.Bool
+	connector := connectorTo(t, address, "innodb_snapshot_isolation=1")
+	b = newShop(t, address, hookedConnector{connector, func(_ context.Context, statement string) error {
+		if strings.Contains(statement, "fencing_token") && armed.Swap(false) {
+			executes(t, b.db, "UPDATE %s SET expire_time = expire_time + 1", b.s.Table())
+		}
+		return nil
+	}})
+	p := store.Heartbeat{Application: "billing", Node: store.NewOwner(), Number: 1}
+	sendHeartbeat(t, b.s, p)
+	armed.Store(true)
+	p.Number = 2
+	if got := sendHeartbeat(t, b.s, p); got.Before != 1 || armed.Load() {
+		t.Errorf("got %+v, want 1 before and a changed row", got)
+	}
 }
 
 func TestEachShardHasAHeartbeatOfItsOwn(t *testing.T) {

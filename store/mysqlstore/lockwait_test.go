@@ -124,7 +124,7 @@ func TestMariaDBNeedsExtraStatementsOnlyToProtectReplicas(t *testing.T) {
 	server := testserver.MariaDB(t, "--log-bin=binlog", "--server-id=1", "--binlog-annotate-row-events=0")
 	for _, format := range []string{"ROW", "MIXED", "STATEMENT"} {
 		var sets atomic.Int64
-		connector := connectorTo(t, server.Addr(), longWaits+"&binlog_format="+format)
+		connector := connectorTo(t, server.Addr(), longWaits+"&innodb_snapshot_isolation=0&binlog_format="+format)
 		db := poolOver(t, mysqlstore.Connector(hookedConnector{connector, func(_ context.Context, query string) error {
 			if strings.HasPrefix(query, "SET innodb_lock_wait_timeout = 1,") {
 				sets.Add(1)
@@ -145,8 +145,8 @@ func TestMariaDBNeedsExtraStatementsOnlyToProtectReplicas(t *testing.T) {
 				t.Errorf("%s with %s: got %d SET statements, want none", name, format, sets.Load())
 			}
 		}
-		if log := server.Exec("SHOW BINLOG EVENTS"); strings.Contains(log, "lock_wait") || !strings.Contains(log, "Write_rows") {
-			t.Fatalf("%s: got this binary log, want rows and no lock timeouts:\n%s", format, log)
+		if log := server.Exec("SHOW BINLOG EVENTS"); strings.Contains(log, "SET STATEMENT") || !strings.Contains(log, "Write_rows") {
+			t.Fatalf("%s: got this binary log, want rows and none of our settings:\n%s", format, log)
 		}
 	}
 }

@@ -45,7 +45,7 @@ type pool struct {
 }
 
 // send borrows a connection for one statement outside a transaction. It calls use with the statement's text, and again
-// after a deadlock. The server lets the statement wait at most a second for each lock.
+// after a conflict. The server lets the statement wait at most a second for each lock.
 func (p *pool) send(ctx context.Context, q *statement, use func(context.Context, *sql.Conn, string) error) error {
 	prefixWorks, err := p.acceptsPrefix(ctx)
 	if err != nil {
@@ -58,7 +58,7 @@ func (p *pool) send(ctx context.Context, q *statement, use func(context.Context,
 		with = p.withUnchangedConn
 	}
 	err = with(ctx, func(ctx context.Context, conn *sql.Conn) error {
-		return retryDeadlocks(ctx, func() error { return use(ctx, conn, text) })
+		return retryConflicts(ctx, func() error { return use(ctx, conn, text) })
 	})
 	return p.checkTableLock(ctx, err)
 }
@@ -193,10 +193,10 @@ func rowsAffected(result sql.Result, err error) (int64, error) {
 	return result.RowsAffected()
 }
 
-func retryDeadlocks(ctx context.Context, execute func() error) error {
+func retryConflicts(ctx context.Context, execute func() error) error {
 	for try := 0; ; try++ {
 		err := execute()
-		if !isDeadlock(err) || try == maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
+		if !isConflict(err) || try == maxConflictRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return err
 		}
 	}

@@ -21,7 +21,7 @@ type stepStore struct {
 func (s *stepStore) save(ctx context.Context, calls []*call) (pending []*call, err error) {
 	unsure, err := s.pool.update(ctx, s.saveStatement(calls), calls)
 	if len(unsure) > 0 {
-		err = s.pool.withPrimary(ctx, func(conn *sql.Conn) error { return s.readBack(ctx, conn, unsure) })
+		err = s.pool.withPrimary(ctx, func(conn *sql.Conn) error { return s.readBack(ctx, conn, "", unsure) })
 	}
 	return nil, err
 }
@@ -48,10 +48,11 @@ func (s *stepStore) saveStatement(calls []*call) *statement {
 	return q
 }
 
-// read returns the steps of the call's record, or ErrNotOwner.
-func (s *stepStore) read(ctx context.Context, from sqlrows.Querier, c *call) (steps store.Steps, err error) {
+// read returns the steps of the call's record, or ErrNotOwner. It puts prefix before its query.
+func (s *stepStore) read(ctx context.Context, from sqlrows.Querier, prefix string, c *call) (store.Steps, error) {
+	var steps store.Steps
 	q := s.table.ownedStatement(s.table.statements.loadSteps, c)
-	err = from.QueryRowContext(ctx, q.String()).Scan(&steps)
+	err := from.QueryRowContext(ctx, prefix+q.String()).Scan(&steps)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", store.ErrNotOwner
 	}
@@ -60,9 +61,9 @@ func (s *stepStore) read(ctx context.Context, from sqlrows.Querier, c *call) (st
 
 // readBack finds out which saves have succeeded, when their statement has not changed every row. A repeated
 // save changes nothing, and succeeds here.
-func (s *stepStore) readBack(ctx context.Context, from sqlrows.Querier, calls []*call) error {
+func (s *stepStore) readBack(ctx context.Context, from sqlrows.Querier, prefix string, calls []*call) error {
 	for _, c := range calls {
-		saved, err := s.read(ctx, from, c)
+		saved, err := s.read(ctx, from, prefix, c)
 		if err != nil && !errors.Is(err, store.ErrNotOwner) {
 			return err
 		}

@@ -1,6 +1,7 @@
 package mysqlstore_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -167,31 +168,48 @@ func TestAStepTxThatHidesALockWaitTimeoutIsRolledBack(t *testing.T) {
 	})
 }
 
-// The snapshot of the transaction is older than the renewal. MariaDB's snapshot isolation then rejects the save.
-func TestAStepTxDoesNotBlockARenewal(t *testing.T) {
-	t.Parallel()
-	testserver.OnSQL(t, func(t *testing.T, address string) {
-		wants := map[string]uint16{"": 0}
+// The snapshot of the transaction is older than the change of its record. MariaDB's snapshot isolation must not apply to
+// our statements, but must stay on for the step's.
+func TestTheRecordMayChangeDuringAStepTx(t *testing.T) {
+	onSQL(t, func(t *testing.T, address string) {
+		const on = "innodb_snapshot_isolation=1"
+		cases := []struct{ params, first string }{{}}
 		if !testserver.IsMySQL() {
-			const on = "innodb_snapshot_isolation=1"
-			wants = map[string]uint16{"innodb_snapshot_isolation=0": 0, on: 1020, on + "&tx_isolation=%27READ-COMMITTED%27": 0}
+			cases = append(cases, []struct{ params, first string }{
+				{params: "innodb_snapshot_isolation=0"},
+				{params: "innodb_snapshot_isolation=0", first: "SET SESSION " + on},
+				{params: on},
+				{params: on + "&binlog_format=STATEMENT"},
+				{params: on + "&tx_isolation=%27READ-COMMITTED%27"},
+				{params: on + "&tx_isolation=%27SERIALIZABLE%27"},
+			}...)
 		}
-		for params, want := range wants {
-			b := newShop(t, address, connectorTo(t, address, params))
-			c := request(newKey(), store.NewOwner())
-			claims(t, b.s, c, 1)
-			err := b.s.TransactStep(within(t, ample), c.Key, c.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
-				err := errors.Join(drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)), b.sell(c.Key)(ctx, tx, 0))
-				time.Sleep(2 * time.Millisecond) // so that the renewal changes the row
-				return store.NewSteps(1, ""), errors.Join(err, contract.Single(b.s).Renew(ctx, c.Key, c.Owner))
-			})
-			if serverError(err) != want || (want == 0 && err != nil) {
-				t.Errorf("%s: got %v, want error %d", params, err, want)
+		for _, c := range cases {
+			b := newShop(t, address, connectorTo(t, address, c.params))
+			step := func(claim store.Claim, change func(context.Context) error) error {
+				claims(t, b.s, claim, 1)
+				return b.s.TransactStep(within(t, ample), claim.Key, claim.Owner, func(ctx context.Context, tx *sql.Tx) (store.Steps, error) {
+					_, err := tx.ExecContext(ctx, cmp.Or(c.first, "SELECT 1"))
+					err = errors.Join(err, drained(tx.QueryContext(ctx, "SELECT * FROM "+b.sales)), b.sell(claim.Key)(ctx, tx, 0))
+					time.Sleep(2 * time.Millisecond) // so that a renewal changes the row
+					return store.NewSteps(1, ""), errors.Join(err, change(ctx))
+				})
 			}
-			if want != 0 {
-				fails(t, "step", err, store.NotApplied)
-				b.sold(c.Key, 0)
+			renewed := request(newKey(), store.NewOwner())
+			if err := step(renewed, func(ctx context.Context) error {
+				return contract.Single(b.s).Renew(ctx, renewed.Key, renewed.Owner)
+			}); err != nil {
+				t.Errorf("%+v: got %v after a renewal, want no error", c, err)
 			}
+			b.sold(renewed.Key, 1)
+			lost := request(newKey(), store.NewOwner())
+			if err := step(lost, func(context.Context) error {
+				executes(t, b.db, "UPDATE %s SET owner = 'other' WHERE %s", b.s.Table(), b.s.Where(lost.Key))
+				return nil
+			}); !errors.Is(err, store.ErrNotOwner) {
+				t.Errorf("%+v: got %v after a takeover, want ErrNotOwner", c, err)
+			}
+			b.sold(lost.Key, 0)
 		}
 	})
 }

@@ -182,7 +182,7 @@ func (s *Store) LoadSteps(ctx context.Context, k store.Key, t store.Owner) (step
 	}
 	if c.err == nil {
 		defer release()
-		read := func(conn *sql.Conn) (store.Steps, error) { return s.steps.read(ctx, conn, c) }
+		read := func(conn *sql.Conn) (store.Steps, error) { return s.steps.read(ctx, conn, "", c) }
 		steps, c.err = readFromPrimary(ctx, s.pool, read)
 		s.pool.repairConnections(ctx, []*call{c})
 	}

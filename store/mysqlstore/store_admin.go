@@ -36,7 +36,7 @@ func (s *Store) Plan(ctx context.Context) ([]string, error) {
 // error contains a [*store.Problem] with the statement that repairs them.
 func (s *Store) Migrate(ctx context.Context) error {
 	// On Galera, another instance's CREATE TABLE aborts this one's queries with a deadlock error.
-	if err := retryDeadlocks(ctx, func() error { return s.schema.migrate(ctx) }); err != nil {
+	if err := retryConflicts(ctx, func() error { return s.schema.migrate(ctx) }); err != nil {
 		return asProblem(s.pool.storeError("migrate", err))
 	}
 	return nil

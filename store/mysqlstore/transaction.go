@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -17,6 +18,10 @@ const (
 	readBackTimeout = 5 * time.Second
 )
 
+// withoutSnapshot lets the statement that follows use a row that has changed since the transaction's first read, as a
+// step's record does at each renewal. With innodb_snapshot_isolation, MariaDB would otherwise roll the transaction back.
+const withoutSnapshot = "/*M! SET STATEMENT innodb_snapshot_isolation = 0 FOR */ "
+
 // transaction is a user's transaction that also writes the record of a key. The methods that end it are in finish.go.
 type transaction struct {
 	pool   *pool
@@ -25,14 +30,15 @@ type transaction struct {
 	record call       // the call that inserts the done record, or saves the steps
 
 	tx          *txwatch.Tx
-	prefixWorks bool // shortLockWaitsFor can be used
-	optimistic  bool // the record may be written with insertOptimistically; false for a batch
+	prefixWorks bool   // shortLockWaitsFor can be used
+	optimistic  bool   // the record may be written with insertOptimistically; false for a batch
+	stepPrefix  string // withoutSnapshot if the statements that save a step need it
 }
 
 func (x *transaction) isStep() bool { return x.steps != nil }
 
 // begin starts the transaction and calls setUp, which executes our own statements before the handler runs. If setUp
-// fails, begin rolls back. After a deadlock or an unsafe session setting it then tries again.
+// fails, begin rolls back. After a conflict or an unsafe session setting it then tries again.
 func (x *transaction) begin(ctx context.Context, setUp func(context.Context) error) error {
 	return x.retry(ctx, func() (err error) {
 		x.prefixWorks, err = x.pool.acceptsPrefix(ctx)
@@ -57,15 +63,15 @@ func (x *transaction) begin(ctx context.Context, setUp func(context.Context) err
 	})
 }
 
-// retry calls do again after a deadlock or an unsafe session setting. Use it only before the handler has run.
+// retry calls do again after a conflict or an unsafe session setting. Use it only before the handler has run.
 func (x *transaction) retry(ctx context.Context, do func() error) error {
 	for try := 0; ; try++ {
 		err := do()
 		if isBadSession(err) {
 			x.pool.resetSessions(ctx)
 		}
-		temporary := isDeadlock(err) || isBadSession(err)
-		if !temporary || try >= maxDeadlockRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
+		temporary := isConflict(err) || isBadSession(err)
+		if !temporary || try >= maxConflictRetries || !batcher.Backoff(ctx, try, minBackoff, maxBackoff) {
 			return err
 		}
 	}
@@ -100,10 +106,28 @@ func (x *transaction) write(ctx context.Context, text string) error {
 // setSavepoint checks the session's settings and sets a savepoint, which exists for as long as the transaction does.
 // Unlike a write to the record, a savepoint does not block renewals.
 func (x *transaction) setSavepoint(ctx context.Context) error {
-	if _, err := x.tx.SQL.ExecContext(ctx, "SELECT "+nowIfSafeSession); err != nil {
+	if err := x.checkSession(ctx); err != nil {
 		return err
 	}
 	return x.tx.SetSavepoint(ctx)
+}
+
+// checkSession returns an error for an unsafe session setting, and sets stepPrefix.
+//
+// MariaDB has innodb_snapshot_isolation since 10.6.18, but some later releases lack it. If it is off, the step itself
+// could turn it on. So we use the prefix then, too, unless a proxy rejects it or replicas would receive it.
+func (x *transaction) checkSession(ctx context.Context) error {
+	query := fmt.Sprintf("SELECT %s, FALSE /*M!100618 OR @@innodb_snapshot_isolation OR %t */",
+		nowIfSafeSession, x.prefixWorks)
+	var needsPrefix bool
+	err := x.tx.SQL.QueryRowContext(ctx, query).Scan(new(any), &needsPrefix)
+	if errorNumber(err) == erNoVariable {
+		_, err = x.tx.SQL.ExecContext(ctx, "SELECT "+nowIfSafeSession)
+	}
+	if needsPrefix {
+		x.stepPrefix = withoutSnapshot
+	}
+	return err
 }
 
 // saveSteps saves the steps in the open transaction, if there are any.
@@ -116,10 +140,10 @@ func (x *transaction) saveSteps(ctx context.Context) error {
 	}
 	calls := []*call{&x.record}
 	x.tx.SetLockWait(txwatch.ShortLockWait)
-	if err := x.write(ctx, x.steps.saveStatement(calls).String()); !errors.Is(err, errContention) {
+	if err := x.write(ctx, x.stepPrefix+x.steps.saveStatement(calls).String()); !errors.Is(err, errContention) {
 		return err
 	}
-	if err := x.steps.readBack(ctx, x.tx.SQL, calls); err != nil {
+	if err := x.steps.readBack(ctx, x.tx.SQL, x.stepPrefix, calls); err != nil {
 		return err
 	}
 	return x.record.err

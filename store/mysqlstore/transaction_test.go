@@ -152,6 +152,24 @@ func TestTheCleanupAfterAFailedHandlerHasItsOwnTimeout(t *testing.T) {
 	})
 }
 
+func TestAStepWorksOnAMariaDBWithoutSnapshotIsolation(t *testing.T) {
+	t.Parallel()
+	onFake(t, "the variable is unknown", script{sqlSnapshot: {&mysql.MySQLError{Number: 1193}}}, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["transact step"](), failure{})
+		f.wantSent("SET STATEMENT innodb_snapshot_isolation", 0)
+		f.wantSent("COMMIT", 1)
+	})
+}
+
+// With SERIALIZABLE, MariaDB takes the snapshot before our INSERT waits for a concurrent duplicate.
+func TestATransactionBeginsAgainIfItsRecordHasChanged(t *testing.T) {
+	t.Parallel()
+	onFake(t, "error 1020", script{sqlInsert: {&mysql.MySQLError{Number: 1020}, 1}}, func(t *testing.T, f *fakeServer) {
+		wantFailure(t, f.transact(t.Context(), func(*sql.Tx) error { return nil }), failure{})
+		f.wantSent(sqlInsert, 2)
+	})
+}
+
 func TestTheErrorOfATriggerShowsNoKey(t *testing.T) {
 	t.Parallel()
 	held := request(newKey(), store.NewOwner())
