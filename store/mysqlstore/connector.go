@@ -17,8 +17,11 @@ import (
 // In a handler's transaction, the wrapper rejects Commit and statements that commit, such as TRUNCATE. If the handler
 // ignores a deadlock or a lock wait timeout, its subsequent statements fail and everything is rolled back. Errors
 // handled inside a stored procedure cannot be detected. The wrapper also makes the server end the transaction after one
-// lease period if the consumer's machine goes down; see "Unreachable consumers" in the package comment. The wrapper
-// sends its own statements between the handler's, so ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS are unreliable there.
+// lease period if the consumer's machine goes down; see "Unreachable consumers" in the package comment.
+//
+// The wrapper sends its own statements between the handler's, for example after a pause or a CALL. If ROW_COUNT(),
+// FOUND_ROWS() or SHOW WARNINGS would then describe one of those, the handler's statement fails. The wrapper cannot see
+// these calls inside stored programs, which must use them only for their own statements.
 //
 // On MySQL, the wrapper also saves three round trips for most of the Store's own statements.
 //

@@ -9,14 +9,19 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // sqlStatements are those of which the random programs consist. {t} is a table, {p} is a procedure, and each ? is a
 // small number. Some fail, depending on the data or the earlier statements. ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS
-// are left out, because the manual says that they are unreliable in a handler.
+// are left out, because a handler may get an error for them; see the next test.
 var sqlStatements = []string{
 	"INSERT INTO {t} (id, n) VALUES (?, ?)",
 	"INSERT INTO {t} (n, note) VALUES (?, 'a;b'), (?, NULL)",
@@ -78,6 +83,124 @@ func TestRandomStatementsMatchAPlainTransaction(t *testing.T) {
 						seed, interpolate, strings.Join(got, "\n"), strings.Join(want, "\n"))
 				}
 			}
+		}
+	})
+}
+
+// Each program is a list of statements, whose last one reads what the server remembers about an earlier one. A handler
+// must get the result of a plain transaction, or else the remedy.
+func TestRowCountsAndWarningsAreRightOrRejected(t *testing.T) {
+	const (
+		pause      = "pause" // lasts until the keep-alive statement
+		update     = "UPDATE {t} SET n = n + 1"
+		semicolon  = "UPDATE {t} SET note = 'a;b'"
+		calculate  = "SELECT SQL_CALC_FOUND_ROWS n FROM {t} LIMIT 1"
+		warn       = "INSERT IGNORE INTO {t} VALUES (1, 1, '')"
+		setTimeout = "SET SESSION innodb_lock_wait_timeout = 77"
+		rowCount   = "SELECT ROW_COUNT()"
+		foundRows  = "SELECT FOUND_ROWS()"
+
+		useAffected, useCount, useStrict = "use RowsAffected", "use SELECT COUNT(*)", "use a strict sql_mode"
+	)
+	onSQL(t, func(t *testing.T, address string) {
+		onMySQL := func(remedy string) string { return map[bool]string{true: remedy}[testserver.IsMySQL()] }
+		for _, c := range []struct {
+			program []string
+			remedy  string
+		}{
+			{[]string{update, rowCount}, ""},
+			{[]string{pause, semicolon, update, "SELECT ROW_COUNT() + ?"}, ""},
+			{[]string{semicolon, update + "; " + rowCount}, ""},
+			{[]string{semicolon, "SELECT 'ROW_COUNT()', 1 AS row_count, 2 `row_count()` /* ROW_COUNT() */ -- ROW_COUNT()"}, ""},
+			{[]string{semicolon, "SELECT missing", rowCount}, ""},
+			{[]string{rowCount}, useAffected},
+			{[]string{semicolon, rowCount}, useAffected},
+			{[]string{semicolon, "SELECT row_count /* ; */ (\n) + ?"}, useAffected},
+			{[]string{semicolon, "SELECT '--', /*!50000 Row_Count() */"}, useAffected},
+			{[]string{semicolon, "GET DIAGNOSTICS @n = ROW_COUNT"}, useAffected},
+			{[]string{"SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES'", semicolon, `SELECT '\', ROW_COUNT(), ''`}, useAffected},
+			{[]string{"CALL {p}(9)", rowCount}, useAffected},
+			{[]string{update, pause, rowCount}, useAffected},
+			{[]string{update, "INSERT INTO {t} VALUES (9, ROW_COUNT(), 'a;b')"}, useAffected},
+			{[]string{update, "CALL {p}(ROW_COUNT() + 9)"}, useAffected},
+			{[]string{setTimeout, rowCount}, useAffected},
+			{[]string{"PREPARE s FROM 'SELECT ROW_COUNT()'", update, "EXECUTE s"}, ""},
+			{[]string{"PREPARE s FROM 'SELECT ROW_COUNT()'", semicolon, "execute S"}, useAffected},
+
+			{[]string{calculate, semicolon, foundRows}, ""},
+			{[]string{pause, calculate, foundRows}, ""},
+			{[]string{pause, "CALL {p}(9)", foundRows}, ""},
+			{[]string{pause, calculate + "; " + foundRows}, ""},
+			{[]string{calculate, pause, foundRows}, onMySQL(useCount)},
+			{[]string{calculate, pause, update, "SET @n = 1; select found_rows ()"}, onMySQL(useCount)},
+			{[]string{calculate, setTimeout, foundRows}, useCount},
+			{[]string{calculate, setTimeout, update, "SHOW WARNINGS", foundRows}, useCount},
+
+			{[]string{warn, "SHOW WARNINGS"}, ""},
+			{[]string{warn, "GET DIAGNOSTICS @n = NUMBER", "SELECT @n"}, ""},
+			{[]string{warn, pause, "SHOW WARNINGS"}, onMySQL(useStrict)},
+			{[]string{warn + ", (9, 1, 'a;b')", "show count(*) warnings"}, onMySQL(useStrict)},
+			{[]string{warn + ", (9, 1, 'a;b')", "SELECT @@session.warning_count"}, onMySQL(useStrict)},
+
+			{[]string{"INSERT INTO {t} (n, note) VALUES (1, 'a;b')", pause, setTimeout, "SELECT LAST_INSERT_ID()"}, ""},
+		} {
+			t.Run(strings.Join(c.program, " THEN "), func(t *testing.T) {
+				t.Parallel()
+				connector := connectorTo(t, address, "multiStatements=true")
+				var keepAlives atomic.Int64
+				b := newShop(t, address, hookedConnector{connector, func(_ context.Context, statement string) error {
+					if statement == "DO 0" {
+						keepAlives.Add(1)
+					}
+					return nil
+				}})
+				names := newProgramTable(b)
+				run := func(ctx context.Context, tx *sql.Tx, sleep func()) (last string) {
+					for _, query := range c.program {
+						if query == pause {
+							sleep()
+							continue
+						}
+						rows, err := tx.QueryContext(ctx, names.Replace(query), slices.Repeat([]any{1}, strings.Count(query, "?"))...)
+						last = describeRows(rows, err, math.MaxInt)
+					}
+					return last
+				}
+				resetProgramTable(b, names)
+				plain, err := poolOver(t, connector).BeginTx(t.Context(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				want := run(t.Context(), plain, func() {})
+				if err := plain.Rollback(); err != nil {
+					t.Fatal(err)
+				}
+
+				resetProgramTable(b, names)
+				info := contract.TxInfo{Lease: time.Hour, MaxConsumeTime: time.Hour}
+				if slices.Contains(c.program, pause) {
+					tier.Require(t, tier.Full)
+					info.Lease = shortLease
+				}
+				var got string
+				transact := b.kindsOfTransactions(contract.WithTxInfo(within(t, ample), info))["handler"]
+				err = transact(newKey(), func(ctx context.Context, tx *sql.Tx) error {
+					got = run(ctx, tx, func() {
+						before := keepAlives.Load()
+						wait.Until(t, "the keep-alive statement", func() bool { return keepAlives.Load() > before })
+					})
+					return nil // The handler ignores all errors.
+				})
+				if keepAlives.Load() > 1 {
+					t.Skip("the machine is so busy that the handler has paused twice")
+				}
+				if (c.remedy == "" && got != want) || !strings.Contains(got, c.remedy) {
+					t.Errorf("got %s, want %s", got, cmp.Or(c.remedy, want))
+				}
+				if wantCommit := c.remedy == "" || c.remedy == useStrict; (err == nil) != wantCommit {
+					t.Errorf("got %v, want a commit: %t", err, wantCommit)
+				}
+			})
 		}
 	})
 }

@@ -28,7 +28,7 @@ func effectOf(query string) effect {
 func effectOfFirst(query string) effect {
 	verb, rest := cutWord(query)
 	switch {
-	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SHOW"):
+	case isAny(verb, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SHOW", "GET"):
 		return keepsOpen
 	case isAny(verb, "DO"):
 		return mayHideDeadlock

@@ -34,7 +34,8 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	conn, err := c.Connector.Connect(ctx)
 	if full, ok := conn.(fullConn); ok {
-		return &watchedConn{fullConn: full, mayRollBack: c.mayRollBack, session: session{conn: full}}, err
+		s := session{conn: full, prepared: map[string]values{}}
+		return &watchedConn{fullConn: full, mayRollBack: c.mayRollBack, session: s}, err
 	}
 	return conn, err
 }
@@ -114,13 +115,13 @@ func (c *watchedConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.T
 }
 
 func (c *watchedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return send(ctx, c, query, func(ctx context.Context) (driver.Result, error) {
+	return run(ctx, c, query, func(ctx context.Context) (driver.Result, error) {
 		return c.fullConn.ExecContext(ctx, query, args)
 	})
 }
 
 func (c *watchedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return send(ctx, c, query, func(ctx context.Context) (driver.Rows, error) {
+	return run(ctx, c, query, func(ctx context.Context) (driver.Rows, error) {
 		return c.watchRows(c.fullConn.QueryContext(ctx, query, args))
 	})
 }
@@ -229,6 +230,7 @@ func (c *watchedConn) probe() {
 	t.unprobed = keepsOpen
 	ctx, cancel := context.WithTimeout(context.Background(), ownTimeout)
 	defer cancel()
+	c.session.noteOwnStatement(t, 0)
 	_, err := c.fullConn.ExecContext(ctx, setProbe, nil)
 	if err == nil {
 		_, err = c.fullConn.ExecContext(ctx, releaseProbe, nil)
@@ -251,7 +253,7 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 		return nil
 	case t.aborted.Load():
 		return errTxAborted
-	case !t.guarded.Load() && !t.shared.Load():
+	case !t.hasHandler():
 		return nil
 	}
 	effect := effectOf(query)
@@ -281,6 +283,7 @@ func (c *watchedConn) guard(ctx context.Context, query string) error {
 	if t.hasSavepoint.Load() {
 		return nil
 	}
+	c.session.noteOwnStatement(t, 0)
 	_, err := c.fullConn.ExecContext(ctx, setSavepoint, nil)
 	t.hasSavepoint.Store(err == nil)
 	return c.observe(err)

@@ -76,6 +76,7 @@ func (c *watchedConn) keepAlive() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(c.state.idleTimeout)*time.Second)
 	defer cancel()
+	c.session.noteOwnStatement(c.state, engines[c.session.engine].doOverwrites)
 	_, err := c.fullConn.ExecContext(ctx, keepAliveStatement, nil)
 	if err == nil {
 		c.lastReply = time.Now()

@@ -30,17 +30,24 @@ const (
 	idle
 )
 
-// engine describes how a kind of server limits its waits.
+// engine describes how a kind of server limits its waits, and which values our statements overwrite there.
 type engine struct {
 	names           [3]string // the names of the timeout variables
 	shortRowLock    int64     // one second, in the unit of names[rowLock]; the other variables count seconds
 	shortestRowLock int64
+	anyOverwrites   values // for every statement of ours
+	doOverwrites    values // for keepAliveStatement, in addition
 }
 
+var (
+	innoDBNames    = [...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}
+	oceanBaseNames = [...]string{"ob_trx_lock_timeout", "lock_wait_timeout", "wait_timeout"}
+)
+
 var engines = [...]engine{
-	{[...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}, 1, 0}, // MariaDB
-	{[...]string{"innodb_lock_wait_timeout", "lock_wait_timeout", "wait_timeout"}, 1, 1}, // MySQL
-	{[...]string{"ob_trx_lock_timeout", "lock_wait_timeout", "wait_timeout"}, 1e6, 1e6},  // OceanBase
+	{innoDBNames, 1, 0, rowCount, 0},                    // MariaDB
+	{innoDBNames, 1, 1, rowCount | warnings, foundRows}, // MySQL
+	{oceanBaseNames, 1e6, 1e6, rowCount | warnings, 0},  // OceanBase
 }
 
 // engineIndex is an SQL expression for the server's index in engines.
@@ -59,6 +66,8 @@ type session struct {
 	// A handler may save a timeout that we have set, and restore it later. So its changes end with its transaction.
 	setIn     *Tx // the transaction whose handler has set a timeout, or nil
 	ownBefore timeouts
+
+	prepared map[string]values // what the statements of SQL's PREPARE read, by their names
 }
 
 // changed reports whether the session timeouts differ from the original ones.
@@ -97,12 +106,17 @@ func (s *session) setFor(ctx context.Context, t *Tx) error {
 	if t != nil {
 		t.ownRowLock.Store(s.own[rowLock] / engines[s.engine].shortRowLock)
 	}
-	return s.set(ctx, s.timeoutsFor(t))
+	wanted := s.timeoutsFor(t)
+	if wanted != s.current {
+		s.noteOwnStatement(t, 0)
+	}
+	return s.set(ctx, wanted)
 }
 
 // update refreshes the cached timeouts before the next statement of t, which is nil outside a transaction.
 func (s *session) update(ctx context.Context, t *Tx) error {
 	if !s.known {
+		s.noteOwnStatement(t, foundRows)
 		if err := s.read(ctx); err != nil {
 			return err
 		}

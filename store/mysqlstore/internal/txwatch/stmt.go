@@ -35,13 +35,13 @@ func (c *watchedConn) watchStmt(stmt driver.Stmt, query string) (driver.Stmt, er
 }
 
 func (s watchedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return send(ctx, s.conn, s.query, func(ctx context.Context) (driver.Result, error) {
+	return run(ctx, s.conn, s.query, func(ctx context.Context) (driver.Result, error) {
 		return s.fullStmt.ExecContext(ctx, args)
 	})
 }
 
 func (s watchedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return send(ctx, s.conn, s.query, func(ctx context.Context) (driver.Rows, error) {
+	return run(ctx, s.conn, s.query, func(ctx context.Context) (driver.Rows, error) {
 		return s.conn.watchRows(s.fullStmt.QueryContext(ctx, args))
 	})
 }

@@ -56,6 +56,8 @@ type Tx struct {
 	unprobed         effect      // the latest statement's effect if it needs a probe; guarded by the connection's mutex
 	endedByStatement atomic.Bool // the probe after such a statement has found no transaction
 
+	overwritten values // what our statements have overwritten since the handler's; guarded by the connection's mutex
+
 	rows atomic.Pointer[watchedRows] // the result that the driver is still reading, or nil
 
 	failovers atomic.Pointer[Failovers] // see EndAfter
@@ -71,7 +73,7 @@ type txKey struct{}
 // back if it receives nothing from this process for idleTimeout, which is rounded up to whole seconds. The connection
 // is kept alive for maxTime. Begin returns [ErrNoConnector] if db does not use [Connector].
 func Begin(ctx context.Context, db *sql.DB, idleTimeout, maxTime time.Duration) (_ *Tx, err error) {
-	t := &Tx{idleTimeout: wholeSeconds(idleTimeout), aliveUntil: time.Now().Add(maxTime)}
+	t := &Tx{idleTimeout: wholeSeconds(idleTimeout), aliveUntil: time.Now().Add(maxTime), overwritten: rowCount}
 	t.SQL, err = db.BeginTx(context.WithValue(ctx, txKey{}, t), nil)
 	if err != nil {
 		return nil, err
@@ -122,6 +124,8 @@ func (t *Tx) Guard() { t.guarded.Store(true) }
 // GuardShared prepares the transaction for a batch handler. The connection then rejects any statement
 // that might end the transaction. After such a rejection, it treats the transaction as rolled back.
 func (t *Tx) GuardShared() { t.shared.Store(true) }
+
+func (t *Tx) hasHandler() bool { return t.guarded.Load() || t.shared.Load() }
 
 // Release ends the effect of Guard, and returns an error if the transaction is known to have ended: [ErrEnded],
 // [sql.ErrTxDone], [ErrRolledBack], or the server's error for a missing savepoint. It first discards rows that the
