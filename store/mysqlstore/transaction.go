@@ -19,7 +19,7 @@ const (
 )
 
 // withoutSnapshot lets the statement that follows use a row that has changed since the transaction's first read, as a
-// step's record does at each renewal. With innodb_snapshot_isolation, MariaDB would otherwise roll the transaction back.
+// step's record does at each renewal. With innodb_snapshot_isolation, MariaDB would otherwise roll the step back.
 const withoutSnapshot = "/*M! SET STATEMENT innodb_snapshot_isolation = 0 FOR */ "
 
 // transaction is a user's transaction that also writes the record of a key. The methods that end it are in finish.go.
