@@ -24,7 +24,7 @@ if [[ ${1:-} = -* && $* != -write ]]; then
 fi
 
 entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
-  grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0)
+  grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 
@@ -132,6 +132,7 @@ test_entry() (
   fi
   case $entry in
     lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
+    mariadb-*) run_tests TestContract/MariaDB test_mysql ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
     postgres-*) run_tests TestContract go_test -parallel 4 ./test/postgres ;;
     galera-* | group-* | oceanbase-*) run_tests 'TestContract/[^"]*/contract' go_test ./test/clusters ;;
@@ -153,7 +154,7 @@ fetch_entries() {
     # shellcheck disable=SC2046 # one word for each server
     [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
-      mysql-* | grpc-* | lowest-drivers | galera-* | group-* | oceanbase-*) busy_entries+=("$entry") ;;
+      mariadb-* | mysql-* | grpc-* | lowest-drivers | galera-* | group-* | oceanbase-*) busy_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;
     esac
   done

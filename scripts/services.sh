@@ -471,8 +471,8 @@ print_env() {
   if [ -z "$entry" ] && is_selected prometheus && [ -d "$prometheus" ]; then
     printf 'export DEDUP_TEST_PROMETHEUS=%q\n' "$prometheus"
   fi
-  # Tests also start Redis servers of their own.
-  [[ $(command -v redis-server) != "$downloads"/* ]] || printf 'export PATH=%q\n' "$PATH"
+  # Tests also start Redis and MariaDB servers of their own.
+  [[ $(command -v redis-server mariadbd) != *"$downloads"/* ]] || printf 'export PATH=%q\n' "$PATH"
 }
 
 # version_of SERVICE prints the product and its version. It prints nothing for name servers, sentinels and the like.

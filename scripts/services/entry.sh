@@ -1,11 +1,11 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # this file shares its variables with services.sh
 # The servers of the version matrix for services.sh, which reads this file. An entry is named PRODUCT-VERSION.
 # RocketMQ comes from the official Maven artifacts, and MySQL, PostgreSQL, Redis and Valkey come from conda-forge.
-# clusters.sh has Galera, Group Replication and OceanBase.
+# mysql.sh has MariaDB, and clusters.sh has Galera, Group Replication and OceanBase.
 
 # select_entry ENTRY replaces the usual services with the entry's, which get their own folder and ports.
 select_entry() {
-  local products='mysql|group-replication|oceanbase|redis|valkey|rocketmq|proxy|grpc'
+  local products='mariadb|mysql|group-replication|oceanbase|redis|valkey|rocketmq|proxy|grpc'
   [[ $1 =~ ^(($products)-[0-9]+\.|postgres-|galera-)[0-9]+(\.[0-9]+)*$ ]] ||
     die "invalid entry '$1'; must be one of $products|postgres|galera with a version, such as mysql-8.4"
   data=$downloads/matrix/$1
@@ -13,6 +13,7 @@ select_entry() {
   PATH=$conda_prefix/bin:$PATH
   unset DEDUP_SERVICES_PORT # that block of ports belongs to the usual services
   case $1 in
+    mariadb-*) services=(mariadb) ;;
     mysql-*) services=(mysql) ;;
     galera-* | group-* | oceanbase-*) services=("${1%%-*}") ;;
     postgres-*) services=(postgres pgbouncer) ;;
@@ -25,6 +26,7 @@ select_entry() {
 
 fetch_entry() {
   case $entry in
+    mariadb-*) fetch_debian_mariadb ;;
     mysql-5.*) fetch_conda mysql ;;
     group-*) fetch_conda mysql-server ;;
     galera-* | oceanbase-*) "fetch_${entry%-*}" ;;
