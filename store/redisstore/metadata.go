@@ -20,7 +20,7 @@ type metadataKeeper struct {
 
 var (
 	putMetadataLua = lua("put_metadata")
-	getMetadataLua = lua("get_metadata")
+	getMetadataLua = lua("integer") + lua("get_metadata")
 )
 
 // PutMetadata saves the items in one round trip. The Redis user needs permission to run HSET, plus HRANDFIELD and HDEL

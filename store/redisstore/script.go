@@ -38,13 +38,13 @@ var (
 	fencingTokenScript     = newScript("", "", lua("fencing_token"), 0, 1)
 	getScript              = newScript("", "", lua("get"), 0, getReplyLen)
 	forgetScript           = newScript("", lua("forget_prelude"), lua("forget"), 0, 1)
-	slotScript             = compile(lua("slot"), 0, 0)
+	slotScript             = compile(lua("integer")+lua("slot"), 0, 0)
 )
 
 // These scripts are for compact records.
 var (
-	markerScript       = compile(allowOOM+lua("marker"), 2, 3)
-	putDigestScript    = compile(allowOOM+lua("bucket")+lua("put_digest"), 3, 1)
+	markerScript       = compile(allowOOM+lua("integer")+lua("marker"), 2, 3)
+	putDigestScript    = compile(allowOOM+lua("integer")+lua("bucket")+lua("put_digest"), 3, 1)
 	getDigestScript    = compile(lua("bucket")+"return found", 0, 1)
 	forgetDigestScript = compile(lua("bucket")+"redis.call('HDEL', KEYS[1], ARGV[1])\nreturn found", 0, 1)
 	dropClaimScript    = compile(lua("drop_claim"), 0, 1)
@@ -52,7 +52,7 @@ var (
 
 // newScript builds a script on a record. The Lua code in prelude runs before the record is read.
 func newScript(flags, prelude, body string, numArgs, replyLen int) *script {
-	return compile(flags+lua("master")+prelude+lua("record")+body, numArgs, replyLen)
+	return compile(flags+lua("integer")+lua("master")+prelude+lua("record")+body, numArgs, replyLen)
 }
 
 func compile(source string, numArgs, replyLen int) *script {

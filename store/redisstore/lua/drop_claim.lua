@@ -5,6 +5,6 @@
 -- Result {1}
 local claim = 'P|' .. ARGV[1]
 if string.sub(redis.call('GET', KEYS[1]) or '', 1, #claim) == claim then
-  redis.call('PEXPIRE', KEYS[1], 0)
+  redis.call('PEXPIRE', KEYS[1], '0')
 end
 return {1}

@@ -5,7 +5,7 @@
 -- A replica, whose data may be stale, refuses a PEXPIRE that keeps the expiry as it is. The SET of master.lua cannot
 -- be used here, because Kvrocks lets SET NX replace a hash.
 local ttl = redis.call('PTTL', KEYS[1])
-local refusal = ttl ~= -1 and redis.pcall('PEXPIRE', KEYS[1], math.max(ttl, 1))
+local refusal = ttl ~= -1 and redis.pcall('PEXPIRE', KEYS[1], integer(math.max(ttl, 1)))
 if type(refusal) == 'table' and string.find(refusal.err or '', 'READONLY', 1, true) then
   return {err = "READONLY You can't write against a read only replica."}
 end
@@ -18,7 +18,7 @@ for i = 1, #fields, 2 do
   if saved and tonumber(expires) > now then
     local n = #answer
     answer[n + 1] = fields[i]
-    answer[n + 2] = string.format('%d', math.max(now - saved, 0))
+    answer[n + 2] = integer(math.max(now - saved, 0))
     answer[n + 3] = string.sub(fields[i + 1], last + 1)
   end
 end

@@ -63,29 +63,29 @@ end
 extend = function(life)
   local now, claim = clock(), record.kind == 'P' and not from_java
   if not from_java then
-    redis.call('PEXPIREAT', KEYS[2], now + (record.kind == 'D' and math.min(life, COMPANION_TTL) or life))
+    redis.call('PEXPIREAT', KEYS[2], integer(now + (record.kind == 'D' and math.min(life, COMPANION_TTL) or life)))
   end
   if claim and not main_value then
-    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life - record.attempt_retention)
+    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', integer(now + life - record.attempt_retention))
   elseif claim then
-    redis.call('PEXPIREAT', KEYS[1], now + life - record.attempt_retention)
+    redis.call('PEXPIREAT', KEYS[1], integer(now + life - record.attempt_retention))
   elseif main_ttl == -1 then
-    redis.call('PEXPIREAT', KEYS[1], now + life)
+    redis.call('PEXPIREAT', KEYS[1], integer(now + life))
   end
 end
 
 write = function(life, kind, ...)
   local now = clock()
   if kind == 'P' then
-    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life - select(5, ...))
+    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', integer(now + life - select(5, ...)))
   elseif kind == 'R' then
     redis.call('DEL', KEYS[1])
   elseif kind == 'X' then
-    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', now + life)
+    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', integer(now + life))
   else
     life = math.ceil(life / 1000) * 1000 -- whole seconds, like the SETEX of Java consumers
-    redis.call('SET', KEYS[1], 'CONSUMED', 'PXAT', now + life)
+    redis.call('SET', KEYS[1], 'CONSUMED', 'PXAT', integer(now + life))
     life = math.min(life, COMPANION_TTL)
   end
-  redis.call('SET', KEYS[2], encode(kind, ...), 'PXAT', now + life)
+  redis.call('SET', KEYS[2], encode(kind, ...), 'PXAT', integer(now + life))
 end

@@ -7,9 +7,9 @@ do
     local owner, lease, attempt_retention = ARGV[1], ARGV[2], ARGV[3]
     local time = redis.call('TIME')
     local ends = time[1] * 1000 + math.floor(time[2] / 1000) + lease
-    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', ends)
+    redis.call('SET', KEYS[1], 'CONSUMING', 'PXAT', integer(ends))
     redis.call('SET', KEYS[2], 'P|' .. owner .. '|1|0|' .. lease .. '|' .. attempt_retention .. '|0',
-      'PXAT', ends + attempt_retention)
+      'PXAT', integer(ends + attempt_retention))
     return {1, 1, 0}
   end
 end

@@ -17,5 +17,5 @@ local value, layouts, last = '', 0, 0
 for layout, at in pairs(ends) do
   value, layouts, last = value .. layout .. ':' .. at .. ' ', layouts + 2 ^ layout, math.max(last, at)
 end
-if life > 0 then redis.call('SET', KEYS[1], value, 'PX', last - now) end
+if life > 0 then redis.call('SET', KEYS[1], value, 'PX', integer(last - now)) end
 return {now, layouts, ends[own] or 0}

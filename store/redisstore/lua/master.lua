@@ -4,7 +4,7 @@
 -- KEYS   1 any key of the script
 do
   local condition = redis.call('PTTL', KEYS[1]) == -2 and 'XX' or 'NX'
-  local answer = redis.pcall('SET', KEYS[1], '', 'PX', 1, condition)
+  local answer = redis.pcall('SET', KEYS[1], '', 'PX', '1', condition)
   if type(answer) == 'table' and answer.err and string.find(answer.err, 'READONLY', 1, true) then
     return {err = "READONLY You can't write against a read only replica."}
   end

@@ -23,7 +23,7 @@ for i = 1, #fields, 2 do
   if at <= seconds and fields[i] ~= 'h' and fields[i] ~= ARGV[1] then expired[#expired + 1] = fields[i] end
 end
 redis.call('HSET', KEYS[1], 'h', struct.pack('>I4I4', seconds, ends), ARGV[1], value)
-redis.call('PEXPIRE', KEYS[1], ends * 1000 - now)
+redis.call('PEXPIRE', KEYS[1], integer(ends * 1000 - now))
 for i = 1, #expired, 1000 do -- unpack fails on a long list.
   redis.call('HDEL', KEYS[1], unpack(expired, i, math.min(i + 999, #expired)))
 end

@@ -14,7 +14,7 @@ end
 -- Redis keeps expired items while their hash lives. So each item that makes a hash longer looks at five others and
 -- deletes the expired ones. A server that refuses these commands only keeps more, so their errors are ignored.
 if added == 1 and ttl ~= -1 then
-  local sample = redis.pcall('HRANDFIELD', KEYS[1], 5, 'WITHVALUES')
+  local sample = redis.pcall('HRANDFIELD', KEYS[1], '5', 'WITHVALUES')
   for i = 1, type(sample) == 'table' and #sample or 0, 2 do
     local expires = string.match(sample[i + 1], '^%d+|(%d+)|')
     if expires and tonumber(expires) <= now then

@@ -48,7 +48,7 @@ end
 
 -- extend sets the time to live of the record.
 local function extend(life)
-  redis.call('PEXPIRE', KEYS[1], life)
+  redis.call('PEXPIRE', KEYS[1], integer(life))
 end
 
 -- restore_expiry resets the record's time to live if it has none or one that is too long, for example after
@@ -80,5 +80,5 @@ end
 
 -- write replaces the record. Its arguments are the time to live and then the fields in order.
 local function write(life, ...)
-  redis.call('SET', KEYS[1], encode(...), 'PX', life)
+  redis.call('SET', KEYS[1], encode(...), 'PX', integer(life))
 end

@@ -3,7 +3,7 @@
 --          Without it, the server lists whichever keys of the slot it has.
 -- ARGV   1 slot, 2 prefix, 3 the most keys that the slot may hold, because listing them blocks the server
 -- Result the key names, or the error CROWDED
-local found, names = redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[3] + 1), {}
+local found, names = redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], integer(ARGV[3] + 1)), {}
 if #found > tonumber(ARGV[3]) then
   return redis.error_reply('CROWDED slot ' .. ARGV[1] .. ' has more than ' .. ARGV[3] .. ' names, perhaps of' ..
     ' one hash tag: give records a cluster of their own')
