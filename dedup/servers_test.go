@@ -27,6 +27,7 @@ type server struct {
 	run     string
 	evicted int64
 	clock   time.Duration // ahead of ours
+	noClock bool          // its replies have no time
 	gone    bool
 	numbers map[store.Owner]int64
 }
@@ -50,9 +51,13 @@ func (s *servers) Heartbeat(_ context.Context, p store.Heartbeat) (beats []store
 			err = errBoom
 			continue
 		}
+		now := time.Now().Add(at.clock)
+		if at.noClock {
+			now = time.Time{}
+		}
 		beats = append(beats, store.HeartbeatReply{
 			Part: name, Server: "host-" + at.run, Before: at.numbers[p.Node], Run: at.run, Evicted: at.evicted,
-			Time: time.Now().Add(at.clock), SinceLossSuspected: doubt,
+			Time: now, SinceLossSuspected: doubt,
 		})
 		at.numbers[p.Node] = p.Number
 	}

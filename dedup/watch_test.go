@@ -131,6 +131,11 @@ func TestHarmlessEventsAreNotLosses(t *testing.T) {
 			p.after(10 * time.Second)
 			p.on("", func(s *server) { s.clock = -time.Millisecond })
 		}},
+		"a clock that cannot be read for a while": {one(), func(_ *testing.T, p *post) {
+			p.on("", func(s *server) { s.noClock = true })
+			p.after(10 * time.Second)
+			p.on("", func(s *server) { s.noClock = false })
+		}},
 		"statistics that are reset": {one(), func(_ *testing.T, p *post) {
 			p.on("", func(s *server) { s.evicted = 0 })
 		}},

@@ -61,7 +61,7 @@ type HeartbeatReply struct {
 	Before  int64     // the number that was saved before; 0: none
 	Run     string    // identifies the server's process; changes with a restart or a failover
 	Evicted int64     // keys that this process has removed because memory was full
-	Time    time.Time // by the store's clock
+	Time    time.Time // by the store's clock; zero if it could not be read
 
 	// SinceLossSuspected is the time since the application's latest heartbeat with LossSuspected. It is 0 if the current
 	// heartbeat has LossSuspected, and -1 if there was no such heartbeat.

@@ -105,7 +105,7 @@ func (s *heartbeater) sendHeartbeat(ctx context.Context, at shard, q heartbeatCm
 		return nil, err
 	}
 	for _, cmd := range cmds {
-		if conn.ErrorCode(cmd.Err()) != "ASK" {
+		if conn.ErrorCode(cmd.Err()) != "ASK" || cmd.Name() == "eval" { // Another master has another clock.
 			continue
 		}
 		if err := s.client.Send(ctx, cmd); err != nil { // The key has moved; the cluster client follows ASK.
@@ -116,12 +116,12 @@ func (s *heartbeater) sendHeartbeat(ctx context.Context, at shard, q heartbeatCm
 }
 
 // heartbeatCmds holds the Redis commands of one heartbeat to one shard. INFO is sent twice, because Redis 6.2
-// accepts only one section per command.
+// accepts only one section per command. A script reads the clock, because some proxies reject TIME.
 type heartbeatCmds struct {
 	sequence *redis.StringCmd
 	markLoss *redis.StatusCmd // nil unless the heartbeat reports a suspected loss
 	lossTTL  *redis.DurationCmd
-	clock    *redis.TimeCmd
+	clock    *redis.TimeCmd     // may fail: losses can be detected without the clock
 	info     []*redis.StringCmd // empty with Options.NoInfo
 }
 
@@ -132,7 +132,7 @@ func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
 			"px", settings.HeartbeatRetention.Milliseconds(), "get"),
 		lossTTL: redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
-		clock:   redis.NewTimeCmd(ctx, "time"),
+		clock:   redis.NewTimeCmd(ctx, "eval", "return redis.call('TIME')", 1, lossKey),
 	}
 	if !s.noInfo {
 		q.info = []*redis.StringCmd{redis.NewStringCmd(ctx, "info", "server"), redis.NewStringCmd(ctx, "info", "stats")}
@@ -161,7 +161,7 @@ func (q heartbeatCmds) reply(at shard) (*store.HeartbeatReply, error) {
 		err = nil
 	}
 	for _, cmd := range q.all() {
-		if cmd != redis.Cmder(q.sequence) {
+		if cmd != redis.Cmder(q.sequence) && cmd != redis.Cmder(q.clock) {
 			err = cmp.Or(err, cmd.Err())
 		}
 	}

@@ -1,6 +1,9 @@
 package redisstore_test
 
 import (
+	"bytes"
+	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +51,48 @@ func TestHeartbeatsExpireAndAreNotRecords(t *testing.T) {
 			if len(lives) != 2 || lives[settings.HeartbeatRetention] != 1 || lives[settings.SuspectedLossRetention] != 1 {
 				t.Errorf("got names that live for %v, want one for %v and one for %v", lives, settings.HeartbeatRetention, settings.SuspectedLossRetention)
 			}
+		})
+	}
+}
+
+// timeRejecter is a connection to a proxy that does not know the TIME command, but lets scripts through.
+type timeRejecter struct{ net.Conn }
+
+func (c timeRejecter) Write(p []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(p, []byte("\r\ntime\r\n"), []byte("\r\nnope\r\n")))
+}
+
+func TestAHeartbeatShowsALossWithoutTheTimeCommand(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		args    []string
+		hasTime bool
+	}{
+		"a proxy rejects it":    {nil, true},
+		"the server rejects it": {[]string{"--rename-command", "TIME", ""}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			client := connect(t, testserver.Redis(t, c.args...).Addr(), func(o *redis.Options) {
+				o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+					return timeRejecter{conn}, err
+				}
+			})
+			s := open(t, client)
+			p := store.Heartbeat{Application: "app", Node: store.NewOwner()}
+			heartbeat := func(before int64) {
+				t.Helper()
+				p.Number++
+				got, err := s.Heartbeat(within(t, ample), p)
+				if err != nil || len(got) != 1 || got[0].Before != before || got[0].Time.IsZero() == c.hasTime {
+					t.Fatalf("got %+v, %v, want the number %d, with a time: %t", got, err, before, c.hasTime)
+				}
+			}
+			heartbeat(0)
+			heartbeat(1)
+			client.FlushAll(t.Context())
+			heartbeat(0)
 		})
 	}
 }

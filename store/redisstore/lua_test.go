@@ -24,7 +24,7 @@ func TestScriptsPassOnlyStringsToCommands(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("got the scripts %q, %v", files, err)
 	}
-	for _, file := range append(files, "script.go") {
+	for _, file := range append(files, "script.go", "heartbeat.go") {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

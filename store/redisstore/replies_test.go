@@ -210,7 +210,7 @@ func heartbeatExchanges(previous, lossTTL string) []exchange {
 	return []exchange{
 		{"set dedup:{heartbeat}app:" + mockOwner.String() + " 8 px 3600000 get", previous},
 		{"pttl dedup:{heartbeat}app:loss", lossTTL},
-		{"time", arrayReply(textReply("1800000000"), textReply("0"))},
+		{"eval", arrayReply(textReply("1800000000"), textReply("0"))},
 		{"info server", textReply("run_id:abc\r\n")},
 		{"info stats", textReply("evicted_keys:12\r\n")},
 	}
@@ -238,7 +238,7 @@ func TestAHeartbeatReportsWhatTheServerRemembers(t *testing.T) {
 	}.run(t, clusterStore(io.EOF), (*mock).heartbeat)
 	mockCases{
 		"it is silent": {failure{rejected.op, store.MaybeApplied}, []exchange{
-			{"set", noReply}, {"pttl", noReply}, {"time", noReply}, {"info", noReply}, {"info", noReply},
+			{"set", noReply}, {"pttl", noReply}, {"eval", noReply}, {"info", noReply}, {"info", noReply},
 		}},
 	}.run(t, impatientStore, (*mock).heartbeat)
 }

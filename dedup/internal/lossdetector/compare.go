@@ -90,13 +90,13 @@ func compare(prev, next *sample, migrated bool) (l Loss, lost bool) {
 // mayHaveExpired reports whether the previous heartbeat is old enough to have expired in the store, by the
 // server's clock or by ours. The two clocks differ if one was set or a machine slept.
 func mayHaveExpired(prev, next *sample) bool {
-	return max(next.replied.Sub(prev.sent), next.Time.Sub(prev.Time)) >= settings.HeartbeatRetention
+	return max(next.replied.Sub(prev.sent), passedInStore(prev, next)) >= settings.HeartbeatRetention
 }
 
 // clockJump returns how far the server's clock was set forward between two heartbeat replies. It is negative if
 // the clock was set back, and 0 within clockTolerance.
 func clockJump(prev, next *sample) time.Duration {
-	passed := next.Time.Sub(prev.Time)
+	passed := passedInStore(prev, next)
 	least := next.sent.Sub(prev.replied)
 	most := next.replied.Sub(prev.sent)
 	switch {
@@ -106,4 +106,13 @@ func clockJump(prev, next *sample) time.Duration {
 		return passed - least
 	}
 	return 0
+}
+
+// passedInStore returns the time between two heartbeat replies by the server's clock, or by ours if a reply has no
+// time.
+func passedInStore(prev, next *sample) time.Duration {
+	if prev.Time.IsZero() || next.Time.IsZero() {
+		return next.sent.Sub(prev.sent)
+	}
+	return next.Time.Sub(prev.Time)
 }
