@@ -96,7 +96,7 @@ func TestCluster(t *testing.T) {
 		}
 		needsPermissions(t, singleOf(s), func() error {
 			return client.ForEachMaster(t.Context(), func(ctx context.Context, node *redis.Client) error {
-				return node.Do(ctx, setUser(rightsToForget+" "+rightsToScanCluster)...).Err()
+				return node.Do(ctx, setUser(rightsToScanCluster)...).Err()
 			})
 		})
 	})

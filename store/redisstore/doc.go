@@ -27,13 +27,13 @@
 //
 // With the default prefix, the Redis user needs these permissions:
 //
-//	ACL SETUSER dedup on >password ~dedup:* resetchannels -@all +eval +evalsha +get +set +pttl +pexpire +time +info +hset +hgetall +hrandfield +hdel
+//	ACL SETUSER dedup on >password ~dedup:* resetchannels -@all +select +eval +evalsha +get +set +del +pttl +pexpire +time +info +hset +hgetall +hrandfield +hdel
 //
-// A cluster client also needs +cluster|slots and +command (go-redis keeps resending COMMAND until it succeeds). Forget
-// needs +del, and Scan needs +scan or, in a cluster, +cluster|getkeysinslot. The hash commands are for metadata, where
-// the listeners store their key settings and the counts for dedupctl. Without +hrandfield and +hdel, expired metadata
-// piles up and slows down dedupctl. LookUp is faster with +getex. While compact records exist, every Store needs +hmget
-// +hsetnx.
+// A cluster client also needs +cluster|slots and +command (go-redis keeps resending COMMAND until it succeeds), and a
+// client with a ClientName needs +client|setname. Scan needs +scan or, in a cluster, +cluster|getkeysinslot. The hash
+// commands are for metadata, where the listeners store their key settings and the counts for dedupctl. Without
+// +hrandfield and +hdel, expired metadata piles up and slows down dedupctl. LookUp is faster with +getex. While compact
+// records exist, every Store needs +hmget +hsetnx.
 //
 // # Guarantees
 //
@@ -238,5 +238,5 @@
 // The Redis user needs different permissions:
 //
 //	ACL SETUSER dedup on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-monitor:* resetchannels \
-//	-@all +eval +evalsha +get +set +del +pttl +pexpireat +time +info
+//	-@all +select +eval +evalsha +get +set +del +pttl +pexpire +pexpireat +time +info +hset +hgetall +hrandfield +hdel
 package redisstore

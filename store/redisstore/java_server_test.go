@@ -167,7 +167,7 @@ func TestCheckOfJavaCompatible(t *testing.T) {
 
 // compatACL is the ACL from the package comment.
 const compatACL = "on >password ~MSGDEDUP:* ~{*}:o ~{*}:o:MSGDEDUP:* ~dedup-monitor:* resetchannels" +
-	" -@all +eval +evalsha +get +set +del +pttl +pexpireat +time +info"
+	" -@all +select +eval +evalsha +get +set +del +pttl +pexpire +pexpireat +time +info +hset +hgetall +hrandfield +hdel"
 
 func TestThePermissionsForSharedRecordsAreEnough(t *testing.T) {
 	t.Parallel()
@@ -186,12 +186,15 @@ func TestThePermissionsForSharedRecordsAreEnough(t *testing.T) {
 	client := connect(t, admin.Options().Addr, func(o *redis.Options) {
 		o.Username = "dedup"
 		o.Password = "password"
+		o.DB = 1
 	})
 	s := openCompat(t, client)
+	needsNoMorePermissions(t, s)
 	if err := s.Check(within(t, ample)); err != nil { // runs every script
 		t.Errorf("check: %v", err)
 	}
 	sendLossHeartbeat(t, s)
+	admin = connect(t, admin.Options().Addr, func(o *redis.Options) { o.DB = 1 })
 	for _, id := range []string{"1", "{", "{1}", "}", "{}", "}{1}"} {
 		k := store.Key{Application: "app", Topic: "orders", ID: id}
 		a := store.NewOwner()

@@ -1,9 +1,11 @@
 package redisstore_test
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -15,18 +17,33 @@ import (
 
 // recommendedACL is the ACL from the package comment.
 const recommendedACL = "on >password ~dedup:* resetchannels" +
-	" -@all +eval +evalsha +get +set +pttl +pexpire +time +info +hset +hgetall +hrandfield +hdel"
+	" -@all +select +eval +evalsha +get +set +del +pttl +pexpire +time +info +hset +hgetall +hrandfield +hdel"
 
 // The permissions that only some calls need.
 const (
-	rightsToForget      = "+del"
 	rightsToScan        = "+scan"
 	rightsToScanCluster = "+cluster|getkeysinslot"
 )
 
-// needsPermissions checks that Get works, and that Forget and Scan work once grant has added the permissions.
+// needsNoMorePermissions makes the calls of a listener that Check does not make.
+func needsNoMorePermissions(t *testing.T, s opened) {
+	t.Helper()
+	k := newKey()
+	ctx := within(t, ample)
+	finish(t, s, []store.Key{k})
+	lookUp := []store.DoneQuery{{Key: k}}
+	s.Store.LookUp(ctx, lookUp)
+	errPut := s.Store.PutMetadata(ctx, []store.Metadata{{Group: "group", Name: "a", Text: "b", Retention: time.Minute}})
+	_, errGet := s.Store.GetMetadata(ctx, []string{"group"})
+	if err := errors.Join(lookUp[0].Err, errPut, errGet, s.Forget(ctx, k)); err != nil {
+		t.Error(err)
+	}
+}
+
+// needsPermissions checks that a listener's calls work, and that Scan works once grant has added its permission.
 func needsPermissions(t *testing.T, s opened, grant func() error) {
 	t.Helper()
+	needsNoMorePermissions(t, s)
 	k := newKey()
 	ctx := within(t, ample)
 	finish(t, s, []store.Key{k})
@@ -41,20 +58,14 @@ func needsPermissions(t *testing.T, s opened, grant func() error) {
 			}
 		}
 	}
-	_, err := scan()
-	for call, err := range map[string]error{"forget": s.Forget(ctx, k), "scan": err} {
-		if store.ErrorClassOf(err) != store.NotRetryable {
-			t.Errorf("%s without the permission: got %v, want a permanent error", call, err)
-		}
+	if _, err := scan(); store.ErrorClassOf(err) != store.NotRetryable {
+		t.Errorf("scan without the permission: got %v, want a permanent error", err)
 	}
 	if err := grant(); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := scan(); n != 1 || err != nil {
 		t.Errorf("scan: got %d records, %v, want one", n, err)
-	}
-	if err := s.Forget(ctx, k); err != nil {
-		t.Errorf("forget: %v", err)
 	}
 }
 
@@ -74,7 +85,7 @@ func TestTheRecommendedPermissionsAreDocumented(t *testing.T) {
 	}
 	for _, want := range []string{
 		"ACL SETUSER dedup " + recommendedACL + "\n",
-		"Forget\n// needs " + rightsToForget + ", and Scan needs " + rightsToScan + " or, in a cluster, " + rightsToScanCluster,
+		"Scan needs " + rightsToScan + " or, in a cluster, " + rightsToScanCluster,
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the package comment does not say %q", want)
@@ -92,6 +103,7 @@ func TestTheRecommendedPermissionsAreEnough(t *testing.T) {
 	client := connect(t, server.Addr(), func(o *redis.Options) {
 		o.Username = "dedup"
 		o.Password = "password"
+		o.DB = 1
 	})
 	s, err := redisstore.New(client, redisstore.Options{MinLease: minLease(client)})
 	if err != nil {
@@ -102,7 +114,7 @@ func TestTheRecommendedPermissionsAreEnough(t *testing.T) {
 	}
 	sendLossHeartbeat(t, singleOf(s))
 	needsPermissions(t, singleOf(s), func() error {
-		return connect(t, server.Addr(), nil).Do(t.Context(), setUser(rightsToForget+" "+rightsToScan)...).Err()
+		return connect(t, server.Addr(), nil).Do(t.Context(), setUser(rightsToScan)...).Err()
 	})
 	for name, err := range map[string]error{
 		"another key":             client.Get(t.Context(), "other").Err(),
