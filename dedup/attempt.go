@@ -63,10 +63,10 @@ type run struct {
 	renewal   *renewalCall  // the store call that is renewing this run's lease, or nil
 }
 
-func (r *run) step(in protocol.Input) (action protocol.Action, wakeAt time.Duration) {
+func (r *run) step(in protocol.Input) protocol.Action {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.machine.Step(in), r.machine.Wake()
+	return r.machine.Step(in)
 }
 
 // number returns the attempt number shown to users. It is 0 in a transaction, where a rollback undoes the count.
@@ -165,7 +165,7 @@ func (g *Guard) verify(ctx context.Context, r *run) {
 	now := g.now()
 	r.runTime = now - r.started
 	r.started = now
-	r.action, _ = r.step(protocol.Input{
+	r.action = r.step(protocol.Input{
 		Kind: protocol.Verified, Now: now, Verdict: verdict, Err: err, Aborted: ctx.Err(),
 	})
 }
@@ -191,7 +191,7 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	}
 	in.ErrorKind = r.stepsReturned(in.ErrorKind, err == nil)
 	r.runTime += in.Now - r.started
-	r.action, _ = r.step(in)
+	r.action = r.step(in)
 	if r.action.Kind == protocol.CountRun {
 		g.limiter.countRun(context.WithoutCancel(r.ctx.parent), r, false)
 	}

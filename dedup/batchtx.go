@@ -108,9 +108,9 @@ func (s *sharedTransactions) setResults(ctx context.Context, x *batchTx, results
 	for n, r := range x.runs {
 		switch {
 		case r.machine.Result.Attempt > 0: // The handler has run for it.
-			r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now()})
+			r.action = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now()})
 		case results[n].State == store.Done:
-			r.action, _ = r.step(protocol.Input{Kind: protocol.Claimed, Now: g.now(), ClaimResult: results[n]})
+			r.action = r.step(protocol.Input{Kind: protocol.Claimed, Now: g.now(), ClaimResult: results[n]})
 		case results[n].State == 0: // The store skipped it.
 			r.action.After = 0
 			continue

@@ -222,7 +222,7 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 			in.Jitter = rand.Float64()
 			in.StoreDown = g.writeBack.Failing()
 		}
-		r.action, _ = r.step(in)
+		r.action = r.step(in)
 		if s.Err == nil && r.replaced != nil && r.machine.Result.Conflict {
 			g.conflicts.restoreOtherRecord(ctx, &r.attempt)
 		}
@@ -234,7 +234,7 @@ func (g *Guard) settle(ctx context.Context, runs []*run) {
 func (g *Guard) skipShadow(runs []*run) (others []*run) {
 	for _, r := range runs {
 		if r.machine.Config.Shadow {
-			r.action, _ = r.step(protocol.Input{Kind: protocol.Settled, Now: g.now(), Err: errDown})
+			r.action = r.step(protocol.Input{Kind: protocol.Settled, Now: g.now(), Err: errDown})
 		} else {
 			others = append(others, r)
 		}

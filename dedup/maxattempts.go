@@ -101,7 +101,7 @@ func (l *attemptLimiter) isolate(ctx context.Context, r *run) {
 // needed. aborted is a reason not to start, or nil. hasTurn says that no other crash suspect is running.
 func (l *attemptLimiter) checkAndCount(ctx context.Context, r *run, aborted error, hasTurn bool) {
 	r.started = l.now()
-	r.action, _ = r.step(protocol.Input{
+	r.action = r.step(protocol.Input{
 		Kind: protocol.StartRun, Now: r.started, Turn: hasTurn, Aborted: cmp.Or(aborted, ctx.Err()),
 	})
 	for r.action.Kind == protocol.CountRun {
@@ -126,7 +126,7 @@ func (l *attemptLimiter) countRun(ctx context.Context, r *run, hasTurn bool) {
 		r.counter = store.Owner{}
 	}
 	r.started = l.now()
-	r.action, _ = r.step(protocol.Input{
+	r.action = r.step(protocol.Input{
 		Kind: protocol.RunCounted, Now: r.started, Turn: hasTurn, ClaimResult: result, Err: err,
 		Jitter: rand.Float64(), Aborted: ctx.Err(),
 	})

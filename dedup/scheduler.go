@@ -22,6 +22,7 @@ type scheduler struct {
 	timer    *time.Timer
 	firesAt  time.Duration // when the timer fires; protocol.Never while it is stopped
 	orphaned int
+	jumpedAt time.Duration // when a forward jump of the store's clock was last detected
 }
 
 func (s *scheduler) stats() Stats {
@@ -73,6 +74,7 @@ func (s *scheduler) add(ctx context.Context, runs ...*run) {
 		r.hasClaim = r.tx == nil && !r.machine.Result.Unprotected
 		r.started = r.machine.Granted
 		r.since = r.machine.Granted
+		r.machine.ClockJumped(s.jumpedAt)
 		r.wakeAt = r.machine.Wake()
 		heap.Push(&s.runs, r)
 	}
@@ -100,6 +102,17 @@ func (s *scheduler) remove(runs ...*run) {
 		s.timer.Stop()
 		s.firesAt = protocol.Never
 	}
+}
+
+// renewAll renews every lease at once, because a jump of the store's clock may have ended it.
+func (s *scheduler) renewAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.jumpedAt = s.guard.now()
+	for _, r := range s.runs {
+		r.wakeAt = 0 // Equal times keep the heap valid. The tick reschedules the run, which makes its renewal due.
+	}
+	s.setTimer()
 }
 
 // setTimer schedules the timer no later than the earliest wake-up time of a run. The caller holds mu.
@@ -152,7 +165,7 @@ func (s *scheduler) due(now time.Duration) (due []*run) {
 // tick cancels a run's handler if its time is up, sets its next wake-up, and reports whether to renew its lease.
 func (s *scheduler) tick(r *run, now time.Duration) (renew bool) {
 	for {
-		action, wakeAt := r.step(protocol.Input{Kind: protocol.Tick, Now: now})
+		action := r.step(protocol.Input{Kind: protocol.Tick, Now: now})
 		switch action.Kind {
 		case protocol.Renew:
 			renew = true
@@ -162,7 +175,7 @@ func (s *scheduler) tick(r *run, now time.Duration) (renew bool) {
 		case protocol.Orphan:
 			s.orphan(r)
 		default:
-			s.reschedule(r, wakeAt)
+			s.reschedule(r)
 			return renew
 		}
 	}
@@ -178,13 +191,16 @@ func (s *scheduler) orphan(r *run) {
 	s.orphaned++
 }
 
-func (s *scheduler) reschedule(r *run, wakeAt time.Duration) {
+func (s *scheduler) reschedule(r *run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.heapIndex < 0 {
 		return
 	}
-	r.wakeAt = wakeAt
+	r.mu.Lock()
+	r.machine.ClockJumped(s.jumpedAt)
+	r.wakeAt = r.machine.Wake()
+	r.mu.Unlock()
 	heap.Fix(&s.runs, r.heapIndex)
 	s.setTimer()
 }
@@ -202,11 +218,11 @@ func (s *scheduler) renew(timeout time.Duration, runs []*run) {
 	now := s.guard.now()
 	s.setRenewal(runs, nil)
 	for i, r := range runs {
-		action, wakeAt := r.step(protocol.Input{Kind: protocol.Renewed, Now: now, Sent: sent, Err: renewals[i].Err})
+		action := r.step(protocol.Input{Kind: protocol.Renewed, Now: now, Sent: sent, Err: renewals[i].Err})
 		if action.Kind == protocol.Cancel {
 			r.ctx.cancel(action.Cause)
 		}
-		s.reschedule(r, wakeAt)
+		s.reschedule(r)
 	}
 }
 

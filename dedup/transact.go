@@ -140,7 +140,7 @@ func (g *Guard) transact(ctx context.Context, r *run) {
 		return
 	case granted:
 		r.uncommitted = rolledBack && r.action.Kind == protocol.Run && ctx.Err() == nil
-		r.action, _ = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
+		r.action = r.step(protocol.Input{Kind: protocol.Transacted, Now: g.now(), Err: err})
 		return
 	case err == nil && result.State == store.Claimed:
 		err = protocol.ErrNoResult // the store claims success without having called the handler

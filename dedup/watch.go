@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -93,6 +94,9 @@ func (g *Guard) Healthy() error {
 // would have expired. This applies to all processes watching the store for this application, including those started
 // later.
 //
+// After a forward jump of the clock, the guard renews its leases at once, and waits as after an outage before it takes
+// over an expired claim.
+//
 // Detecting a loss takes a second, or a tenth of a second after an outage. Messages that arrive before then are
 // processed as usual. A loss that happens while no process is watching goes undetected.
 func (g *Guard) Watch(ctx context.Context, application string) error {
@@ -127,6 +131,11 @@ func (g *Guard) checkForLoss(ctx context.Context, probe *lossdetector.Probe) err
 	}
 	if ctx.Err() == nil {
 		g.reachability.Observe(g.now(), settings.Lease, err)
+	}
+	jumped := slices.ContainsFunc(losses, func(l lossdetector.Loss) bool { return l.Jump > 0 })
+	g.reachability.ObserveClock(g.now(), probe.LatestTime(), jumped)
+	if jumped {
+		g.scheduler.renewAll()
 	}
 	for _, l := range losses {
 		g.reporter.reportLoss(ctx, Loss(l), g.store.Traits().HasTransactions)

@@ -34,6 +34,10 @@ type ClaimResult struct {
 	Attempt        int           // Claimed: the number of this attempt; if above 1, an earlier one may have run
 	Runs           int           // Claimed: how many earlier attempts were released after a run
 	Fingerprint    Fingerprint   // Done: the fingerprint that the key was completed with
+
+	// Time is optional. For Busy with an expired claim, it is the time by the store's clock. It shows whether the claim
+	// has only expired because that clock has jumped since the latest heartbeat.
+	Time time.Time
 }
 
 // Fingerprint is a hash of the parts of a message that all its duplicates share, such as an amount. A done record

@@ -81,7 +81,7 @@ func (c *call) result() ([]int64, error) {
 	if c.invalid {
 		return nil, c.err
 	}
-	if more := len(c.reply) - c.script.replyLen; c.err == nil && more != 0 && more != 2 { // A fingerprint adds 2.
+	if more := len(c.reply) - c.script.replyLen; c.err == nil && more != 0 && more != 2 { // A fingerprint or time adds 2.
 		c.err = fmt.Errorf("the script returned %d numbers, expected %d", len(c.reply), c.script.replyLen)
 	}
 	if c.err == nil {

@@ -69,6 +69,9 @@ func parseClaimResult(reply []int64, err error) (store.ClaimResult, error) {
 		v.ExpiryRestored = false
 	case store.Busy:
 		v.LeaseLeft = time.Duration(reply[1]) * time.Millisecond
+		if clock := reply[claimScript.replyLen:]; len(clock) > 0 {
+			v.Time = time.Unix(clock[0], 0).Add(time.Duration(clock[1]) * time.Microsecond)
+		}
 	case store.Done:
 		v.Fingerprint = fingerprintOf(reply[claimScript.replyLen:])
 	}

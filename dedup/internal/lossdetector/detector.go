@@ -109,6 +109,17 @@ func (p *Probe) Check(ctx context.Context) ([]Loss, error) {
 	return losses, err
 }
 
+// LatestTime returns the latest time that a server's clock can show now, unless it has jumped since its last reply.
+// It returns zero if no reply had a time.
+func (p *Probe) LatestTime() (latest time.Time) {
+	for _, s := range p.history {
+		if now := s.Time.Add(time.Since(s.sent) + clockTolerance); !s.Time.IsZero() && now.After(latest) {
+			latest = now
+		}
+	}
+	return latest
+}
+
 // Servers returns the server process ID for each part of the store. It omits servers that are known only by
 // their address, because another consumer may use another address for the same server.
 func (p *Probe) Servers() map[string]string {

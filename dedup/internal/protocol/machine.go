@@ -36,18 +36,20 @@ type Machine struct {
 	phase           phase
 	mayReplaceOther bool // the next claim may replace the unfinished record of another message
 
-	maybeClaimed bool          // the store may hold our claim, although its reply was lost or came too late
-	mayTakeOver  bool          // the next claim may replace another owner's expired claim
-	claimLost    bool          // the store reported that we no longer own the claim
-	renewing     bool          // a lease renewal is in flight
-	renewAt      time.Duration // when the next lease renewal is due
-	crashes      int           // how many counted runs of this message never reported a result
-	handlerStart time.Duration // when the handler was allowed to start
-	notAtFault   bool          // the handler's failure is not this message's fault, so it does not count as an attempt
-	permanent    bool          // the handler marked its error as permanent: no retry can help
-	cancelCause  error         // why the handler's context was canceled; nil until then
-	cancelAt     time.Duration // when the handler's context was canceled
-	orphaned     bool          // the handler is still running a whole lease after its context was canceled
+	maybeClaimed  bool          // the store may hold our claim, although its reply was lost or came too late
+	mayTakeOver   bool          // the next claim may replace another owner's expired claim
+	claimLost     bool          // the store reported that we no longer own the claim
+	renewing      bool          // a lease renewal is in flight
+	renewalFailed bool          // the latest renewal has failed
+	leaseCutShort bool          // the store's clock has jumped forward during the lease
+	renewAt       time.Duration // when the next lease renewal is due
+	crashes       int           // how many counted runs of this message never reported a result
+	handlerStart  time.Duration // when the handler was allowed to start
+	notAtFault    bool          // the handler's failure is not this message's fault, so it does not count as an attempt
+	permanent     bool          // the handler marked its error as permanent: no retry can help
+	cancelCause   error         // why the handler's context was canceled; nil until then
+	cancelAt      time.Duration // when the handler's context was canceled
+	orphaned      bool          // the handler is still running a whole lease after its context was canceled
 }
 
 // Config holds the settings that the protocol depends on. The flags, StoreWait, Grace, MaxAttempts and
@@ -234,9 +236,10 @@ func (m *Machine) Step(in Input) Action {
 }
 
 // renewable reports whether the lease needs renewals: we still own the claim, and the handler may run for
-// longer than one lease.
+// longer than its lease.
 func (m *Machine) renewable() bool {
-	return m.Config.Lease < m.Config.MaxConsumeTime && !m.claimLost && !m.Result.Unprotected
+	mayOutlast := m.Config.Lease < m.Config.MaxConsumeTime || m.leaseCutShort
+	return mayOutlast && !m.claimLost && !m.Result.Unprotected
 }
 
 // active reports whether the handler or the Verifier is running.

@@ -8,6 +8,10 @@
  * The model has no clock, only an order of events. An owner counts its lease from when it sent the call, so its lease
  * never ends later than the store's. Both end in one step here, which sets the owner's flag "expired".
  *
+ * The store's clock may also jump past the end of a lease, without the owner's knowledge. A claim sees the jump in its
+ * own reply and waits for a grace period (takeover.go). The model assumes that this period is long enough for a live
+ * owner that renews at once; TestAClockJumpRepeatsNoRunningHandler tries the real timing.
+ *
  * MaxAttempts is left to the simulation, because counting runs per message would add too many states.
  *
  * model_test.go checks that the invariants hold, and that each MUTANT breaks the one it names. */
@@ -30,6 +34,7 @@ hidden byte late_is_harmless = 1, done_stays_done = 1, released_stays_released =
 mtype state = absent;
 byte owner_id = NOBODY, attempt;
 bool lease_over;
+bool grace;                                     /* a jump has ended the lease, and its grace period is not over */
 
 typedef Owner {
   mtype phase = idle;
@@ -64,7 +69,7 @@ inline reply(to, text) {
   fi
 }
 
-inline become(s, t) { state = s; owner_id = t; lease_over = false; released_by = NOBODY }
+inline become(s, t) { state = s; owner_id = t; lease_over = false; grace = false; released_by = NOBODY }
 
 inline grant(n) {
   holds(done_stays_done, !retained);
@@ -91,13 +96,17 @@ inline take_over() {
 inline claim() {
   if
   :: state == absent -> grant(1)
-  :: state == consuming && owner_id == i -> lease_over = false; reply(claiming, claimed)
+  :: state == consuming && owner_id == i -> lease_over = false; grace = false; reply(claiming, claimed)
 #ifdef MUTANT_LIVE_LEASE_IS_TAKEN_OVER          /* breaks one_owner */
   :: state == consuming && owner_id != i && !lease_over -> take_over()
 #else
   :: state == consuming && owner_id != i && !lease_over -> reply(claiming, busy)
 #endif
-  :: state == consuming && owner_id != i && lease_over -> take_over()
+  :: state == consuming && owner_id != i && lease_over && !grace -> take_over()
+#ifdef MUTANT_ONLY_HEARTBEATS_SEE_A_JUMP        /* breaks one_owner */
+  :: state == consuming && owner_id != i && grace -> take_over()
+#endif
+  :: state == consuming && owner_id != i && grace -> reply(claiming, busy)
 #ifdef MUTANT_RELEASED_CLAIM_IS_GRANTED          /* breaks released_stays_released */
   :: state == released -> take_over()
 #else
@@ -118,7 +127,7 @@ inline renew() {
 #ifdef MUTANT_RENEWAL_BY_ANYBODY                /* breaks late_is_harmless */
   :: state == consuming -> become(consuming, i)
 #else
-  :: state == consuming && owner_id == i -> lease_over = false
+  :: state == consuming && owner_id == i -> lease_over = false; grace = false
 #endif
   :: else
   fi
@@ -189,6 +198,12 @@ proctype clock() {
 end:
   do
   :: atomic { state == consuming && !lease_over -> lease_over = true; expire(owner_id) }
+  :: atomic { state == consuming && !lease_over -> lease_over = true; grace = true }        /* the store's clock jumps */
+#ifdef MUTANT_NO_RENEWAL_AFTER_A_JUMP           /* breaks one_owner */
+  :: atomic { grace -> grace = false }
+#else
+  :: atomic { grace -> grace = false; expire(owner_id) }       /* an owner that has not renewed is gone or frozen */
+#endif
   :: atomic { state != absent && (state != consuming || lease_over) ->    /* a retention ends; it is longer than any lease */
       for (o : 0 .. OWNERS - 1) { expire(o) }
       become(absent, NOBODY); attempt = 0; retained = false; grants = 0; runs = 0 }

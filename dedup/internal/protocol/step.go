@@ -327,6 +327,7 @@ func (m *Machine) renewSlack() time.Duration { return min(m.Config.Lease/12, Ren
 
 func (m *Machine) renewed(in Input) Action {
 	m.renewing = false
+	m.renewalFailed = in.Err != nil
 	if !m.active() {
 		return Action{}
 	}

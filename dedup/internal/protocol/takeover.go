@@ -11,7 +11,7 @@ import (
 // Leases expire during an outage although their owners are alive. When the store is back, these owners need a
 // moment to renew or to record their success, and a takeover in that moment would run the work twice. So the
 // first claim of a delivery never takes over an expired claim. A second claim does, once the store has been
-// reachable for a grace period.
+// reachable for a grace period. A forward jump of the store's clock also ends leases early, so it counts as an outage.
 
 // Reachability tracks the store outages that a process has seen. The zero value assumes an outage that lasts until
 // the store's first response, because a new process cannot know what happened before. It is safe for concurrent use.
@@ -20,15 +20,22 @@ type Reachability struct {
 	down        bool          // the latest store call failed
 	recoveredAt time.Duration // when the latest outage ended; 0 before the first call
 	lastSuccess time.Duration // when a store call last succeeded
+	storeEpoch  time.Time     // an upper bound for the store's time when our clock showed 0; zero if unknown
 }
 
 // Observe records the result of a store call, and returns when the latest outage ended. Two
 // thirds of a lease without any response also count as an outage, because a lease can expire in that time.
 func (r *Reachability) Observe(now, lease time.Duration, err error) (recoveredAt time.Duration) {
+	return r.observe(now, lease, err, time.Time{})
+}
+
+// observe is Observe for a reply that may have the store's time, which can show a jump before the next heartbeat does.
+func (r *Reachability) observe(now, lease time.Duration, err error, storeTime time.Time) (recoveredAt time.Duration) {
 	failed := err != nil && isOutage(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if failed || r.down || r.recoveredAt == 0 || now-r.lastSuccess > lease*2/3 {
+	jumped := !r.storeEpoch.IsZero() && storeTime.After(r.storeEpoch.Add(now))
+	if failed || jumped || r.down || r.recoveredAt == 0 || now-r.lastSuccess > lease*2/3 {
 		r.recoveredAt = max(now, 1)
 	}
 	r.down = failed
@@ -42,7 +49,20 @@ func (r *Reachability) Observe(now, lease time.Duration, err error) (recoveredAt
 // a cache can return while the store is down, and claims whose caller has given up. Neither leads to a takeover.
 func (r *Reachability) ObserveClaim(in *Input, lease time.Duration) {
 	if in.Aborted == nil && (in.Err != nil || in.ClaimResult.State != store.Done) {
-		in.RecoveredAt = r.Observe(in.Now, lease, in.Err)
+		in.RecoveredAt = r.observe(in.Now, lease, in.Err, in.ClaimResult.Time)
+	}
+}
+
+// ObserveClock records what a heartbeat found: the latest time that the store's clock can show now, or zero, and
+// whether that clock has jumped forward.
+func (r *Reachability) ObserveClock(now time.Duration, latest time.Time, jumped bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if jumped {
+		r.recoveredAt = now
+	}
+	if !latest.IsZero() {
+		r.storeEpoch = latest.Add(-now)
 	}
 }
 
@@ -60,6 +80,15 @@ func isOutage(err error) bool {
 
 // NoTakeOver reports whether the next claim must leave an expired claim to its owner.
 func (m *Machine) NoTakeOver() bool { return m.Config.Grace > 0 && !m.mayTakeOver }
+
+// ClockJumped makes a renewal due at once, if the lease started before the jump. This also applies to a lease that
+// would need no renewals otherwise. A failed renewal keeps its pause. Call Wake afterwards.
+func (m *Machine) ClockJumped(at time.Duration) {
+	if m.leaseStart < at && !m.renewalFailed && !m.Config.InTx {
+		m.leaseCutShort = true
+		m.renewAt = 0
+	}
+}
 
 // leaseExpired takes over a key whose owner's lease has expired. Just after a store outage it first waits up to
 // Config.Grace, so that an owner that is still alive can renew its lease or record its result.

@@ -3,7 +3,8 @@
 -- ARGV   1 owner ID, 2 lease, 3 attempt retention, 4 the sum of 1 for NoTakeOver and 2 for SameMessageOnly
 -- Result {0, 0, 0}           not owner: this owner has already released its claim, so the call is a late retry
 --        {1, attempt, runs}  claimed
---        {2, left, restored} busy; left is the remaining lease, or 0 if the claim has expired
+--        {2, left, restored} busy; left is the remaining lease. If the claim has expired, left is 0, and the server's
+--                            time follows in seconds and microseconds, unless TIME is not allowed
 --        {3, 0, restored}    done; the fingerprint may follow, see with_fingerprint
 --        {4, 0, restored}    dead, either for the message in the owner ID or for all messages
 --        {5, 0, 0}           corrupt: the value is not a valid record
@@ -45,6 +46,9 @@ end
 if record.kind == 'P' then
   local restored = restore_expiry(record)
   if ttl > record.attempt_retention then return {2, ttl - record.attempt_retention, restored} end
-  if no_take_over then return {2, 0, restored} end
+  if no_take_over then
+    local time = redis.pcall('TIME')
+    return {2, 0, restored, tonumber(time[1]), tonumber(time[2])}
+  end
 end
 return take_over(record.runs, record.fencing_token)
