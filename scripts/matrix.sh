@@ -24,7 +24,7 @@ if [[ ${1:-} = -* && $* != -write ]]; then
 fi
 
 entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
-  grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
+  redis-7.2.4 grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 
