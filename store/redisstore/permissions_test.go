@@ -77,6 +77,15 @@ func setUser(permissions string) []any {
 	return command
 }
 
+func TestTheManualRecommendsTheSamePermissions(t *testing.T) {
+	t.Parallel()
+	for _, page := range []string{"../../docs/stores.md", "../../docs/zh/stores.md"} {
+		if text, err := os.ReadFile(page); !strings.Contains(string(text), "ACL SETUSER dedup "+recommendedACL+"\n") {
+			t.Errorf("%s does not recommend %q: %v", page, recommendedACL, err)
+		}
+	}
+}
+
 func TestTheRecommendedPermissionsAreDocumented(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("doc.go")
