@@ -50,7 +50,7 @@ func Write(w io.Writer, c *Command) error {
 	return err
 }
 
-// Read reads one frame from r. It never reads past the end of the frame.
+// Read reads one frame from r, with a JSON or a binary header. It never reads past the end of the frame.
 func Read(r io.Reader) (*Command, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(r, prefix[:]); err != nil {
@@ -71,14 +71,20 @@ func decode(frame []byte) (*Command, error) {
 	encoding := frame[0]
 	headerLength := binary.BigEndian.Uint32(frame) & 0xFFFFFF
 	body := frame[4:]
-	if encoding != 0 {
-		return nil, fmt.Errorf("remoting: unsupported header encoding %d: must be 0 (JSON)", encoding)
-	}
 	if int(headerLength) > len(body) {
 		return nil, fmt.Errorf("remoting: header size %d is too large for a frame of %d bytes", headerLength, len(frame))
 	}
 	c := &Command{Body: body[headerLength:]}
-	if err := json.Unmarshal(body[:headerLength], c); err != nil {
+	var err error
+	switch encoding {
+	case 0:
+		err = json.Unmarshal(body[:headerLength], c)
+	case 1:
+		err = decodeBinary(body[:headerLength], c)
+	default:
+		err = fmt.Errorf("unsupported encoding %d: must be 0 (JSON) or 1 (binary)", encoding)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("remoting: header: %w", err)
 	}
 	return c, nil

@@ -3,13 +3,17 @@ package remoting_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"net"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -40,6 +44,61 @@ func TestWriteReadRoundTrip(t *testing.T) {
 	}
 }
 
+// binaryStart is the start of a binary header: the code 17, Java, the version 513, the request ID 1 and the flag 1.
+const binaryStart = "\x00\x11\x00\x02\x01\x00\x00\x00\x01\x00\x00\x00\x01"
+
+// sized puts the length of text before it, in four bytes.
+func sized(text string) string {
+	return string(binary.BigEndian.AppendUint32(nil, uint32(len(text)))) + text
+}
+
+func binaryFrame(header, body string) string { return sized("\x01" + sized(header)[1:] + body) }
+
+// binaryFields returns a frame whose binary header has no remark and these encoded fields.
+func binaryFields(fields string) string { return binaryFrame(binaryStart+sized("")+sized(fields), "") }
+
+func TestReadDecodesBinaryHeaders(t *testing.T) {
+	t.Parallel()
+	longName := strings.Repeat("n", 1<<15)
+	for name, c := range map[string]struct {
+		frame        string
+		code         int
+		remark, body string
+		fields       map[string]string
+	}{
+		"an offset from RocketMQ 5.5.0": {
+			frame: "\x00\x00\x00&\x01\x00\x00\"\x00\x00\x00\x02\x01\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x00" +
+				"\x00\x00\x00\r\x00\x06offset\x00\x00\x00\x010",
+			fields: map[string]string{"offset": "0"},
+		},
+		"a remark and a body": {
+			frame: binaryFrame(binaryStart+sized("没有 Topic")+sized(""), "{}"), code: 17, remark: "没有 Topic", body: "{}",
+		},
+		"an empty value and a long name": {
+			frame: binaryFields("\x00\x01a" + sized("") + "\x80\x00" + longName + sized("订单")),
+			code:  17, fields: map[string]string{"a": "", longName: "订单"},
+		},
+	} {
+		got, err := remoting.Read(strings.NewReader(c.frame))
+		if err != nil || got.Code != c.code || got.Version != 513 || got.Opaque != 1 || got.Flag != remoting.IsResponse ||
+			got.Remark != c.remark || string(got.Body) != c.body || !maps.Equal(got.ExtFields, c.fields) {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestABinaryHeaderHasALimitedNumberOfFields(t *testing.T) {
+	t.Parallel()
+	var fields strings.Builder
+	for i := range 1025 {
+		fmt.Fprintf(&fields, "\x00\x04%04d%s", i, sized(""))
+	}
+	_, err := remoting.Read(strings.NewReader(binaryFields(fields.String())))
+	if err == nil || !strings.Contains(err.Error(), "more than 1024 fields") {
+		t.Errorf("got %v, want an error about the number of fields", err)
+	}
+}
+
 func TestBadFramesAreRejected(t *testing.T) {
 	t.Parallel()
 	for frame, want := range map[string]string{
@@ -47,10 +106,18 @@ func TestBadFramesAreRejected(t *testing.T) {
 		"\xff\xff\xff\xff":                             "invalid frame size 4294967295:",
 		"\x01\x00\x00\x01":                             "invalid frame size 16777217:",
 		"\x00\x00\x00\x06\x00\x00\x00\x02{":            "truncated frame",
-		"\x00\x00\x00\x06\x01\x00\x00\x02{}":           "header encoding 1",
+		"\x00\x00\x00\x06\x02\x00\x00\x02{}":           "unsupported encoding 2",
 		"\x00\x00\x00\x06\x00\x00\x00\x03{}":           "header size 3",
 		"\x00\x00\x00\x06\x00\x00\x00\x01{}":           "header: unexpected end",
 		"\x00\x00\x00\x0e\x00\x00\x00\x0a{\"code\":x}": "header: invalid character",
+
+		binaryFrame(binaryStart[:12], ""):                          "header is truncated",
+		binaryFrame(binaryStart+sized(""), ""):                     "header is truncated",
+		binaryFrame(binaryStart+"\xff\xff\xff\xff", ""):            "header is truncated",
+		binaryFrame(binaryStart+"\x00\x00\x00\x01", "a"+sized("")): "header is truncated", // The body is not part of it.
+		binaryFields("\x00"):                                       "header is truncated",
+		binaryFields("\x00\x02a"):                                  "header is truncated",
+		binaryFields("\x00\x01a\x7f\xff\xff\xff"):                  "header is truncated",
 	} {
 		if _, err := remoting.Read(strings.NewReader(frame)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", frame, err, want)
@@ -69,11 +136,15 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Add(wire.Bytes())
 	f.Add([]byte("\x00\x00\x00\x06\x00\x00\x00\x02{}"))
+	f.Add([]byte(binaryFrame(binaryStart+sized("remark")+sized("\x00\x01a"+sized("b")), "body")))
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		r := bytes.NewReader(frame)
 		c, err := remoting.Read(r)
 		if err != nil {
 			return
+		}
+		if !utf8.ValidString(fmt.Sprintln(c.Remark, c.ExtFields)) {
+			return // JSON cannot hold every text of a binary header.
 		}
 		var again bytes.Buffer
 		if err := remoting.Write(&again, c); err != nil {
