@@ -66,6 +66,8 @@ func TestRocketMQOnlyFeatures(t *testing.T) {
 		{"a topic moves to another broker while the group is down", direct, true, moves},
 		{"a topic is deleted on one of its brokers", []deployment{v5}, true, deletedOnOneBroker},
 		{"deleted offsets are not taken for a new topic or a new group", []deployment{v5, proxy}, false, offsetsDeleted},
+		{"deleted offsets are noticed with other name servers", []deployment{v5, proxy}, true, offsetsAndAddressLost},
+		{"a trimmed queue whose oldest offset seems 0 is not rewound", direct, true, trimmedButFromZero},
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"our own retries and dead letters avoid a read-only broker", all, true, readOnlyBroker},
 		{"a filter that the broker rejects fails the start", all, false, rejectedFilter},
@@ -464,16 +466,17 @@ func deletedOnOneBroker(f *brokertest.Fixture, d *driver) {
 	f.AwaitRuns(1, f.SendOrders("a", 1)...)
 }
 
+func (d *driver) deleteOffsets() {
+	d.AskAll(rmqcluster.DeleteGroup, rmqcluster.Fields{"groupName": d.Group, "cleanOffset": "true"}, "")
+	d.UpdateGroup(nil)
+}
+
 // offsetsDeleted deletes the group with its offsets, first under a consumer and then while it is down.
 func offsetsDeleted(f *brokertest.Fixture, d *driver) {
-	deleteOffsets := func() {
-		d.AskAll(rmqcluster.DeleteGroup, rmqcluster.Fields{"groupName": d.Group, "cleanOffset": "true"}, "")
-		d.UpdateGroup(nil)
-	}
 	f.Create(orders, 1)
 	c := f.Consume()
 	f.AwaitRuns(1, f.SendOrders("finished", 10)...)
-	deleteOffsets()
+	d.deleteOffsets()
 	d.Await("the monitor to restore its marker", func() bool {
 		_, err := d.Try(d.Masters[d.Broker], rmqcluster.QueryOffset, rmqcluster.Fields{
 			"topic": d.Group, "consumerGroup": d.Group, "queueId": "1048576", "setZeroIfNotFound": "false",
@@ -483,13 +486,79 @@ func offsetsDeleted(f *brokertest.Fixture, d *driver) {
 	f.Must(c.Stop())
 	f.WantNoReset()
 	f.Commit(10)
-	deleteOffsets()
+	d.deleteOffsets()
 	f.WantProblem("has no offsets")
 	if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "resetOffsetByTime") {
 		f.Errorf("got %v, want an error that asks where to go on", err)
 	}
 	d.fromFirst = true
 	f.WantReset(f.Consume(), orders, "lost", 10)
+}
+
+// offsetsAndAddressLost follows the error's remedy, with the request that mqadmin resetOffsetByTime sends.
+func offsetsAndAddressLost(f *brokertest.Fixture, d *driver) {
+	const resetOffsets = 222
+	old := createOldTopic(f)
+	f.Must(f.Consume().Stop())
+	stopped := time.Now().UnixMilli()
+	waiting := f.SendOrders("waiting", 20, 0, 1, 2)
+	d.deleteOffsets()
+	d.Endpoint = "http://" + strings.Replace(d.Endpoint, "127.0.0.1", "localhost", 1)
+	var starts sync.WaitGroup
+	for range 3 {
+		starts.Go(func() {
+			if _, err := f.TryConsume(); err == nil || !strings.Contains(err.Error(), "resetOffsetByTime") {
+				f.Errorf("got %v, want an error that asks where to resume", err)
+			}
+		})
+	}
+	starts.Wait()
+	if f.Failed() {
+		return
+	}
+	d.Ask(d.Masters[d.Broker], resetOffsets, rmqcluster.Fields{
+		"topic": d.Group, "group": d.Group, "timestamp": fmt.Sprint(stopped), "isForce": "true",
+	}, "")
+	f.Consume()
+	f.AwaitRuns(1, waiting...)
+	f.AwaitRuns(0, old...)
+}
+
+// trimmedButFromZero has the broker report 0 as the oldest offset of a trimmed queue. It does so for a while after
+// tiered storage was switched on, and if retention runs just after the request. A real recreation is still found.
+func trimmedButFromZero(f *brokertest.Fixture, d *driver) {
+	master := d.Masters[d.Broker]
+	fromZero := relay(f.T, master, nil, func(resp *remoting.Command) {
+		resp.Body = bytes.ReplaceAll(resp.Body, []byte(`"minOffset":3`), []byte(`"minOffset":0`))
+	})
+	var switchedOn atomic.Bool
+	d.Endpoint = relay(f.T, d.NameServer, nil, func(resp *remoting.Command) {
+		if switchedOn.Load() {
+			resp.Body = bytes.ReplaceAll(resp.Body, []byte(master), []byte(fromZero))
+		}
+	})
+	f.Create(orders, 1)
+	deleted := f.SendOrders("deleted", 3)
+	d.fromFirst = true
+	c := f.Consume()
+	f.AwaitRuns(1, deleted...)
+	f.Trim(orders)
+	f.AwaitRuns(1, f.SendOrders("finished", 20)...)
+	d.AwaitCommit()
+	f.Must(c.Stop())
+	switchedOn.Store(true)
+	for _, credentials := range []primitive.Credentials{d.credentials, d.account(withToolsGroup)} {
+		d.credentials = credentials
+		f.Must(f.Consume().Stop())
+		f.WantNoReset()
+	}
+	switchedOn.Store(false)
+	f.Delete(orders)
+	f.Create(orders, 1)
+	recreated := f.SendOrders("recreated", 30)
+	f.Consume()
+	f.AwaitRuns(1, recreated...)
+	f.AwaitLog("cause=" + string(status.Recreated))
 }
 
 func foreignRetryTopic(f *brokertest.Fixture, _ *driver) {

@@ -69,6 +69,54 @@ func TestAQueueWithAnInvalidRangeDoesNotHideSkippedMessages(t *testing.T) {
 	})
 }
 
+func TestAGroupWithoutOffsetsIsRecognizedWithOtherNameServers(t *testing.T) {
+	// The store's entries are written out, because later versions must still read them.
+	started := store.Metadata{Group: `rocketmq group "app" "shop%billing" "shop%orders"`, Name: "started"}
+	sibling := store.Metadata{Group: `rocketmq group "app" "shop%mailing" "shop%orders"`, Name: "started"}
+	firstStart := func(application string) store.Metadata {
+		return store.Metadata{Group: `history "` + application + `" "orders"`, Name: "start"}
+	}
+	period := store.Metadata{Group: firstStart("shop%billing").Group, Name: "digest"} // A failed start saves one, too.
+	waiting := fakeQueue{oldest: 2, end: 9}
+	for name, c := range map[string]struct {
+		application string
+		saved       store.Metadata
+		queue       fakeQueue
+		rejected    bool
+	}{
+		"it has started":                   {"app", started, waiting, true},
+		"an earlier version has started":   {"shop%billing", firstStart("shop%billing"), waiting, true},
+		"it would skip nothing":            {"app", started, fakeQueue{oldest: 9, end: 9}, false},
+		"it has only saved its settings":   {"shop%billing", period, waiting, false},
+		"it shares the application":        {"app", sibling, waiting, false},
+		"it shares an earlier first start": {"app", firstStart("app"), waiting, false},
+		"it has another application":       {"other", started, waiting, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.factory.Listener.Application = c.application
+				m.configure()
+				c.saved.Text = "{}"
+				c.saved.Retention = time.Hour
+				must(t, m.records.PutMetadata(t.Context(), []store.Metadata{c.saved}))
+				m.setQueue(c.queue)
+				if !c.rejected {
+					must(t, m.start())
+					m.wantOffset(9)
+					return
+				}
+				for range 2 {
+					wantError(t, m.start(), "started before with other name servers")
+				}
+				wantEqual(t, "commits", m.broker.received(remoting.UpdateOffset, "queueId"), nil)
+				m.configure(consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+				must(t, m.start())
+				m.wantOffset(2)
+			})
+		})
+	}
+}
+
 func TestAConsumerStartsOnlyOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*member)

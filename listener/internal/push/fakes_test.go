@@ -131,7 +131,7 @@ type fakeBroker struct {
 	master   string     // the address in routes
 	route    []byte     // if set, replaces the route of every topic
 	topics   map[string]map[int]fakeQueue
-	faults   map[int]int                 // response codes, by request code
+	replies  map[int]remoting.Command    // fixed responses, by request code
 	requests map[int][]map[string]string // header fields, by request code
 }
 
@@ -140,7 +140,7 @@ func startFakeBroker(t *testing.T) *fakeBroker {
 	must(t, err)
 	b := &fakeBroker{
 		address: l.Addr().String(), master: l.Addr().String(), topics: map[string]map[int]fakeQueue{},
-		faults: map[int]int{}, requests: map[int][]map[string]string{},
+		replies: map[int]remoting.Command{}, requests: map[int][]map[string]string{},
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -180,9 +180,10 @@ func (b *fakeBroker) respond(code int, fields map[string]string) remoting.Comman
 	defer b.mu.Unlock()
 	b.requests[code] = append(b.requests[code], fields)
 	queues := b.topics[fields["topic"]]
+	reply := b.replies[code]
 	switch {
-	case b.faults[code] != remoting.Success:
-		return remoting.Command{Code: b.faults[code]}
+	case !reflect.ValueOf(reply).IsZero():
+		return reply
 	case queues == nil:
 		return remoting.Command{Code: remoting.TopicNotExist}
 	case code == remoting.GetRoute && b.route != nil:
@@ -241,10 +242,13 @@ func (b *fakeBroker) offset(topic string, id int) int64 {
 }
 
 // respondWith sets the response code for a kind of request. remoting.Success ends the fault.
-func (b *fakeBroker) respondWith(request, code int) {
+func (b *fakeBroker) respondWith(request, code int) { b.reply(request, remoting.Command{Code: code}) }
+
+// reply sets the response to a kind of request. The zero Command restores the usual one.
+func (b *fakeBroker) reply(request int, response remoting.Command) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.faults[request] = code
+	b.replies[request] = response
 }
 
 func (b *fakeBroker) setMaster(address string) {
@@ -368,7 +372,7 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		must(t, err)
 		m := &member{t: t, broker: broker, client: new(fakeClient), records: &flakyStore{Store: records}}
 		m.client.subscribe(ordersTopic, "*")
-		settings := rmq.Settings{Group: "billing", Namespace: "shop", Log: m.logger()}
+		settings := rmq.Settings{Group: "billing", Namespace: "shop", Application: "app", Log: m.logger()}
 		settings.Keys = keycheck.New(m.records, "app", func(string) keycheck.Setting { return keycheck.Setting{Name: m.keyName} }, settings.Log)
 		m.writer = status.NewWriter(m.records, "app", store.NewOwner())
 		settings.Health = health.NewReporter("billing", settings.Log, m.records, m.writer, settings.Keys)

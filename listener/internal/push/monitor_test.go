@@ -4,6 +4,8 @@ package push
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -45,6 +48,57 @@ func TestAnOffsetIsCorrectedUntilTheClientCannotOverwriteIt(t *testing.T) {
 				m.wantRebalance(ordersTopic, 0, 1)
 				m.wantStoreTime(c.queue.storeTime)
 				m.wantPoll()
+			})
+		})
+	}
+}
+
+// storedMessage returns the response to a pull that has found one empty message.
+func storedMessage(offset, storeTime uint64) remoting.Command {
+	m := make([]byte, 91)
+	binary.BigEndian.PutUint32(m, uint32(len(m)))
+	binary.BigEndian.PutUint64(m[20:], offset)
+	binary.BigEndian.PutUint64(m[56:], storeTime)
+	return remoting.Command{Body: m, ExtFields: map[string]string{"nextBeginOffset": fmt.Sprint(offset + 1)}}
+}
+
+func TestALaterOldestTimeIsConfirmedWithTheFirstMessage(t *testing.T) {
+	noMessage := func(code int, next string) remoting.Command {
+		return remoting.Command{Code: code, ExtFields: map[string]string{"nextBeginOffset": next}}
+	}
+	found := func(offset string) remoting.Command {
+		return remoting.Command{ExtFields: map[string]string{"offset": offset}}
+	}
+	rejected := remoting.Command{Code: remoting.NoPermission}
+	damaged := storedMessage(0, 200)
+	damaged.Body = damaged.Body[:90]
+	for name, c := range map[string]struct {
+		pull, search     remoting.Command
+		recreated, fails bool
+	}{
+		"it is new":                        {pull: storedMessage(0, 200), recreated: true},
+		"it is the old one":                {pull: storedMessage(0, 100)},
+		"it was deleted":                   {pull: noMessage(remoting.PullOffsetMoved, "3")},
+		"the broker returns a later one":   {pull: storedMessage(3, 200)},
+		"the queue is empty":               {pull: noMessage(remoting.PullNotFound, "0"), recreated: true},
+		"it is damaged":                    {pull: damaged, recreated: true},
+		"the pull gets no response":        {pull: remoting.Command{Code: hangUp}, fails: true},
+		"only a search shows it":           {pull: rejected, search: found("0"), recreated: true},
+		"only a search shows the deletion": {pull: rejected, search: found("3")},
+		"the search is rejected, too":      {pull: rejected, search: rejected, recreated: true},
+		"the search gets no response":      {pull: rejected, search: remoting.Command{Code: hangUp}, fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.setQueue(fakeQueue{offset: 5, end: 9, storeTime: 200})
+				m.broker.reply(remoting.PullMessage, c.pull)
+				m.broker.reply(remoting.SearchOffset, c.search)
+				s := rmq.QueueSet{Topic: ordersTopic, Broker: "a", Master: m.broker.address}
+				recreated, storeTime, err := m.brokers.Recreated(t.Context(), s, 1, health.Position{End: 9}, 100, false)
+				wantEqual(t, "recreated", recreated, c.recreated)
+				wantEqual(t, "the old time is kept", storeTime == 100, !c.recreated)
+				wantEqual(t, "failed", err != nil, c.fails)
+				wantEqual(t, "pulls", m.broker.received(remoting.PullMessage, "consumerGroup"), []string{"TOOLS_CONSUMER"})
 			})
 		})
 	}

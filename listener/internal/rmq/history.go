@@ -8,10 +8,14 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
 // History is the state that a consumer group saves about a topic. It is kept in the store, because brokers forget
@@ -21,7 +25,10 @@ type History struct {
 	StoreTimes map[string]int64  // by queue name: when the broker stored the oldest message seen there, in Unix ms
 }
 
-const mastersEntry = "masters"
+const (
+	mastersEntry = "masters"
+	startedEntry = "started"
+)
 
 // metadataGroup returns the store's metadata key for what the group remembers about a topic (see History). It
 // includes the name servers, because groups on different clusters may have the same name and share a store.
@@ -65,6 +72,29 @@ func (g GroupClient) SaveHistory(ctx context.Context, topic string, h History) {
 	g.Health.SaveHistory(ctx, g.metadataGroup(topic), texts)
 }
 
+// startedGroup returns the store's metadata key for the fact that the group has started on a topic. Unlike
+// metadataGroup it does not include the name servers, so it also matches a group of the same name on another cluster.
+func (g GroupClient) startedGroup(topic string) string {
+	return fmt.Sprintf("rocketmq group %q %q %q", g.application, g.Group, topic)
+}
+
+// saveStarted records that the group has offsets for a topic.
+func (g GroupClient) saveStarted(ctx context.Context, topic string) {
+	g.Health.SaveHistory(ctx, g.startedGroup(topic), map[string]string{startedEntry: "true"})
+}
+
+// hasStarted reports whether the store shows that the group has had offsets for a topic, with any name servers.
+func (g GroupClient) hasStarted(ctx context.Context, topic string) (bool, error) {
+	texts, err := g.Health.LoadHistory(ctx, g.startedGroup(topic))
+	if err != nil || len(texts) > 0 || g.application != g.Group {
+		return len(texts) > 0, err
+	}
+	// Earlier versions saved only the application's first start. It identifies the group if they have the same name.
+	start := status.FirstStart(g.application, strings.TrimPrefix(topic, InNamespace(g.namespace, "")), nil)
+	texts, err = g.Health.LoadHistory(ctx, start.Group)
+	return texts[start.Name] != "", err
+}
+
 // Recreated reports whether a queue was deleted and recreated. seen is the store timestamp of the queue's oldest
 // message according to the history, or 0 if there is none. If seen is set, the queue was recreated if its end offset is
 // now 0, or if its message at offset 0 has a later timestamp. storeTime is the timestamp to save in the history.
@@ -81,7 +111,32 @@ func (g GroupClient) Recreated(
 		return false, seen, nil
 	}
 	oldest, err := g.oldestStoreTime(ctx, s, id, p, seen == 0 || suspect)
-	return seen > 0 && oldest > seen, max(oldest, seen), unlessRejected(err)
+	if seen == 0 || oldest <= seen {
+		return false, max(oldest, seen), unlessRejected(err)
+	}
+	if recreated, err := g.confirmRecreated(ctx, s, id, seen, oldest); !recreated {
+		return false, seen, err
+	}
+	return true, oldest, nil
+}
+
+// confirmRecreated reports whether the message at offset 0 of a queue was stored after seen, as the broker's oldest
+// time suggests. That time may belong to another message: retention can run between two requests, and tiered storage
+// briefly reports 0 as the oldest offset of a trimmed queue. If the responses are inconclusive, it returns true.
+func (g GroupClient) confirmRecreated(ctx context.Context, s QueueSet, id int, seen, oldest int64) (bool, error) {
+	// Read might pull as the listener's group, which changes the group's pull offset and can cancel an offset reset.
+	body, next, err := g.AsTool().pull(ctx, s, id, 0, 1, consumer.MessageSelector{})
+	if IsRejected(err) { // The account may lack permission for the tools' group, but it can look up an offset.
+		next, err = g.offsetAt(ctx, s, id, oldest-1) // RocketMQ 4 finds any of the messages of one millisecond.
+	}
+	if unlessRejected(err) != nil {
+		return false, err
+	}
+	if m, _ := DecodeFirst(body); m != nil {
+		return m.QueueOffset == 0 && m.StoreTimestamp > seen, nil
+	}
+	deleted := len(body) == 0 && next > 0
+	return !deleted, nil
 }
 
 // oldestStoreTime returns when the broker stored the oldest message of a queue, in Unix milliseconds. It returns 0

@@ -66,6 +66,13 @@ type QueueState struct {
 	seen      int64 // the store time of the oldest message according to the history, or 0
 	StoreTime int64 // the store time to save in the history
 	recreated bool
+	skip      bool // the group's first start skips the messages in this queue
+}
+
+// needsFirstOffset reports whether a first start still has to choose the group's offset in the queue.
+func (q QueueState) needsFirstOffset() bool {
+	_, out := q.OutOfRange()
+	return q.Offset == 0 && (!q.committed || out)
 }
 
 // Prepared is the result of PrepareOffsets.
@@ -84,6 +91,10 @@ type Prepared struct {
 func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast bool) (done Prepared, _ error) {
 	// Read the history before the offsets: if it says that the group has started, the offsets are then visible, too.
 	before, errHistory := g.LoadHistory(ctx, topic)
+	started := false
+	if fromLast && before.Masters == nil && errHistory == nil {
+		started, errHistory = g.hasStarted(ctx, topic)
+	}
 	sets, down, err := g.reachable(ctx, topic, before.Masters)
 	if err != nil {
 		return done, err
@@ -123,11 +134,16 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 		}
 		first = before.Masters == nil
 	}
+	if first && fromLast {
+		if err := g.chooseSkipped(ctx, queues, started); err != nil {
+			return done, err
+		}
+	}
 	if first {
 		err = g.SetMarkers(ctx, sets, markers, MarkerStarting)
 	}
 	if err == nil {
-		done, err = g.storeOffsets(ctx, queues, first, fromLast)
+		done, err = g.storeOffsets(ctx, queues, first)
 	}
 	if err == nil {
 		err = g.SetMarkers(ctx, sets, markers, time.Now().UnixMilli())
@@ -145,6 +161,7 @@ func (g GroupClient) PrepareOffsets(ctx context.Context, topic string, fromLast 
 	if len(now.StoreTimes) > 0 || before.Masters == nil || !maps.Equal(now.Masters, before.Masters) {
 		g.SaveHistory(ctx, topic, now)
 	}
+	g.saveStarted(ctx, topic)
 	done.Masters = now.Masters
 	return done, nil
 }
@@ -211,11 +228,27 @@ func (g GroupClient) LacksOffsets(ctx context.Context, sets []QueueSet) (markers
 	return markers, !started && (!hasOffsets || slices.Contains(values, MarkerStarting)), nil
 }
 
+// chooseSkipped sets skip in the queues whose messages a new group skips with ConsumeFromLastOffset. It fails if there
+// is such a queue and the group has started before. Call it before any commit, so that a failure changes nothing.
+func (g GroupClient) chooseSkipped(ctx context.Context, queues []QueueState, started bool) error {
+	for i, q := range queues {
+		if !q.needsFirstOffset() || q.End <= q.Oldest || g.readsAll(ctx, q) {
+			continue
+		}
+		if started {
+			return fmt.Errorf("%s has no offsets for %s and would skip its messages, but the store shows that it has "+
+				"started before with other name servers: choose where to resume with %s, or read from the first offset; "+
+				"if this is a new group of the same name on another cluster, run that command with -s now",
+				g.Group, q.Topic, ResetCommand)
+		}
+		queues[i].skip = true
+	}
+	return nil
+}
+
 // storeOffsets commits the offset at which the group continues in each queue. After the group's first start, a queue
 // without an offset is read from its beginning.
-func (g GroupClient) storeOffsets(
-	ctx context.Context, queues []QueueState, first, fromLast bool,
-) (done Prepared, _ error) {
+func (g GroupClient) storeOffsets(ctx context.Context, queues []QueueState, first bool) (done Prepared, _ error) {
 	offsets := map[string]int64{}
 	for _, q := range queues {
 		offset := q.Offset
@@ -231,9 +264,9 @@ func (g GroupClient) storeOffsets(
 		case first && q.Offset == 0 && q.seen > 0: // The history shows that this is not the first start.
 			offset = q.Oldest
 			done.Resets = append(done.Resets, q.Lost())
-		case first && q.Offset == 0 && (!q.committed || out):
+		case first && q.needsFirstOffset():
 			offset = q.Oldest
-			if fromLast && q.End > q.Oldest && !g.readsAll(ctx, q) {
+			if q.skip {
 				offset = q.End
 			}
 		case out:

@@ -31,6 +31,8 @@ type GroupClient struct {
 	KeepResets   bool // Read fails if it could cancel an offset reset
 	Health       *health.Reporter
 	Keys         *keycheck.Checker
+	namespace    string
+	application  string
 	behindProxy  *atomic.Bool // a request has shown that the servers are a proxy
 	toolRejected *atomic.Bool // Read had to use the listener's group; nil unless the client is Pooled
 	cache        *sync.Map    // used by once; only Caching sets it
@@ -44,7 +46,7 @@ func NewGroupClient(c Client, s Settings) GroupClient {
 	c.Timeout = requestTimeout
 	return GroupClient{
 		Client: c, Group: s.QualifiedGroup(), Orderly: s.Orderly, Health: s.Health, Keys: s.Keys,
-		behindProxy: new(atomic.Bool),
+		namespace: s.Namespace, application: s.Application, behindProxy: new(atomic.Bool),
 	}
 }
 
@@ -136,8 +138,7 @@ func (g GroupClient) committed(ctx context.Context, s QueueSet, id int) (_ int64
 // AllOlder reports whether all messages of a queue were stored before t, without reading them. RocketMQ 4 finds the
 // nearest message even if it is older, so there the last message counts as older if the group has consumed it.
 func (g GroupClient) AllOlder(ctx context.Context, s QueueSet, id int, p health.Position, t time.Time) (bool, error) {
-	fields := map[string]string{"timestamp": strconv.FormatInt(t.UnixMilli(), 10)}
-	offset, err := g.offset(ctx, remoting.SearchOffset, s, id, fields)
+	offset, err := g.offsetAt(ctx, s, id, t.UnixMilli())
 	if err != nil {
 		return false, err
 	}
@@ -145,6 +146,12 @@ func (g GroupClient) AllOlder(ctx context.Context, s QueueSet, id int, p health.
 		return g.isV4(ctx, s)
 	}
 	return offset >= p.End, nil
+}
+
+// offsetAt returns the offset of the first message stored at or after a time in Unix milliseconds. RocketMQ 4 returns
+// that of the nearest message.
+func (g GroupClient) offsetAt(ctx context.Context, s QueueSet, id int, storeTime int64) (int64, error) {
+	return g.offset(ctx, remoting.SearchOffset, s, id, map[string]string{"timestamp": strconv.FormatInt(storeTime, 10)})
 }
 
 // isV4 reports whether the broker of s runs RocketMQ 4. Only that version has an offset for a missing queue.
