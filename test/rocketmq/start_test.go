@@ -13,8 +13,10 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
 )
 
 func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
@@ -62,4 +64,24 @@ func TestAConsumerStartsAndDrainsThroughItsListener(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestServersWithBinaryHeaders(t *testing.T) {
+	t.Parallel()
+	if underTest() != v5 {
+		t.Skip("the test starts its own servers, so it does not depend on the deployment")
+	}
+	nameServer := testserver.RocketMQ(t, "ROCKETMQ_SERIALIZE_TYPE=ROCKETMQ")
+	d := &driver{on: v5, Cluster: rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: nameServer})}
+	f := brokertest.NewFixture(t, d)
+	f.Handle = brokertest.FailByKey
+	f.Create(orders, 2)
+	f.Consume()
+	healthy := f.SendOrders("healthy", 16, 0, 1)
+	retried := f.SendOrders("retry", 3, 0, 1)
+	f.AwaitDeadLetter(f.SendOrders("dead", 1)[0])
+	f.AwaitRuns(2, retried...)
+	f.AwaitRuns(1, healthy...)
+	f.Replay(healthy[0])
+	f.AwaitRuns(2, healthy[0])
 }
