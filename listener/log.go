@@ -9,9 +9,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 )
 
-// LogTo redirects the RocketMQ client's logs to l, or to slog.Default() if l is nil, with message bodies and properties
-// removed. Call it once, before creating any consumer, producer or admin, because it sets unsynchronized globals.
-// Without LogTo, the client's own logger prints message bodies, and the first listener to start logs a warning.
+// LogTo redirects the RocketMQ client's logs to l, or to slog.Default() if l is nil. Call it once, before creating any
+// consumer, producer or admin, because it sets unsynchronized globals.
+//
+// Message bodies and properties are removed from the client's logs with or without LogTo. Only a logger that you pass
+// to rlog.SetLogger receives them, and the first listener to start then logs a warning.
 //
 // Log fields become slog attributes. The client's noisy info messages are logged at debug level, as are the harmless
 // errors caused by txmsg.Publisher.Start. Fatal messages are logged at slog.LevelError+4 and do not exit the process.
@@ -19,18 +21,20 @@ import (
 //
 // The client swallows most panics inside its own goroutines. To log them, set primitive.DefaultPanicHandler.
 func LogTo(l *slog.Logger) {
-	skipLoggerWarning.Store(true)
 	rlog.SetLogger(push.NewLogger(l))
 }
 
-// skipLoggerWarning is set by LogTo and by the first warning. It is global, like the client's logger.
-var skipLoggerWarning atomic.Bool
+// warnedAboutLogger is global, like the client's logger.
+var warnedAboutLogger atomic.Bool
 
-// warnAboutClientLogger logs a warning if LogTo was not called, once per process.
+// warnAboutClientLogger logs a warning if the client's logger receives message bodies, once per process.
 func (l *base) warnAboutClientLogger() {
-	skip := skipLoggerWarning.Swap(true)
-	if !skip {
+	if !push.MayLogBodies() {
+		return
+	}
+	warned := warnedAboutLogger.Swap(true)
+	if !warned {
 		l.core.Log.Warn("dedup: the RocketMQ client may write message bodies to its log: " +
-			"call listener.LogTo before creating the consumer")
+			"call listener.LogTo instead of rlog.SetLogger, before creating the consumer")
 	}
 }

@@ -41,8 +41,6 @@ import (
 //
 // The consumer prefetches about 64 MB of messages unless you set WithPullThresholdSizeForTopic. With a backlog, it may
 // claim upcoming messages early, but never runs more callbacks per topic than WithConsumeGoroutineNums.
-//
-// Call [LogTo] first, because the client's built-in logger prints message bodies.
 func (l *base) NewPushConsumer(o ...consumer.Option) (rocketmq.PushConsumer, error) {
 	earlier := l.consumers.Current()
 	client, err := rocketmq.NewPushConsumer(l.consumers.Options(o)...)

@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/earlytest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -78,6 +79,7 @@ func TestClientSendsWrongSelectors(t *testing.T) {
 func TestClientLogsMessageBodies(t *testing.T) {
 	pushtest.SkipRacyClient(t, "Shutdown")
 	out := outputOf(t, func() {
+		earlytest.SetLogger()
 		f := newFixture(t, "a", "b")
 		f.start(returning(consumer.ConsumeSuccess, pushtest.ErrBoom))
 		f.wantCalls("a", "b")

@@ -34,16 +34,18 @@ func TestMain(m *testing.M) {
 	pushtest.Main(m, 32)
 }
 
-// outputOf runs f in a new process, where the client still has its built-in logger, and returns what it prints.
-func outputOf(t *testing.T, f func()) string {
+// outputOf runs f in a new process, where the client still has its built-in logger, and returns what it prints. The
+// process gets the additional environment variables in env.
+func outputOf(t *testing.T, f func(), env ...string) string {
 	t.Helper()
 	if os.Getenv(childProcess) != "" {
 		f()
 		t.SkipNow() // The parent checks the output.
 	}
 	t.Parallel()
-	self := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	self := exec.Command(os.Args[0], "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	self.Env = append(os.Environ(), childProcess+"=1", "ROCKETMQ_GO_LOG_LEVEL=")
+	self.Env = append(self.Env, env...)
 	out, err := self.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

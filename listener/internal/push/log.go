@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -125,12 +127,16 @@ func messages(count int, list ...*primitive.MessageExt) slog.Value {
 }
 
 // redact cuts a log text where the client has printed a message's body or a request's header fields, which can
-// include the signature.
+// include the signature. The JSON decoder quotes those fields if it cannot read them. URLs are reduced to their scheme
+// and host, because the address of an HTTP resolver can contain a password or a token.
 func redact(text string) string {
-	for _, mark := range []string{", body=", ", ExtFields: "} {
+	for _, mark := range []string{", body=", ", ExtFields: ", " byte of ...|"} {
 		if i := strings.Index(text, mark); i >= 0 {
 			text = text[:i] + mark + "withheld"
 		}
+	}
+	if strings.Contains(text, "://") {
+		return errortext.Attr("", errors.New(text)).Value.String()
 	}
 	return text
 }

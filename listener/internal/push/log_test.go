@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"os"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,6 +24,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/earlytest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -50,10 +54,10 @@ func logged(t *testing.T, log func(rlog.Logger)) (map[string]any, string) {
 	return line, out.String()
 }
 
-func TestClientLoggerNeverShowsMessages(t *testing.T) {
-	t.Parallel()
+// secretFields returns log fields that each contain the secret in a different way.
+func secretFields() map[string]any {
 	m := secretMessage("U1")
-	for name, value := range map[string]any{
+	return map[string]any{
 		"message":                  m,
 		"messages":                 []*primitive.MessageExt{m, secretMessage("U2"), nil},
 		"nothing":                  []*primitive.MessageExt{},
@@ -71,7 +75,15 @@ func TestClientLoggerNeverShowsMessages(t *testing.T) {
 		"list of anything":         []any{m, secret},
 		"unknown type with String": stringer{secret},
 		"credentials":              primitive.Credentials{AccessKey: secret, SecretKey: secret},
-	} {
+		"address of a resolver":    "https://user:" + secret + "@example.com/nsaddr?token=" + secret,
+		"error of a resolver":      &url.Error{Op: "Get", URL: "https://example.com/?token=" + secret, Err: pushtest.ErrBoom},
+		"damaged header":           errors.New("ReadString: invalid, error found in #10 byte of ...|" + secret + "|..."),
+	}
+}
+
+func TestClientLoggerNeverShowsMessages(t *testing.T) {
+	t.Parallel()
+	for name, value := range secretFields() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, raw := logged(t, func(l rlog.Logger) { l.Warning("consume error", map[string]any{"field": value}) })
@@ -80,7 +92,7 @@ func TestClientLoggerNeverShowsMessages(t *testing.T) {
 			}
 		})
 	}
-	_, raw := logged(t, func(l rlog.Logger) { l.Error("cannot send "+m.String(), nil) })
+	_, raw := logged(t, func(l rlog.Logger) { l.Error("cannot send "+secretMessage("U1").String(), nil) })
 	if strings.Contains(raw, secret) || !strings.Contains(raw, "cannot send") {
 		t.Errorf("got %s, want the text without the message", raw)
 	}
@@ -206,14 +218,70 @@ func startTwoListeners(t *testing.T) {
 	}
 }
 
-func TestWithoutLogToClientKeepsItsLoggerAndWarnsOnce(t *testing.T) {
+func TestTheBuiltInLoggerHidesTheBodyOfAFailedMessage(t *testing.T) {
+	pushtest.SkipRacyClient(t, "Shutdown")
 	out := outputOf(t, func() {
-		startTwoListeners(t)
-		rlog.Info("at the default level", nil)
+		f := newFixture(t, "a", "b")
+		f.start(returning(consumer.ConsumeSuccess, pushtest.ErrBoom))
+		f.wantCalls("a", "b")
 	})
-	if !strings.Contains(out, "at the default level") || strings.Count(out, "call listener.LogTo") != 1 {
-		t.Errorf("got the output %s, want the client's line and one warning", out)
+	if strings.Contains(out, secret) || !strings.Contains(out, "topic=orders msgId=") {
+		t.Errorf("got the log %s, want the message's ID but not its body", out)
 	}
+}
+
+func TestTheProgramsLogSettingsApplyWithoutLogTo(t *testing.T) {
+	const debug, info, warning = `level=debug msg="a line`, `level=info msg="a line`, `level=warning msg="a line`
+	const own, advice = "own logger: a line", "call listener.LogTo"
+	for name, c := range map[string]struct {
+		env   string
+		setUp func(*testing.T)
+		want  []string
+	}{
+		"no setting":           {want: []string{info, warning}},
+		"the variable":         {env: "ROCKETMQ_GO_LOG_LEVEL=debug", want: []string{debug, info, warning}},
+		"a level in init":      {env: earlytest.Action + "=level", want: []string{warning}},
+		"a level in main":      {setUp: func(*testing.T) { rlog.SetLogLevel("warn") }, want: []string{warning}},
+		"a logger in init":     {env: earlytest.Action + "=logger", want: []string{own, secret, advice}},
+		"a logger in main":     {setUp: func(*testing.T) { earlytest.SetLogger() }, want: []string{own, secret, advice}},
+		"a file for the lines": {setUp: logToFile, want: []string{"in the file", info, warning}},
+		"a goroutine from init": {
+			env: earlytest.Action + "=log", setUp: func(*testing.T) { <-earlytest.Logged }, want: []string{info, warning},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out := outputOf(t, func() {
+				if c.setUp != nil {
+					c.setUp(t)
+				}
+				startTwoListeners(t)
+				for _, log := range []func(string, map[string]any){rlog.Debug, rlog.Info, rlog.Warning} {
+					log("a line with "+secretMessage("U1").String(), secretFields())
+				}
+			}, strings.Fields(c.env)...)
+			for _, text := range []string{debug, info, warning, own, secret, advice, "in the file"} {
+				if got, want := strings.Contains(out, text), slices.Contains(c.want, text); got != want {
+					t.Errorf("the output has %q: got %v, want %v\n%.2000s", text, got, want, out)
+				}
+			}
+			if n := strings.Count(out, advice); n > 1 {
+				t.Errorf("got %d warnings about the logger, want at most one", n)
+			}
+		})
+	}
+}
+
+// logToFile sends the client's log to a file, and prints that file when the test ends.
+func logToFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "client.log")
+	if err := rlog.SetOutputPath(path); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if lines, err := os.ReadFile(path); err == nil {
+			fmt.Println("in the file:", string(lines))
+		}
+	})
 }
 
 func TestLogTo(t *testing.T) {
