@@ -25,7 +25,6 @@ func _(ctx context.Context, dsn string) {
 		return err
 	}
 
-	listener.LogTo(nil)
 	records, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{})
 	check(err)
 	defer records.Close()

@@ -40,7 +40,6 @@ func charge(ctx context.Context, m *primitive.MessageExt) error {
 }
 
 func main() {
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	nameServers := []string{"127.0.0.1:9876"}

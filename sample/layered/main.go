@@ -28,7 +28,6 @@ func charge(_ context.Context, m *primitive.MessageExt) error {
 }
 
 func main() {
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	index, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{}) // works as a store on its own, too

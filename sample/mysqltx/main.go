@@ -33,7 +33,6 @@ func saveOrder(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) error {
 }
 
 func main() {
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	db := openDatabase()

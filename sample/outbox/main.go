@@ -35,7 +35,6 @@ func saveOrder(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) ([]*pri
 }
 
 func main() {
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	db := openDatabase()

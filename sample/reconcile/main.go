@@ -65,7 +65,6 @@ func (s shop) resend(ctx context.Context, k dedup.Key) error {
 }
 
 func main() {
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	s := openShop(ctx)

@@ -114,7 +114,6 @@ func insertOrder(ctx context.Context, db executor, no, lock string) (rows int64,
 
 func main() {
 	flag.Parse()
-	listener.LogTo(nil) // keeps message bodies out of the RocketMQ client's log
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	cfg, err := mysql.ParseDSN(dsn)
