@@ -40,7 +40,7 @@ func (b *groupBroker) Examine(ctx context.Context) []diag.Finding {
 	if found.Topics.Has(l.options.RetryTopic) {
 		sources = append(sources, l.options.RetryTopic)
 	}
-	all := examineSources(found.Topics, sources)
+	all := append(examineSources(found.Topics, sources), examineLeaders(found.Topics, sources)...)
 	sources = slices.DeleteFunc(sources, func(name string) bool { return !found.Topics.Has(name) })
 	return slices.Concat(all, b.examineOwnTopics(ctx, found.Topics, sources), b.members(ctx),
 		b.offsets(ctx, found, sources))
@@ -79,6 +79,23 @@ func examineSources(found kadm.TopicDetails, names []string) (all []diag.Finding
 				If(true, diag.Problem, noRecords, "grant Read permission on the topic")
 		}
 		all = append(all, f)
+	}
+	return all
+}
+
+// examineLeaders returns a problem for each of the topics that has partitions without a leader.
+func examineLeaders(found kadm.TopicDetails, names []string) (all []diag.Finding) {
+	for _, name := range names {
+		var offline []int32
+		for _, p := range found[name].Partitions.Sorted() {
+			if p.Leader < 0 || errors.Is(p.Err, kerr.LeaderNotAvailable) {
+				offline = append(offline, p.Partition)
+			}
+		}
+		if len(offline) > 0 {
+			all = append(all, diag.Found("topic", "%s has no leader for partitions %v", name, offline).
+				If(true, diag.Problem, noRecords+" from them", "start the brokers that have their replicas"))
+		}
 	}
 	return all
 }

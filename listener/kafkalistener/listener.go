@@ -132,7 +132,8 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 }
 
 // Ready returns a channel that is closed when Run has joined the group and can read all subscribed topics.
-// Later problems are reported in the log and by the broker_problems gauge.
+// Later problems are reported in the log and by the broker_problems gauge. So is a partition without a leader, which
+// delays Ready only if the group still needs its first offsets for that topic.
 func (l *Listener) Ready() <-chan struct{} { return l.readiness.ready }
 
 // Probes returns the HTTP handler for liveness and readiness probes; mount it at /healthz and /readyz. /healthz always

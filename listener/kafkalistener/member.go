@@ -143,10 +143,11 @@ func (s *session) check(ctx context.Context) error {
 		findings := examineSources(found.Topics, s.topics)
 		err = s.createOwnTopics(call, found.Topics)
 		s.warnOfSingleReplica(found.Topics)
-		s.readiness.checked(findings, err)
+		leaderless := examineLeaders(found.Topics, append(slices.Clip(s.topics), s.retryTopic))
+		s.readiness.checked(findings, leaderless, err)
 		s.syncTopics(call, found)
 	} else if ctx.Err() == nil {
-		s.readiness.checked(nil, err)
+		s.readiness.checked(nil, nil, err)
 	}
 	return err
 }

@@ -20,13 +20,14 @@ type readiness struct {
 	ready    chan struct{} // closed when the member is in its group without a problem for the first time
 	logStart func()        // called just before ready is closed
 
-	mu       sync.Mutex                 // guards the fields below
-	topics   []diag.Finding             // the findings of the latest topic check
-	group    []diag.Finding             // why the member is not in its group
-	fetches  map[diag.Finding]time.Time // when each fetch error last occurred
-	stopped  []diag.Finding             // fetch errors that do not recur, because the client gives up
-	inGroup  bool
-	wasReady bool
+	mu         sync.Mutex                 // guards the fields below
+	topics     []diag.Finding             // the findings of the latest topic check
+	leaderless []diag.Finding             // partitions without a leader, which do not delay Ready
+	group      []diag.Finding             // why the member is not in its group
+	fetches    map[diag.Finding]time.Time // when each fetch error last occurred
+	stopped    []diag.Finding             // fetch errors that do not recur, because the client gives up
+	inGroup    bool
+	wasReady   bool
 }
 
 var _ kgo.HookGroupManageError = (*readiness)(nil)
@@ -37,12 +38,13 @@ func newReadiness(r *health.Reporter, logStart func()) *readiness {
 
 // checked saves the problems found by the periodic check of the topics. It also forgets fetch errors older than two
 // check intervals, because a persistent one would have recurred within seconds.
-func (s *readiness) checked(findings []diag.Finding, err error) {
+func (s *readiness) checked(findings, leaderless []diag.Finding, err error) {
 	if err != nil {
 		findings = append(findings, requestFailed("topic", err))
 	}
 	s.update(func() {
 		s.topics = findings
+		s.leaderless = leaderless
 		maps.DeleteFunc(s.fetches, func(_ diag.Finding, at time.Time) bool { return time.Since(at) > 2*checkInterval })
 	})
 }
@@ -87,9 +89,9 @@ func (s *readiness) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	all := slices.Concat(s.topics, s.group, s.stopped, slices.Collect(maps.Keys(s.fetches)))
-	s.SetProblems(all)
-	failing := slices.ContainsFunc(all, func(f diag.Finding) bool { return f.Level == diag.Problem })
+	blocking := slices.Concat(s.topics, s.group, s.stopped, slices.Collect(maps.Keys(s.fetches)))
+	s.SetProblems(slices.Concat(blocking, s.leaderless))
+	failing := slices.ContainsFunc(blocking, func(f diag.Finding) bool { return f.Level == diag.Problem })
 	if s.inGroup && !failing && !s.wasReady {
 		s.wasReady = true
 		s.logStart()

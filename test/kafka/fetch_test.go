@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,7 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // failingDecompressor fails like a batch with invalid compression. It takes a millisecond, so that the fake clock
@@ -82,4 +85,90 @@ func TestAPartitionThatCannotBeReadStaysAProblem(t *testing.T) {
 			})
 		})
 	}
+}
+
+// removeLeader makes a partition look as if its only broker had stopped, until the fault is removed.
+func removeLeader(c *kfake.Cluster, topic string, partition int32) *kfake.FaultHandle {
+	return c.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch},
+		Topic: topic, Partitions: []int32{partition}, Err: kerr.LeaderNotAvailable, Count: -1,
+	})
+}
+
+func (r *fixture) awaitProblems(g store.Gauger, want float64) {
+	r.Helper()
+	r.eventually(fmt.Sprint("broker_problems is ", want), func() bool {
+		return slices.ContainsFunc(g.Gauges(), func(g store.Gauge) bool {
+			return g.Name == "broker_problems" && g.Value == want
+		})
+	})
+}
+
+func TestAPartitionWithoutALeaderIsAProblemButDoesNotDelayAStart(t *testing.T) {
+	t.Parallel()
+	startListener := func(r *fixture) (store.Gauger, *handlerLog) {
+		l, logged := r.listenerOf(kafkalistener.OrderNone, r.orders)
+		ctx, cancel := context.WithTimeout(r.Context(), r.limit)
+		defer cancel()
+		r.must(l.Start(ctx, r.kafka...))
+		return l, logged
+	}
+	startTransform := func(r *fixture) (store.Gauger, *handlerLog) {
+		logged := &handlerLog{}
+		gauges := make(chan store.Gauger, 1)
+		transform := kafkalistener.Transform{
+			Group: r.group, ID: store.NewOwner().String(), Topics: []string{r.orders},
+			Logger:  slog.New(slog.NewTextHandler(logged, nil)),
+			Metrics: func(g store.Gauger) error { gauges <- g; return nil },
+			Make:    func(context.Context, *kgo.Record) ([]*kgo.Record, error) { return nil, nil },
+		}
+		ended := make(chan error)
+		go func() { ended <- transform.Run(r.Context(), r.kafka...) }()
+		r.Cleanup(func() { r.must(<-ended) })
+		r.eventually("it is running", func() bool { return strings.Contains(fmt.Sprint(logged.all()), "is running") })
+		return <-gauges, logged
+	}
+	orders := func(r *fixture) string { return r.orders }
+	for name, c := range map[string]struct {
+		start func(*fixture) (store.Gauger, *handlerLog) // returns when the consumer is ready
+		topic func(*fixture) string
+	}{
+		"a subscribed topic": {startListener, orders},
+		"the retry topic":    {startListener, func(r *fixture) string { return r.group + "-retry" }},
+		"a transform":        {startTransform, orders},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var cluster *kfake.Cluster
+				r := newFakeFixture(t, 2, func(c *kfake.Cluster) { cluster = c })
+				first, logged := c.start(r)
+				outage := removeLeader(cluster, c.topic(r), 1)
+				r.awaitProblems(first, 1)
+				second, _ := c.start(r)
+				r.awaitProblems(second, 1)
+				outage.Remove()
+				r.awaitProblems(first, 0)
+				r.awaitProblems(second, 0)
+				want := c.topic(r) + " has no leader for partitions [1]"
+				if got := fmt.Sprint(logged.all()); strings.Count(got, want) != 1 {
+					t.Errorf("got the log %s, want %q once", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestTheDoctorNamesThePartitionsWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var cluster *kfake.Cluster
+		r := newFakeFixture(t, 3, func(c *kfake.Cluster) { cluster = c })
+		removeLeader(cluster, r.orders, 0)
+		removeLeader(cluster, r.orders, 2)
+		l, _ := r.listenerOf(kafkalistener.OrderNone, r.orders)
+		all := l.Broker(r.client).(diag.Examiner).Examine(t.Context())
+		want := r.orders + " has no leader for partitions [0 2]"
+		if !slices.ContainsFunc(all, func(f diag.Finding) bool { return f.What == want && f.Level == diag.Problem }) {
+			t.Errorf("got %q, want the problem %q", all, want)
+		}
+	})
 }
