@@ -109,7 +109,7 @@ func (h *Head) deadLetterError() error {
 	if failure == nil {
 		return errMovedDead
 	}
-	return fmt.Errorf("%s (%w)", errortext.Of(failure), errMovedDead)
+	return fmt.Errorf("%s (%w)", errortext.Line(failure), errMovedDead)
 }
 
 // AfterDelivery records the result of the head's delivery. Call it before NextAction, because it may change the result.

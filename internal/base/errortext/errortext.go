@@ -21,12 +21,13 @@ const (
 	omitted = "…"
 )
 
-// Of returns the first [MaxLength] characters of an error or another value, as one line of valid UTF-8. Before
-// truncating, it reduces URLs to their scheme and host, strips credentials and queries from other DSNs, and collapses
-// repeated spaces.
-func Of(v any) string {
-	words := strings.Fields(sanitize(usercode.Printable(fmt.Sprint(v))))
-	return Cut(strings.Join(words, " "))
+// Of returns the first [MaxLength] characters of [Line]. Use [Masked] for a text that is saved in the store.
+func Of(v any) string { return Cut(Line(v)) }
+
+// Line returns up to 4,000 characters of an error or another value, as one line of valid UTF-8. It reduces URLs to
+// their scheme and host, strips credentials and queries from other DSNs, and collapses repeated spaces.
+func Line(v any) string {
+	return strings.Join(strings.Fields(sanitize(usercode.Printable(fmt.Sprint(v)))), " ")
 }
 
 // Attr returns a log attribute for err. Its value is err itself, unless the message has more than 4,000 characters or

@@ -1,6 +1,7 @@
 package errortext_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -80,6 +81,71 @@ func TestASavedTextKeepsOnlyTheSchemeAndHostOfAURL(t *testing.T) {
 			t.Errorf("%s:\ngot  %s\nwant %s", text, got, want)
 		}
 	}
+}
+
+func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
+	t.Parallel()
+	const same = ""
+	for text, want := range map[string]string{
+		"Error 1062 (23000): Duplicate entry 'Ann' for key 'mail'": "Error 1062 (23000): Duplicate entry # for key 'mail'",
+
+		`parsing "Ann \"A\" Lee\\": invalid syntax`:    "parsing #: invalid syntax",
+		`said \"Ann Lee\" twice`:                       "said # twice",
+		"cannot unmarshal !!str `Ann` into int":        "cannot unmarshal !!str # into int",
+		"用户“张三”和'李四'的「地址」无效":                           "用户#和#的#无效",
+		"‘Ann O’Lee’ isn’t «Ann» or b'Ann Lee'":        "# isn’t # or #",
+		"can't find the users' 'Ann': it's gone":       "can't find the users' #: it's gone",
+		"entry 'O'Lee' for key 'a.b'":                  "entry # for key 'a.b'",
+		"entry 'the Lees' house' for key 'a'":          "entry # for key 'a'",
+		`type integer: "Ann "A" Lee" (SQLSTATE 22P02)`: "type integer: # (SQLSTATE 22P02)",
+		"near 'a = 1 AND b='张三'' at line 1":            "near # at line 1",
+		`unclosed "Ann Lee`:                            "unclosed #",
+		`no value for key "Ann"`:                       "no value for key #",
+		`column "Ann Lee" or table 'ann@example.com'`:  "column # or table #",
+
+		"Key (a, b)=(Ann (A), 'x) already exists.":         "Key (a, b)=(#) already exists.",
+		`Key (id)=(7) is not present in table "users".`:    `Key (id)=(#) is not present in table "users".`,
+		"Failing row contains (1, Ann (A), null). Retry":   "Failing row contains (#). Retry",
+		"Failing row contains (1, Ann":                     "Failing row contains (#",
+		`402 {"code":"no_funds","to":["Ann"], "n": "Lee"}`: `402 {"code":"no_funds","to":[#], "n": #}`,
+
+		"ask o'lee+x@example.com, 用户ann@163.com或 张三@qq.com": "ask #, 用户#或 #",
+		"to=ann%40example.com failed":                       "to=# failed",
+		"1234567, 12345678, A-20270105-1 and 1101011990X.":  "1234567, #, # and #.",
+		"4111 1111 1111 1111, (555) 123-4567: 503":          "#, #: 503",
+		"手机１３８００１３８０００无效":                                   "手机#无效",
+
+		"constraint fails (`shop`.`o`, CONSTRAINT `fk` FOREIGN KEY (`a`, `b`) REFERENCES `c` (`id`))": same,
+
+		`null value in column "mail" of relation "orders_20270105"`:   same,
+		`Post "https://bank:8443": dial tcp 192.168.100.200:443: EOF`: same,
+		"rm-12345678.mysql.example.com and https://a12345678 say 503": same,
+		`errcode=40001001, 错误码：40001002, status "DECLINED"`:           same,
+		`invalid character '<', parsing ""`:                           same,
+
+		strings.Repeat("a", 190) + " ann.lee.smith@example.com": strings.Repeat("a", 190) + " #",
+		"'" + strings.Repeat("Ann ", 200) + "' is too long":     "# is too long",
+		"'" + strings.Repeat("Ann ", 2000) + "' is too long":    "#",
+	} {
+		if got := errortext.Masked(text); got != cmp.Or(want, text) {
+			t.Errorf("%s:\ngot  %s\nwant %s", text, got, cmp.Or(want, text))
+		}
+	}
+}
+
+func FuzzAQuotedValueIsNeverSaved(f *testing.F) {
+	for _, odd := range []string{"", `"`, "'", `\`, `" `, `", "`, "”", "密", "\xff", ")=("} {
+		f.Add(odd)
+	}
+	f.Fuzz(func(t *testing.T, odd string) {
+		if strings.ContainsAny(odd, ":@?&") || strings.Contains(strings.ToLower(odd), "w") {
+			t.Skip("This may be removed as a URL or a password, together with a quote.")
+		}
+		got := errortext.Masked(fmt.Sprintf("parsing %q failed", "SECRET"+odd+"SECRET"))
+		if strings.Contains(got, "SECRET") || !utf8.ValidString(errortext.Masked(odd)) {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 func TestTheErrorOfAnHTTPClientLosesTheTokenInItsPath(t *testing.T) {

@@ -136,7 +136,7 @@ func (t *Tracker) errorText(err error) string {
 	if t.options.Guard.NoErrorText || err == nil {
 		return ""
 	}
-	return errortext.Of(err)
+	return errortext.Masked(err)
 }
 
 // countsOf returns what a delivery adds to the counters that dedupctl shows.
