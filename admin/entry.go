@@ -78,7 +78,7 @@ type Entry struct {
 	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
 	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
 	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
-	ErrorText string // text of the last error, unless the consumer sets NoErrorText
+	ErrorText string // text of the last error, with # for masked values; "" if the consumer sets NoErrorText
 	Operator  string // the last change by an operator, with the reason
 
 	// Shards lists each shard and its status if the key has records on several shards. It is not set in lists.

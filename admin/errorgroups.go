@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	maxGroupsOfClass = 6   // groups per error class
-	wildcard         = "*" // stands for any text in Selection.Error
-	placeholder      = "#" // stands for a value that differs from message to message
+	maxGroupsOfClass = 6                     // groups per error class
+	wildcard         = "*"                   // stands for any text in Selection.Error
+	placeholder      = errortext.Placeholder // stands for a value that differs from message to message
 )
 
 // vagueClass matches the classes that do not say what went wrong, including Go type names.
@@ -237,9 +237,14 @@ type variation struct {
 	firstKeys map[string]string // for each value, the business key with which it first appeared
 	repeats   int               // how often a value recurred with a different business key, or with none
 	hasOthers bool              // some value is not the business key of its message
+	hasMasked bool              // some text has a placeholder here, so its selector would also match the other texts
 }
 
 func (v *variation) add(value, businessKey string) {
+	if value == placeholder {
+		v.hasMasked = true
+		return
+	}
 	v.hasOthers = v.hasOthers || value != businessKey
 	first, seen := v.firstKeys[value]
 	switch {
@@ -254,5 +259,5 @@ func (v *variation) add(value, businessKey string) {
 // may be the codes of different errors, which must not be dismissed together.
 func (v *variation) identifiesMessage() bool {
 	distinct := len(v.firstKeys)
-	return !v.hasOthers || (distinct > maxGroupsOfClass && v.repeats <= distinct/10)
+	return !v.hasOthers || ((distinct > maxGroupsOfClass || v.hasMasked) && v.repeats <= distinct/10)
 }

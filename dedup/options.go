@@ -23,8 +23,9 @@ type Options struct {
 	CallTimeout time.Duration
 
 	// NoErrorText prevents error messages from being saved. By default a listener saves the first 200 characters of each
-	// error, with URLs reduced to their scheme and host, and anyone who can read the store or open the web UI can see
-	// them. Set it if your errors may contain customer data. The error's class is always saved; see [WithClass].
+	// error, and anyone who can read the store or open the web UI can see them. URLs are reduced to their scheme and
+	// host, and quoted values, email addresses and long numbers are masked. Set it if your errors may contain other
+	// customer data. The error's class is always saved; see [WithClass].
 	// With NoErrorText, the dedup-error header of a Kafka dead letter also has only the class.
 	NoErrorText bool
 

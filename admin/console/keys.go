@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -66,6 +67,7 @@ type change struct {
 	Skipped        int            // how many of Changed were not replayed, because they were already done
 	Warnings       []string       // each once
 	WithSteps      bool           // some of the keys may have saved steps
+	LookAlike      string         // see masking.Warning
 	Rejected       int            // how many of Count are in a status that does not allow the action
 	Seen           string         // a digest of the records that the visitor confirms
 	Failed         []admin.Result // at most maxShown
@@ -111,6 +113,7 @@ func (c *console) confirm(ctx context.Context, v *view) error {
 	entries, err := c.choose(ctx, v)
 	v.showPage(entries)
 	v.Change.WithSteps = c.admin.MayHaveSteps(ctx, entries)
+	v.Change.LookAlike = masking.Warning(v.Change.Action, entries)
 	for _, e := range entries {
 		if e.Message == nil && !v.Allows(e.Status) {
 			v.Change.Rejected++

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 )
 
 type language string
@@ -166,6 +167,8 @@ var words = map[string]string{
 	admin.MarkDone.EffectOnSteps(): "已保存的步骤会被删除，剩余步骤不再执行。",
 	admin.Replay.EffectOnSteps():   "待重试和死信状态的幂等键会跳过已完成的步骤。",
 	admin.Dismiss.EffectOnSteps():  "已保存的步骤会保留。",
+
+	masking.LookAlike: "错误文本中的 # 隐去了具体的值，不同的原因可能看起来一样。请先到消费者的日志里核对完整的错误。",
 
 	"has no readable key":                          "无法读取业务键",
 	"may differ from another message with its key": "内容可能与同一幂等键的其他消息不同",

@@ -240,6 +240,32 @@ func TestALongListHasPagesAndAButtonSelectsOneError(t *testing.T) {
 	}
 }
 
+func TestThePagesExplainMaskedValues(t *testing.T) {
+	s := newEmptySite(admin.Options{})
+	for i, text := range []string{"entry # exists", "entry # exists", "declined", "declined"} {
+		k := order(fmt.Sprint("A", i))
+		s.add(t, store.StatusDead, k)
+		s.put(t, store.Metadata{Group: status.KeyGroup(k), Name: status.MetaError, Text: "error\n" + text, Retention: time.Hour})
+		if err := status.SaveDeadLetters(t.Context(), s, status.Failure{Key: k, Error: "error", ErrorText: text}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	notice := regexp.MustCompile(`look alike|看起来一样|\*entry # exists\*`)
+	for address, want := range map[string]string{
+		"/change?action=dismiss&message=all&error=*exists": "look alike",
+		"/change?action=mark-done&error=*exists&lang=zh":   "看起来一样",
+		"/change?action=mark-done&error=*declined":         "",
+		"/letters?error=entry+'Ann'+exists":                "*entry # exists*",
+		"/keys?error=entry+'Ann'+exists":                   "*entry # exists*",
+		"/letters?error=entry+%23+exists":                  "",
+	} {
+		path, query, _ := strings.Cut(address, "?")
+		if code, page := s.ask(t.Context(), "GET", path, query); code != 200 || notice.FindString(page) != want {
+			t.Errorf("%s: got %d, want %q in\n%s", address, code, want, page)
+		}
+	}
+}
+
 func TestAKeyIsFoundByItsTranslatedClass(t *testing.T) {
 	s := newEmptySite(admin.Options{})
 	s.add(t, store.StatusDead, order("A1"))

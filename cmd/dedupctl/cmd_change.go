@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 )
 
 // changeCommand is one of replay, dismiss, release, mark-done and forget.
@@ -102,11 +103,15 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 	if err := o.prepare(ctx, op, args); err != nil {
 		return err
 	}
+	o.keys.warnOfMasking(op)
 	bar := newProgress(op.stderr)
 	op.stderr = bar
 	a, entries, err := o.selectTargets(ctx, op, args)
 	if a != nil {
 		op.warnOfCoverage(ctx, a, entries, o.keys.Topic)
+	}
+	if warning := masking.Warning(o.Action, entries); warning != "" && err == nil {
+		fmt.Fprintln(op.stderr, "dedupctl: warning:", warning)
 	}
 	switch {
 	case err != nil:

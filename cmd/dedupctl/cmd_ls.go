@@ -25,6 +25,7 @@ func newLsCommand(t *tool) *cobra.Command {
 			if err := cmp.Or(err, ks.Validate()); err != nil {
 				return err
 			}
+			ks.warnOfMasking(op)
 			return listKeys(ctx, op, ks.Selection)
 		})
 	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message."

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,7 +27,7 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar((*string)(&ks.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", admin.Statuses()))
 	f.StringVar(&ks.Error, "error", "", "only keys with this last `ERROR`, as stuck prints it, or of this class;\n"+
-		"* matches any text, as in '*declined*'")
+		"* matches any text, as in '*declined*', and # matches one value")
 	f.DurationVar(&ks.OlderThan, "older-than", 0, "only keys that have had their status for at least this long")
 	f.DurationVar(&ks.NewerThan, "newer-than", 0, "only keys that got their status within this time")
 	complete(c, "status", admin.Statuses()...)
@@ -47,6 +49,14 @@ func (ks *keySelector) takeID(op *operator, args []string) ([]string, error) {
 	}
 	ks.ID = args[0]
 	return nil, nil
+}
+
+// warnOfMasking explains why an --error that was copied from the log misses the saved errors.
+func (ks *keySelector) warnOfMasking(op *operator) {
+	if masked := masking.Suggestion(ks.Error); masked != "" {
+		op.warn(fmt.Errorf("--error contains a value, but saved errors have # instead: pass an ID to select one order, "+
+			"or --error %s to select this error with any value", printable.ShellWord(masked)))
+	}
 }
 
 // key returns the one key that the argument spells out, or the zero key if there are only filters.

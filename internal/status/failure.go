@@ -58,7 +58,7 @@ type Failure struct {
 	Conflict bool `json:"conflict,omitempty"`
 
 	Error        string `json:"error,omitempty"`         // the class of the last error
-	ErrorText    string `json:"error_text,omitempty"`    // see package errortext; "" with NoErrorText
+	ErrorText    string `json:"error_text,omitempty"`    // see errortext.Masked; "" with NoErrorText
 	Process      string `json:"process,omitempty"`       // host name and process ID of the consumer
 	Steps        bool   `json:"steps,omitempty"`         // the key had saved steps when the message became a dead letter
 	StepsUnknown bool   `json:"steps_unknown,omitempty"` // the record could not be read at that time

@@ -336,6 +336,17 @@ func TestDeadLettersOfARecreatedTopicAreToldApart(t *testing.T) {
 	}
 }
 
+func TestTheErrorHeaderIsNotMasked(t *testing.T) {
+	const text = "Duplicate entry 'ann@example.com' for key 'mail'"
+	onEach(t, 1, func(r *fixture) {
+		r.send("a")
+		r.start(kafkalistener.Options{}, func(context.Context, *kgo.Record) error { return dedup.Permanent(errors.New(text)) })
+		if got := (kafkalistener.Record{Record: r.read(r.group+"-dead", 1)[0]}).GetProperty("dedup-error"); got != text {
+			r.Errorf("got the header %q, want %q", got, text)
+		}
+	})
+}
+
 func TestNoErrorTextKeepsTheTextOutOfTheHeader(t *testing.T) {
 	onEach(t, 1, func(r *fixture) {
 		r.send("a")

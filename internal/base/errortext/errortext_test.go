@@ -93,7 +93,8 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 		`said \"Ann Lee\" twice`:                       "said # twice",
 		"cannot unmarshal !!str `Ann` into int":        "cannot unmarshal !!str # into int",
 		"用户“张三”和'李四'的「地址」无效":                           "用户#和#的#无效",
-		"‘Ann O’Lee’ isn’t «Ann» or b'Ann Lee'":        "# isn’t # or #",
+		"‘Ann O’Lee’ isn’t «Ann» or b'Ann Lee'":        "# isn’t # or b#",
+		"用户“张三”ID的‘订单’和‘地址’，以及“电话”。":                   "用户#ID的#和#，以及#。",
 		"can't find the users' 'Ann': it's gone":       "can't find the users' #: it's gone",
 		"entry 'O'Lee' for key 'a.b'":                  "entry # for key 'a.b'",
 		"entry 'the Lees' house' for key 'a'":          "entry # for key 'a'",
@@ -121,6 +122,7 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 		`Post "https://bank:8443": dial tcp 192.168.100.200:443: EOF`: same,
 		"rm-12345678.mysql.example.com and https://a12345678 say 503": same,
 		`errcode=40001001, 错误码：40001002, status "DECLINED"`:           same,
+		`dedup: step "扣款 1": EOF`:                                     same,
 		`invalid character '<', parsing ""`:                           same,
 
 		strings.Repeat("a", 190) + " ann.lee.smith@example.com": strings.Repeat("a", 190) + " #",

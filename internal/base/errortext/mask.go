@@ -77,12 +77,16 @@ func (m *masker) next() {
 		return
 	}
 	if opening, closing := m.quotePair(before); opening != "" {
-		value, after := cutQuoted(m.rest[len(opening):], closing)
+		value, after := cutQuoted(m.rest[len(opening):], opening, closing)
 		m.move(len(m.rest)-len(after), !m.keepsQuoted(before, opening, value, after))
 		return
 	}
 	if number := groupedNumber.FindString(m.rest); isLongNumber(number) {
 		m.move(len(number), !isName(before, number))
+		return
+	}
+	if strings.HasPrefix(m.rest, "b'") { // Python's bytes would pass for a word with an apostrophe.
+		m.move(len("b"), false)
 		return
 	}
 	if w := firstWord.FindString(m.rest); w != "" {
@@ -116,11 +120,8 @@ func (m *masker) maskRow() {
 // quotePair returns the quote with which the rest starts, and its counterpart. It returns "" if there is none.
 func (m *masker) quotePair(before string) (opening, closing string) {
 	last, _ := utf8.DecodeLastRuneInString(before)
-	switch {
-	case isWordPart(last) && strings.HasPrefix(m.rest, "' "): // the users' orders
+	if isWordPart(last) && strings.HasPrefix(m.rest, "' ") { // as in "the users' orders"
 		return "", ""
-	case strings.HasPrefix(m.rest, "b'"): // Python's bytes
-		return "b'", "'"
 	}
 	for _, pair := range quotes {
 		if strings.HasPrefix(m.rest, pair[0]) {
@@ -136,29 +137,35 @@ func (m *masker) keepsQuoted(before, opening, value, after string) bool {
 	if identifier.MatchString(value) && (isMySQLIndex || isJSONName || nameList.MatchString(before)) {
 		return true
 	}
-	return isName(before, value) || quotedHost.MatchString(value) || symbol.MatchString(value)
+	isStep := strings.HasSuffix(before, "dedup: step ") // The store has the names of steps anyway.
+	return isStep || isName(before, value) || quotedHost.MatchString(value) || symbol.MatchString(value)
 }
 
 // cutQuoted splits a text at the quote that closes its value. Many programs do not escape the quotes in a value, so it
 // goes on if the next quote can only be a closing one. Without a closing quote, the whole text is the value.
-func cutQuoted(text, quote string) (value, after string) {
+func cutQuoted(text, opening, closing string) (value, after string) {
 	value = text
 	closed := false
+	mayBeInside := opening == closing || closing == "’"
 	for i := 0; i < len(text); i++ {
-		if !strings.HasPrefix(text[i:], quote) {
+		if !strings.HasPrefix(text[i:], closing) {
+			if closed && strings.HasPrefix(text[i:], opening) {
+				break
+			}
 			if text[i] == '\\' {
 				i++
 			}
 			continue
 		}
-		rest := text[i+len(quote):]
+		rest := text[i+len(closing):]
 		next, _ := utf8.DecodeRuneInString(rest)
 		mayOpen := i > 0 && strings.IndexByte(" ([{=:,", text[i-1]) >= 0
 		endsWord := rest == "" || strings.ContainsRune(" )]},.:;，。）", next)
 		switch {
 		case closed && (mayOpen || !endsWord):
 			return value, after
-		case isWordPart(next), mayOpen && unicode.IsLetter(next): // an apostrophe, or the start of an inner value
+		case mayBeInside && isWordPart(next): // an apostrophe
+		case mayBeInside && mayOpen && unicode.IsLetter(next): // the start of an inner value
 		default:
 			value = text[:i]
 			after = rest

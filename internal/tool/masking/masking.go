@@ -1,0 +1,35 @@
+// Package masking has what dedupctl and the web UI tell operators about the masked values in saved error texts.
+package masking
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+)
+
+// LookAlike is the text that [Warning] returns.
+const LookAlike = "A # in an error text hides a value, so two causes can look alike. Check the full texts in the " +
+	"consumer's log first."
+
+// Warning returns what to say before an action gives up several entries with a masked value, or else "".
+func Warning(action admin.Action, entries []admin.Entry) string {
+	givesUp := action == admin.Dismiss || action == admin.MarkDone
+	isMasked := func(e admin.Entry) bool { return strings.Contains(e.ErrorText, errortext.Placeholder) }
+	if givesUp && len(entries) > 1 && slices.ContainsFunc(entries, isMasked) {
+		return LookAlike
+	}
+	return ""
+}
+
+// Suggestion returns a value for [admin.Selection].Error that matches the saved form of a text from the log. It returns
+// "" if nothing in the text is masked. Tools only suggest it, because it also selects the errors with other values.
+func Suggestion(text string) string {
+	text = strings.ReplaceAll(text, `\"`, `"`) // The log escapes quotes.
+	masked := errortext.Masked(text)
+	if masked == errortext.Of(text) {
+		return ""
+	}
+	return "*" + strings.Trim(masked, "*") + "*"
+}
