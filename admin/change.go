@@ -93,6 +93,7 @@ type Change struct {
 	Progress func()
 
 	known       *consumers.Known // set by Apply
+	failed      failedMessages   // set by Apply for a MarkDone
 	selected    []Entry          // set by a Checker, which passes only one of them to Apply
 	repeatsDone bool             // set by replayAll
 }
@@ -184,6 +185,9 @@ const maxParallel = 32
 // If the consumer preserves order, a Replay sends each queue's messages in their original order, waiting for each to
 // finish before sending the next. It never overtakes an open dead letter from that queue, even with c.Force.
 //
+// MarkDone gives the record the fingerprint of its saved steps, or else of the key's failed messages. If these differ,
+// the record gets none, so dismiss the wrong message first.
+//
 // An entry with a Message can only be replayed or dismissed, and is never replayed if its key is done.
 func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult func(Result)) error {
 	if err := c.Validate(); err != nil {
@@ -225,6 +229,9 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		return a.replayAll(ctx, waiting, c, entries, finish)
 	case Dismiss:
 		return a.dismissAll(ctx, c, entries, finish)
+	}
+	if c.Action == MarkDone && !c.DryRun {
+		c.failed = a.reader.failedMessages(ctx)
 	}
 	for part := range slices.Chunk(entries, pageSize) {
 		changes, err := a.plan(ctx, c, part)

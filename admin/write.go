@@ -207,7 +207,7 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 		}
 		return one.Release(ctx, k, owner, true) // counts as a run, so a Verifier is called before the next
 	case MarkDone:
-		return w.markDone(ctx, s.Entry, c.Retention)
+		return w.markDone(ctx, c, s)
 	case Dismiss:
 		return w.dismiss(ctx, c, s)
 	case Forget:
@@ -216,11 +216,17 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 	return w.replay(ctx, s)
 }
 
-func (w writer) markDone(ctx context.Context, e Entry, retention time.Duration) error {
+func (w writer) markDone(ctx context.Context, c Change, s *keyChange) error {
+	e := s.Entry
 	message := e.Record.Owner.Message()
+	fingerprint, warning := c.doneFingerprint(e)
 	complete := func(owner store.Owner) error {
 		one := contract.Single(cmp.Or(w.shard, w.store))
-		return one.CompleteWith(ctx, e.Key, owner.For(message), retention, fingerprintOf(e.Record))
+		err := one.CompleteWith(ctx, e.Key, owner.For(message), c.Retention, fingerprint)
+		if err == nil {
+			s.Warning = warning
+		}
+		return err
 	}
 	switch {
 	case rejectsAllClaims(e.Record):

@@ -161,6 +161,81 @@ func TestAReleaseCountsAsARunAndMarkDoneKeepsTheMessage(t *testing.T) {
 	}
 }
 
+func TestMarkDoneTakesTheFingerprintOfTheFailedMessage(t *testing.T) {
+	deliver := func(s *shop, number uint64, amount dedup.Fingerprint, err error) dedup.Result {
+		defer time.Sleep(1001 * time.Millisecond)
+		d := dedup.Delivery{Key: key("1"), Message: number, Fingerprint: amount}
+		return s.guard.Deliver(s.Context(), d, returns(err))
+	}
+	dismiss := func(s *shop, number uint64) {
+		s.check(status.SetState(s.Context(), s.records, status.Dismissed, "wrong", status.FailureIDOf(key("1"), number)))
+	}
+	changeSetting := func(s *shop) {
+		with := func(expression string) status.Settings {
+			topics := map[string]status.Values{"orders": {"fingerprint": expression}}
+			return status.Settings{Group: "billing", Application: "billing", Topics: topics}
+		}
+		old := status.NewWriter(s.records, "billing", store.NewOwner())
+		old.SetSettings(with("json:a"), time.Hour)
+		s.check(old.SendReport(s.Context(), status.ProcessState{Ended: true}))
+		s.tracker.Writer.SetSettings(with("json:b"), time.Hour)
+		time.Sleep(2 * time.Minute)
+	}
+	dead := dedup.Permanent(errBug)
+	for name, c := range map[string]struct {
+		before func(*shop)
+		want   dedup.Fingerprint
+		warns  bool
+	}{
+		"retrying":       {func(s *shop) { deliver(s, 1, 10, errBug) }, 10, false},
+		"dead":           {func(s *shop) { deliver(s, 1, 10, dead) }, 10, false},
+		"no message":     {func(*shop) {}, 0, false},
+		"no fingerprint": {func(s *shop) { deliver(s, 1, 0, dead) }, 0, false},
+		"duplicates":     {func(s *shop) { deliver(s, 1, 10, dead); deliver(s, 2, 10, errBug) }, 10, false},
+		"two amounts":    {func(s *shop) { deliver(s, 1, 10, dead); deliver(s, 2, 20, dead) }, 0, true},
+		"dismissed":      {func(s *shop) { deliver(s, 1, 10, dead); dismiss(s, 1) }, 10, false},
+		"the wrong amount is dismissed": {func(s *shop) {
+			deliver(s, 1, 10, dead)
+			deliver(s, 2, 20, dead)
+			dismiss(s, 2)
+		}, 10, false},
+		"no record": {func(s *shop) {
+			deliver(s, 1, 10, errBug)
+			s.check(s.records.Forget(s.Context(), key("1")))
+		}, 10, false},
+		"the latest message is not listed": {func(s *shop) {
+			deliver(s, 1, 10, dead)
+			s.claim()
+			s.wantChange(admin.Change{Action: admin.Release}, admin.Retrying, "")
+		}, 0, true},
+		"only a conflict is listed": {func(s *shop) {
+			deliver(s, 1, 10, nil)
+			deliver(s, 2, 20, nil)
+			s.check(s.records.Forget(s.Context(), key("1")))
+		}, 0, false},
+		"an earlier change of the setting": {func(s *shop) { changeSetting(s); deliver(s, 1, 10, dead) }, 10, false},
+		"a later change of the setting":    {func(s *shop) { deliver(s, 1, 10, dead); changeSetting(s) }, 0, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				c.before(s)
+				var r admin.Result
+				change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "paid", Force: true}
+				s.check(s.Apply(s.Context(), change, []admin.Entry{s.entry()}, func(result admin.Result) { r = result }))
+				if got := s.entry().Record.Fingerprint; r.Err != nil || got != c.want || (r.Warning != "") != c.warns {
+					s.Errorf("got the fingerprint %d, %v and the warning %q, want %d", got, r.Err, r.Warning, c.want)
+				}
+				if got := deliver(s, 8, 10, nil); got.Outcome != dedup.Skipped || got.Conflict {
+					s.Errorf("got %+v for a duplicate, want it skipped", got)
+				}
+				if got := deliver(s, 9, 99, nil); got.Conflict != (c.want != 0) {
+					s.Errorf("got %+v for another amount", got)
+				}
+			})
+		})
+	}
+}
+
 func TestTheLastChangeIsShownForADayOrAsLongAsItsRecord(t *testing.T) {
 	for name, c := range map[string]struct{ record, change, want time.Duration }{
 		"both records are short":   {time.Hour, time.Hour, day},

@@ -201,6 +201,9 @@ var errorPhrases = []string{
 	"a reason is required for the change log", "请填写操作原因，它会写入变更日志",
 	"WHY is a placeholder: replace it with your reason, such as 'the bank is back' or a ticket number",
 	"WHY 只是占位符，请填写真实的操作原因，例如“银行已恢复”或工单号",
+	"A key was marked as done without a fingerprint, because its failed messages differ or cannot be read, or the " +
+		"fingerprint setting has changed. Any message with that key is skipped, and is not a conflict.",
+	"有幂等键已标记为已完成，但记录里没有指纹：它的失败消息指纹不一致或无法读取，或者指纹配置改过。该键的任何消息都会被去重，不会判为冲突。",
 	"; ", "；",
 	"The idempotency keys stay the same, so a service that has already seen them skips the call, even after a " +
 		"refund.", sameStepKey,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ func deadLetterScenarios() []scenario {
 		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
 		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
+		{name: "a changed amount is a dead letter after mark-done", short: true, run: changedAfterMarkDone},
 		{name: "steps resume after the fingerprint expression has changed", run: changedFingerprint},
 	}
 }
@@ -110,9 +112,12 @@ func CountDeadLetters(f *Fixture) {
 // errorTexts plants a secret in each body and in a URL. It must not reach the store or the headers of a dead letter.
 func errorTexts(f *Fixture) {
 	const secret = "S3CR3T"
+	const customer = "Ann Lee" // The log has it, but the store does not.
 	body := `{"amount":1,"card":"` + secret + `"}`
 	cases := map[string]struct{ body, want string }{
 		"url":       {body, `Post "https://bank": 503`},
+		"customer":  {body, "parsing #: invalid syntax"},
+		"long":      {body, "panicked: # is too long"},
 		"panic":     {body, "a value of type"},
 		"step":      {body, "does not decode"},
 		"conflict":  {`{"amount":"` + secret + `"}`, "fingerprint"},
@@ -127,6 +132,10 @@ func errorTexts(f *Fixture) {
 		case "url":
 			address := fmt.Sprintf("https://u:%s@bank/%[1]s?k=%[1]s", secret)
 			return &url.Error{Op: "Post", URL: address, Err: errors.New("503")}
+		case "customer":
+			_, err = strconv.Atoi(customer)
+		case "long":
+			panic(fmt.Sprintf("%q is too long", strings.Repeat(customer, 40)))
 		case "panic":
 			panic(struct{ body string }{string(m.Body)})
 		case "step": // The error of package time quotes the value that it cannot parse.
@@ -158,6 +167,7 @@ func errorTexts(f *Fixture) {
 			f.Errorf("got the secret in the headers %s", headers)
 		}
 	}
+	f.AwaitLog("parsing", customer)
 	for line := range strings.Lines(f.Logged()) {
 		if strings.Contains(line, secret) {
 			f.Errorf("got the secret in the log line %s", line)
@@ -272,6 +282,26 @@ func changedAmount(f *Fixture) {
 	if f.Operator(f.Store, f.Options) != nil {
 		replayConflict(f, "A1")
 	}
+}
+
+func changedAfterMarkDone(f *Fixture) {
+	f.Options.Fingerprint = key.JSON("amount")
+	f.Handle = func(context.Context, Message, int) error { return dedup.Permanent(ErrHandler) }
+	order := func(body string) Message { return Message{Body: []byte(body), Headers: Order("A1").Headers} }
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, order(`{"amount":10}`))
+	f.AwaitDeadLetter("A1")
+	awaitInventory(f, "error")
+	a := f.admin()
+	dead, _, err := a.Select(f.Context(), admin.Selection{Status: admin.Dead})
+	f.Must(err)
+	c := admin.Change{Action: admin.MarkDone, Who: "test", Reason: "paid in cash"}
+	f.Must(a.Apply(f.Context(), c, dead, func(r admin.Result) { f.Must(r.Err) }))
+	f.Send(Orders, order(`{"amount":10,"resent":true}`), order(`{"amount":99}`))
+	f.AwaitCounts(admin.Counts{Skipped: 1, Prevented: 1, Dead: 2})
+	awaitInventory(f, "conflict")
+	f.AwaitRuns(1, "A1")
 }
 
 // changedFingerprint gives the message a new fingerprint in every delivery, and in the search for its replay.

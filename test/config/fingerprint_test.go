@@ -12,10 +12,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -39,8 +41,9 @@ func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 	for name, row := range rows {
 		t.Run(name, func(t *testing.T) {
 			row.Topics = []config.Topic{{Name: "orders", Key: "json:no", Fingerprint: "json:amount"}}
-			first := guardOf(t, row.Config)
-			other := guardOf(t, row.Config)
+			records := recordsOf(t, row.Config)
+			first := guardOf(t, records)
+			other := guardOf(t, recordsOf(t, row.Config))
 			if row.Store.Type == "memory" {
 				other = first
 			}
@@ -61,6 +64,14 @@ func TestAChangedAmountIsNoticedInEveryStore(t *testing.T) {
 				wantResult(t, results[2], dedup.Dead, dedup.ErrConflict)
 				wantResult(t, results[3], dedup.Skipped, nil)
 				wantResult(t, results[4], dedup.Dead, dedup.ErrConflict)
+
+				marked := paymentsOf(t, row.Config, tx)
+				failAndMarkDone(t, records, marked("10"))
+				if row.Store.Redis.Compact > 0 {
+					leaveOnlyDigest(t, row.Store.Redis, marked("10").Key)
+				}
+				wantResult(t, other.Deliver(t.Context(), marked("99"), succeed), dedup.Dead, dedup.ErrConflict)
+				wantResult(t, other.Deliver(t.Context(), marked("10"), succeed), dedup.Skipped, nil)
 			}
 			order := paymentsOf(t, row.Config, false)
 			first.Deliver(t.Context(), order("10"), func(ctx context.Context) error {
@@ -85,10 +96,32 @@ func leaveOnlyDigest(t *testing.T, c config.Redis, k store.Key) {
 
 func succeed(context.Context) error { return nil }
 
-func guardOf(t *testing.T, c config.Config) *dedup.Guard {
+// failAndMarkDone lets a delivery fail in a consumer that lists it, and marks its key as done.
+func failAndMarkDone(t *testing.T, records store.Store, d dedup.Delivery) {
+	g := dedup.ListenerGuard{Guard: guardOf(t, records)}
+	listing := tracker.New(g, records, tracker.Options{Application: d.Key.Application})
+	declined := errors.New("declined")
+	if d.Tx != nil {
+		d.Tx = func(context.Context, *sql.Tx) error { return declined }
+	}
+	wantResult(t, g.Deliver(t.Context(), d, func(context.Context) error { return declined }), dedup.Failed, declined)
+	must(t, listing.Writer.Send(t.Context()))
+	a, err := admin.New(records, admin.Options{Application: d.Key.Application, ChangeLog: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	e, err := a.Get(t.Context(), d.Key)
+	must(t, err)
+	c := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "paid in cash", Force: true}
+	must(t, a.Apply(t.Context(), c, []admin.Entry{e}, func(r admin.Result) { must(t, r.Err) }))
+}
+
+func recordsOf(t *testing.T, c config.Config) store.Store {
 	s, closeStore, err := open.Store(t.Context(), c)
 	must(t, err)
 	t.Cleanup(func() { must(t, closeStore()) })
+	return s
+}
+
+func guardOf(t *testing.T, s store.Store) *dedup.Guard {
 	g, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
 	return g

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
 // openDeadLetters returns the message IDs that stuck lists, by business ID.
@@ -142,6 +144,28 @@ func TestADismissedKeyIsNoLongerMistakenForDead(t *testing.T) {
 	o.says("dismiss K-1 -y --reason r", 0)
 	o.says("get K-1 --timeout 0", 0, "next delivery: .* was dismissed")
 	o.says("mark-done --status dead -y --reason r", 0, "1 of 1 changed")
+}
+
+func TestOrdersWithAMaskedErrorAreMarkedAsDoneAndKeepTheirAmounts(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	sv := &service{key: key.JSON("no"), fingerprint: key.JSON("sum"), failure: `taken:"ann@example.com"`}
+	sv.start(t, s)
+	send := func(sum string) { s.produce(t, "K", "--count", "5", "--body", `{"no":"{key}","sum":`+sum+`}`) }
+	send("1")
+	s.awaitDeadLetters(t, 5)
+	o := s.withoutFile(t)
+	if out := o.says("stuck", 1, "5 dead: error: taken:#"); strings.Contains(out, "ann@") {
+		t.Errorf("got the customer's address in\n%s", out)
+	}
+	o.says(`dismiss --status dead --error taken:\"ann@example.com\" -y --reason r`, 1, `--error '\*taken:#\*'`)
+	o.says("dismiss --status dead --error *taken:#* --reason r", 2, "two causes can look alike", "nothing was changed")
+	o.says("mark-done K-1 -y --reason r", 0, "1 of 1 changed")
+	o.says("mark-done --status dead --error *taken:#* -y --reason r", 0, "two causes can look alike", "4 of 4 changed")
+	send("1")
+	send("2")
+	o.awaits("stats -o json", `"skipped":5`, `"dead":10`)
+	o.awaits("stuck", "open dead letters: 5", "5 dead: conflict")
 }
 
 func TestAReplayKeepsTheOrderOfAnOrderedConsumer(t *testing.T) {

@@ -3,6 +3,7 @@
 package dedupctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,7 +30,8 @@ import (
 // service is a consumer whose settings are Go code, as in the README. Its handler rejects orders until it is repaired.
 type service struct {
 	key, fingerprint *key.Extractor
-	ordered          bool // the orderly listener, or Kafka's OrderPartition
+	failure          string // the handler's error; "" means "rejected"
+	ordered          bool   // the orderly listener, or Kafka's OrderPartition
 
 	repaired atomic.Bool
 	log      buffer
@@ -47,7 +49,7 @@ func orderNumber(m *key.Message) (string, error) {
 
 func (sv *service) handle(ctx context.Context) error {
 	if !sv.repaired.Load() {
-		return dedup.Permanent(errors.New("rejected"))
+		return dedup.Permanent(errors.New(cmp.Or(sv.failure, "rejected")))
 	}
 	running, _ := dedup.FromContext(ctx)
 	sv.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -73,4 +74,17 @@ func reads(s status.Settings, key store.Key, topics []string) bool {
 		}
 	}
 	return false
+}
+
+// ChangedFingerprint reports whether the consumers have had different fingerprint settings for a key's topic since the
+// given time.
+func (k *Known) ChangedFingerprint(key store.Key, since time.Time) bool {
+	stoppedBefore := func(v status.Version) bool { return v.Idle() > time.Since(since) }
+	expressions := map[string]bool{}
+	for _, v := range slices.Concat(k.current, slices.DeleteFunc(slices.Clone(k.earlier), stoppedBefore)) {
+		if topic := v.Topic(key.Topic); topic != nil && v.Application == key.Application {
+			expressions[topic["fingerprint"]] = true
+		}
+	}
+	return len(expressions) > 1
 }
