@@ -245,8 +245,10 @@ func TestThePagesExplainMaskedValues(t *testing.T) {
 	for i, text := range []string{"entry # exists", "entry # exists", "declined", "declined"} {
 		k := order(fmt.Sprint("A", i))
 		s.add(t, store.StatusDead, k)
-		s.put(t, store.Metadata{Group: status.KeyGroup(k), Name: status.MetaError, Text: "error\n" + text, Retention: time.Hour})
-		if err := status.SaveDeadLetters(t.Context(), s, status.Failure{Key: k, Error: "error", ErrorText: text}); err != nil {
+		saved := status.JoinError("error", text)
+		s.put(t, store.Metadata{Group: status.KeyGroup(k), Name: status.MetaError, Text: saved, Retention: time.Hour})
+		letter := status.Failure{Key: k, Error: "error", ErrorText: text}
+		if err := status.SaveDeadLetters(t.Context(), s, letter); err != nil {
 			t.Fatal(err)
 		}
 	}

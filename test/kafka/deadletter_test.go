@@ -340,7 +340,9 @@ func TestTheErrorHeaderIsNotMasked(t *testing.T) {
 	const text = "Duplicate entry 'ann@example.com' for key 'mail'"
 	onEach(t, 1, func(r *fixture) {
 		r.send("a")
-		r.start(kafkalistener.Options{}, func(context.Context, *kgo.Record) error { return dedup.Permanent(errors.New(text)) })
+		r.start(kafkalistener.Options{}, func(context.Context, *kgo.Record) error {
+			return dedup.Permanent(errors.New(text))
+		})
 		if got := (kafkalistener.Record{Record: r.read(r.group+"-dead", 1)[0]}).GetProperty("dedup-error"); got != text {
 			r.Errorf("got the header %q, want %q", got, text)
 		}
