@@ -236,6 +236,18 @@ func TestMarkDoneTakesTheFingerprintOfTheFailedMessage(t *testing.T) {
 	}
 }
 
+func TestALongPanicIsMaskedBeforeItIsCut(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1")}, func(context.Context) error {
+			panic("'" + strings.Repeat("a", 190) + "' ann.lee@example.com")
+		})
+		time.Sleep(2 * time.Second)
+		if got, want := s.entry().ErrorText, "dedup: handler panicked: # #"; got != want {
+			s.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestTheLastChangeIsShownForADayOrAsLongAsItsRecord(t *testing.T) {
 	for name, c := range map[string]struct{ record, change, want time.Duration }{
 		"both records are short":   {time.Hour, time.Hour, day},
