@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the version matrix: the tests that depend on a server or a driver, with versions other than those in test.sh.
 # The entry grpc-5.5.0 has the tests of the gRPC listener, which need RocketMQ's proxy and its SDK.
+# The entries grpc-local-5.5.0 and grpc-local-5.3.3 run them with the proxy inside a single broker (local mode).
 # The entries galera-4, group-replication-8.4 and oceanbase-1.4.0 run test/clusters, one engine at a time.
 # An entry that cannot be downloaded or isolated is "not run", and the others continue. Any other error is a failure.
 # The last lines show each entry's verdict, and bin/matrix-results holds the output of "go test -json".
@@ -24,7 +25,7 @@ if [[ ${1:-} = -* && $* != -write ]]; then
 fi
 
 entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
-  redis-7.2.4 grpc-5.5.0 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
+  redis-7.2.4 grpc-5.5.0 grpc-local-5.5.0 grpc-local-5.3.3 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
 

@@ -147,7 +147,7 @@ members() {
 prerequisite() {
   case $1 in
     broker*) echo "namesrv$(cluster_of "$1")" ;;
-    proxy5) echo broker5 ;;
+    proxy5) if [ "$proxy_mode" = local ]; then echo namesrv5; else echo broker5; fi ;;
     pgbouncer) echo postgres ;;
   esac
 }
@@ -157,11 +157,12 @@ start() { "start_${1%[0-9]}" "$2"; }
 works() { "works_${1%[0-9]}" "$1"; }
 
 # reset_if_stopped SERVICE deletes the data of a service with several processes if none of them is running,
-# so that the service starts from scratch.
+# so that the service starts from scratch. A proxy, which may hold a broker's data, is reset with its name server.
 reset_if_stopped() {
   local member
   case $1 in
     cluster | sentinel | broker4 | broker5 | galera | group | oceanbase) ! any_alive "$1" || return 0 ;;
+    namesrv5) ! any_alive namesrv5 proxy5 || return 0; set -- proxy5 ;;
     *) return 0 ;;
   esac
   for member in $(members "$1"); do rm -rf "${data:?}/$member"; done
@@ -480,6 +481,7 @@ version_of() {
   case $1 in
     redis) redis-server --version | sed -E 's/ server v=([0-9.]+).*/ \1/' ;;
     broker*) lib_of "$1" | sed 's/.*-/RocketMQ /' ;;
+    proxy5) [ "$proxy_mode" != local ] || echo "RocketMQ ${managed_lib##*-} in local mode" ;;
     kafka) echo "Kafka ${kafka_lib##*-}" ;;
     mariadb) echo "MariaDB $(sql_version "$mariadb_port" | cut -d - -f 1)" ;;
     postgres) echo "PostgreSQL $(postgres_version "$postgres_port")" ;;

@@ -19,6 +19,7 @@
 #     long rocketmq-4       the listener and dedupctl on RocketMQ 4.9
 #     long proxy            the same through RocketMQ 5's proxy
 #     long grpc             the gRPC listener, with restarts of the proxy and a broker
+#     long grpc-local       the same with the proxy inside the broker, on RocketMQ 5.5 and 5.3
 #     long stalls [SEED...] the quick tier, while its processes freeze at random moments; see stall/main.go
 #
 # Packages and flags of "go test" may follow the tier:

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [engine, stores, chaos, transactions, kills, brokers, tool, mysql, clusters, versions, rocketmq-4, proxy, grpc, stalls]
+        part: [engine, stores, chaos, transactions, kills, brokers, tool, mysql, clusters, versions, rocketmq-4, proxy, grpc, grpc-local, stalls]
     runs-on: ubuntu-latest
     container:
       image: debian:12

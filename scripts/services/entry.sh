@@ -5,7 +5,7 @@
 
 # select_entry ENTRY replaces the usual services with the entry's, which get their own folder and ports.
 select_entry() {
-  local products='mariadb|mysql|group-replication|oceanbase|redis|valkey|rocketmq|proxy|grpc'
+  local products='mariadb|mysql|group-replication|oceanbase|redis|valkey|rocketmq|proxy|grpc|grpc-local'
   [[ $1 =~ ^(($products)-[0-9]+\.|postgres-|galera-)[0-9]+(\.[0-9]+)*$ ]] ||
     die "invalid entry '$1'; must be one of $products|postgres|galera with a version, such as mysql-8.4"
   data=$downloads/matrix/$1
@@ -20,6 +20,7 @@ select_entry() {
     redis-* | valkey-*) services=(redis cluster sentinel) ;;
     rocketmq-4.*) services=(namesrv4 broker4) managed_lib=$downloads/$1 ;;
     rocketmq-*) services=(namesrv5 broker5) managed_lib=$downloads/$1 ;;
+    grpc-local-*) services=(namesrv5 proxy5) managed_lib=$downloads/proxy-${1##*-} proxy_mode=local ;;
     proxy-* | grpc-*) services=(namesrv5 broker5 proxy5) managed_lib=$downloads/proxy-${1#*-} ;;
   esac
 }

@@ -10,6 +10,7 @@
 open_lib=$downloads/rocketmq-5.3.3
 managed_lib=$downloads/rocketmq-5.5.0 # of the clusters with access control
 loopback=$downloads/loopback.so
+proxy_mode=cluster # In local mode, the process proxy5 also runs broker-a, and cluster 5 has no other broker.
 
 # cluster_of NAME prints 4 or 5 for a service or a member of those clusters, and nothing for the open one.
 cluster_of() { echo "${1//[^45]/}"; }
@@ -75,13 +76,13 @@ start_namesrv() {
   launch_java "$1" 128m org.apache.rocketmq.namesrv.NamesrvStartup -c "$file"
 }
 
-# start_broker MEMBER joins several files of settings. Of two lines for one setting, the later one counts.
-start_broker() {
-  local file=$data/$1/broker.conf cluster name=broker-a port heap=512m parts=(broker.conf)
+# configure_broker MEMBER joins several files of settings. Of two lines for one setting, the later one counts.
+configure_broker() {
+  local cluster name=broker-a port parts=(broker.conf)
   cluster=$(cluster_of "$1")
   port=$(ports "broker$cluster" | sed -n 1p)
   if [ -n "$cluster" ]; then
-    heap=256m parts+=(broker-managed.conf "broker$cluster.conf")
+    parts+=(broker-managed.conf "broker$cluster.conf")
     mkdir -p "$data/$1/conf"
     cp "$conf/tools.yml" "$data/$1/conf"
   fi
@@ -90,16 +91,26 @@ start_broker() {
   {
     (cd "$conf" && cat "${parts[@]}")
     printf 'brokerName=%s\nlistenPort=%s\nnamesrvAddr=%s\n' "$name" "$port" "$(addresses "namesrv$cluster")"
-  } >"$file"
-  launch_java "$1" "$heap" org.apache.rocketmq.broker.BrokerStartup -c "$file"
+  } >"$data/$1/broker.conf"
 }
 
-# start_proxy uses cluster mode, because in local mode the proxy does not serve offsets to remoting clients. Its
-# caches last one second, so that it soon sees the topics and accounts that a test creates.
+start_broker() {
+  local heap=512m
+  [ -z "$(cluster_of "$1")" ] || heap=256m
+  configure_broker "$1"
+  launch_java "$1" $heap org.apache.rocketmq.broker.BrokerStartup -c "$data/$1/broker.conf"
+}
+
+# start_proxy serves offsets to remoting clients only in cluster mode. The proxy's caches last one second, so that it
+# soon sees the topics and accounts that a test creates.
 start_proxy() {
-  local file=$data/$1/proxy.json
+  local file=$data/$1/proxy.json heap=256m flags=(-pm "$proxy_mode" -n "$(addresses namesrv5)")
   sed "s/REMOTING_PORT/$proxy5_port/; s/GRPC_PORT/$((proxy5_port + 1))/" "$conf/proxy.json" >"$file"
-  launch_java "$1" 256m org.apache.rocketmq.proxy.ProxyStartup -pm cluster -pc "$file" -n "$(addresses namesrv5)"
+  if [ "$proxy_mode" = local ]; then
+    configure_broker "$1"
+    heap=512m flags+=(-bc "$data/$1/broker.conf")
+  fi
+  launch_java "$1" $heap org.apache.rocketmq.proxy.ProxyStartup -pc "$file" "${flags[@]}"
 }
 
 bytes() { printf '\\x%02x' $(($1 >> 24 & 255)) $(($1 >> 16 & 255)) $(($1 >> 8 & 255)) $(($1 & 255)); }

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # test.sh, phases.sh and full.sh set what is not set here
 # The long tier of test.sh, which reads this file. Each part takes at most 45 minutes on two cores.
 
-long_parts='engine stores chaos transactions kills brokers tool mysql clusters versions rocketmq-4 proxy grpc stalls'
+long_parts='engine stores chaos transactions kills brokers tool mysql clusters versions rocketmq-4 proxy grpc'
+long_parts+=' grpc-local stalls'
 
 # The first seven parts run the long forms of the tests. A package belongs to the first part whose pattern it matches.
 part_of_package() {
@@ -24,6 +25,7 @@ entries_of_part() {
     rocketmq-4) echo rocketmq-4.9.5 ;;
     proxy) echo proxy-5.5.0 ;;
     grpc) echo grpc-5.5.0 ;;
+    grpc-local) echo grpc-local-5.5.0 grpc-local-5.3.3 ;;
   esac
 }
 
