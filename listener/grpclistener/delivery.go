@@ -264,7 +264,7 @@ func (d *delivery) hide(duration time.Duration, uncounted bool) error {
 	if err := d.session.check(response.GetStatus(), err); err != nil {
 		return err
 	}
-	d.handle = response.GetReceiptHandle()
+	d.handle = repairHandle(response.GetReceiptHandle())
 	d.expires = time.Now().Add(duration)
 	return nil
 }

@@ -202,7 +202,11 @@ func healthyGroup(o *onCall) {
 	o.SendOrders("paid", 1)
 	o.Await("the duplicate", func() bool { return o.d.latest.Stats().Duplicates > 0 })
 	o.d.AwaitCommit()
-	for _, server := range []string{o.d.NameServer, o.d.Endpoint} {
+	servers := []string{o.d.NameServer}
+	if !o.d.inLocalMode() { // In local mode, the proxy sends remoting clients to its gRPC port.
+		servers = append(servers, o.d.Endpoint)
+	}
+	for _, server := range servers {
 		o.flags = strings.Replace(o.flags, o.d.NameServer, server, 1)
 		o.says("get paid-0", 0, `status: +done`, `MESSAGE ID`)
 		var want firstchecks.Want
@@ -327,6 +331,7 @@ func (o *onCall) sendInTransaction(name string) {
 }
 
 func replayHasAllAttempts(o *onCall) {
+	o.d.requireFreeReturns()
 	o.Consume()
 	o.SendOrders("failing", 1)
 	o.awaitDeadLetters(1, 1)
@@ -356,7 +361,11 @@ func rejectedReplays(o *onCall) {
 	}
 	direct := o.flags
 	o.flags = strings.Replace(direct, o.d.NameServer, o.d.Endpoint, 1)
-	rejects("a proxy cannot replay .* use the address of a name server")
+	if o.d.inLocalMode() {
+		rejects("could not be searched") // The proxy sends remoting clients to its gRPC port.
+	} else {
+		rejects("a proxy cannot replay .* use the address of a name server")
+	}
 	o.flags = direct
 
 	allowed := o.account
@@ -376,18 +385,10 @@ func rejectedReplays(o *onCall) {
 
 // deadLetterOfTheProxy has a message use up its deliveries before any consumer sees it, as crashes do.
 func deadLetterOfTheProxy(o *onCall) {
-	const pop = 200050
 	o.fixed.Store(true)
 	o.SendOrders("crashed", 1)
-	for range 2 {
-		o.Await("a delivery", func() bool {
-			resp, err := o.d.Try(o.d.Masters[o.d.Broker], pop, rmqcluster.Fields{
-				"consumerGroup": o.d.Group, "topic": o.d.Group, "queueId": "-1", "maxMsgNums": "1", "invisibleTime": "1000",
-				"pollTime": "1000", "bornTime": strconv.FormatInt(time.Now().UnixMilli(), 10), "initMode": "0",
-			}, "")
-			return err == nil && len(resp.Body) > 0
-		})
-	}
+	o.d.abandon(1)
+	o.d.abandon(1)
 	o.Consume()
 	o.awaitDeadLetters(1, 0)
 	o.says("stuck", 1, "open dead letters: 1\n", "crashed-0", "not listed by a consumer")

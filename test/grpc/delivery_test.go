@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/rmqcluster"
 )
 
 const (
@@ -82,6 +84,7 @@ func TestAFrozenBrokerBlocksNoOther(t *testing.T) {
 	t.Parallel()
 	const parallel = 4
 	f, d := newFixture(t, 1)
+	d.requireSecondBroker()
 	r := d.useRelay()
 	d.change = func(o *grpclistener.Options) { o.Invisible = time.Hour } // The listener gives up no acknowledgement.
 	f.Options.Parallel = parallel
@@ -107,6 +110,7 @@ func TestATopicSpreadsToAnotherBroker(t *testing.T) {
 	tier.Require(t, tier.Long)
 	t.Parallel()
 	f, d := newFixture(t, 1)
+	d.requireSecondBroker()
 	f.Consume()
 	d.Broker = "broker-b"
 	f.Create(orders, 1)
@@ -200,6 +204,9 @@ func TestOnlyABusyKeySendsAMessageBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, d := newFixture(t, 2)
+			if !c.stays {
+				d.requireFreeReturns()
+			}
 			r := d.useRelay()
 			r.dropSuspend.Store(c.counted)
 			d.change = useShortInvisible
@@ -235,6 +242,7 @@ func wantNoDeadLetter(f *brokertest.Fixture) {
 func TestAStopInAnOutageCostsNoDelivery(t *testing.T) {
 	t.Parallel()
 	f, d := newFixture(t, 0)
+	d.requireFreeReturns()
 	r := d.useRelay()
 	f.Options.Policy.StoreWait = time.Second
 	end := beginOutage(f)
@@ -273,7 +281,9 @@ func TestAStopStartsNoHandlerAndCostsNoDelivery(t *testing.T) {
 	f, d := newFixture(t, 1)
 	ids := stopWithBacklog(f, d, 20)
 	f.AwaitRuns(0, ids[1:]...)
-	f.Handle = wantFirstDelivery(f)
+	if !d.countsReturns() {
+		f.Handle = wantFirstDelivery(f)
+	}
 	f.ExpireRecords() // The first order would run again if its acknowledgement were lost.
 	f.Consume()
 	f.AwaitRuns(1, ids...)
@@ -320,6 +330,68 @@ func TestASlowMessageAndTheOneBehindItAreDeliveredOnce(t *testing.T) {
 	f.AwaitRuns(1, ids...)
 	time.Sleep(pastInvisible) // An acknowledgement with the handle from before a renewal would have had no effect.
 	r.wantDeliveries(f, 2)
+}
+
+// TestRenewedMessagesOfOnePollAreEachSettled needs the repair of receipt handles if the proxy runs in local mode.
+func TestRenewedMessagesOfOnePollAreEachSettled(t *testing.T) {
+	t.Parallel()
+	const n = 4
+	for name, c := range map[string]struct {
+		result error
+		dead   bool
+	}{
+		"a success":           {},
+		"a failure":           {result: brokertest.ErrHandler},
+		"a permanent failure": {result: dedup.Permanent(brokertest.ErrHandler), dead: true},
+	} {
+		for source, retried := range map[string]bool{"the topic": false, "the retry topic": true} {
+			t.Run(name+" from "+source, func(t *testing.T) {
+				t.Parallel()
+				f, d := newFixture(t, 5)
+				d.setRetriesWithPause(5, 10*time.Minute)
+				r := d.useRelay()
+				d.change = useShortInvisible
+				released, release := context.WithCancel(f.Context())
+				defer release()
+				f.Handle = func(context.Context, brokertest.Message, int) error {
+					<-released.Done()
+					return c.result
+				}
+				d.Commit(0)
+				ids := f.SendOrders("order", n)
+				if retried {
+					d.abandon(n)
+					d.awaitRetries(n)
+				}
+				f.Consume()
+				f.AwaitRuns(1, ids...)
+				f.Await("two renewals of each", func() bool { return r.renewals.Load() >= 2*n })
+				release()
+				var want, got []string
+				if c.dead {
+					want = ids
+					f.Await("the dead letters", func() bool { return len(f.Read(brokertest.DeadLetters)) >= n })
+				}
+				time.Sleep(pastInvisible)
+				r.wantDeliveries(f, n)
+				for _, m := range f.Read(brokertest.DeadLetters) {
+					got = append(got, m.Headers[brokertest.IDHeader])
+				}
+				if slices.Sort(got); !slices.Equal(got, want) {
+					t.Errorf("got the dead letters %q, want %q", got, want)
+				}
+			})
+		}
+	}
+}
+
+// awaitRetries waits until the broker has put n orders into the retry topic.
+func (d *driver) awaitRetries(n int) {
+	d.Await("the retries", func() bool {
+		resp, err := d.Try(d.Masters[d.Broker], rmqcluster.MaxOffset,
+			rmqcluster.Fields{"topic": d.retryTopicOf(d.Group), "queueId": "0"}, "")
+		return err == nil && resp.ExtFields["offset"] == fmt.Sprint(n)
+	})
 }
 
 func TestAHandlerThatIgnoresItsContextLosesItsMessage(t *testing.T) {

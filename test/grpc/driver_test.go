@@ -3,6 +3,7 @@
 package grpc
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"log/slog"
@@ -130,6 +131,42 @@ func (d *driver) onEachBroker(do func()) {
 		do()
 	}
 	d.Broker = chosen
+}
+
+// inLocalMode reports whether the proxy runs inside the broker. Only then does the cluster have a single broker.
+func (d *driver) inLocalMode() bool { return len(d.Masters) == 1 }
+
+func (d *driver) requireSecondBroker() {
+	if d.inLocalMode() {
+		d.Skip("SKIPPED: this test needs two brokers behind a proxy in cluster mode")
+	}
+}
+
+// countsReturns reports whether the broker is RocketMQ 5.3, which ignores the field suspend and counts every delivery.
+func (d *driver) countsReturns() bool {
+	const runtimeInfo = 28
+	return bytes.Contains(d.Ask(d.Masters[d.Broker], runtimeInfo, nil, "").Body, []byte(`"V5_3_`))
+}
+
+func (d *driver) requireFreeReturns() {
+	if d.countsReturns() {
+		d.Skip("SKIPPED: RocketMQ 5.3 counts every delivery")
+	}
+}
+
+// abandon receives n orders and never settles them, as a consumer that crashes would.
+func (d *driver) abandon(n int) {
+	const pop = 200050
+	d.Await("the deliveries", func() bool {
+		resp, err := d.Try(d.Masters[d.Broker], pop, rmqcluster.Fields{
+			"consumerGroup": d.Group, "topic": d.Group, "queueId": "-1", "maxMsgNums": strconv.Itoa(n), "initMode": "0",
+			"invisibleTime": "1000", "pollTime": "1000", "bornTime": strconv.FormatInt(time.Now().UnixMilli(), 10),
+		}, "")
+		if err == nil {
+			n -= len(primitive.DecodeMessage(resp.Body))
+		}
+		return n == 0
+	})
 }
 
 func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {

@@ -27,6 +27,7 @@ type relay struct {
 	server     *grpc.Server
 	upstream   *grpc.ClientConn
 	deliveries atomic.Int64 // how many messages the proxy has delivered
+	renewals   atomic.Int64 // how often consumers have asked to change an invisible time
 
 	holdMessages sync.RWMutex // while a test has locked it, messages wait in the relay
 	holdAcksToB  sync.RWMutex // likewise for the acknowledgements to broker-b
@@ -62,6 +63,9 @@ func (r *relay) forward(_ any, client grpc.ServerStream) error {
 			return client.SendMsg(&pb.AckMessageResponse{Status: rejection})
 		}
 		r.acks.Add(1)
+	}
+	if path.Base(method) == "ChangeInvisibleDuration" {
+		r.renewals.Add(1)
 	}
 	headers, _ := metadata.FromIncomingContext(client.Context())
 	ctx := metadata.NewOutgoingContext(client.Context(), headers)

@@ -247,7 +247,9 @@ func TestAStopCancelsHandlersAfterDrainTimeout(t *testing.T) {
 	ids := f.SendOrders("slow", 1)
 	f.Await("the run", started.Load)
 	pushtest.WantError(t, c.Stop(), "(1 left)")
-	f.Handle = wantFirstDelivery(f)
+	if !d.countsReturns() {
+		f.Handle = wantFirstDelivery(f)
+	}
 	f.Consume()
 	f.AwaitRuns(1, ids...)
 }

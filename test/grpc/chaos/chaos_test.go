@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,8 +31,6 @@ const (
 	// mostHeld is more messages than two consumers of two brokers can have in memory.
 	mostHeld = 10 * parallel
 )
-
-var brokers = []string{"broker-a", "broker-b"}
 
 func TestChaosWithRedisLosesNothingAndRepeatsLittle(t *testing.T) {
 	requireOwnCluster(t)
@@ -73,10 +73,11 @@ func requireOwnCluster(t *testing.T) {
 	}
 }
 
-// fleet is a topic on two brokers, a store and consumer processes.
+// fleet is a topic on every broker, a store and consumer processes.
 type fleet struct {
 	*rmqcluster.Cluster
 	history
+	brokers   []string
 	process   process
 	store     *testserver.Proxy
 	consumers [2]*exec.Cmd
@@ -94,12 +95,13 @@ func newFleet(t *testing.T, storeAddress string, transact bool) *fleet {
 	f.Cluster = rmqcluster.New(t, rmqcluster.Options{
 		NameServer: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5"), Endpoint: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
 	})
+	f.brokers = slices.Sorted(maps.Keys(f.Masters))
 	account := f.Account("consumer", "*", "*")
 	f.process = process{Name: f.Group, Store: f.store.Addr(), Transact: transact, Server: grpclistener.Server{
 		Endpoint:  testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_GRPC"),
 		AccessKey: account.AccessKey, SecretKey: account.SecretKey, NoTLS: true,
 	}}
-	for _, f.Broker = range brokers {
+	for _, f.Broker = range f.brokers {
 		f.Create(brokertest.Orders, queues)
 		for queue := range queues {
 			f.CommitQueue(queue, 0) // Otherwise the group would skip the messages that were sent before its start.
@@ -144,10 +146,14 @@ func (f *fleet) run() {
 			afterProxy = f.restart("proxy5")
 		}
 	}
-	afterBroker := f.restart("broker5-a")
+	broker := "broker5-a"
+	if strings.HasPrefix(os.Getenv("DEDUP_SERVICES_ENTRY"), "grpc-local-") {
+		broker = "proxy5" // The two share a process.
+	}
+	afterBroker := f.restart(broker)
 	f.awaitEnd()
 	dead := 0
-	for _, f.Broker = range brokers {
+	for _, f.Broker = range f.brokers {
 		dead += len(f.Pull(brokertest.DeadLetters))
 	}
 	lost := orders - len(f.done)
@@ -181,8 +187,8 @@ func (f *fleet) sendBacklog() {
 // send spreads messages over the brokers and their queues. Each has its order as its key and body.
 func (f *fleet) send(orders ...string) {
 	for _, order := range orders {
-		f.Broker = brokers[f.messages%len(brokers)]
-		f.SendRaw(f.Group, f.messages/len(brokers)%queues, 0, []byte(order), rmqcluster.Fields{"KEYS": order})
+		f.Broker = f.brokers[f.messages%len(f.brokers)]
+		f.SendRaw(f.Group, f.messages/len(f.brokers)%queues, 0, []byte(order), rmqcluster.Fields{"KEYS": order})
 		f.messages++
 	}
 }
