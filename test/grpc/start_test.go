@@ -234,7 +234,7 @@ func TestNoGoroutineIsLeft(t *testing.T) {
 
 func TestAStopCancelsHandlersAfterDrainTimeout(t *testing.T) {
 	t.Parallel()
-	f, d := newFixture(t, 1)
+	f, d := newFixture(t, 2) // The open poll may get the message again, and RocketMQ 5.3 counts both returns.
 	d.change = func(o *grpclistener.Options) { o.DrainTimeout = time.Second }
 	var started atomic.Bool
 	c, err := d.Start(f.Store, f.Options, func(ctx context.Context, _ brokertest.Message) error {
