@@ -122,7 +122,7 @@ func Shutdown(c interface{ Shutdown() error }) {
 	}
 }
 
-// Leave calls the client's own Shutdown once no heartbeat is outstanding. Use it if the test needs the group afterwards.
+// Leave calls the client's own Shutdown once no heartbeat is outstanding. Use it if the test still needs the group.
 // A heartbeat that overlaps with Shutdown makes the consumer a member again, which then keeps its share of the queues
 // for two minutes (TestClientDoesNotWaitForAHeartbeatInShutdown).
 func Leave(c rocketmq.PushConsumer) error {
