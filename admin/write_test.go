@@ -236,16 +236,22 @@ func TestMarkDoneTakesTheFingerprintOfTheFailedMessage(t *testing.T) {
 	}
 }
 
-func TestALongPanicIsMaskedBeforeItIsCut(t *testing.T) {
-	inShop(t, func(s *shop) {
-		s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1")}, func(context.Context) error {
-			panic("'" + strings.Repeat("a", 190) + "' ann.lee@example.com")
+// Printing a map that contains itself would end the process.
+func TestTheSavedTextOfAPanicIsMaskedAndHasNoMap(t *testing.T) {
+	cyclic := map[string]any{}
+	cyclic["parent"] = cyclic
+	for want, value := range map[string]any{
+		"dedup: handler panicked: no account for #":                            "no account for ann@example.com",
+		"dedup: handler panicked with a value of type map[string]interface {}": cyclic,
+	} {
+		inShop(t, func(s *shop) {
+			s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1")}, func(context.Context) error { panic(value) })
+			time.Sleep(2 * time.Second)
+			if got := s.entry().ErrorText; got != want {
+				s.Errorf("got %q, want %q", got, want)
+			}
 		})
-		time.Sleep(2 * time.Second)
-		if got, want := s.entry().ErrorText, "dedup: handler panicked: # #"; got != want {
-			s.Errorf("got %q, want %q", got, want)
-		}
-	})
+	}
 }
 
 func TestTheLastChangeIsShownForADayOrAsLongAsItsRecord(t *testing.T) {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -138,11 +136,7 @@ func (t *Tracker) errorText(err error) string {
 	if t.options.Guard.NoErrorText || err == nil {
 		return ""
 	}
-	text := fmt.Sprint(err)
-	if p, ok := backport.AsType[*dedup.PanicError](err); ok { // Its text is cut already, and half a value is not masked.
-		text = strings.Replace(text, errortext.Of(p.Value), errortext.Line(p.Value), 1)
-	}
-	return errortext.Masked(text)
+	return errortext.Masked(err)
 }
 
 // countsOf returns what a delivery adds to the counters that dedupctl shows.
