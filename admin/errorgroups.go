@@ -237,12 +237,10 @@ type variation struct {
 	firstKeys map[string]string // for each value, the business key with which it first appeared
 	repeats   int               // how often a value recurred with a different business key, or with none
 	hasOthers bool              // some value is not the business key of its message
-	hasMasked bool              // some text has a placeholder here, so its selector would also match the other texts
 }
 
 func (v *variation) add(value, businessKey string) {
-	if value == placeholder {
-		v.hasMasked = true
+	if value == placeholder { // A masked value may or may not repeat.
 		return
 	}
 	v.hasOthers = v.hasOthers || value != businessKey
@@ -259,5 +257,5 @@ func (v *variation) add(value, businessKey string) {
 // may be the codes of different errors, which must not be dismissed together.
 func (v *variation) identifiesMessage() bool {
 	distinct := len(v.firstKeys)
-	return !v.hasOthers || ((distinct > maxGroupsOfClass || v.hasMasked) && v.repeats <= distinct/10)
+	return !v.hasOthers || (distinct > maxGroupsOfClass && v.repeats <= distinct/10)
 }

@@ -85,7 +85,8 @@ func TestAFewDeadLettersAreNotGroupedByAGuess(t *testing.T) {
 		"declined: 51|declined: 91":           {"error: declined: 51", "error: declined: 91"},
 		"code=100001|code=900503|code=100001": {"error: code=100001", "error: code=900503"},
 		"A0 is late|A1 is late":               {"error: # is late"},
-		"no #|no 13800138000|no #|no a@b.cn":  {"error: no #"}, // Older versions did not mask.
+		"no #|no A1|no #":                     {"error: no #"},
+		"said #|said 402|said 503":            {"error: said 402", "error: said 503", ""},
 		"a|b|c|d|e|f|g":                       {""},
 	} {
 		var deadLetters admin.DeadLetters

@@ -49,8 +49,8 @@ func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []admin.Ent
 	return chosen, err
 }
 
-// MaskedFilter returns a filter that finds the saved form of the error in the form, or "" if that has no value to mask.
-func (v *view) MaskedFilter() string { return masking.Suggestion(v.Form.Get("error")) }
+// FilterHasValue reports whether the error in the form has a value that saved errors lack.
+func (v *view) FilterHasValue() bool { return masking.HasValue(v.Form.Get("error")) }
 
 // CanReplay reports whether a replay of a dead letter can work. A conflict would only happen again.
 func (v *view) CanReplay(letter admin.Entry) bool {

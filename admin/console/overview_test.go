@@ -252,13 +252,13 @@ func TestThePagesExplainMaskedValues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	notice := regexp.MustCompile(`look alike|看起来一样|\*entry # exists\*`)
+	notice := regexp.MustCompile(`look alike|看起来一样|contains a value`)
 	for address, want := range map[string]string{
 		"/change?action=dismiss&message=all&error=*exists": "look alike",
 		"/change?action=mark-done&error=*exists&lang=zh":   "看起来一样",
 		"/change?action=mark-done&error=*declined":         "",
-		"/letters?error=entry+'Ann'+exists":                "*entry # exists*",
-		"/keys?error=entry+'Ann'+exists":                   "*entry # exists*",
+		"/letters?error=entry+'Ann'+exists":                "contains a value",
+		"/keys?error=entry+'Ann'+exists":                   "contains a value",
 		"/letters?error=entry+%23+exists":                  "",
 	} {
 		path, query, _ := strings.Cut(address, "?")

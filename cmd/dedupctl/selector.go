@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -53,9 +52,9 @@ func (ks *keySelector) takeID(op *operator, args []string) ([]string, error) {
 
 // warnOfMasking explains why an --error that was copied from the log misses the saved errors.
 func (ks *keySelector) warnOfMasking(op *operator) {
-	if masked := masking.Suggestion(ks.Error); masked != "" {
-		op.warn(fmt.Errorf("--error contains a value, but saved errors have # instead: pass an ID to select one order, "+
-			"or --error %s to select this error with any value", printable.ShellWord(masked)))
+	if masking.HasValue(ks.Error) {
+		op.warn(errors.New("--error contains a value, but saved errors have # instead: copy the error from stuck, " +
+			"or pass an ID to select one order"))
 	}
 }
 

@@ -158,7 +158,7 @@ func TestOrdersWithAMaskedErrorAreMarkedAsDoneAndKeepTheirAmounts(t *testing.T) 
 	if out := o.says("stuck", 1, "5 dead: error: taken:#"); strings.Contains(out, "ann@") {
 		t.Errorf("got the customer's address in\n%s", out)
 	}
-	o.says(`dismiss --status dead --error taken:\"ann@example.com\" -y --reason r`, 1, `--error '\*taken:#\*'`)
+	o.says(`dismiss --status dead --error taken:\"ann@example.com\" -y --reason r`, 1, "copy the error from stuck")
 	o.says("dismiss --status dead --error *taken:#* --reason r", 2, "two causes can look alike", "nothing was changed")
 	o.says("mark-done K-1 -y --reason r", 0, "1 of 1 changed")
 	o.says("mark-done --status dead --error *taken:#* -y --reason r", 0, "two causes can look alike", "4 of 4 changed")

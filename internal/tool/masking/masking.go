@@ -23,13 +23,6 @@ func Warning(action admin.Action, entries []admin.Entry) string {
 	return ""
 }
 
-// Suggestion returns a value for [admin.Selection].Error that matches the saved form of a text from the log. It returns
-// "" if nothing in the text is masked. Tools only suggest it, because it also selects the errors with other values.
-func Suggestion(text string) string {
-	text = strings.ReplaceAll(text, `\"`, `"`) // The log escapes quotes.
-	masked := errortext.Masked(text)
-	if masked == errortext.Of(text) {
-		return ""
-	}
-	return "*" + strings.Trim(masked, "*") + "*"
-}
+// HasValue reports whether a text has a value that saved errors lack, as a text from the log may. Tools do not select
+// by its masked form, because that also matches the errors of other customers.
+func HasValue(text string) bool { return errortext.Masked(text) != errortext.Of(text) }
