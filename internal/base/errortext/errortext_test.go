@@ -110,6 +110,13 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 		"Failing row contains (1, Ann":                     "Failing row contains (#",
 		`402 {"code":"no_funds","to":["Ann"], "n": "Lee"}`: `402 {"code":"no_funds","to":[#], "n": #}`,
 
+		`order {ID:7}: customer "alice": declined`:         `order {ID:7}: customer #: declined`,
+		`{"decline_code":"stolen_card", "respCode": "51"}`: same,
+
+		"N'alice', _binary'alice' or _utf8mb4'alice'":      "N#, _binary# or _utf8mb4#",
+		`"cart_13800138000:42" or receipt.13800138000.pdf`: "# or #",
+		"ann@例子.中国 or 张三@例子.cn":                            "# or #",
+
 		"ask o'lee+x@example.com, 用户ann@163.com或 张三@qq.com": "ask #, 用户#或 #",
 		"to=ann%40example.com failed":                       "to=# failed",
 		"1234567, 12345678, A-20270105-1 and 1101011990X.":  "1234567, #, # and #.",

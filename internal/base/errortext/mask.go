@@ -23,7 +23,8 @@ const (
 )
 
 var (
-	firstWord     = regexp.MustCompile(`^(?:` + word + `|\p{Lo}+(?:@` + word + `)?)`)
+	firstWord     = regexp.MustCompile(`^(?:` + word + `|\p{Lo}+)(?:@\p{Lo}+(?:\.\pL+)+|@` + word + `)?`)
+	stringPrefix  = regexp.MustCompile(`^(?:[bNXx]|binary|utf8\w*)'`)                // in SQL and Python
 	groupedNumber = regexp.MustCompile(`^(?:\d{1,6}|\(\d{2,4}\))(?:[ -]\d{2,6})+\b`) // a card or phone number
 	emailAddress  = regexp.MustCompile(`(?:@|%40)[^@]*\pL`)
 
@@ -38,12 +39,14 @@ var (
 	// These precede the names in a foreign key, and the parts of a qualified name. A masked value leaves no quote behind.
 	nameList = regexp.MustCompile("(?i)(?:(?:foreign key|constraint fails|`) \\(|`, |[`\"']\\.)$")
 
-	code      = regexp.MustCompile(`^[\w.-]+$`)
-	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status)_?)?code|\berrno|\bstatus|` +
-		`错误码|状态码|返回码)` + afterLabel)
+	beforeJSONName = regexp.MustCompile(`[{,] ?$`)
 
-	quotedHost = regexp.MustCompile(`^(?:` + scheme + `[\w.:\[\]…-]*|` + ipv4 + `|[\w.-]*[a-z.][\w-]*:\d{2,5})$`)
-	plainHost  = regexp.MustCompile(`^(?:` + ipv4 + `|(?:[a-z\d-]+\.){2,}[a-z]+)$`)
+	code      = regexp.MustCompile(`^[\w.-]+$`)
+	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status|decline|reason|resp|` +
+		`response)_?)?code|\berrno|\bstatus|错误码|状态码|返回码)` + afterLabel)
+
+	quotedHost = regexp.MustCompile(`^(?:` + scheme + `[\w.:\[\]…-]*|` + ipv4 + `|[a-z\d.-]*[a-z.][a-z\d-]*:\d{2,5})$`)
+	plainHost  = regexp.MustCompile(`^(?:` + ipv4 + `|(?:[a-z][a-z\d-]*\.){2,}[a-z]+)$`)
 	symbol     = regexp.MustCompile(`^[[:punct:]]{0,2}$`) // such as the '<' of an unexpected HTML page
 
 	quotes = [][2]string{
@@ -85,8 +88,8 @@ func (m *masker) next() {
 		m.move(len(number), !isName(before, number))
 		return
 	}
-	if strings.HasPrefix(m.rest, "b'") { // Python's bytes would pass for a word with an apostrophe.
-		m.move(len("b"), false)
+	if prefix := stringPrefix.FindString(m.rest); prefix != "" { // It would pass for a word with an apostrophe.
+		m.move(len(prefix)-len("'"), false)
 		return
 	}
 	if w := firstWord.FindString(m.rest); w != "" {
@@ -133,7 +136,7 @@ func (m *masker) quotePair(before string) (opening, closing string) {
 
 func (m *masker) keepsQuoted(before, opening, value, after string) bool {
 	isMySQLIndex := opening == "'" && strings.HasSuffix(before, " for key ")
-	isJSONName := m.inJSON && strings.HasPrefix(after, ":") && !isLongNumber(value)
+	isJSONName := m.inJSON && beforeJSONName.MatchString(before) && strings.HasPrefix(after, ":") && !isLongNumber(value)
 	if identifier.MatchString(value) && (isMySQLIndex || isJSONName || nameList.MatchString(before)) {
 		return true
 	}
