@@ -20,7 +20,7 @@ func decodeBinary(header []byte, c *Command) error {
 	if len(header) < fixedSize {
 		return errTruncated
 	}
-	c.Code = int(binary.BigEndian.Uint16(header))
+	c.Code = int(int16(binary.BigEndian.Uint16(header)))
 	c.Version = int(binary.BigEndian.Uint16(header[3:]))
 	c.Opaque = int32(binary.BigEndian.Uint32(header[5:]))
 	c.Flag = int(int32(binary.BigEndian.Uint32(header[9:])))

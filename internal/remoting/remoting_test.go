@@ -74,6 +74,7 @@ func TestReadDecodesBinaryHeaders(t *testing.T) {
 		"a remark and a body": {
 			frame: binaryFrame(binaryStart+sized("没有 Topic")+sized(""), "{}"), code: 17, remark: "没有 Topic", body: "{}",
 		},
+		"a negative code": {frame: binaryFrame("\xfc\x12"+binaryStart[2:]+sized("")+sized(""), ""), code: -1006},
 		"an empty value and a long name": {
 			frame: binaryFields("\x00\x01a" + sized("") + "\x80\x00" + longName + sized("订单")),
 			code:  17, fields: map[string]string{"a": "", longName: "订单"},

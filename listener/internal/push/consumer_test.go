@@ -3,6 +3,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"testing"
@@ -74,8 +75,9 @@ func TestAGroupWithoutOffsetsIsRecognizedWithOtherNameServers(t *testing.T) {
 	started := store.Metadata{Group: `rocketmq group "app" "shop%billing" "shop%orders"`, Name: "started"}
 	sibling := store.Metadata{Group: `rocketmq group "app" "shop%mailing" "shop%orders"`, Name: "started"}
 	firstStart := func(application string) store.Metadata {
-		return store.Metadata{Group: `history "` + application + `" "orders"`, Name: "start"}
+		return store.Metadata{Group: `history "` + application + `" "orders"`, Name: "start", Text: `{"a/0":0}`}
 	}
+	onKafka := store.Metadata{Group: firstStart("shop%billing").Group, Name: "start", Text: `{"0":0}`}
 	period := store.Metadata{Group: firstStart("shop%billing").Group, Name: "digest"} // A failed start saves one, too.
 	waiting := fakeQueue{oldest: 2, end: 9}
 	for name, c := range map[string]struct {
@@ -88,6 +90,7 @@ func TestAGroupWithoutOffsetsIsRecognizedWithOtherNameServers(t *testing.T) {
 		"an earlier version has started":   {"shop%billing", firstStart("shop%billing"), waiting, true},
 		"it would skip nothing":            {"app", started, fakeQueue{oldest: 9, end: 9}, false},
 		"it has only saved its settings":   {"shop%billing", period, waiting, false},
+		"it has started on Kafka":          {"shop%billing", onKafka, waiting, false},
 		"it shares the application":        {"app", sibling, waiting, false},
 		"it shares an earlier first start": {"app", firstStart("app"), waiting, false},
 		"it has another application":       {"other", started, waiting, false},
@@ -96,7 +99,7 @@ func TestAGroupWithoutOffsetsIsRecognizedWithOtherNameServers(t *testing.T) {
 			withMember(t, func(t *testing.T, m *member) {
 				m.factory.Listener.Application = c.application
 				m.configure()
-				c.saved.Text = "{}"
+				c.saved.Text = cmp.Or(c.saved.Text, "true")
 				c.saved.Retention = time.Hour
 				must(t, m.records.PutMetadata(t.Context(), []store.Metadata{c.saved}))
 				m.setQueue(c.queue)

@@ -82,7 +82,7 @@ func TestALaterOldestTimeIsConfirmedWithTheFirstMessage(t *testing.T) {
 		"the broker returns a later one":   {pull: storedMessage(3, 200)},
 		"the queue is empty":               {pull: noMessage(remoting.PullNotFound, "0"), recreated: true},
 		"it is damaged":                    {pull: damaged, recreated: true},
-		"the pull gets no response":        {pull: remoting.Command{Code: hangUp}, fails: true},
+		"the pull gets no response":        {pull: remoting.Command{Code: hangUp}, search: found("0"), recreated: true},
 		"only a search shows it":           {pull: rejected, search: found("0"), recreated: true},
 		"only a search shows the deletion": {pull: rejected, search: found("3")},
 		"the search is rejected, too":      {pull: rejected, search: rejected, recreated: true},

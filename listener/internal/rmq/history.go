@@ -92,7 +92,7 @@ func (g GroupClient) hasStarted(ctx context.Context, topic string) (bool, error)
 	// Earlier versions saved only the application's first start. It identifies the group if they have the same name.
 	start := status.FirstStart(g.application, strings.TrimPrefix(topic, InNamespace(g.namespace, "")), nil)
 	texts, err = g.Health.LoadHistory(ctx, start.Group)
-	return texts[start.Name] != "", err
+	return strings.Contains(texts[start.Name], "/"), err // Kafka saves one too, but its names have no broker.
 }
 
 // Recreated reports whether a queue was deleted and recreated. seen is the store timestamp of the queue's oldest
@@ -126,7 +126,7 @@ func (g GroupClient) Recreated(
 func (g GroupClient) confirmRecreated(ctx context.Context, s QueueSet, id int, seen, oldest int64) (bool, error) {
 	// Read might pull as the listener's group, which changes the group's pull offset and can cancel an offset reset.
 	body, next, err := g.AsTool().pull(ctx, s, id, 0, 1, consumer.MessageSelector{})
-	if IsRejected(err) { // The account may lack permission for the tools' group, but it can look up an offset.
+	if err != nil { // The account may lack permission for the tools' group, or the message may be too large for the link.
 		next, err = g.offsetAt(ctx, s, id, oldest-1) // RocketMQ 4 finds any of the messages of one millisecond.
 	}
 	if unlessRejected(err) != nil {
