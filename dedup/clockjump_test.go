@@ -20,6 +20,7 @@ import (
 type jumpingStore struct {
 	*servers
 	noTime    bool          // claims do not return the time, as in the SQL stores
+	skew      time.Duration // how far the clock of claims is ahead of that of heartbeats
 	slowReply time.Duration // of granted claims and of renewals
 	renewErr  error
 
@@ -56,7 +57,7 @@ func (s *jumpingStore) Claim(_ context.Context, claims []store.Claim) {
 			s.leaseEnds = now.Add(c.Lease)
 			c.Result = store.ClaimResult{State: store.Claimed, Attempt: 1}
 		case c.Result.LeaseLeft == 0 && !s.noTime:
-			c.Result.Time = now
+			c.Result.Time = now.Add(s.skew)
 		}
 	})
 	if c.Result.State == store.Claimed {
@@ -175,4 +176,22 @@ func TestOnlyARecentForwardJumpDelaysATakeover(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A proxy can send the heartbeats to one server, and a key to another.
+func TestAClockThatStaysAheadDelaysOnlyOneTakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newJumpingStore(t)
+		s.skew = 3 * time.Second
+		g := s.watchingGuard(t)
+		for _, delay := range []time.Duration{5 * time.Second, 0, 0} {
+			time.Sleep(time.Minute)
+			s.on("", func(*server) { s.owner = store.NewOwner() }) // It has crashed.
+			start := time.Now()
+			want(t, g.Deliver(t.Context(), dedup.Delivery{Key: key("1")}, succeed), dedup.Ran, nil)
+			if took := time.Since(start); took != delay {
+				t.Errorf("took %v, want %v", took, delay)
+			}
+		}
+	})
 }

@@ -87,7 +87,7 @@ func (s *heartbeater) shards(ctx context.Context) ([]shard, error) {
 
 // heartbeat sends the heartbeat to one shard.
 func (s *heartbeater) heartbeat(ctx context.Context, at shard, p store.Heartbeat) ([]store.HeartbeatReply, error) {
-	b, err := s.sendHeartbeat(ctx, at, s.newHeartbeatCmds(ctx, at.tag, p))
+	b, err := s.sendHeartbeat(ctx, at, s.newHeartbeatCmds(ctx, at, p))
 	if err != nil {
 		s.client.CloseIdleConns(at.tag, err)
 		return nil, conn.StoreError("heartbeat to "+at.server, err)
@@ -105,7 +105,7 @@ func (s *heartbeater) sendHeartbeat(ctx context.Context, at shard, q heartbeatCm
 		return nil, err
 	}
 	for _, cmd := range cmds {
-		if conn.ErrorCode(cmd.Err()) != "ASK" || cmd.Name() == "eval" { // Another master has another clock.
+		if conn.ErrorCode(cmd.Err()) != "ASK" {
 			continue
 		}
 		if err := s.client.Send(ctx, cmd); err != nil { // The key has moved; the cluster client follows ASK.
@@ -125,14 +125,17 @@ type heartbeatCmds struct {
 	info     []*redis.StringCmd // empty with Options.NoInfo
 }
 
-func (s *heartbeater) newHeartbeatCmds(ctx context.Context, tag string, p store.Heartbeat) heartbeatCmds {
-	name := s.heartbeatPrefix(tag, p.Application)
+func (s *heartbeater) newHeartbeatCmds(ctx context.Context, at shard, p store.Heartbeat) heartbeatCmds {
+	name := s.heartbeatPrefix(at.tag, p.Application)
 	lossKey := name + "loss"
 	q := heartbeatCmds{
 		sequence: redis.NewStringCmd(ctx, "set", name+p.Node.String(), p.Number,
 			"px", settings.HeartbeatRetention.Milliseconds(), "get"),
 		lossTTL: redis.NewDurationCmd(ctx, time.Millisecond, "pttl", lossKey),
 		clock:   redis.NewTimeCmd(ctx, "eval", "return redis.call('TIME')", 1, lossKey),
+	}
+	if at.master != nil { // The script would be redirected while its slot moves.
+		q.clock = redis.NewTimeCmd(ctx, "time")
 	}
 	if !s.noInfo {
 		q.info = []*redis.StringCmd{redis.NewStringCmd(ctx, "info", "server"), redis.NewStringCmd(ctx, "info", "stats")}

@@ -129,6 +129,8 @@ func TestAHeartbeatFollowsASlotThatIsMoving(t *testing.T) {
 		beats, err := s.Heartbeat(within(t, ample), p)
 		if err != nil || len(beats) != 2 || beats[0].Before != p.Number-1 || beats[0].Server != c.Masters[0].Addr() {
 			t.Errorf("got %+v, %v, want both masters, the first to remember %d", beats, err, p.Number-1)
+		} else if beats[0].Time.IsZero() {
+			t.Error("got no time from the first master")
 		}
 		p.Number++
 	}

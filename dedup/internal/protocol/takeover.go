@@ -21,6 +21,7 @@ type Reachability struct {
 	recoveredAt time.Duration // when the latest outage ended; 0 before the first call
 	lastSuccess time.Duration // when a store call last succeeded
 	storeEpoch  time.Time     // an upper bound for the store's time when our clock showed 0; zero if unknown
+	skew        time.Duration // how far claims have shown the store's clock to be ahead of that bound
 }
 
 // Observe records the result of a store call, and returns when the latest outage ended. Two
@@ -34,7 +35,10 @@ func (r *Reachability) observe(now, lease time.Duration, err error, storeTime ti
 	failed := err != nil && isOutage(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	jumped := !r.storeEpoch.IsZero() && storeTime.After(r.storeEpoch.Add(now))
+	jumped := !r.storeEpoch.IsZero() && storeTime.After(r.storeEpoch.Add(now+r.skew))
+	if jumped { // It counts once. Behind a proxy, heartbeats may never reach the server whose clock is ahead.
+		r.skew = storeTime.Sub(r.storeEpoch) - now + time.Second
+	}
 	if failed || jumped || r.down || r.recoveredAt == 0 || now-r.lastSuccess > lease*2/3 {
 		r.recoveredAt = max(now, 1)
 	}
@@ -60,6 +64,7 @@ func (r *Reachability) ObserveClock(now time.Duration, latest time.Time, jumped 
 	defer r.mu.Unlock()
 	if jumped {
 		r.recoveredAt = now
+		r.skew = 0
 	}
 	if !latest.IsZero() {
 		r.storeEpoch = latest.Add(-now)
