@@ -113,6 +113,8 @@ func TestRowCountsAndWarningsAreRightOrRejected(t *testing.T) {
 			{[]string{semicolon, update + "; " + rowCount}, ""},
 			{[]string{semicolon, "SELECT 'ROW_COUNT()', 1 AS row_count, 2 `row_count()` /* ROW_COUNT() */ -- ROW_COUNT()"}, ""},
 			{[]string{semicolon, "SELECT missing", rowCount}, ""},
+			{[]string{`UPDATE {t} SET note = 'O\'row_count()'`}, ""},
+			{[]string{"SELECT 1 FROM (SELECT 1 AS row_count) diagnostics WHERE 1 = row_count"}, ""},
 			{[]string{rowCount}, useAffected},
 			{[]string{semicolon, rowCount}, useAffected},
 			{[]string{semicolon, "SELECT row_count /* ; */ (\n) + ?"}, useAffected},
@@ -126,6 +128,8 @@ func TestRowCountsAndWarningsAreRightOrRejected(t *testing.T) {
 			{[]string{setTimeout, rowCount}, useAffected},
 			{[]string{"PREPARE s FROM 'SELECT ROW_COUNT()'", update, "EXECUTE s"}, ""},
 			{[]string{"PREPARE s FROM 'SELECT ROW_COUNT()'", semicolon, "execute S"}, useAffected},
+			{[]string{"PREPARE `a` FROM 'SELECT ROW_COUNT()'", "PREPARE `b` FROM 'DO 1'", semicolon, "EXECUTE `a`"}, useAffected},
+			{[]string{semicolon, "GET DIAGNOSTICS @n = NUMBER", "GET DIAGNOSTICS @n = ROW_COUNT"}, useAffected},
 
 			{[]string{calculate, semicolon, foundRows}, ""},
 			{[]string{pause, calculate, foundRows}, ""},

@@ -38,7 +38,7 @@ var readers = [...]struct {
 }{
 	{
 		rowCount, []string{"row_count"},
-		regexp.MustCompile(`(?is)(^|[^\w$.])row_count\s*\(\s*\)|\bdiagnostics\b.*=\s*row_count\b`),
+		regexp.MustCompile(`(?is)(^|[^\w$.])row_count\s*\(\s*\)|^\s*get\b.*=\s*row_count\b`),
 		fmt.Errorf("mysqlstore: ROW_COUNT() %w; use RowsAffected of the statement's result", errOverwritten),
 	},
 	{
@@ -81,7 +81,9 @@ func checkAndExecute[T any](c *watchedConn, query string, execute func() (T, err
 	if err := t.rejectReads((reads & before) | readBy(query, before)); err != nil {
 		return result, err
 	}
-	t.overwritten &= foundRows // This must come first, because execute may end with a probe.
+	if verb, _ := cutWord(query); !isAny(verb, "GET") { // GET DIAGNOSTICS leaves the values as they are.
+		t.overwritten &= foundRows // This must come first, because execute may end with a probe.
+	}
 	result, err = execute()
 	_, fromServer := backport.AsType[*mysql.MySQLError](err)
 	switch {
@@ -120,7 +122,7 @@ func (s *session) readByExecute(query string) values {
 	if !isAny(verb, "PREPARE", "EXECUTE") {
 		return 0
 	}
-	name, _ := cutWord(rest)
+	name, _ := cutWord(strings.TrimPrefix(skipComments(rest), "`"))
 	name = strings.ToLower(name)
 	var reads values
 	if start := strings.IndexAny(rest, `'"`); start >= 0 {
@@ -142,6 +144,15 @@ func (s *session) readByExecute(query string) values {
 var notCode = regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`(\\w+)`|`[^`]*`|" +
 	`/\*M?!\d*|/\*.*?\*/|\*/|(?:#|--\s)[^\n]*`)
 
+// codeOf returns a query without its strings and comments.
+func codeOf(query string) string {
+	code := notCode.ReplaceAllString(query, " $1 ")
+	if strings.ContainsAny(code, `'"`) { // With NO_BACKSLASH_ESCAPES, a string can end in a backslash.
+		return notCode.ReplaceAllString(strings.ReplaceAll(query, `\`, ""), " $1 ")
+	}
+	return code
+}
+
 // readBy returns those of the given values that a query reads before one of its own statements has set them.
 func readBy(query string, among values) (reads values) {
 	inQuery := func(word string) bool { return containsFold(query, word) }
@@ -149,15 +160,12 @@ func readBy(query string, among values) (reads values) {
 		if among&r.value == 0 || !slices.ContainsFunc(r.words, inQuery) {
 			continue
 		}
-		// With NO_BACKSLASH_ESCAPES, a string can end in a backslash.
-		for _, text := range []string{query, strings.ReplaceAll(query, `\`, "")} {
-			for statement := range strings.SplitSeq(notCode.ReplaceAllString(text, " $1 "), ";") {
-				if r.pattern.MatchString(statement) {
-					reads |= r.value
-				}
-				if r.value != foundRows || isSelect(statement) {
-					break
-				}
+		for statement := range strings.SplitSeq(codeOf(query), ";") {
+			if r.pattern.MatchString(statement) {
+				reads |= r.value
+			}
+			if r.value != foundRows || isSelect(statement) {
+				break
 			}
 		}
 	}
