@@ -12,8 +12,8 @@ import (
 // LogTo redirects the RocketMQ client's logs to l, or to slog.Default() if l is nil. Call it once, before creating any
 // consumer, producer or admin, because it sets unsynchronized globals.
 //
-// Message bodies and properties are removed from the client's logs with or without LogTo. Only a logger that you pass
-// to rlog.SetLogger receives them, and the first listener to start then logs a warning.
+// Message bodies and properties are removed from the client's logs with or without LogTo, except for the keys and tags
+// in trace data. Only a logger that you pass to rlog.SetLogger receives them, and the listener then logs a warning.
 //
 // Log fields become slog attributes. The client's noisy info messages are logged at debug level, as are the harmless
 // errors caused by txmsg.Publisher.Start. Fatal messages are logged at slog.LevelError+4 and do not exit the process.
@@ -28,8 +28,8 @@ func LogTo(l *slog.Logger) {
 var warnedAboutLogger atomic.Bool
 
 // warnAboutClientLogger logs a warning if the client's logger receives message bodies, once per process.
-func (l *base) warnAboutClientLogger() {
-	if !push.MayLogBodies() {
+func (l *base) warnAboutClientLogger(c Stopper) {
+	if !push.IsClientConsumer(c) || !push.MayLogBodies() { // Without a client, nothing else reads its logger.
 		return
 	}
 	warned := warnedAboutLogger.Swap(true)

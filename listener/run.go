@@ -78,7 +78,7 @@ func (l *base) run(ctx context.Context, c Stopper, start func(context.Context) e
 	}
 	topics := slices.Sorted(maps.Keys(l.subscribedTopics(c)))
 	l.reportSelectors(c)
-	l.warnAboutClientLogger()
+	l.warnAboutClientLogger(c)
 	return l.core.Lifecycle.Run(ctx, topics, func() error {
 		if err := start(ctx); err != nil {
 			if ctx.Err() != nil {

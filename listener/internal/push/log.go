@@ -49,10 +49,16 @@ func (b slogAdapter) Info(msg string, fields map[string]any) { b.log(slog.LevelD
 
 func (b slogAdapter) Error(msg string, fields map[string]any) {
 	level := slog.LevelError
-	if m, ok := fields["message"].(*primitive.Message); ok && m.GetProperty(rmq.TxProperty) == rmq.TxProbe {
-		level = slog.LevelDebug // txmsg rolls this message back on purpose
+	if isProbe(fields) {
+		level = slog.LevelDebug
 	}
 	b.log(level, msg, fields)
+}
+
+// isProbe reports whether a line is about the message that txmsg rolls back on purpose.
+func isProbe(fields map[string]any) bool {
+	m, _ := fields["message"].(*primitive.Message)
+	return m != nil && m.GetProperty(rmq.TxProperty) == rmq.TxProbe
 }
 
 func (b slogAdapter) log(level slog.Level, msg string, fields map[string]any) {
@@ -87,7 +93,9 @@ func loggable(v any) slog.Value {
 	case string:
 		return slog.StringValue(redact(v))
 	case error:
-		return slog.StringValue(redact(v.Error()))
+		return slog.StringValue(redact(fmt.Sprint(v))) // Sprint recovers if the Error method panics.
+	case interface{ AddrList() []string }: // the client's name servers
+		return slog.AnyValue(v.AddrList())
 	case time.Time, time.Duration, []string:
 		return slog.AnyValue(v)
 	case *primitive.MessageQueue, []*primitive.MessageQueue, primitive.MessageQueue, net.Addr:

@@ -104,6 +104,14 @@ type stringer struct{ text string }
 
 func (s stringer) String() string { return s.text }
 
+type brokenError struct{}
+
+func (brokenError) Error() string { panic("no cause") }
+
+type nameServers struct{}
+
+func (nameServers) AddrList() []string { return []string{"a:9876"} }
+
 func TestClientLoggerIdentifiesMessages(t *testing.T) {
 	t.Parallel()
 	pull := make([]*primitive.MessageExt, 32)
@@ -137,6 +145,7 @@ func TestClientLoggerKeepsHarmlessFields(t *testing.T) {
 		{*queue, "{orders b 1}"}, {[]*primitive.MessageQueue{queue}, "[" + queue.String() + "]"},
 		{&primitive.Message{Topic: "orders"}, "map[count:1 topic:orders]"}, {[]*primitive.Message{{}, {}}, "map[count:2]"},
 		{secretMessage("U1"), "map[count:1 msgId:[U1] topic:orders]"}, {", body=" + secret, ", body=withheld"},
+		{brokenError{}, "%!v(PANIC=Error method: no cause)"}, {nameServers{}, "[a:9876]"},
 	} {
 		line, _ := logged(t, func(l rlog.Logger) { l.Info("", map[string]any{"field": c.value}) })
 		if got := fmt.Sprint(line["field"]); got != c.want {
@@ -188,12 +197,16 @@ func TestClientLoggerReportsTheCallersLine(t *testing.T) {
 	}
 }
 
-func TestClientLoggerLogsTheRollbackOfAProbeAsDebug(t *testing.T) {
+func TestTheRollbackOfAProbeIsNotLoggedAsAnError(t *testing.T) {
 	probe := primitive.NewMessage("next", nil)
 	probe.WithProperty(rmq.TxProperty, rmq.TxProbe)
 	line, _ := logged(t, func(l rlog.Logger) { l.Error("state unexpected", map[string]any{"message": probe}) })
 	if line["level"] != "DEBUG" {
 		t.Errorf("the client's error is logged as %v, want DEBUG", line)
+	}
+	out := outputOf(t, func() { rlog.Error("state unexpected", map[string]any{"message": probe}) })
+	if !strings.Contains(out, `level=info msg="txmsg has rolled back`) {
+		t.Errorf("got %s from the built-in logger, want no error", out)
 	}
 }
 
