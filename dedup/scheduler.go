@@ -104,7 +104,7 @@ func (s *scheduler) remove(runs ...*run) {
 	}
 }
 
-// renewAll renews every lease at once, because a jump of the store's clock may have ended it.
+// renewAll renews every lease immediately, because a jump of the store's clock may have ended it.
 func (s *scheduler) renewAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -94,8 +94,8 @@ func (g *Guard) Healthy() error {
 // would have expired. This applies to all processes watching the store for this application, including those started
 // later.
 //
-// After a forward jump of the clock, the guard renews its leases at once, and waits as after an outage before it takes
-// over an expired claim.
+// After a forward jump of the clock, the guard renews its leases immediately, and waits as after an outage before it
+// takes over an expired claim.
 //
 // Detecting a loss takes a second, or a tenth of a second after an outage. Messages that arrive before then are
 // processed as usual. A loss that happens while no process is watching goes undetected.

@@ -21,7 +21,7 @@ import (
 //
 // The wrapper sends its own statements between the handler's, for example after a pause or a CALL. If ROW_COUNT(),
 // FOUND_ROWS() or SHOW WARNINGS would then describe one of those, the handler's statement fails. The wrapper cannot see
-// these calls inside stored programs, which must use them only for their own statements.
+// these calls inside stored programs, which must use them only for their own statements, or in PREPARE from a variable.
 //
 // On MySQL, the wrapper also saves three round trips for most of the Store's own statements.
 //

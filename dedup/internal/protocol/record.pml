@@ -10,7 +10,7 @@
  *
  * The store's clock may also jump past the end of a lease, without the owner's knowledge. A claim sees the jump in its
  * own reply and waits for a grace period (takeover.go). The model assumes that this period is long enough for a live
- * owner that renews at once; TestAClockJumpRepeatsNoRunningHandler tries the real timing.
+ * owner that renews immediately; TestAClockJumpRepeatsNoRunningHandler tries the real timing.
  *
  * MaxAttempts is left to the simulation, because counting runs per message would add too many states.
  *
