@@ -117,6 +117,8 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 		`"cart_13800138000:42" or receipt.13800138000.pdf`: "# or #",
 		"ann@例子.中国 or 张三@例子.cn":                            "# or #",
 
+		`{\n  \"code\": \"rate_limit\"\n}`: `{\n \"code\": \"rate_limit\"\n}`,
+
 		"ask o'lee+x@example.com, 用户ann@163.com或 张三@qq.com": "ask #, 用户#或 #",
 		"to=ann%40example.com failed":                       "to=# failed",
 		"1234567, 12345678, A-20270105-1 and 1101011990X.":  "1234567, #, # and #.",

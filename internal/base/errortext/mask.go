@@ -39,7 +39,7 @@ var (
 	// These precede the names in a foreign key, and the parts of a qualified name. A masked value leaves no quote behind.
 	nameList = regexp.MustCompile("(?i)(?:(?:foreign key|constraint fails|`) \\(|`, |[`\"']\\.)$")
 
-	beforeJSONName = regexp.MustCompile(`[{,] ?$`)
+	beforeJSONName = regexp.MustCompile(`[{,](?: |\\[nrt])*$`)
 
 	code      = regexp.MustCompile(`^[\w.-]+$`)
 	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status|decline|reason|resp|` +
