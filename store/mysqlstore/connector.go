@@ -20,8 +20,9 @@ import (
 // lease period if the consumer's machine goes down; see "Unreachable consumers" in the package comment.
 //
 // The wrapper sends its own statements between the handler's, for example after a pause or a CALL. If ROW_COUNT(),
-// FOUND_ROWS() or SHOW WARNINGS would then describe one of those, the handler's statement fails. The wrapper cannot see
-// these calls inside stored programs, which must use them only for their own statements, or in PREPARE from a variable.
+// FOUND_ROWS() or SHOW WARNINGS would then describe one of those, the handler's statement fails. The wrapper may miss
+// these calls in stored programs, BEGIN … END blocks and SQL's PREPARE, so do not use them there for an earlier
+// statement.
 //
 // On MySQL, the wrapper also saves three round trips for most of the Store's own statements.
 //
