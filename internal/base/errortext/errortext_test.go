@@ -119,6 +119,8 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 
 		`{\n  \"code\": \"rate_limit\"\n}`: `{\n \"code\": \"rate_limit\"\n}`,
 
+		"req_ab1fdecc2bed or abcdef1": "# or abcdef1",
+
 		"ask o'lee+x@example.com, 用户ann@163.com或 张三@qq.com": "ask #, 用户#或 #",
 		"to=ann%40example.com failed":                       "to=# failed",
 		"1234567, 12345678, A-20270105-1 and 1101011990X.":  "1234567, #, # and #.",

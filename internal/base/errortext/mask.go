@@ -26,6 +26,7 @@ var (
 	firstWord     = regexp.MustCompile(`^(?:` + word + `|\p{Lo}+)(?:@\p{Lo}+(?:\.\pL+)+|@` + word + `)?`)
 	stringPrefix  = regexp.MustCompile(`^(?:[bNXx]|binary|utf8\w*)'`)                // in SQL and Python
 	groupedNumber = regexp.MustCompile(`^(?:\d{1,6}|\(\d{2,4}\))(?:[ -]\d{2,6})+\b`) // a card or phone number
+	hexID         = regexp.MustCompile(`[[:xdigit:]]{12}`)
 	emailAddress  = regexp.MustCompile(`(?:@|%40)[^@]*\pL`)
 
 	// PostgreSQL puts values in parentheses, and does not escape them.
@@ -55,8 +56,8 @@ var (
 	}
 )
 
-// Masked is like [Of], but first replaces quoted values, email addresses and numbers of eight or more digits with
-// [Placeholder]. It keeps names from a schema, error codes and hosts. Masking takes linear time.
+// Masked is like [Of], but first replaces quoted values, email addresses, long hexadecimal IDs and words with eight or
+// more digits with [Placeholder]. It keeps most names from a schema, error codes and hosts. It takes linear time.
 func Masked(v any) string {
 	m := masker{rest: Line(v)}
 	for m.rest != "" && m.done.Len() < MaxLength*utf8.UTFMax {
@@ -94,7 +95,9 @@ func (m *masker) next() {
 	}
 	if w := firstWord.FindString(m.rest); w != "" {
 		isHost := plainHost.MatchString(w) || strings.HasSuffix(before, "://")
-		m.move(len(w), emailAddress.MatchString(w) || (isLongNumber(w) && !isHost && !isName(before, w)))
+		// Most random IDs have enough digits. The others are masked too, so that all errors of one cause look the same.
+		isID := isLongNumber(w) || (strings.ContainsFunc(w, unicode.IsDigit) && hexID.MatchString(w))
+		m.move(len(w), emailAddress.MatchString(w) || (isID && !isHost && !isName(before, w)))
 		return
 	}
 	m.inJSON = m.inJSON || m.rest[0] == '{'
