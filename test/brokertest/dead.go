@@ -297,7 +297,11 @@ func changedAfterMarkDone(f *Fixture) {
 	dead, _, err := a.Select(f.Context(), admin.Selection{Status: admin.Dead})
 	f.Must(err)
 	c := admin.Change{Action: admin.MarkDone, Who: "test", Reason: "paid in cash"}
-	f.Must(a.Apply(f.Context(), c, dead, func(r admin.Result) { f.Must(r.Err) }))
+	f.Await("mark-done to succeed", func() bool { // For a second, a report can say that the message blocks its queue.
+		var failed error
+		f.Must(a.Apply(f.Context(), c, dead, func(r admin.Result) { failed = r.Err }))
+		return failed == nil
+	})
 	f.Send(Orders, order(`{"amount":10,"resent":true}`), order(`{"amount":99}`))
 	f.AwaitCounts(admin.Counts{Skipped: 1, Prevented: 1, Dead: 2})
 	awaitInventory(f, "conflict")
