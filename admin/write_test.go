@@ -240,7 +240,9 @@ func TestMarkDoneTakesTheFingerprintOfTheFailedMessage(t *testing.T) {
 func TestTheSavedTextOfAPanicIsMaskedAndHasNoMap(t *testing.T) {
 	cyclic := map[string]any{}
 	cyclic["parent"] = cyclic
+	long := "'" + strings.Repeat("a", 190) + "' ann.lee@example.com"
 	for want, value := range map[string]any{
+		"dedup: handler panicked: # #":                                         long,
 		"dedup: handler panicked: no account for #":                            "no account for ann@example.com",
 		"dedup: handler panicked with a value of type map[string]interface {}": cyclic,
 	} {

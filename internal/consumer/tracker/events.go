@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -136,7 +138,14 @@ func (t *Tracker) errorText(err error) string {
 	if t.options.Guard.NoErrorText || err == nil {
 		return ""
 	}
-	return errortext.Masked(err)
+	text := fmt.Sprint(err)
+	if p, ok := backport.AsType[*dedup.PanicError](err); ok {
+		switch p.Value.(type) {
+		case string, error: // The text has only their start, and half a value is not masked. Others are not safe to print.
+			text = strings.Replace(text, errortext.Of(p.Value), errortext.Line(p.Value), 1)
+		}
+	}
+	return errortext.Masked(text)
 }
 
 // countsOf returns what a delivery adds to the counters that dedupctl shows.
