@@ -157,5 +157,8 @@ works_managed_brokers() {
   done
 }
 
-# works_proxy checks that the proxy rejects an unsigned request (105) for the route of an existing topic.
-works_proxy() { rejects "$proxy5_port" 105 '"topic":"dedup-test"'; }
+# works_proxy checks that the proxy rejects an unsigned request (105) for the route of an existing topic. In local
+# mode, it does so before its broker has registered with the name server.
+works_proxy() {
+  [[ $(ask "$(ports namesrv5)" 106 '' || true) == *broker-a* ]] && rejects "$proxy5_port" 105 '"topic":"dedup-test"'
+}
