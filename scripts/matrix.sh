@@ -137,6 +137,8 @@ test_entry() (
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
     postgres-*) run_tests TestContract go_test -parallel 4 ./test/postgres ;;
     galera-* | group-* | oceanbase-*) run_tests 'TestContract/[^"]*/contract' go_test ./test/clusters ;;
+    redis-7.2.4) # After a failover, it omits the shard's slots from CLUSTER SHARDS (redis/redis#13414).
+      run_tests TestContract go_test -parallel 4 -skip ScanMissesNothingInAFailoverOfACluster ./store/redisstore ;;
     redis-* | valkey-*) run_tests TestContract go_test -parallel 4 ./store/redisstore ;;
     rocketmq-4.*) run_tests TestScenarios/4.9 test_rocketmq ;;
     proxy-*) run_tests TestScenarios/proxy test_rocketmq ;;
