@@ -294,13 +294,13 @@ func changedAfterMarkDone(f *Fixture) {
 	f.AwaitDeadLetter("A1")
 	awaitInventory(f, "error")
 	a := f.admin()
-	dead, _, err := a.Select(f.Context(), admin.Selection{Status: admin.Dead})
-	f.Must(err)
 	c := admin.Change{Action: admin.MarkDone, Who: "test", Reason: "paid in cash"}
 	f.Await("mark-done to succeed", func() bool { // For a second, a report can say that the message blocks its queue.
-		var failed error
-		f.Must(a.Apply(f.Context(), c, dead, func(r admin.Result) { failed = r.Err }))
-		return failed == nil
+		dead, _, err := a.Select(f.Context(), admin.Selection{Status: admin.Dead})
+		f.Must(err)
+		changed := false
+		f.Must(a.Apply(f.Context(), c, dead, func(r admin.Result) { changed = r.Err == nil }))
+		return changed
 	})
 	f.Send(Orders, order(`{"amount":10,"resent":true}`), order(`{"amount":99}`))
 	f.AwaitCounts(admin.Counts{Skipped: 1, Prevented: 1, Dead: 2})

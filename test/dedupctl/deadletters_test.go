@@ -161,6 +161,8 @@ func TestOrdersWithAMaskedErrorAreMarkedAsDoneAndKeepTheirAmounts(t *testing.T) 
 	o.says(`dismiss --status dead --error taken:\"ann@example.com\" -y --reason r`, 1, "copy the error from stuck")
 	o.says("dismiss --status dead --error *taken:#* --reason r", 2, "two causes can look alike", "nothing was changed")
 	o.says("mark-done K-1 -y --reason r", 0, "1 of 1 changed")
+	// The records get their errors with the consumer's next report.
+	o.awaits("mark-done --status dead --error *taken:#* --dry-run", "4 of 4 would")
 	o.says("mark-done --status dead --error *taken:#* -y --reason r", 0, "two causes can look alike", "4 of 4 changed")
 	send("1")
 	send("2")
