@@ -20,6 +20,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
@@ -90,11 +91,14 @@ func New(t *testing.T, o Options) *Cluster {
 		retention.Lock()
 		t.Cleanup(retention.Unlock)
 	}
-	brokers, err := remoting.ParseCluster(c.Ask(c.NameServer, getCluster, nil, "").Body)
-	c.Must(err)
-	for name, b := range brokers {
-		c.Masters[name] = b.Master()
-	}
+	wait.Until(t, "a broker has registered", func() bool { // A new broker may report its start before that.
+		brokers, err := remoting.ParseCluster(c.Ask(c.NameServer, getCluster, nil, "").Body)
+		c.Must(err)
+		for name, b := range brokers {
+			c.Masters[name] = b.Master()
+		}
+		return len(brokers) > 0
+	})
 	if o.Trims { // once the very first message of a 4.9 broker is deleted, a pull for it returns another one
 		c.UpdateTopic("filler", 1, 6)
 		c.SendRaw("filler", 0, 0, []byte("first"), nil)
