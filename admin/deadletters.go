@@ -251,6 +251,7 @@ type deadLetterSet struct {
 	byKey              map[store.Key]keySummary // without the resolved ones
 	retrying           map[store.Key]time.Time  // the last failure of the open messages that are not dead letters
 	superseded         map[recordRef]*deadLetter
+	notQueued          []*deadLetter // listed by a consumer, but not seen in the dead-letter queue
 	errStore, errQueue error
 }
 
@@ -283,6 +284,22 @@ func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
 		return nil
 	}
 	return l
+}
+
+// realTopicOf returns the topic in which a dead letter has failed if it seems to name another one, or else "". RocketMQ
+// keeps a forged RETRY_TOPIC in the dead letters that it creates. The consumer has then listed the message under its
+// real topic, at the same time. Not every message keeps its ID. l may be nil.
+func (set deadLetterSet) realTopicOf(l *deadLetter) string {
+	if l == nil || l.recorded {
+		return ""
+	}
+	for _, listed := range set.notQueued {
+		isSame := listed.MessageID == l.queued.ID || listed.Died.Sub(l.queued.Stored).Abs() < time.Minute
+		if isSame && listed.Key.Topic != l.Key.Topic {
+			return listed.Key.Topic
+		}
+	}
+	return ""
 }
 
 // ofRecord returns the dead letter of the message that an entry's record refers to, or nil.
@@ -380,6 +397,9 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 			l.Died = cmp.Or(e.Died, m.Stored)
 			if lr.group != "" && !inQueue && len(e.Groups) > 0 && !slices.Contains(e.Groups, lr.group) {
 				l.otherGroup = printable.Line(e.Groups[0])
+			}
+			if !inQueue {
+				set.notQueued = append(set.notQueued, l)
 			}
 			set.add(l)
 		} else if k := e.Key.Bounded(); e.State == status.Open && k.ID != "" && e.LastFailed.After(set.retrying[k]) {

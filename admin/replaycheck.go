@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -240,6 +241,9 @@ func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
 	}
 	if s.deadLetter != nil && s.deadLetter.otherGroup != "" {
 		risks = append(risks, "it is a dead letter from group "+s.deadLetter.otherGroup+", but would run in this group")
+	}
+	if topic := rc.deadLetters.realTopicOf(s.deadLetter); topic != "" {
+		risks = append(risks, "it seems to be a message of topic "+printable.Line(topic)+" with a forged RETRY_TOPIC")
 	}
 	if now.Shadow && now.Status == Retrying {
 		risks = append(risks, "consumers are in shadow mode, so both the replay and a pending retry would run")

@@ -119,7 +119,7 @@ func (l *base) acceptTx(h *handler) Callback {
 }
 
 func (l *base) accept(h *handler) Callback {
-	return l.register(h, l.callbackFor(h))
+	return l.register(h, l.callbackFor(h, false))
 }
 
 // reject logs why a handler cannot run, and returns a callback that retries every message. The subscription or the
@@ -148,6 +148,10 @@ type route struct {
 
 	queue      primitive.MessageQueue // only for the orderly listener
 	simulation *rmq.Simulation        // nil unless package listenertest delivers the batch
+
+	// These are set only if the client of NewPushConsumer will read the result, and can send the batch back.
+	retrier     *push.Retrier
+	clientQueue push.Queue // nil if it is unknown
 
 	// regrouped means that a framework's middleware has split or filtered the client's batch. The client's result and
 	// delay level then also apply to messages that this call did not receive.

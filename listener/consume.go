@@ -19,27 +19,28 @@ import (
 var ErrGroup = errors.New("listener: message delivered to a different consumer group")
 
 // newCallback returns the function that the RocketMQ client calls with the messages of a handler.
-func (l *DedupConcurrentListener) newCallback(h *handler) Callback {
+func (l *DedupConcurrentListener) newCallback(h *handler, subscribed bool) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		pool.Stack()
 		if len(msgs) == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
 		r := l.routeOf(ctx, msgs, h, rmq.SimulationOf(ctx))
-		managed := l.consumers.Current()
 		c, _ := primitive.GetConcurrentlyCtx(ctx)
-		if managed == nil || c == nil || r.err != nil {
+		if !subscribed || c == nil || r.err != nil || isDirect(msgs[0]) {
 			return l.consumeUnlessDraining(ctx, r, msgs), nil
 		}
 		if level, rejected := push.RejectedLevel(msgs...); rejected {
 			return l.sender.SendBackAgain(ctx, c, msgs, level), nil
 		}
+		managed := l.consumers.Current()
 		managed.Observe(ctx, msgs[0])
+		r.retrier, r.clientQueue = managed.Retrier(), managed.Queue(c.MQ)
 		result := l.consumeUnlessDraining(ctx, r, msgs)
-		if result == consumer.ConsumeSuccess || l.gate.isStopped() { // A stopped client sends nothing back.
-			return result, nil
+		if result != consumer.ConsumeSuccess {
+			push.PrepareSendBack(msgs, c.DelayLevelWhenNextConsume)
 		}
-		return l.sender.PrepareSendBack(ctx, msgs, c.DelayLevelWhenNextConsume), nil
+		return result, nil
 	}
 }
 

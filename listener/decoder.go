@@ -16,10 +16,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// codecProperty is the message property that names the compression format of a body that could not be decompressed.
-// It is needed because a republished message loses SysFlag, which normally holds the format.
-const codecProperty = "DEDUP_CODEC"
-
 // codecMask selects the compression type in the system flag.
 const codecMask = 7 << 8
 
@@ -44,21 +40,21 @@ func (d decoder) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	rmq.RestoreProperties(m)
 	if rmq.IsSentBack(m) {
-		codec = cmp.Or(codec, m.GetProperty(codecProperty))
+		codec = cmp.Or(codec, m.GetProperty(rmq.CodecProperty))
 	} else {
-		m.RemoveProperty(codecProperty) // A forged value would take effect if the client redelivered m as a retry.
+		m.RemoveProperty(rmq.CodecProperty) // A forged value would take effect if the client redelivered m as a retry.
 	}
 	if codec == "" {
 		return nil
 	}
 	body, err := d.decompress(codec, m.Body)
 	if err != nil {
-		m.WithProperty(codecProperty, codec)
+		m.WithProperty(rmq.CodecProperty, codec)
 		return fmt.Errorf("listener: %w with %s: message %s: %w", core.ErrCompressed, codec, m.MsgId, err)
 	}
 	m.Body = body
 	m.SysFlag &^= codecMask | primitive.FlagCompressed
-	m.RemoveProperty(codecProperty)
+	m.RemoveProperty(rmq.CodecProperty)
 	return nil
 }
 

@@ -12,7 +12,9 @@ import (
 
 // SendWith replaces the requests with which a listener sends single messages.
 func (l *base) SendWith(send func(context.Context, *primitive.Message, int32) error) {
-	l.sender.Use(send)
+	l.sender.Use(func(ctx context.Context, m *primitive.MessageExt, retries int32) error {
+		return send(ctx, &m.Message, retries)
+	})
 }
 
 // ClientConsumerWarnings are the warnings for a consumer that a framework creates.

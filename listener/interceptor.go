@@ -37,7 +37,7 @@ type batchFunc func(context.Context, []*primitive.MessageExt) error
 // callOne calls a handler with a copy of m, through the interceptors if there are any.
 func (l *base) callOne(ctx context.Context, m *primitive.MessageExt, inTx bool, h Handler) error {
 	if l.consumers.Interceptor() == nil {
-		return h(ctx, push.Clone(m))
+		return h(ctx, push.ForHandler(m))
 	}
 	each := func(ctx context.Context, msgs []*primitive.MessageExt) error {
 		for _, m := range msgs { // An interceptor may have split the message.
@@ -54,7 +54,7 @@ func (l *base) callOne(ctx context.Context, m *primitive.MessageExt, inTx bool, 
 func (l *base) callBatch(ctx context.Context, msgs []*primitive.MessageExt, inTx bool, h batchFunc) error {
 	chain := l.consumers.Interceptor()
 	if chain == nil {
-		return h(ctx, push.CloneAll(msgs))
+		return h(ctx, push.AllForHandler(msgs))
 	}
 	c := &interceptedCall{
 		listener: l, ctx: ctx, msgs: msgs, inTx: inTx, handler: h,
@@ -91,7 +91,7 @@ func (c *interceptedCall) run(chain primitive.Interceptor) (err error) {
 	if client, _ := primitive.GetConsumerCtx(c.ctx); client != nil {
 		c.delivery = *client
 	}
-	c.delivery.Msgs = push.CloneAll(c.msgs)
+	c.delivery.Msgs = push.AllForHandler(c.msgs)
 	c.delivery.Properties = map[string]string{}
 	err = dedup.ErrGoexit // Kept if chain does not return.
 	var reply consumer.ConsumeResultHolder
@@ -165,7 +165,7 @@ func (c *interceptedCall) callHandler(ctx context.Context, msgs []*primitive.Mes
 	if ctx.Done() == nil || ctx.Done() != c.ctx.Done() { // The interceptor may have replaced the context.
 		ctx, _ = canceledWith(ctx, c.ctx) // The engine cancels c.ctx after the functions passed to AfterTx have run.
 	}
-	return c.handler(ctx, push.CloneAll(msgs))
+	return c.handler(ctx, push.AllForHandler(msgs))
 }
 
 // notePassed records that the handler receives msgs, or returns an error if their results cannot be recorded safely.

@@ -134,8 +134,12 @@ type base struct {
 	warnedOfAttach sync.Once
 	warnedOfDrops  sync.Once
 
-	callbackFor func(*handler) Callback // returns the function that runs a batch concurrently or in order
+	callbackFor callbackFactory
 }
+
+// callbackFactory returns the function that runs a batch concurrently or in order. subscribed means that only the client
+// of NewPushConsumer gets that function, so nobody else can call it or read its result.
+type callbackFactory func(h *handler, subscribed bool) Callback
 
 // NewDedupConcurrentListener returns a listener for a consumer group. Create the push consumer with
 // [DedupConcurrentListener.NewPushConsumer], subscribe, and call [DedupConcurrentListener.Run].
@@ -155,7 +159,7 @@ func isMessageID(f *key.Extractor) bool {
 	return expression == "message_id"
 }
 
-func (l *base) init(group string, s store.Store, o Options, callback func(*handler) Callback) error {
+func (l *base) init(group string, s store.Store, o Options, callback callbackFactory) error {
 	l.explicit = o.limits()
 	o = o.withDefaults()
 	shared := o.shared(group)
@@ -222,7 +226,7 @@ func (l *base) sharedSettings() rmq.Settings {
 func (l *base) initPush() {
 	o := &l.options
 	settings := l.sharedSettings()
-	l.sender = push.NewSender(settings, o.MaxReconsumeTimes, levels(o.DelayLevels).brokerDefault)
+	l.sender = push.NewSender(settings, o.MaxReconsumeTimes)
 	l.consumers = &push.Factory{
 		Listener:      settings,
 		Limits:        o.limits(),

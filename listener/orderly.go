@@ -83,7 +83,7 @@ func NewDedupOrderlyListener(group string, s store.Store, o Options) (*DedupOrde
 }
 
 // newCallback returns the function that the RocketMQ client calls with the messages of a handler.
-func (l *DedupOrderlyListener) newCallback(h *handler) Callback {
+func (l *DedupOrderlyListener) newCallback(h *handler, _ bool) Callback {
 	return func(ctx context.Context, msgs ...*primitive.MessageExt) (result consumer.ConsumeResult, _ error) {
 		c, _ := primitive.GetOrderlyCtx(ctx)
 		defer func() {

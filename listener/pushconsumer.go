@@ -127,7 +127,7 @@ func (c *pushConsumer) subscribe(topic string, selector consumer.MessageSelector
 	if err := c.managed.CheckNewTopic(topic, selector); err != nil {
 		return err
 	}
-	consume := cb.consume
+	consume := c.listener.callbackFor(cb.handler, true)
 	if c.limiter != nil {
 		consume = c.limiter.limit(topic, consume)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
@@ -23,6 +24,7 @@ func (l *DedupConcurrentListener) retryUnfinished(ctx context.Context, r route, 
 	}
 	plan := l.sendBackAlone(ctx, r, items)
 	l.markDead(ctx, items, plan.dead)
+	l.publishRetries(ctx, r, items, plan)
 	return l.batchResult(ctx, r, items, plan.level)
 }
 
@@ -72,6 +74,34 @@ func (l *DedupConcurrentListener) sendBackAlone(ctx context.Context, r route, it
 	}
 	b.draining = l.draining(items) // Shutdown may have canceled the handlers during the sends.
 	return planRetry(b)
+}
+
+// publishRetries sends the unfinished messages back in place of the client, unless the [push.Retrier] leaves them to it.
+// After shutdown has interrupted the batch, or a rebalance has moved its queue, another member gets the originals.
+func (l *DedupConcurrentListener) publishRetries(ctx context.Context, r route, items []*item, plan retryPlan) {
+	isDropped := r.clientQueue != nil && r.clientQueue.IsDroppd()
+	if r.retrier == nil || isDropped || allFinished(items) || l.draining(items) {
+		return
+	}
+	batch := make([]push.Retry, len(items))
+	for i, it := range items {
+		batch[i] = push.Retry{Message: it.Source, Finished: it.Finished(), InFlight: isInFlightDuplicate(it.Result)}
+	}
+	r.retrier.SendBack(ctx, batch, plan.level)
+	var dead []int
+	for i, it := range items {
+		it.Moved = it.Moved || batch[i].Sent
+		if batch[i].Dead && !slices.Contains(plan.dead, i) {
+			dead = append(dead, i)
+		}
+	}
+	l.markDead(ctx, items, dead)
+}
+
+// isInFlightDuplicate reports whether a message did not run because another one with its key is running.
+func isInFlightDuplicate(r dedup.Result) bool {
+	return r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrBusy) && !errors.Is(r.Err, retry.ErrGracePeriod) &&
+		!r.Unrecorded
 }
 
 // stateOf collects the input of planRescue and planRetry.

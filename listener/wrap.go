@@ -49,7 +49,7 @@ func (l *base) hideDeferrals(
 	if count == msgs[0].ReconsumeTimes {
 		return ctx, msgs
 	}
-	msgs = push.CloneAll(msgs)
+	msgs = []*primitive.MessageExt{push.Clone(msgs[0])}
 	msgs[0].ReconsumeTimes = count
 	if client, _ := primitive.GetConsumerCtx(ctx); client != nil {
 		delivery := *client

@@ -39,11 +39,13 @@ const (
 const (
 	Success              = 0
 	SystemError          = 1
+	SystemBusy           = 2
 	NotSupported         = 3
 	FlushDiskTimeout     = 10
 	SlaveNotAvailable    = 11
 	FlushSlaveTimeout    = 12
 	MessageIllegal       = 13
+	ServiceNotAvailable  = 14
 	NoPermission         = 16
 	TopicNotExist        = 17
 	PullNotFound         = 19

@@ -4,20 +4,22 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 )
 
 // maxIdleTime is how long a connection may be unused. A load balancer can silently drop an older one, and the next
 // request on it would time out.
 const maxIdleTime = 30 * time.Second
 
+// maxIdle is the number of idle connections for each server. It is enough for all goroutines of a default consumer to
+// publish retries concurrently.
+const maxIdle = 64
+
 type idleConn struct {
 	net.Conn
 	since time.Time
 }
 
-// Pool keeps a few idle connections for each server. The zero Pool is empty, and a nil Pool keeps nothing. It is
+// Pool keeps idle connections for each server. The zero Pool is empty, and a nil Pool keeps nothing. It is
 // safe for concurrent use.
 type Pool struct {
 	mu   sync.Mutex            // guards idle
@@ -36,18 +38,20 @@ func (p *Pool) Close() {
 	clear(p.idle)
 }
 
-// take returns the idle connection to addr that was used last, or nil.
+// take returns the idle connection to addr that was used last, or nil. It closes the expired ones of all servers.
 func (p *Pool) take(addr string) net.Conn {
 	if p == nil {
 		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	conns := p.idle[addr]
-	for len(conns) > 0 && time.Since(conns[0].since) > maxIdleTime {
-		_ = conns[0].Close() // no data is waiting to be written
-		conns = conns[1:]
+	for server, conns := range p.idle {
+		for ; len(conns) > 0 && time.Since(conns[0].since) > maxIdleTime; conns = conns[1:] {
+			_ = conns[0].Close() // no data is waiting to be written
+			p.idle[server] = conns[1:]
+		}
 	}
+	conns := p.idle[addr]
 	if len(conns) == 0 {
 		delete(p.idle, addr)
 		return nil
@@ -63,7 +67,7 @@ func (p *Pool) put(addr string, conn net.Conn) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle[addr]) == parallel.Workers {
+	if len(p.idle[addr]) == maxIdle {
 		return false
 	}
 	if p.idle == nil {

@@ -24,7 +24,7 @@ type forgery struct {
 //   - The body, the message ID (UNIQ_KEY), the born time and Kafka's key and timestamp identify only their own message
 //     or its key. See TestAHugeKeyIsNotKeptInMemory and TestALongErrorIsTruncatedWithoutRevealingASecret.
 //   - The retry count makes a message look like a retry; this test retries them all anyway. For a negative one, see
-//     TestTheSenderCorrectsAForgedRetry, which also repeats a property.
+//     TestHowABatchGoesBack, which also repeats a property.
 //   - The compression flags and the checksum select a decompressor. See TestDecompressionBombIsNotUnpacked.
 //   - The flag is only copied. The broker sets the topic, the queue, the offsets and the store time.
 //
@@ -42,7 +42,7 @@ func forgeries(otherTopic, body string) []forgery {
 		{"TRACE_CONTEXT", "a", "is passed to the handler"},
 		{"traceparent", "00-1-2-01", "links its own span"},
 		{"tracestate", "a=b", "links its own span"},
-		{"RETRY_TOPIC", otherTopic, "is corrected in a retry, if the broker accepts that retry"},
+		{"RETRY_TOPIC", otherTopic, "is corrected in a retry, or makes it a dead letter"},
 		{"ORIGIN_MESSAGE_ID", "FFFF", ownKey},
 		{"DEDUP_ORIGIN", "::", ownKey},
 		{"DEDUP_QUEUE", "broker/-1", "changes its place among replays"},

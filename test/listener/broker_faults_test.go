@@ -4,13 +4,16 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -162,4 +165,69 @@ func TestBrokerARejectedRetryOrDeadLetterIsSentAgainWithoutARun(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The listener may tell only its own client "success" for a failure, and only while that client has the queue.
+func TestBrokerARetryIsPublishedOnlyInPlaceOfTheClient(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	s := newEnv(t, inProcess, 1)
+	var moved atomic.Bool
+	var rebalances atomic.Int64 // of the topic, since the queue has moved
+	strategy := func(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+		if moved.Load() && all[0].Topic == s.Topic {
+			rebalances.Add(1)
+			return nil
+		}
+		return all
+	}
+	proceed := make(chan struct{})
+	var cb, subscribed listener.Callback
+	var results sync.Map // of the first deliveries, by body
+	s.joinWith(listener.Options{}, func(m *member) error {
+		cb = m.Each(s.counted(m.name, func(_ context.Context, m *primitive.MessageExt) error {
+			if string(m.Body) == "slow" {
+				<-proceed
+			}
+			return errBoom
+		}))
+		return pushtest.SubscribeWrapped(m.client, s.Topic, cb, func(inner listener.Callback) listener.Callback {
+			subscribed = inner
+			return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumeResult, error) {
+				result, err := inner(ctx, msgs...)
+				results.LoadOrStore(string(msgs[0].Body), result)
+				return result, err
+			}
+		})
+	}, consumer.WithStrategy(strategy))
+	wantResult := func(body string, want consumeResult) {
+		t.Helper()
+		wait.Until(t, body+" has a result", func() bool { _, found := results.Load(body); return found })
+		if got, _ := results.Load(body); got != want {
+			t.Errorf("%s: got the result %v, want %v", body, got, want)
+		}
+	}
+	s.send("failing", "slow")
+	wantResult("failing", success)
+
+	for caller, call := range map[string]listener.Callback{"an outer handler": cb, "an operator": subscribed} {
+		m := &primitive.MessageExt{OffsetMsgId: caller}
+		m.Topic, m.Body, m.Queue = s.Topic, []byte(caller), &primitive.MessageQueue{}
+		m.WithKeys([]string{caller})
+		if caller != "an operator" {
+			m.Queue.Topic = s.Topic
+		}
+		result, _ := call(primitive.WithConcurrentlyCtx(t.Context(), primitive.NewConsumeConcurrentlyContext()), m)
+		results.Store(caller, result)
+		wantResult(caller, retry)
+	}
+
+	wait.Until(t, "the slow order runs", func() bool { return s.runs("slow") == 1 })
+	moved.Store(true)
+	other := s.join(listener.Options{}, func(context.Context, *primitive.MessageExt) error { return errBoom })
+	wait.Until(t, "a rebalance begins", func() bool { return rebalances.Load() > 0 })
+	s.leave(other)
+	wait.Until(t, "that rebalance is over", func() bool { return rebalances.Load() > 1 })
+	close(proceed)
+	wantResult("slow", retry)
 }

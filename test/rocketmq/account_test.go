@@ -11,7 +11,7 @@ type permissions struct{ name, topics, groups string }
 
 var (
 	minPermissions  = permissions{"consumer", "*,*-mails", "*"}
-	withDeadLetters = permissions{"operator", "*,%DLQ%*", "*"}
+	withDeadLetters = permissions{"operator", "*,*-mails,%DLQ%*", "*"}
 	withToolsGroup  = permissions{"operator", "*,%DLQ%*", "*,TOOLS_CONSUMER"}
 	withoutTopic    = permissions{"no-topic", "other", "*"}
 	withoutGroup    = permissions{"no-group", "*", "other"}

@@ -70,6 +70,9 @@ func TestRocketMQOnlyFeatures(t *testing.T) {
 		{"a trimmed queue whose oldest offset seems 0 is not rewound", direct, true, trimmedButFromZero},
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"our own retries and dead letters avoid a read-only broker", all, true, readOnlyBroker},
+		{"a forgery that cannot be corrected becomes a dead letter", all, false, uncorrectableForgery},
+		{"failures and duplicates are retried without a retry queue", all, false, retriesWithoutQueue},
+		{"a retry is like the broker's own, and a duplicate gets that", all, false, likeBrokersRetry},
 		{"a filter that the broker rejects fails the start", all, false, rejectedFilter},
 		{"a group without retry queues does not start", direct, false, noRetryQueues},
 		{"retry queues are checked on a broker that ignores unknown requests", []deployment{v4}, false, olderBroker},
@@ -561,37 +564,6 @@ func trimmedButFromZero(f *brokertest.Fixture, d *driver) {
 	f.AwaitLog("cause=" + string(status.Recreated))
 }
 
-func foreignRetryTopic(f *brokertest.Fixture, _ *driver) {
-	f.Handle = brokertest.FailByKey
-	f.Create(orders, 1)
-	f.Consume()
-	m := brokertest.Order("retry")
-	m.Headers[primitive.PropertyRetryTopic] = "another"
-	f.Send(orders, m)
-	f.AwaitRuns(2, "retry")
-}
-
-// readOnlyBroker makes only the retry topic read-only on broker-a, because other tests share that broker. The topic's
-// route is the same as with brokerPermission=4, and the broker accepts sends in both cases.
-func readOnlyBroker(f *brokertest.Fixture, d *driver) {
-	const readOnly = 4
-	f.Handle = func(context.Context, brokertest.Message, int) error {
-		return dedup.RetryAfter(brokertest.ErrHandler, time.Second)
-	}
-	f.Options.Retries = 1
-	f.Create(brokertest.Retries, 1)
-	d.Broker = "broker-a"
-	f.Create(orders, 1)
-	d.UpdateTopic(d.Name(brokertest.Retries), 1, readOnly)
-	f.Consume()
-	f.AwaitRuns(2, f.SendOrders("failing", 5)...)
-	d.Broker = "broker-b"
-	f.Await("all dead letters on the writable broker", func() bool { return len(d.Pull(brokertest.DeadLetters)) == 5 })
-	if got := len(d.Pull(brokertest.Retries)); got != 5 {
-		f.Errorf("got %d retries on the writable broker, want 5", got)
-	}
-}
-
 func rejectedFilter(f *brokertest.Fixture, d *driver) {
 	d.selector = consumer.MessageSelector{Type: consumer.SQL92, Expression: "amount > 10"}
 	f.Create(orders, 1)
@@ -630,22 +602,29 @@ func olderBroker(f *brokertest.Fixture, d *driver) {
 	}
 }
 
+// moreRetryQueues needs in-flight duplicates, because the broker chooses the queue of only their retries.
 func moreRetryQueues(f *brokertest.Fixture, d *driver) {
-	f.Handle = brokertest.FailByKey
+	d.change = withShortDelays
 	f.Create(orders, 1)
 	f.Create(brokertest.Retries, 1)
 	d.setRetryQueues(2)
 	f.WantProblem("retryQueueNums")
 	c := f.Consume()
 	f.AwaitLog("level=ERROR", "retryQueueNums")
-	failed := f.SendOrders("retry", 30)
+	var busy []string
+	for i := range 30 {
+		busy = append(busy, fmt.Sprint("busy-", i))
+	}
+	release := occupy(f, d, busy...)
+	f.SendOrders("busy", len(busy))
 	d.Await("a retry in the second queue", func() bool {
 		return d.Offset(rmqcluster.MaxOffset, brokertest.Retries, 1) > 0
 	})
 	f.Must(c.Stop())
+	release()
 	f.Resize(brokertest.Retries, 2)
 	f.Consume()
-	f.AwaitRuns(2, failed...)
+	f.AwaitRuns(1, busy...)
 }
 
 // unreadRetry has the state that remains after retryQueueNums was raised and lowered again.

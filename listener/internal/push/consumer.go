@@ -36,6 +36,8 @@ type Consumer struct {
 	last     lastOffsets
 	doubled  bool // the client starts twice as many callbacks as configured
 
+	publisher   *rmq.Publisher
+	retrier     *Retrier
 	interceptor primitive.Interceptor // the chain of the user's interceptors, or nil
 
 	mu          sync.Mutex // guards the fields below, and is held while a topic is prepared
@@ -46,6 +48,9 @@ type Consumer struct {
 
 // Err returns an error listing the client settings that the listener does not support, if any.
 func (c *Consumer) Err() error { return c.err }
+
+// Retrier returns the Retrier for the batches of a concurrent consumer.
+func (c *Consumer) Retrier() *Retrier { return c.retrier }
 
 // Goroutines returns the value that the user passed to WithConsumeGoroutineNums, or the client's default.
 func (c *Consumer) Goroutines() int { return c.settings.ConsumeGoroutineNums }
@@ -111,9 +116,13 @@ func (c *Consumer) Start(
 	if err := c.prepareAll(ctx, topics); err != nil {
 		return err
 	}
+	if !c.brokers.Orderly {
+		c.publisher.Refresh(ctx)
+	}
 	c.monitor.activity.processQueues = processQueuesOf(push)
 	if err := push.Start(); err != nil {
 		c.stopped = true
+		c.monitor.brokers.Pool.Close()
 		return fmt.Errorf("%w; the client cannot be started twice, so create a new consumer", err)
 	}
 	c.push = push
@@ -134,6 +143,9 @@ func (c *Consumer) startMonitor(r *rebalancer) (stop func()) {
 		}
 	}
 	running.Go(func() { c.monitor.run(ctx) })
+	if !c.brokers.Orderly {
+		running.Go(func() { c.publisher.Run(ctx) })
+	}
 	return func() {
 		cancel()
 		running.Wait()
@@ -161,6 +173,7 @@ func (c *Consumer) Shutdown(push Stopper) error {
 	c.stopped = true
 	stopMonitor := c.stopMonitor
 	c.mu.Unlock()
+	defer c.monitor.brokers.Pool.Close()
 	if stopMonitor != nil {
 		defer stopMonitor()
 	}

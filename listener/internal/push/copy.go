@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // Clone returns a deep copy of a message. The user's code gets only copies, because the client and the listener need
@@ -28,16 +30,23 @@ func Clone(m *primitive.MessageExt) *primitive.MessageExt {
 
 // CloneConsumerContext returns a copy of the client's delivery context, including its messages and queue.
 func CloneConsumerContext(c primitive.ConsumeMessageContext) *primitive.ConsumeMessageContext {
-	c.Msgs = CloneAll(c.Msgs)
+	c.Msgs = AllForHandler(c.Msgs)
 	c.MQ = cloneQueue(c.MQ)
 	return &c
 }
 
-// CloneAll returns a deep copy of each message.
-func CloneAll(msgs []*primitive.MessageExt) []*primitive.MessageExt {
+// ForHandler returns a deep copy of a message, without the listener's own properties.
+func ForHandler(m *primitive.MessageExt) *primitive.MessageExt {
+	c := Clone(m)
+	rmq.HideProperties(c)
+	return c
+}
+
+// AllForHandler calls ForHandler for each message.
+func AllForHandler(msgs []*primitive.MessageExt) []*primitive.MessageExt {
 	copies := make([]*primitive.MessageExt, len(msgs))
 	for i, m := range msgs {
-		copies[i] = Clone(m)
+		copies[i] = ForHandler(m)
 	}
 	return copies
 }

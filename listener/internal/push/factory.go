@@ -125,12 +125,15 @@ func (f *Factory) attach(given *clientSettings) []consumer.Option {
 		settings: given, err: err, brokers: brokers, monitor: newMonitor(brokers), log: log,
 		doubled: given.mayDoubleGoroutines(), interceptor: primitive.ChainInterceptors(given.Interceptors...),
 	}
+	c.publisher = &rmq.Publisher{Brokers: brokers, Lookups: c.monitor.brokers}
+	c.publisher.Brokers.Pool = c.monitor.brokers.Pool // The monitor's requests then close the idle connections.
+	c.retrier = &Retrier{sender: f.Sender, publisher: c.publisher, log: log}
 	if f.Listener.Orderly {
 		c.locks = newQueueLocks(brokers, f.ReleaseQueue)
 	}
 	if earlier := f.Current(); earlier == nil || !earlier.IsRunning() {
 		f.current.Store(c)
-		f.Sender.Use(brokers.Send)
+		f.Sender.Use(c.publisher.Send)
 		f.OnAttach()
 	}
 	filter := &pullFilter{

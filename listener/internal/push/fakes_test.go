@@ -133,6 +133,8 @@ type fakeBroker struct {
 	topics   map[string]map[int]fakeQueue
 	replies  map[int]remoting.Command    // fixed responses, by request code
 	requests map[int][]map[string]string // header fields, by request code
+
+	script func(code int, fields map[string]string) int // if set, it chooses the response to sends and send-backs
 }
 
 func startFakeBroker(t *testing.T) *fakeBroker {
@@ -179,6 +181,9 @@ func (b *fakeBroker) respond(code int, fields map[string]string) remoting.Comman
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.requests[code] = append(b.requests[code], fields)
+	if b.script != nil && (code == remoting.SendMessage || code == remoting.SendBack) {
+		return remoting.Command{Code: b.script(code, fields)}
+	}
 	queues := b.topics[fields["topic"]]
 	reply := b.replies[code]
 	switch {
@@ -379,7 +384,7 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		m.factory = &Factory{
 			Listener:      settings,
 			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
-			Sender:        NewSender(settings, 3, func(int32) int { return 3 }),
+			Sender:        NewSender(settings, 3),
 			Adopt:         func(Limits) (rmq.Settings, error) { return m.factory.Listener, nil },
 			HandledTopics: func() []string { return []string{"orders"} },
 			Decompress:    func(*primitive.MessageExt) error { return nil },
@@ -412,6 +417,8 @@ func (m *member) configure(more ...consumer.Option) {
 	// Even under synctest, a dial times out in real time.
 	m.brokers.Timeout = wait.Limit
 	m.monitor.brokers.Timeout = wait.Limit
+	m.publisher.Brokers.Timeout = wait.Limit
+	m.publisher.Lookups.Timeout = wait.Limit
 }
 
 // start starts the member, and waits for the monitor's first poll.

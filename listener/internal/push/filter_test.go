@@ -114,8 +114,8 @@ func TestPullFilterKeepsFirstDeliveriesAndPossibleRetries(t *testing.T) {
 func TestThePullFilterSendsTheBodyAndTheOriginOfARetry(t *testing.T) {
 	var log logRecorder
 	var sent []string
-	sender := NewSender(rmq.Settings{Group: "billing"}, 0, nil)
-	sender.Use(func(_ context.Context, m *primitive.Message, _ int32) error {
+	sender := NewSender(rmq.Settings{Group: "billing"}, 0)
+	sender.Use(func(_ context.Context, m *primitive.MessageExt, _ int32) error {
 		sent = append(sent, string(m.Body), m.GetProperty(rmq.OriginProperty))
 		return nil
 	})

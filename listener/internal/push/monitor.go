@@ -86,7 +86,6 @@ func (m *monitor) watch(topic string, prepared rmq.Prepared) {
 // run polls until ctx ends. It then commits any pending offset corrections again, because the RocketMQ client
 // overwrites them with its cached offsets when it shuts down.
 func (m *monitor) run(ctx context.Context) {
-	defer m.brokers.Pool.Close()
 	ticker := time.NewTicker(monitorInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {

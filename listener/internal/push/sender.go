@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
+	"math"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -22,7 +22,7 @@ const blockedTime = 15 * time.Second
 
 // SendFunc publishes a message to the group's retry topic or dead-letter queue, depending on its Topic. The
 // message arrives with the given number of retries already used.
-type SendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error
+type SendFunc func(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) error
 
 // Sender publishes individual messages to a group's retry topic and dead-letter queue. Each send method reports
 // whether the original may be acknowledged. It is safe for concurrent use.
@@ -33,19 +33,14 @@ type SendFunc func(ctx context.Context, m *primitive.Message, reconsumeTimes int
 type Sender struct {
 	group             string // with its namespace
 	maxReconsumeTimes int32
-	defaultLevel      func(reconsumeTimes int32) int
 	log               *slog.Logger
 	health            *health.Reporter
 	send              atomic.Pointer[SendFunc]
 }
 
-// NewSender returns a Sender that sends nothing until Use is called. defaultLevel returns the delay level that the
-// broker would choose for a retry.
-func NewSender(l rmq.Settings, maxReconsumeTimes int32, defaultLevel func(reconsumeTimes int32) int) *Sender {
-	return &Sender{
-		group: l.QualifiedGroup(), maxReconsumeTimes: maxReconsumeTimes, defaultLevel: defaultLevel,
-		log: l.Log, health: l.Health,
-	}
+// NewSender returns a Sender that sends nothing until Use is called.
+func NewSender(l rmq.Settings, maxReconsumeTimes int32) *Sender {
+	return &Sender{group: l.QualifiedGroup(), maxReconsumeTimes: maxReconsumeTimes, log: l.Log, health: l.Health}
 }
 
 // Use sets the function that sends the requests to the brokers.
@@ -57,7 +52,8 @@ func (s *Sender) CanSend() bool { return s.send.Load() != nil }
 // ReportBlocked makes the metrics show a queue as blocked until blockedTime has passed.
 func (s *Sender) ReportBlocked(queue string) { time.AfterFunc(blockedTime, s.health.Block(queue)) }
 
-// SendBackAgain publishes retries that the broker rejected; see [RejectedLevel].
+// SendBackAgain publishes retries that the broker rejected; see [RejectedLevel]. It stops at the first failure. The
+// client then retries the whole batch, so the earlier messages are delivered twice.
 //
 // Client bug: instead of repeating the request, it calls the callback again every five seconds, and counts each call
 // as a retry (TestClientRunsARejectedRetryAgain).
@@ -68,48 +64,61 @@ func (s *Sender) SendBackAgain(
 	for _, m := range msgs {
 		m.ReconsumeTimes-- // The client counted the rejection as a retry.
 	}
-	if s.sendAllBack(ctx, msgs, level) {
-		return consumer.ConsumeSuccess
+	for _, m := range msgs {
+		if !s.SendBack(ctx, m, level) {
+			s.ReportBlocked(c.MQ.String())
+			return consumer.ConsumeRetryLater
+		}
 	}
-	s.ReportBlocked(c.MQ.String())
-	return consumer.ConsumeRetryLater
+	return consumer.ConsumeSuccess
 }
 
-// PrepareSendBack adds a property to messages that need a retry, so that they are recognized if the broker rejects
-// the retry and the client redelivers them. If a retry would get the wrong topic, or no delay because of a forged
-// negative retry count, it publishes the retries itself.
-func (s *Sender) PrepareSendBack(
-	ctx context.Context, msgs []*primitive.MessageExt, level int,
-) consumer.ConsumeResult {
-	needsCorrection := func(m *primitive.MessageExt) bool { return rmq.HasForeignRetryTopic(m) || m.ReconsumeTimes < 0 }
-	if slices.ContainsFunc(msgs, needsCorrection) && s.sendAllBack(ctx, msgs, level) {
-		return consumer.ConsumeSuccess
-	}
+// PrepareSendBack prepares a batch that the client is about to send back. It adds a property by which the messages are
+// recognized if the broker rejects the retry and the client redelivers them.
+//
+// The broker's retry of a message with a foreign RETRY_TOPIC would go to that topic's handler. Such a message gets an
+// offset that the broker rejects, so the client publishes a corrected retry. Version 2.1.2 would lose it instead.
+func PrepareSendBack(msgs []*primitive.MessageExt, level int) {
 	for _, m := range msgs {
 		m.WithProperty(rmq.SentBackProperty, fmt.Sprint(m.OffsetMsgId, " ", level, " ", m.ReconsumeTimes))
+		if rmq.HasForeignRetryTopic(m) && !IsOldClient() {
+			m.CommitLogOffset = rmq.MissingOffset
+		}
 	}
-	return consumer.ConsumeRetryLater
 }
 
 // SendBack publishes one message to the retry topic, or to the dead-letter queue if it has no retries left or the level
 // is negative, as the broker would.
 func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
+	c, reconsumeTimes := s.nextDelivery(m, level)
+	return s.publish(ctx, m.MsgId, c, reconsumeTimes)
+}
+
+// nextDelivery returns the retry or the dead letter that the broker would create of m, and its retry count.
+func (s *Sender) nextDelivery(m *primitive.MessageExt, level int) (_ *primitive.MessageExt, reconsumeTimes int32) {
 	if level < 0 || s.noRetryLeft(m) {
-		return s.SendDeadLetter(ctx, m, m.ReconsumeTimes+1)
+		return rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), m.ReconsumeTimes + 1
 	}
+	retries := max(m.ReconsumeTimes, 0)
 	if level == 0 {
-		level = s.defaultLevel(m.ReconsumeTimes)
+		level = 3 + int(min(retries, math.MaxInt16)) // The broker lowers a level that it does not have.
 	}
-	return s.SendRetry(ctx, m, level, max(m.ReconsumeTimes, 0)+1)
+	return s.retryOf(m, level, TimesRepublished(m)), retries + 1
+}
+
+// retryOf returns a copy of m for the retry topic.
+func (s *Sender) retryOf(m *primitive.MessageExt, level, timesRepublished int) *primitive.MessageExt {
+	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m)
+	retry.WithDelayTimeLevel(level)
+	if timesRepublished > 0 {
+		retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(timesRepublished))
+	}
+	return retry
 }
 
 // SendRetry publishes one message to the retry topic.
 func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
-	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-	if TimesRepublished(m) > 0 {
-		retry.WithProperty(rmq.RepublishedProperty, m.GetProperty(rmq.RepublishedProperty))
-	}
-	return s.publish(ctx, m.MsgId, retry, reconsumeTimes)
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)), reconsumeTimes)
 }
 
 // SendDeadLetter publishes one message to the dead-letter queue.
@@ -119,24 +128,11 @@ func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, re
 
 // Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
 func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	retry := rmq.CopyTo(rmq.RetryPrefix+s.group, m).WithDelayTimeLevel(level)
-	retry.WithProperty(rmq.RepublishedProperty, strconv.Itoa(TimesRepublished(m)+1))
-	return s.publish(ctx, m.MsgId, retry, 0)
-}
-
-// sendAllBack publishes a retry for each message of a batch, and returns false at the first failure. The client then
-// retries the whole batch, so the earlier messages are delivered twice.
-func (s *Sender) sendAllBack(ctx context.Context, msgs []*primitive.MessageExt, level int) bool {
-	for _, m := range msgs {
-		if !s.SendBack(ctx, m, level) {
-			return false
-		}
-	}
-	return true
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)+1), 0)
 }
 
 // publish sends a retry or dead letter for the given message ID, and reports whether the original may be acknowledged.
-func (s *Sender) publish(ctx context.Context, id string, m *primitive.Message, reconsumeTimes int32) bool {
+func (s *Sender) publish(ctx context.Context, id string, m *primitive.MessageExt, reconsumeTimes int32) bool {
 	send := s.send.Load()
 	if send == nil {
 		return false

@@ -25,8 +25,8 @@ var discard = slog.New(slog.DiscardHandler)
 // broker rejects the first few requests.
 func recordingSender(rejections int) (*Sender, *[]string) {
 	var sent []string
-	s := NewSender(rmq.Settings{Group: "billing", Log: discard}, 2, func(retries int32) int { return 3 + int(retries) })
-	s.Use(func(ctx context.Context, m *primitive.Message, retries int32) error {
+	s := NewSender(rmq.Settings{Group: "billing", Log: discard}, 2)
+	s.Use(func(ctx context.Context, m *primitive.MessageExt, retries int32) error {
 		rejections--
 		if rejections >= 0 || ctx.Err() != nil {
 			return errors.New("refused")
@@ -80,7 +80,7 @@ func TestARejectedRetryKeepsItsLevelAndItsCount(t *testing.T) {
 	s, sent := recordingSender(0)
 	m := retryOf("orders", 0)
 	batch := []*primitive.MessageExt{m}
-	s.PrepareSendBack(t.Context(), batch, 7)
+	PrepareSendBack(batch, 7)
 	m.ReconsumeTimes++
 	stored := Clone(m)
 	stored.OffsetMsgId = "another"
@@ -96,21 +96,13 @@ func TestARejectedRetryKeepsItsLevelAndItsCount(t *testing.T) {
 }
 
 func TestABatchIsNotAcknowledgedIfOneRetryIsRejected(t *testing.T) {
-	s, _ := recordingSender(1)
-	batch := []*primitive.MessageExt{retryOf("orders", 0), retryOf("orders", 0)}
-	batch[0].Topic = "%DLQ%shipping" // The Sender itself must publish the retry of such a message.
-	if got := s.PrepareSendBack(t.Context(), batch, 0); got != consumer.ConsumeRetryLater {
-		t.Errorf("got the result %v, want a retry", got)
-	}
-}
-
-func TestTheSenderPublishesABatchWithARetryOfAnotherTopic(t *testing.T) {
-	s, sent := recordingSender(0)
-	batch := []*primitive.MessageExt{retryOf("orders", 0), retryOf("orders", 1)}
-	batch[1].Topic = "%DLQ%shipping"
-	wantEqual(t, "the result", s.PrepareSendBack(t.Context(), batch, 7), consumer.ConsumeSuccess)
-	want := []string{"%RETRY%billing retries=1 level=7 republished=", "%RETRY%billing retries=2 level=7 republished="}
-	wantEqual(t, "sent", *sent, want)
+	withMember(t, func(t *testing.T, m *member) {
+		s, _ := recordingSender(1)
+		s.health = m.brokers.Health
+		batch := []*primitive.MessageExt{retryOf("orders", 1), retryOf("orders", 1)}
+		got := s.SendBackAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, 0)
+		wantEqual(t, "the result", got, consumer.ConsumeRetryLater)
+	})
 }
 
 func TestARetryThatIsRejectedAgainBlocksItsQueueForAWhile(t *testing.T) {
@@ -176,7 +168,7 @@ func TestRetriesAndDeadLettersAvoidAReadOnlyBroker(t *testing.T) {
 func TestARetryCountsAsRejectedOnlyAtItsNextDelivery(t *testing.T) {
 	for retries, want := range []bool{false, false, true, false} {
 		m := retryOf("orders", 1)
-		new(Sender).PrepareSendBack(t.Context(), []*primitive.MessageExt{m}, 7)
+		PrepareSendBack([]*primitive.MessageExt{m}, 7)
 		m.ReconsumeTimes = int32(retries)
 		_, rejected := RejectedLevel(m)
 		wantEqual(t, fmt.Sprint("rejected at retry ", retries), rejected, want)
@@ -192,17 +184,6 @@ func TestAForgedRetryDecidesNothingForOthers(t *testing.T) {
 	_, rejected = RejectedLevel(forged, retryOf("payments", 1))
 	wantEqual(t, "rejected with a genuine retry", rejected, false)
 	wantEqual(t, "times republished", TimesRepublished(forged), 0)
-}
-
-func TestTheSenderCorrectsAForgedRetry(t *testing.T) {
-	repeated := retryOf("orders", 0)
-	repeated.UnmarshalProperties([]byte("RETRY_TOPIC\x01payments\x02RETRY_TOPIC\x01\x02"))
-	for _, m := range []*primitive.MessageExt{repeated, retryOf("orders", -1<<31)} {
-		m.Topic = "orders"
-		s, sent := recordingSender(0)
-		wantEqual(t, "the result", s.PrepareSendBack(t.Context(), []*primitive.MessageExt{m}, 7), consumer.ConsumeSuccess)
-		wantEqual(t, "sent", *sent, []string{"%RETRY%billing retries=1 level=7 republished="})
-	}
 }
 
 func TestAForwardedMessageDoesNotInheritTheRepublishCount(t *testing.T) {

@@ -25,9 +25,30 @@ const (
 	SentBackProperty = "DEDUP_SENT_BACK"
 	// TxProperty identifies the database transaction that a transactional message belongs to.
 	TxProperty = "DEDUP_TX"
+	// CodecProperty names the compression format of a body that could not be decompressed. It is needed because a
+	// republished message loses SysFlag, which normally holds the format.
+	CodecProperty = "DEDUP_CODEC"
 	// overflowProperty is the number of bytes at the start of the body that are encoded properties.
 	overflowProperty = "DEDUP_OVERFLOW"
 )
+
+// HideProperties removes the properties that the listener adds to a retry or a dead letter for its own use.
+func HideProperties(m *primitive.MessageExt) {
+	if !IsSentBack(m) {
+		return
+	}
+	for _, name := range []string{OriginProperty, QueueProperty, sourceProperty, RepublishedProperty, SentBackProperty} {
+		m.RemoveProperty(name)
+	}
+}
+
+// IsPortable reports whether a client without this library can read a copy of m that we publish.
+func IsPortable(m *primitive.MessageExt) bool {
+	return m.GetProperty(CodecProperty) == "" && len(CopyTo("", m).MarshallProperties()) <= MaxPropertyBytes-roomForRetry
+}
+
+// roomForRetry is more than the bytes of the delay level and RepublishedProperty, which are added after CopyTo.
+const roomForRetry = 64
 
 // TxProbe is the value of TxProperty on the message that registers a producer with a broker and is rolled back.
 const TxProbe = "probe"

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/zlib"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -18,17 +17,20 @@ import (
 )
 
 // CopyTo returns a copy of m for a retry topic or a dead-letter queue, as the broker would create it. The copy keeps
-// m's identity and user properties, but drops the properties that describe the last delivery.
-func CopyTo(topic string, m *primitive.MessageExt) *primitive.Message {
-	c := primitive.NewMessage(topic, m.Body)
-	c.Flag = m.Flag
-	c.Queue = m.Queue
+// m's identity, born time and user properties, but drops the properties that describe the last delivery. It also drops
+// WAIT, which a broker sets to false in a retry: the send would then not wait for the replica.
+func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
+	c := &primitive.MessageExt{
+		Message:       primitive.Message{Topic: topic, Body: m.Body, Flag: m.Flag, Queue: m.Queue},
+		BornTimestamp: m.BornTimestamp,
+	}
 	SetOrigin(m)
 	c.WithProperties(m.GetProperties())
 	for _, name := range slices.Concat(DelayProperties, []string{
 		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
 		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
-		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
+		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, primitive.PropertyWaitStoreMsgOk, RepublishedProperty,
+		SentBackProperty,
 	}) {
 		c.RemoveProperty(name)
 	}
@@ -44,57 +46,41 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.Message {
 // compressFrom is the body size in bytes from which a message is compressed, as in the RocketMQ client.
 const compressFrom = 4096
 
-// Send publishes m to the group's retry topic or dead-letter queue, depending on m.Topic, with the given number
-// of retries already used. It avoids the client's producer, which claims that a message has used up its retries:
-// RocketMQ 4.9 would then turn every message into a dead letter.
+// encodeSend returns the request that publishes m to the group's retry topic or dead-letter queue, depending on m.Topic,
+// with the given number of retries already used. We avoid the client's producer, which claims that a message has used
+// up its retries: RocketMQ 4.9 would then turn every message into a dead letter.
 //
 // A dead letter goes to the retry topic, too, as a message without retries left. The broker then creates the
 // dead-letter queue if it is missing, and consumer permissions are sufficient.
-func (g GroupClient) Send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) error {
-	_, _, err := g.send(ctx, m, reconsumeTimes)
-	return err
-}
-
-// send works like Send. It also returns the broker that has stored m, and the offset ID from that broker's response, or
-// "" if the response has none.
-func (g GroupClient) send(ctx context.Context, m *primitive.Message, reconsumeTimes int32) (QueueSet, string, error) {
+func (g GroupClient) encodeSend(m *primitive.MessageExt, reconsumeTimes int32) (fields map[string]string, body []byte) {
 	maxReconsumeTimes := int32(math.MaxInt32)
 	if strings.HasPrefix(m.Topic, DeadLetterPrefix) {
 		reconsumeTimes = max(reconsumeTimes, 1)
 		maxReconsumeTimes = 0
 	}
-	fitProperties(m)
+	fitProperties(&m.Message)
 	body, sysFlag := compress(m.Body)
-	fields := map[string]string{
+	return map[string]string{
 		"producerGroup": g.Group, "topic": RetryPrefix + g.Group, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1",
 		"sysFlag": strconv.Itoa(sysFlag), "flag": strconv.Itoa(int(m.Flag)), "properties": m.MarshallProperties(),
-		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10), "unitMode": "false", "batch": "false",
+		"bornTimestamp": strconv.FormatInt(m.BornTimestamp, 10), "unitMode": "false", "batch": "false",
 		"reconsumeTimes": strconv.Itoa(int(reconsumeTimes)), "maxReconsumeTimes": strconv.Itoa(int(maxReconsumeTimes)),
-	}
-	sets, err := g.QueueSets(ctx, RetryPrefix+g.Group)
-	if IsTopicMissing(err) { // a broker creates the retry topic when a message is sent to it
-		sets, err = g.QueueSets(ctx, m.GetProperty(primitive.PropertyRetryTopic))
-	}
+	}, body
+}
+
+// sendOrder returns the brokers to try for a copy of m. The one that has delivered m is first, because another one may
+// hang until the request times out.
+func sendOrder(sets []QueueSet, m *primitive.MessageExt) []QueueSet {
 	sets = preferInService(sets)
-	// Of these, the broker that has delivered m is tried first, because another one may hang until the request times out.
-	hasDelivered := func(s QueueSet) bool { return m.Queue != nil && s.Broker == m.Queue.BrokerName }
-	if own := slices.IndexFunc(sets, hasDelivered); own > 0 {
+	if own := deliveredBy(sets, m); own > 0 {
 		sets[0], sets[own] = sets[own], sets[0]
 	}
-	for _, s := range sets {
-		response, failure := g.Request(ctx, remoting.SendMessage, s, 0, fields, body)
-		if failure == nil {
-			return s, response.ExtFields["msgId"], nil
-		}
-		if stored(failure) {
-			return s, "", nil
-		}
-		err = errors.Join(err, failure)
-	}
-	if err == nil {
-		err = errNoMaster
-	}
-	return QueueSet{}, "", err
+	return sets
+}
+
+// deliveredBy returns the index of the broker that has delivered m, or -1.
+func deliveredBy(sets []QueueSet, m *primitive.MessageExt) int {
+	return slices.IndexFunc(sets, func(s QueueSet) bool { return m.Queue != nil && s.Broker == m.Queue.BrokerName })
 }
 
 // preferInService returns the sets that are writable and have a readable queue and a master, or all sets if there is no
@@ -104,7 +90,7 @@ func preferInService(sets []QueueSet) []QueueSet {
 	if inService := slices.DeleteFunc(slices.Clone(sets), outOfService); len(inService) > 0 {
 		return inService
 	}
-	return sets
+	return slices.Clone(sets)
 }
 
 // Replay redelivers m to the group through its retry topic. s identifies the broker that stores m.
@@ -112,15 +98,21 @@ func preferInService(sets []QueueSet) []QueueSet {
 // While a group has locked queues, RocketMQ 5 moves everything that is sent to its retry topic to the dead-letter
 // queue. So for an orderly group, Replay asks the broker for a retry of the stored message instead.
 func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.MessageExt) error {
+	publish := func(prefix string, reconsumeTimes int32) (QueueSet, string, error) {
+		c := CopyTo(prefix+g.Group, m)
+		c.BornTimestamp = time.Now().UnixMilli() // A handler may ignore old messages.
+		return (&Publisher{Brokers: g}).send(ctx, c, reconsumeTimes, true)
+	}
 	if !g.Orderly {
-		return g.Send(ctx, CopyTo(RetryPrefix+g.Group, m), 0)
+		_, _, err := publish(RetryPrefix, 0)
+		return err
 	}
 	if !HasForeignRetryTopic(m) && len(m.MarshallProperties()) <= MaxPropertyBytes {
-		return g.sendBack(ctx, s, m.Topic, m.CommitLogOffset)
+		return g.sendBack(ctx, s, m.Topic, m.CommitLogOffset, 1, math.MaxInt32)
 	}
 	// The broker's retry of m would have the wrong topic or too many properties. So store a corrected copy in the
 	// dead-letter queue, and ask the broker for a retry of that copy.
-	s, id, err := g.send(ctx, CopyTo(DeadLetterPrefix+g.Group, m), 1)
+	s, id, err := publish(DeadLetterPrefix, 1)
 	if err != nil {
 		return err
 	}
@@ -128,14 +120,28 @@ func (g GroupClient) Replay(ctx context.Context, s QueueSet, m *primitive.Messag
 	if err != nil {
 		return fmt.Errorf("the broker did not report where it stored the message: %w", err)
 	}
-	return g.sendBack(ctx, s, m.Topic, offset)
+	return g.sendBack(ctx, s, m.Topic, offset, 1, math.MaxInt32)
 }
 
 // sendBack asks the broker of s for a retry of the message at an offset of its commit log.
-func (g GroupClient) sendBack(ctx context.Context, s QueueSet, topic string, offset int64) error {
+func (g GroupClient) sendBack(
+	ctx context.Context, s QueueSet, topic string, offset int64, level int, maxReconsumeTimes int32,
+) error {
 	_, err := g.Request(ctx, remoting.SendBack, s, 0, map[string]string{
 		"group": g.Group, "offset": strconv.FormatInt(offset, 10), "originTopic": topic,
-		"delayLevel": "1", "maxReconsumeTimes": strconv.Itoa(math.MaxInt32), "unitMode": "false",
+		"delayLevel": strconv.Itoa(level), "maxReconsumeTimes": strconv.Itoa(int(maxReconsumeTimes)), "unitMode": "false",
+	}, nil)
+	return err
+}
+
+// MissingOffset is a commit log offset at which no broker has a message.
+const MissingOffset = math.MaxInt64 / 2
+
+// sendNothingBack asks the broker of s for the retry of a message that does not exist.
+func (g GroupClient) sendNothingBack(ctx context.Context, s QueueSet, topic string) error {
+	_, err := g.Request(ctx, remoting.SendBack, s, 0, map[string]string{
+		"group": g.Group, "originTopic": topic, "offset": strconv.FormatInt(MissingOffset, 10),
+		"delayLevel": "0", "originMsgId": "none", "unitMode": "false", "maxReconsumeTimes": "1",
 	}, nil)
 	return err
 }
@@ -194,11 +200,7 @@ func (g GroupClient) CreateRetryTopic(ctx context.Context, topics []string) erro
 			if known || masters[s.Broker] != "" {
 				continue
 			}
-			_, err := g.Request(ctx, remoting.SendBack, s, 0, map[string]string{
-				"group": g.Group, "originTopic": topic, "offset": strconv.FormatInt(math.MaxInt64/2, 10),
-				"delayLevel": "0", "originMsgId": "none", "unitMode": "false", "maxReconsumeTimes": "1",
-			}, nil)
-			if err == nil || IsRejected(err) {
+			if err := g.sendNothingBack(ctx, s, topic); err == nil || IsRejected(err) {
 				masters[s.Broker] = s.Master
 			}
 		}

@@ -1,0 +1,223 @@
+//go:build go1.26
+
+package push
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+)
+
+// batchOf returns a batch from broker "a". Each string has the traits of one message, and its index is its offset.
+func batchOf(messages ...string) (batch []Retry) {
+	for i, traits := range messages {
+		has := func(trait string) bool { return slices.Contains(strings.Fields(traits), trait) }
+		m := &primitive.MessageExt{OffsetMsgId: "place", CommitLogOffset: int64(i), BornTimestamp: 7}
+		m.Topic, m.Body, m.Flag = ordersTopic, []byte("body"), int32(i)
+		m.Queue = &primitive.MessageQueue{Topic: ordersTopic, BrokerName: "a"}
+		switch {
+		case has("foreign"):
+			m.WithProperty(primitive.PropertyRetryTopic, "payments")
+		case has("repeated"):
+			m.UnmarshalProperties([]byte("RETRY_TOPIC\x01payments\x02RETRY_TOPIC\x01\x02"))
+		case has("negative"):
+			m.ReconsumeTimes = -1 << 31
+		case has("last"):
+			m.ReconsumeTimes = 3
+		case has("zstd"):
+			m.WithProperty(rmq.CodecProperty, "zstd")
+		case has("padded"):
+			m.WithProperty("padding", strings.Repeat("x", rmq.MaxPropertyBytes-100))
+		}
+		batch = append(batch, Retry{Message: m, Finished: has("done"), InFlight: has("busy")})
+	}
+	return batch
+}
+
+// retryScript describes how the broker responds. The messages are identified by their index.
+type retryScript struct {
+	sends     map[int]int // response codes
+	sendBacks int
+	probe     int // the response to a send-back of nothing; 0 stands for the usual error, and discards for success
+}
+
+const discards = -2
+
+// play installs the script, and returns a function that lists the sends and send-backs since its last call.
+func (m *member) play(s retryScript) (requests func() string) {
+	var seen []string
+	m.broker.mu.Lock()
+	defer m.broker.mu.Unlock()
+	m.broker.script = func(code int, f map[string]string) int {
+		switch {
+		case code == remoting.SendMessage:
+			i, _ := strconv.Atoi(f["flag"]) // batchOf sets a number.
+			verb := map[bool]string{false: "publish", true: "dead-letter"}[f["maxReconsumeTimes"] == "0"]
+			seen = append(seen, fmt.Sprint(verb, " ", i))
+			return s.sends[i]
+		case f["offset"] == fmt.Sprint(rmq.MissingOffset):
+			return max(cmp.Or(s.probe, remoting.SystemError), remoting.Success)
+		}
+		seen = append(seen, "send back "+f["offset"]+" at level "+f["delayLevel"])
+		return s.sendBacks
+	}
+	return func() string {
+		m.broker.mu.Lock()
+		defer m.broker.mu.Unlock()
+		defer func() { seen = nil }()
+		return strings.Join(seen, ", ")
+	}
+}
+
+// sendBack returns "client" if the client must send the batch back, and otherwise the indexes of its dead letters.
+func (m *member) sendBack(messages ...string) string {
+	batch := batchOf(messages...)
+	m.retrier.SendBack(m.t.Context(), batch, 7)
+	var dead []int
+	for i, r := range batch {
+		if !r.Finished && !r.Sent {
+			return "client"
+		}
+		if r.Dead {
+			dead = append(dead, i)
+		}
+	}
+	return fmt.Sprint("dead ", dead)
+}
+
+func TestHowABatchGoesBack(t *testing.T) {
+	const (
+		sent    = "dead []"
+		client  = "client"
+		illegal = remoting.MessageIllegal
+		denied  = remoting.NoPermission
+	)
+	type (
+		batch = []string
+		codes = map[int]int
+	)
+	for name, c := range map[string]struct {
+		batch            batch
+		broker           retryScript
+		requests, result string
+	}{
+		"a failure":           {batch{"done", ""}, retryScript{}, "publish 1", sent},
+		"a last failure":      {batch{"last", ""}, retryScript{}, "dead-letter 0, publish 1", sent},
+		"only duplicates":     {batch{"busy", "done", "busy"}, retryScript{}, "", client},
+		"not only duplicates": {batch{"busy", ""}, retryScript{}, "publish 0, publish 1", sent},
+
+		"a duplicate on a read-only broker": {batch{"busy"}, retryScript{probe: denied}, "publish 0", sent},
+		"a duplicate without a retry queue": {batch{"busy"}, retryScript{probe: discards}, "publish 0", sent},
+		"a duplicate on a silent broker":    {batch{"busy"}, retryScript{probe: remoting.SystemBusy}, "", client},
+
+		"a body that we cannot unpack":      {batch{"", "zstd"}, retryScript{}, "", client},
+		"properties that do not fit":        {batch{"", "padded"}, retryScript{}, "", client},
+		"the same, without a retry queue":   {batch{"padded"}, retryScript{probe: discards}, "publish 0", sent},
+		"the replica is down":               {batch{""}, retryScript{sends: codes{0: remoting.SlaveNotAvailable}}, "publish 0", sent},
+		"the replica is stalled":            {batch{""}, retryScript{sends: codes{0: remoting.FlushSlaveTimeout}}, "publish 0", sent},
+		"the account may not publish":       {batch{"", ""}, retryScript{sends: codes{0: denied}}, "publish 0", client},
+		"the broker fails within the batch": {batch{"", "", ""}, retryScript{sends: codes{1: remoting.SystemBusy}}, "publish 0, publish 1, send back 1 at level 7, send back 2 at level 7", sent},
+		"a message is too large":            {batch{"", ""}, retryScript{sends: codes{0: illegal}}, "publish 0, send back 0 at level 7, publish 1", sent},
+		"the broker rejects both ways":      {batch{""}, retryScript{sends: codes{0: illegal}, sendBacks: denied}, "publish 0, send back 0 at level 7", client},
+
+		"a forwarded duplicate":        {batch{"busy foreign"}, retryScript{}, "publish 0", sent},
+		"a repeated retry topic":       {batch{"busy repeated"}, retryScript{}, "publish 0", sent},
+		"a negative retry count":       {batch{"busy negative"}, retryScript{}, "publish 0", sent},
+		"a finished forgery":           {batch{"done foreign", "busy"}, retryScript{}, "publish 1", sent},
+		"a forgery that is too large":  {batch{"", "foreign", "foreign"}, retryScript{sends: codes{1: illegal}}, "publish 0, publish 1, send back 1 at level -1, publish 2", "dead [1]"},
+		"a forgery without permission": {batch{"", "foreign"}, retryScript{sends: codes{0: denied, 1: denied}}, "publish 0, send back 0 at level 7, publish 1, send back 1 at level -1", "dead [1]"},
+		"a forgery on a busy broker":   {batch{"foreign"}, retryScript{sends: codes{0: remoting.SystemBusy}}, "publish 0", client},
+		"a forgery gets no response":   {batch{"foreign"}, retryScript{sends: codes{0: hangUp}}, "publish 0, publish 0", client},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(t *testing.T, m *member) {
+				m.run()
+				requests := m.play(c.broker)
+				wantEqual(t, "the result", m.sendBack(c.batch...), c.result)
+				wantEqual(t, "the requests", requests(), c.requests)
+			})
+		})
+	}
+}
+
+func TestTheClientCannotSendAForgedRetryTopicBack(t *testing.T) {
+	batch := batchOf("foreign", "")
+	PrepareSendBack([]*primitive.MessageExt{batch[0].Message, batch[1].Message}, 0)
+	wantEqual(t, "the forgery's offset", batch[0].Message.CommitLogOffset, rmq.MissingOffset)
+	wantEqual(t, "the other offset", batch[1].Message.CommitLogOffset, 1)
+}
+
+func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.factory.Sender.maxReconsumeTimes = 100
+		batch := batchOf(make([]string, 64)...)
+		for _, r := range batch {
+			r.Message.ReconsumeTimes = 20
+			r.Message.WithProperty(primitive.PropertyWaitStoreMsgOk, "false")
+		}
+		m.retrier.SendBack(t.Context(), batch, 0)
+		queues := map[string]bool{}
+		for _, f := range m.broker.requests[remoting.SendMessage] {
+			var sent primitive.Message
+			sent.UnmarshalProperties([]byte(f["properties"]))
+			got := fmt.Sprintf("born %s, retry %s, level %s, wait %q", f["bornTimestamp"], f["reconsumeTimes"],
+				sent.GetProperty(primitive.PropertyDelayTimeLevel), sent.GetProperty(primitive.PropertyWaitStoreMsgOk))
+			wantEqual(t, "the retry", got, `born 7, retry 21, level 23, wait ""`)
+			queues[f["queueId"]] = true
+		}
+		wantEqual(t, "the queues", queues, map[string]bool{"0": true, "1": true})
+	})
+}
+
+func TestRejectedSendsAreRareAndLoggedOnce(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		requests := m.play(retryScript{sends: map[int]int{0: remoting.NoPermission}})
+		for range 1200 {
+			wantEqual(t, "the result", m.sendBack(""), "client")
+			advance(100 * time.Millisecond)
+		}
+		wantEqual(t, "sends in two minutes", strings.Count(requests(), "publish"), 9) // after 0, 1, 2, 4, ..., 32, 62 and 92 s
+		m.wantLog(t, "could not publish a retry")
+		requests = m.play(retryScript{probe: discards})
+		advance(1100 * time.Millisecond)
+		wantEqual(t, "without a retry queue", m.sendBack(""), "dead []")
+		m.play(retryScript{})
+		advance(1100 * time.Millisecond)
+		wantEqual(t, "after a success", m.sendBack(""), "dead []")
+		wantEqual(t, "the requests", requests(), "publish 0")
+	})
+}
+
+func TestARetryUsesTheRememberedRoute(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.play(retryScript{})
+		brokers := func() []string {
+			m.broker.received(remoting.GetRoute, "")
+			m.sendBack("")
+			wantEqual(t, "route requests", len(m.broker.received(remoting.GetRoute, "")), 0)
+			return m.broker.received(remoting.SendMessage, "bname")
+		}
+		wantEqual(t, "at first", brokers(), []string{"a"})
+		m.broker.setBrokers(t, []fakeRouteEntry{{permission: 4, readQueues: 1}, {permission: 6, readQueues: 1}})
+		advance(10 * time.Second)
+		wantEqual(t, "after a became read-only", brokers(), []string{"b"})
+		wantEqual(t, "a duplicate", m.sendBack("busy"), "dead []")
+		m.broker.respondWith(remoting.GetRoute, hangUp)
+		advance(29 * time.Second)
+		wantEqual(t, "while the name server is down", brokers(), []string{"b", "b"})
+		advance(time.Second)
+		wantEqual(t, "after 30 seconds", brokers(), nil)
+	})
+}
