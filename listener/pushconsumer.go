@@ -35,9 +35,10 @@ import (
 //   - Interceptors run around the handler, so they do not see skipped duplicates. An interceptor cannot turn a
 //     handler's failure into a success. If it fails after the handler has succeeded, the message usually becomes a dead
 //     letter; see docs/rocketmq.md#interceptors.
-//   - The listener can send individual messages to the retry topic and the dead-letter queue. As a result, a completed
-//     message is not dead-lettered with the rest of its batch, and a message whose key is busy on its last retry has
-//     its retry count reset, up to 3 times. An orderly listener only sends dead letters.
+//   - The listener publishes retries and dead letters itself; see docs/rocketmq.md#retries. As a result, they wait for
+//     a synchronous replica, a completed message is not dead-lettered with the rest of its batch, and a message whose
+//     key is busy on its last retry has its retry count reset, up to 3 times. An orderly listener only sends dead
+//     letters.
 //
 // The consumer prefetches about 64 MB of messages unless you set WithPullThresholdSizeForTopic. With a backlog, it may
 // claim upcoming messages early, but never runs more callbacks per topic than WithConsumeGoroutineNums.

@@ -56,7 +56,6 @@ var (
 	resendRunsAgain     = difference{"rocketmq.md#interceptors", "a replay or a resend repeats the handler"}
 	firstFailureStands  = difference{"rocketmq.md#interceptors", "the first failure stands"}
 	someRunsAreLeftOut  = difference{habitsInManual, "ran on an instance without the library"}
-	bornTimeIsNew       = difference{habitsInManual, "get a new `BornTimestamp`"}
 )
 
 // habitRetries is the consumers' WithMaxReconsumeTimes.
@@ -136,7 +135,7 @@ var habits = map[string]habit{
 			}
 			return charging(ctx, m, o)
 		},
-		want: acked(0), except: []exception{{bornTimeIsNew, "", acked(1)}}, onlyConcurrent: true,
+		want: acked(0), onlyConcurrent: true,
 	},
 	"saves the message on its last delivery": {
 		callback: func(ctx context.Context, m message, o *orderLog) (consumeResult, error) {
