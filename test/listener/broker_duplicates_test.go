@@ -11,10 +11,12 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
 // ids returns n names with the same prefix.
@@ -194,7 +196,8 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRejected(t *testing.T) {
 			}
 			s.deliver(batch...)
 			s.rmq.RejectSendBack(-1)
-			s.join(listener.Options{Key: listener.DefaultKey()}, failingFirst(5))
+			s.rmq.RejectRequests(rmqtest.SendMessage, 1, remoting.NoPermission) // The batch is left to the client.
+			s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 5}, failingFirst(5))
 			wait.Until(t, "all have run", func() bool { return s.count(outcome(dedup.Ran)) >= 5 })
 			if runs := s.runs("tick"); runs != 10 {
 				t.Errorf("got %d runs of 5 messages after 5 failures, want 10", runs)
@@ -213,8 +216,15 @@ func TestBrokerEqualMessagesStayApartWhenSendBacksAreRejected(t *testing.T) {
 // A batch send of the Go client gives its messages no UNIQ_KEY at all: what
 // stays over retries is the offset of the first stored copy.
 func TestBrokerABatchWithoutUniqKeyIsRecognizedOnRetries(t *testing.T) {
+	t.Parallel()
+	t.Run("published by the listener", func(t *testing.T) { retryBatchWithoutUniqKey(t, false) })
+	t.Run("sent back by a framework's consumer", func(t *testing.T) { retryBatchWithoutUniqKey(t, true) })
+}
+
+func retryBatchWithoutUniqKey(t *testing.T, framework bool) {
 	onBrokers(t, func(t *testing.T, on brokerKind) {
 		s := newEnv(t, on, 1)
+		s.ClientConsumer = framework
 		keys := ids("member", 4)
 		var batch []*primitive.Message
 		for _, body := range keys {
@@ -223,7 +233,7 @@ func TestBrokerABatchWithoutUniqKeyIsRecognizedOnRetries(t *testing.T) {
 		s.deliver(batch...)
 		s.join(listener.Options{Key: listener.DefaultKey(), BatchSize: 4},
 			func(_ context.Context, m *primitive.MessageExt) error {
-				// A retry has a UNIQ_KEY if the client has published it itself, as it does when a send-back times out.
+				// A retry has a UNIQ_KEY if the listener or the client has published it.
 				if m.ReconsumeTimes == 0 && m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) != "" {
 					t.Error("the client has given a member of a batch a UNIQ_KEY")
 				}
@@ -238,6 +248,8 @@ func TestBrokerABatchWithoutUniqKeyIsRecognizedOnRetries(t *testing.T) {
 		if attempts := s.count(func(e dedup.Event) bool { return e.Attempt == 3 }); attempts != 1 {
 			t.Errorf("got %d third attempts, want 1: the key changed between the retries", attempts)
 		}
-		wait.Until(t, "the siblings in the failed batch are skipped", func() bool { return s.count(outcome(dedup.Skipped)) >= 3 })
+		if framework {
+			wait.Until(t, "the siblings in the failed batch are skipped", func() bool { return s.count(outcome(dedup.Skipped)) >= 3 })
+		}
 	})
 }

@@ -65,6 +65,7 @@ func TestBrokerFaultsUnderLoadLoseNothingAndRunNothingTwice(t *testing.T) {
 		t.Run(fault.name, func(t *testing.T) {
 			t.Parallel()
 			s := newEnv(t, inProcess, 4)
+			s.ClientConsumer = strings.Contains(fault.name, "send-backs") // Our own consumer publishes these retries.
 			s.startProducer(shortSendTimeout)
 			a := s.join(listener.Options{}, s.failsEveryTenthOnce)
 			b := s.join(listener.Options{}, s.failsEveryTenthOnce)

@@ -115,7 +115,7 @@ func likeBrokersRetry(f *brokertest.Fixture, d *driver) {
 	}
 	describe := func(m, first *primitive.MessageExt) string {
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(m.GetProperties())), func(name string) bool {
-			return strings.HasPrefix(name, "DEDUP_") || name == primitive.PropertyWaitStoreMsgOk
+			return strings.HasPrefix(name, "DEDUP_")
 		})
 		return fmt.Sprint(m.ReconsumeTimes, m.MsgId == first.MsgId, m.BornTimestamp == first.BornTimestamp, names,
 			m.GetProperty(primitive.PropertyOriginMessageId) == first.OffsetMsgId, m.GetProperty(primitive.PropertyRetryTopic))

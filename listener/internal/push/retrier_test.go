@@ -172,7 +172,7 @@ func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
 			sent.UnmarshalProperties([]byte(f["properties"]))
 			got := fmt.Sprintf("born %s, retry %s, level %s, wait %q", f["bornTimestamp"], f["reconsumeTimes"],
 				sent.GetProperty(primitive.PropertyDelayTimeLevel), sent.GetProperty(primitive.PropertyWaitStoreMsgOk))
-			wantEqual(t, "the retry", got, `born 7, retry 21, level 23, wait ""`)
+			wantEqual(t, "the retry", got, `born 7, retry 21, level 23, wait "true"`)
 			queues[f["queueId"]] = true
 		}
 		wantEqual(t, "the queues", queues, map[string]bool{"0": true, "1": true})

@@ -17,8 +17,7 @@ import (
 )
 
 // CopyTo returns a copy of m for a retry topic or a dead-letter queue, as the broker would create it. The copy keeps
-// m's identity, born time and user properties, but drops the properties that describe the last delivery. It also drops
-// WAIT, which a broker sets to false in a retry: the send would then not wait for the replica.
+// m's identity, born time and user properties, but drops the properties that describe the last delivery.
 func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	c := &primitive.MessageExt{
 		Message:       primitive.Message{Topic: topic, Body: m.Body, Flag: m.Flag, Queue: m.Queue},
@@ -29,11 +28,12 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	for _, name := range slices.Concat(DelayProperties, []string{
 		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
 		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
-		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, primitive.PropertyWaitStoreMsgOk, RepublishedProperty,
-		SentBackProperty,
+		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
 	}) {
 		c.RemoveProperty(name)
 	}
+	// A broker sets this to false in its own retries. The send would then not wait for the replica.
+	c.WithProperty(primitive.PropertyWaitStoreMsgOk, "true")
 	if !strings.HasPrefix(m.Topic, RetryPrefix) { // otherwise the property already has the original topic
 		c.WithProperty(primitive.PropertyRetryTopic, m.Topic)
 	}
