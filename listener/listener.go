@@ -137,8 +137,8 @@ type base struct {
 	callbackFor callbackFactory
 }
 
-// callbackFactory returns the function that runs a batch concurrently or in order. subscribed means that only the client
-// of NewPushConsumer gets that function, so nobody else can call it or read its result.
+// callbackFactory returns the function that runs a batch concurrently or in order. subscribed means that only the
+// client of NewPushConsumer gets that function, so nobody else can call it or read its result.
 type callbackFactory func(h *handler, subscribed bool) Callback
 
 // NewDedupConcurrentListener returns a listener for a consumer group. Create the push consumer with

@@ -76,8 +76,8 @@ func (l *DedupConcurrentListener) sendBackAlone(ctx context.Context, r route, it
 	return planRetry(b)
 }
 
-// publishRetries sends the unfinished messages back in place of the client, unless the [push.Retrier] leaves them to it.
-// After shutdown has interrupted the batch, or a rebalance has moved its queue, another member gets the originals.
+// publishRetries sends the unfinished messages back in place of the client, unless the [push.Retrier] leaves them to
+// it. After shutdown has interrupted the batch, or a rebalance has moved its queue, another member gets the originals.
 func (l *DedupConcurrentListener) publishRetries(ctx context.Context, r route, items []*item, plan retryPlan) {
 	isDropped := r.clientQueue != nil && r.clientQueue.IsDroppd()
 	if r.retrier == nil || isDropped || allFinished(items) || l.draining(items) {

@@ -85,8 +85,8 @@ func retriesWithoutQueue(f *brokertest.Fixture, d *driver) {
 	f.AwaitRuns(1, "busy-0")
 }
 
-// likeBrokersRetry compares what the broker stores of a failure and of an in-flight duplicate, up to their dead letters.
-// Only the listener's own copies have DEDUP_ORIGIN.
+// likeBrokersRetry compares what the broker stores of a failure and of an in-flight duplicate, up to their dead
+// letters. Only the listener's own copies have DEDUP_ORIGIN.
 func likeBrokersRetry(f *brokertest.Fixture, d *driver) {
 	const origin = "DEDUP_ORIGIN"
 	d.change = withShortDelays

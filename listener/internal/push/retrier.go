@@ -68,8 +68,8 @@ func (r *Retrier) SendBack(ctx context.Context, batch []Retry, level int) {
 	}
 }
 
-// needsCorrection reports whether the broker's retry would get the wrong topic, or no delay because of a forged negative
-// retry count. That includes a finished message, because the client sends the whole batch back.
+// needsCorrection reports whether the broker's retry would get the wrong topic, or no delay because of a forged
+// negative retry count. That includes a finished message, because the client sends the whole batch back.
 func needsCorrection(r Retry) bool {
 	return rmq.HasForeignRetryTopic(r.Message) || r.Message.ReconsumeTimes < 0
 }
@@ -93,8 +93,8 @@ func (r *Retrier) publish(ctx context.Context, m *primitive.MessageExt, level in
 }
 
 // askBroker asks the broker for the retry of a message that could not be published, and reports whether that worked.
-// With a foreign RETRY_TOPIC, that retry would go to the wrong handler. So if the broker has rejected the corrected one,
-// and is not just busy, the message becomes a dead letter.
+// With a foreign RETRY_TOPIC, that retry would go to the wrong handler. So if the broker has rejected the corrected
+// one, and is not just busy, the message becomes a dead letter.
 func (r *Retrier) askBroker(ctx context.Context, retry *Retry, level int, publishErr error) bool {
 	m := retry.Message
 	if !rmq.HasForeignRetryTopic(m) {
@@ -115,7 +115,7 @@ func (r *Retrier) askBroker(ctx context.Context, retry *Retry, level int, publis
 func (r *Retrier) warn(ctx context.Context, err error) {
 	last, now := r.warned.Load(), time.Now()
 	if (last == nil || now.Sub(*last) >= warningInterval) && r.warned.CompareAndSwap(last, &now) {
-		r.log.WarnContext(ctx, "dedup: could not publish a retry, so the broker is asked for it, and a failover can lose it: "+
-			"if this persists, check the account's permissions", "error", err)
+		r.log.WarnContext(ctx, "dedup: could not publish a retry, so the broker is asked for it, and a failover can "+
+			"lose it: if this persists, check the account's permissions", "error", err)
 	}
 }

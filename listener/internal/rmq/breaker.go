@@ -15,8 +15,8 @@ const (
 	maxSkipTime = 30 * time.Second
 )
 
-// circuitBreaker keeps a broker that rejects our sends, or hangs, from costing a failed send for every message. The zero
-// value allows all brokers. It is safe for concurrent use.
+// circuitBreaker keeps a broker that rejects our sends, or hangs, from costing a failed send for every message. The
+// zero value allows all brokers. It is safe for concurrent use.
 type circuitBreaker struct {
 	mu      sync.Mutex
 	outages map[master]outage

@@ -46,9 +46,9 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 // compressFrom is the body size in bytes from which a message is compressed, as in the RocketMQ client.
 const compressFrom = 4096
 
-// encodeSend returns the request that publishes m to the group's retry topic or dead-letter queue, depending on m.Topic,
-// with the given number of retries already used. We avoid the client's producer, which claims that a message has used
-// up its retries: RocketMQ 4.9 would then turn every message into a dead letter.
+// encodeSend returns the request that publishes m to the group's retry topic or dead-letter queue, depending on
+// m.Topic, with the given number of retries already used. We avoid the client's producer, which claims that a message
+// has used up its retries: RocketMQ 4.9 would then turn every message into a dead letter.
 //
 // A dead letter goes to the retry topic, too, as a message without retries left. The broker then creates the
 // dead-letter queue if it is missing, and consumer permissions are sufficient.

@@ -124,8 +124,8 @@ func (p *Publisher) lookUpRoute(ctx context.Context, m *primitive.MessageExt) ([
 	return sets, err
 }
 
-// SendBack asks the broker that has delivered m for a retry or a dead letter, as the client would. The broker copies the
-// message that it has stored, and does not wait for its replica.
+// SendBack asks the broker that has delivered m for a retry or a dead letter, as the client would. The broker copies
+// the message that it has stored, and does not wait for its replica.
 func (p *Publisher) SendBack(ctx context.Context, m *primitive.MessageExt, level int, maxReconsumeTimes int32) error {
 	sets := p.knownRoute()
 	own := deliveredBy(sets, m)
@@ -135,8 +135,8 @@ func (p *Publisher) SendBack(ctx context.Context, m *primitive.MessageExt, level
 	return p.Brokers.sendBack(ctx, sets[own], m.Topic, m.CommitLogOffset, level, maxReconsumeTimes)
 }
 
-// RefusesSendBack reports whether the broker that has delivered m is known to be read-only or to have no retry queue. It
-// would then reject or discard the client's request for a retry.
+// RefusesSendBack reports whether the broker that has delivered m is known to be read-only or to have no retry queue.
+// It would then reject or discard the client's request for a retry.
 func (p *Publisher) RefusesSendBack(ctx context.Context, m *primitive.MessageExt) bool {
 	sets := p.knownRoute()
 	own := deliveredBy(sets, m)
