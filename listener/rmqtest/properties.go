@@ -51,9 +51,14 @@ func (p properties) get(name string) (value string) {
 
 // with returns a copy of the properties in which one property is set.
 func (p properties) with(name, value string) properties {
+	return p.without(name).and(properties(name + nameEnd + value + valueEnd))
+}
+
+// without returns a copy of the properties from which one property is removed.
+func (p properties) without(name string) properties {
 	pairs := strings.SplitAfter(string(p), valueEnd)
 	others := slices.DeleteFunc(pairs, func(pair string) bool { return strings.HasPrefix(pair, name+nameEnd) })
-	return properties(strings.Join(others, "")).and(properties(name + nameEnd + value + valueEnd))
+	return properties(strings.Join(others, ""))
 }
 
 // withDefault returns a copy of the properties in which one property is set, unless it has a value already.

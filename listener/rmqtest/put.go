@@ -1,6 +1,11 @@
 package rmqtest
 
-import "strings"
+import (
+	"cmp"
+	"errors"
+	"strconv"
+	"strings"
+)
 
 // put accepts a new message. Delayed messages and half messages stay hidden from consumers for now.
 func (b *Broker) put(m *message) (*message, error) {
@@ -11,7 +16,11 @@ func (b *Broker) put(m *message) (*message, error) {
 		return b.putHalf(m)
 	}
 	if m.delayLevel() > 0 {
+		m.properties = m.properties.without(propDeliverAt).without(propDeliverInS).without(propDeliverInMS)
 		return b.putDelayed(m)
+	}
+	if _, err := strconv.Atoi(cmp.Or(m.properties.get(propDeliverInS), "0")); err != nil {
+		return nil, errors.New("timer message illegal")
 	}
 	if at, ok := m.deliverAt(); ok {
 		return b.putTimed(m, at)

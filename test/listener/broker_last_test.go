@@ -2,15 +2,20 @@ package listener
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	clientproducer "github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -192,4 +197,63 @@ func TestBrokerAPermanentFailureInABatchIsDeadLetteredAlone(t *testing.T) {
 			}
 		}
 	})
+}
+
+// RocketMQ 5 turns a published retry into a dead letter while the group has a locked queue.
+func TestBrokerALockedQueueDoesNotEndTheRetries(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
+		lock := fmt.Sprintf(`{"consumerGroup":%q,"clientId":"gone","mqSet":[{"topic":%q,"brokerName":"broker-a"}]}`, s.Group, s.Topic)
+		if _, err := (remoting.Caller{Timeout: wait.Limit}).Ask(t.Context(), s.broker, &remoting.Command{Code: remoting.LockQueues, Body: []byte(lock)}); err != nil {
+			t.Fatal(err)
+		}
+		s.send("order")
+		s.join(listener.Options{}, failingFirst(1))
+		wait.Until(t, "it is done or dead", func() bool { return s.count(outcome(dedup.Ran))+s.dead() > 0 })
+		if s.dead() > 0 {
+			t.Error("the first failure has made a dead letter")
+		}
+	})
+}
+
+func TestBrokerTheRetryOfATransactionalMessageKeepsItsTransactionID(t *testing.T) {
+	onBrokers(t, func(t *testing.T, on brokerKind) {
+		s := newEnv(t, on, 1)
+		p, err := rocketmq.NewTransactionProducer(committing{}, clientproducer.WithNameServer([]string{s.NameServer}),
+			clientproducer.WithGroupName(s.Group+"-bank"), clientproducer.WithInstanceName(s.Group+"-bank"),
+			clientproducer.WithSendMsgTimeout(sendTimeout))
+		if err == nil {
+			err = p.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { pushtest.Shutdown(p) })
+		if _, err := p.SendMessageInTransaction(t.Context(), order(s.Topic, "order")); err != nil {
+			t.Fatal(err)
+		}
+		var retried atomic.Bool
+		s.join(listener.Options{}, func(_ context.Context, m *primitive.MessageExt) error {
+			if m.TransactionId == "" || m.TransactionId != m.MsgId {
+				t.Errorf("retry %d: got the transaction ID %q, want %q", m.ReconsumeTimes, m.TransactionId, m.MsgId)
+			}
+			if m.ReconsumeTimes < 2 {
+				return errBoom
+			}
+			retried.Store(true)
+			return nil
+		})
+		wait.Until(t, "the second retry has run", retried.Load)
+	})
+}
+
+// committing commits every transactional message.
+type committing struct{}
+
+func (committing) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
+	return primitive.CommitMessageState
+}
+
+func (committing) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	return primitive.CommitMessageState
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
@@ -83,6 +84,23 @@ func retriesWithoutQueue(f *brokertest.Fixture, d *driver) {
 	release()
 	f.AwaitRuns(2, f.SendOrders("retry", 20)...)
 	f.AwaitRuns(1, "busy-0")
+}
+
+func retriesDespiteLock(f *brokertest.Fixture, d *driver) {
+	f.Handle = func(ctx context.Context, m brokertest.Message, run int) error {
+		if run == 1 && m.Headers[brokertest.IDHeader] == "delayed-0" {
+			return dedup.RetryAfter(brokertest.ErrHandler, time.Second)
+		}
+		return brokertest.FailByKey(ctx, m, run)
+	}
+	f.Create(orders, 1)
+	f.Consume()
+	d.Ask(d.Masters[d.Broker], remoting.LockQueues, nil, fmt.Sprintf(
+		`{"consumerGroup":%q,"clientId":"gone","mqSet":[{"topic":%[1]q,"brokerName":%q,"queueId":0}]}`, d.Group, d.Broker))
+	f.AwaitRuns(2, append(f.SendOrders("retry", 10), f.SendOrders("delayed", 1)...)...)
+	if dead := f.Read(brokertest.DeadLetters); len(dead) != 0 {
+		f.Errorf("got %d dead letters, want none", len(dead))
+	}
 }
 
 // likeBrokersRetry compares what the broker stores of a failure and of an in-flight duplicate, up to their dead

@@ -73,6 +73,7 @@ func TestRocketMQOnlyFeatures(t *testing.T) {
 		{"a forgery that cannot be corrected becomes a dead letter", all, false, uncorrectableForgery},
 		{"failures and duplicates are retried without a retry queue", all, false, retriesWithoutQueue},
 		{"a retry is like the broker's own, and a duplicate gets that", all, false, likeBrokersRetry},
+		{"a lock of an earlier ordered consumer makes no dead letter", all, false, retriesDespiteLock},
 		{"a filter that the broker rejects fails the start", all, false, rejectedFilter},
 		{"a group without retry queues does not start", direct, false, noRetryQueues},
 		{"retry queues are checked on a broker that ignores unknown requests", []deployment{v4}, false, olderBroker},

@@ -57,7 +57,7 @@ func (r *Retrier) SendBack(ctx context.Context, batch []Retry, level int) {
 			continue
 		}
 		err := r.publish(ctx, batch[i].Message, level, required)
-		if err != nil && mayLeave && !rmq.HasCode(err, remoting.MessageIllegal) {
+		if err != nil && mayLeave && !rmq.IsIllegal(err) {
 			return
 		}
 		if err != nil && !r.askBroker(ctx, &batch[i], level, err) {
@@ -116,6 +116,6 @@ func (r *Retrier) warn(ctx context.Context, err error) {
 	last, now := r.warned.Load(), time.Now()
 	if (last == nil || now.Sub(*last) >= warningInterval) && r.warned.CompareAndSwap(last, &now) {
 		r.log.WarnContext(ctx, "dedup: could not publish a retry, so the broker is asked for it, and a failover can "+
-			"lose it: if this persists, check the account's permissions", "error", err)
+			"lose it: see docs/rocketmq.md#retries", "error", err)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"sync"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // After a failed send, a broker is skipped for as long as its sends have been failing, within these limits.
@@ -52,7 +50,7 @@ func (b *circuitBreaker) note(s QueueSet, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	key := master{s.Broker, s.Master}
-	if stored(err) || HasCode(err, remoting.MessageIllegal) {
+	if stored(err) || IsIllegal(err) {
 		delete(b.outages, key)
 		return
 	}

@@ -27,10 +27,14 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	c.WithProperties(m.GetProperties())
 	for _, name := range slices.Concat(DelayProperties, []string{
 		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
-		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
+		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime,
 		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
 	}) {
 		c.RemoveProperty(name)
+	}
+	// With "true", a broker would wait for a commit. Only the Go client takes "1" for true, and then sets TransactionId.
+	if transactional, _ := strconv.ParseBool(c.RemoveProperty(primitive.PropertyTransactionPrepared)); transactional {
+		c.WithProperty(primitive.PropertyTransactionPrepared, "1")
 	}
 	// A broker sets this to false in its own retries. The send would then not wait for the replica.
 	c.WithProperty(primitive.PropertyWaitStoreMsgOk, "true")
@@ -66,6 +70,16 @@ func (g GroupClient) encodeSend(m *primitive.MessageExt, reconsumeTimes int32) (
 		"bornTimestamp": strconv.FormatInt(m.BornTimestamp, 10), "unitMode": "false", "batch": "false",
 		"reconsumeTimes": strconv.Itoa(int(reconsumeTimes)), "maxReconsumeTimes": strconv.Itoa(int(maxReconsumeTimes)),
 	}, body
+}
+
+// invalidTimer is a property that keeps a retry from becoming a dead letter. While any queue of the group is locked, as
+// after a switch from ordered consumption, RocketMQ 5 removes the delay level of a retry that we send, stores it as a
+// dead letter, and reports success. It drops this property from a message with a delay level, and rejects any other.
+const invalidTimer = "TIMER_DELAY_SEC\x01none\x02"
+
+// IsIllegal reports whether a broker has rejected a send because of the message itself, such as its size.
+func IsIllegal(err error) bool {
+	return HasCode(err, remoting.MessageIllegal) && !strings.Contains(err.Error(), "timer")
 }
 
 // sendOrder returns the brokers to try for a copy of m. The one that has delivered m is first, because another one may

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -31,7 +32,7 @@ var ErrSkipped = errors.New("the route of the retry topic is unknown, or its bro
 // Publisher sends a group's retries and dead letters to its brokers. It is safe for concurrent use.
 type Publisher struct {
 	Brokers GroupClient // for the sends
-	Lookups GroupClient // for the other requests, with a shorter timeout
+	Lookups GroupClient // for the other requests; it should be Caching, with a shorter timeout
 
 	route   atomic.Pointer[retryRoute]
 	breaker circuitBreaker
@@ -99,6 +100,10 @@ func (p *Publisher) send(
 			queue = rand.N(max(min(s.Read, s.Write), 1))
 		}
 		fields, body := encode()
+		if m.GetProperty(primitive.PropertyDelayTimeLevel) != "" && p.hasTimers(ctx, s) {
+			fields = maps.Clone(fields)
+			fields["properties"] += invalidTimer
+		}
 		response, failure := p.Brokers.Request(ctx, remoting.SendMessage, s, queue, fields, body)
 		p.breaker.note(s, failure)
 		if failure == nil {
@@ -113,6 +118,12 @@ func (p *Publisher) send(
 		return QueueSet{}, "", cmp.Or(err, errNoMaster)
 	}
 	return QueueSet{}, "", cmp.Or(err, ErrSkipped)
+}
+
+// hasTimers reports whether the broker of s is known to run RocketMQ 5. Version 4 would store invalidTimer.
+func (p *Publisher) hasTimers(ctx context.Context, s QueueSet) bool {
+	v4, err := p.Lookups.isV4(ctx, s)
+	return err == nil && !v4
 }
 
 // lookUpRoute asks the name servers for the brokers that can take a retry of m.
