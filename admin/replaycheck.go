@@ -243,7 +243,8 @@ func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
 		risks = append(risks, "it is a dead letter from group "+s.deadLetter.otherGroup+", but would run in this group")
 	}
 	if topic := rc.deadLetters.realTopicOf(s.deadLetter); topic != "" {
-		risks = append(risks, "it seems to be a message of topic "+printable.Line(topic)+" with a forged RETRY_TOPIC")
+		risks = append(risks, "it may be the missing dead letter of topic "+printable.Line(topic)+
+			", with a forged RETRY_TOPIC")
 	}
 	if now.Shadow && now.Status == Retrying {
 		risks = append(risks, "consumers are in shadow mode, so both the replay and a pending retry would run")

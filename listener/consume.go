@@ -30,10 +30,10 @@ func (l *DedupConcurrentListener) newCallback(h *handler, subscribed bool) Callb
 		if !subscribed || c == nil || r.err != nil || isDirect(msgs[0]) {
 			return l.consumeUnlessDraining(ctx, r, msgs), nil
 		}
-		if level, rejected := push.RejectedLevel(msgs...); rejected {
-			return l.sender.SendBackAgain(ctx, c, msgs, level), nil
-		}
 		managed := l.consumers.Current()
+		if level, rejected := push.RejectedLevel(msgs...); rejected {
+			return managed.Retrier().SendAgain(ctx, c, msgs, level), nil
+		}
 		managed.Observe(ctx, msgs[0])
 		r.retrier, r.clientQueue = managed.Retrier(), managed.Queue(c.MQ)
 		result := l.consumeUnlessDraining(ctx, r, msgs)

@@ -66,28 +66,41 @@ func (l *DedupConcurrentListener) sendBackAlone(ctx context.Context, r route, it
 	b := l.stateOf(ctx, r, items)
 	for plan := planRetry(b); len(plan.alone) > 0; plan = planRetry(b) {
 		for _, request := range plan.alone {
-			it := items[request.index]
-			it.Moved = l.sender.SendBack(ctx, it.Source, request.level)
-			b.messages[request.index].moved = it.Moved
-			b.messages[request.index].triedAlone = true
+			it, m := items[request.index], &b.messages[request.index]
+			sent := l.sendAlone(ctx, r, push.Retry{Message: it.Source, Level: request.level})
+			it.Moved, m.moved, m.triedAlone = sent.Sent, sent.Sent, true
+			if sent.Dead {
+				m.result.Outcome = dedup.Dead
+			}
 		}
 	}
 	b.draining = l.draining(items) // Shutdown may have canceled the handlers during the sends.
 	return planRetry(b)
 }
 
+func (l *DedupConcurrentListener) sendAlone(ctx context.Context, r route, m push.Retry) push.Retry {
+	if r.retrier != nil {
+		r.retrier.SendAlone(ctx, &m)
+	} else {
+		m.Sent = l.sender.SendBack(ctx, m.Message, m.Level)
+	}
+	return m
+}
+
 // publishRetries sends the unfinished messages back in place of the client, unless the [push.Retrier] leaves them to
 // it. After shutdown has interrupted the batch, or a rebalance has moved its queue, another member gets the originals.
 func (l *DedupConcurrentListener) publishRetries(ctx context.Context, r route, items []*item, plan retryPlan) {
-	isDropped := r.clientQueue != nil && r.clientQueue.IsDroppd()
-	if r.retrier == nil || isDropped || allFinished(items) || l.draining(items) {
+	abandoned := func() bool { return l.draining(items) || (r.clientQueue != nil && r.clientQueue.IsDroppd()) }
+	if r.retrier == nil || allFinished(items) || abandoned() {
 		return
 	}
 	batch := make([]push.Retry, len(items))
 	for i, it := range items {
-		batch[i] = push.Retry{Message: it.Source, Finished: it.Finished(), InFlight: isInFlightDuplicate(it.Result)}
+		batch[i] = push.Retry{
+			Message: it.Source, Level: plan.level, Finished: it.Finished(), InFlight: isInFlightDuplicate(it.Result),
+		}
 	}
-	r.retrier.SendBack(ctx, batch, plan.level)
+	r.retrier.SendBatch(ctx, batch, abandoned)
 	var dead []int
 	for i, it := range items {
 		it.Moved = it.Moved || batch[i].Sent

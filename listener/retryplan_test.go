@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
@@ -326,4 +327,21 @@ func (b batchState) ofOtherGroup() batchState {
 func (b batchState) inShutdown() batchState {
 	b.draining = true
 	return b
+}
+
+func TestOnlyADuplicateOfARunningMessageIsInFlight(t *testing.T) {
+	for name, c := range map[string]struct {
+		result dedup.Result
+		want   bool
+	}{
+		"the key is busy":              {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrBusy}, true},
+		"its lease has expired":        {dedup.Result{Outcome: dedup.Deferred, Err: errors.Join(dedup.ErrBusy, retry.ErrGracePeriod)}, false},
+		"its success is not saved":     {dedup.Result{Outcome: dedup.Deferred, Err: dedup.ErrBusy, Unrecorded: true}, false},
+		"the handler found a busy key": {dedup.Result{Outcome: dedup.Failed, Err: dedup.ErrBusy}, false},
+		"the store is down":            {dedup.Result{Outcome: dedup.Deferred, Err: errors.New("down")}, false},
+	} {
+		if got := isInFlightDuplicate(c.result); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
 }

@@ -22,11 +22,12 @@ type idleConn struct {
 // Pool keeps idle connections for each server. The zero Pool is empty, and a nil Pool keeps nothing. It is
 // safe for concurrent use.
 type Pool struct {
-	mu   sync.Mutex            // guards idle
-	idle map[string][]idleConn // by address
+	mu     sync.Mutex            // guards the fields below
+	idle   map[string][]idleConn // by address
+	closed bool
 }
 
-// Close closes the idle connections.
+// Close closes the idle connections. The pool keeps no more afterwards.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -36,6 +37,7 @@ func (p *Pool) Close() {
 		}
 	}
 	clear(p.idle)
+	p.closed = true
 }
 
 // take returns the idle connection to addr that was used last, or nil. It closes the expired ones of all servers.
@@ -60,14 +62,15 @@ func (p *Pool) take(addr string) net.Conn {
 	return conns[len(conns)-1].Conn
 }
 
-// put offers an idle connection to the pool. It returns false if the pool is nil or has enough for that address.
+// put offers an idle connection to the pool. It returns false if the pool is nil or closed, or has enough for that
+// address.
 func (p *Pool) put(addr string, conn net.Conn) bool {
 	if p == nil {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle[addr]) == maxIdle {
+	if p.closed || len(p.idle[addr]) == maxIdle {
 		return false
 	}
 	if p.idle == nil {

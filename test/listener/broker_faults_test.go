@@ -232,3 +232,29 @@ func TestBrokerARetryIsPublishedOnlyInPlaceOfTheClient(t *testing.T) {
 	close(proceed)
 	wantResult("slow", retry)
 }
+
+func TestBrokerNoRetryIsPublishedForAHandlerThatShutdownInterrupts(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	s := newEnv(t, inProcess, 1)
+	s.send("order")
+	returned := make(chan struct{})
+	m := s.joinWith(listener.Options{DrainTimeout: 100 * time.Millisecond}, func(m *member) error {
+		cb := m.Each(s.counted(m.name, func(ctx context.Context, _ *primitive.MessageExt) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}))
+		return pushtest.SubscribeWrapped(m.client, s.Topic, cb, func(inner listener.Callback) listener.Callback {
+			return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumeResult, error) {
+				defer close(returned)
+				return inner(ctx, msgs...)
+			}
+		})
+	})
+	wait.Until(t, "it runs", func() bool { return s.runs("order") == 1 })
+	_ = m.drain() // It reports the handler that it has interrupted.
+	<-returned
+	if delayed := s.rmq.Messages("SCHEDULE_TOPIC_XXXX"); len(delayed) > 0 {
+		t.Errorf("got %d retries, want none: the next member gets the original", len(delayed))
+	}
+}

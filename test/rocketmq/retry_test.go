@@ -77,7 +77,7 @@ func retriesWithoutQueue(f *brokertest.Fixture, d *driver) {
 	f.Handle = brokertest.FailByKey
 	f.Create(orders, 1)
 	f.Consume()
-	d.setRetryQueues(0)
+	d.setRetryQueues(0) // The listener has not asked about it yet, so it has no earlier answer.
 	release := occupy(f, d, "busy-0")
 	f.SendOrders("busy", 1)
 	d.Await("the duplicate's retry", func() bool { return len(d.Pull(brokertest.Retries)) > 0 })

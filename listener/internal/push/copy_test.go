@@ -3,9 +3,12 @@
 package push
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
 // fullMessage returns a message in which every field is set.
@@ -37,4 +40,23 @@ func TestClonedDeliveryIsCompleteAndSharesNothing(t *testing.T) {
 	c.Msgs[0].CompressedBody[0]++
 	c.Msgs[0].WithTag("changed")
 	wantEqual(t, "the original", original, delivery())
+}
+
+func TestAHandlerSeesOurPropertiesOnlyIfTheDefaultKeyNeedsThem(t *testing.T) {
+	for name, c := range map[string]struct{ origin, want string }{
+		"a retry":                       {"first:U:7", "U map[ORIGIN_MESSAGE_ID:first UNIQ_KEY:U]"},
+		"the original had no UNIQ_KEY":  {"first::7", "place map[ORIGIN_MESSAGE_ID:first]"},
+		"a replay with a new born time": {"first:U:1", "U map[DEDUP_ORIGIN:first:U:1 ORIGIN_MESSAGE_ID:first UNIQ_KEY:U]"},
+	} {
+		m := &primitive.MessageExt{MsgId: "U", OffsetMsgId: "place", ReconsumeTimes: 1, BornTimestamp: 7}
+		m.WithProperties(map[string]string{
+			"UNIQ_KEY": "U", "ORIGIN_MESSAGE_ID": "first", rmq.OriginProperty: c.origin, rmq.QueueProperty: "a/1",
+			rmq.RepublishedProperty: "1", rmq.SentBackProperty: "first 0 0",
+		})
+		seen := ForHandler(m)
+		wantEqual(t, name, fmt.Sprint(seen.MsgId, " ", seen.GetProperties()), c.want)
+		origin, err := rmq.OriginOf(seen)
+		must(t, err)
+		wantEqual(t, name+": the default key", origin, c.origin)
+	}
 }

@@ -9,8 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -27,45 +29,86 @@ type Retrier struct {
 	warned    atomic.Pointer[time.Time]
 }
 
-// Retry is a message of a batch that is not finished as a whole.
+// Retry is a message that goes back to the broker, or shares a batch with one that does.
 type Retry struct {
 	Message  *primitive.MessageExt
+	Level    int
 	Finished bool // It needs no retry.
 	InFlight bool // It is a duplicate of a message that is running.
 
-	Sent bool // set by SendBack: it may be acknowledged
-	Dead bool // set by SendBack: it has become a dead letter, whatever the delay level
+	// The Retrier sets these fields.
+	Sent bool // It may be acknowledged.
+	Dead bool // It has become a dead letter, whatever its Level.
 }
 
-// SendBack sends the unfinished messages of a batch back with a delay level. Unless it sets Sent for all of them, the
-// client must send the whole batch back.
+// SendBatch sends the unfinished messages of a batch back. Unless it sets Sent for all of them, the client must send
+// the whole batch back. It sends no more once abandoned returns true.
 //
 // It leaves the batch to the client if all of them are in-flight duplicates, if other clients could not read one of our
-// copies, or if sends have failed recently. The exception is a batch that the client's request would lose or misroute.
-func (r *Retrier) SendBack(ctx context.Context, batch []Retry, level int) {
+// copies, or if none can be published. The exception is a batch that the client's request would lose or misroute.
+func (r *Retrier) SendBatch(ctx context.Context, batch []Retry, abandoned func() bool) {
 	ctx = context.WithoutCancel(ctx)
-	required := sync.OnceValue(func() bool {
-		return slices.ContainsFunc(batch, needsCorrection) || r.publisher.RefusesSendBack(ctx, batch[0].Message)
-	})
+	required := r.mustPublish(ctx, batch...)
 	if !isWorthPublishing(batch) && !required() {
 		return
 	}
-	// Once a message is sent, the client's request would duplicate it.
-	mayLeave := !slices.ContainsFunc(batch, needsCorrection)
-	for i := range batch {
-		if batch[i].Finished {
-			continue
+	errs := make([]error, len(batch))
+	_ = parallel.Each(len(batch), func(i int) error { // A send can take as long as the replica needs.
+		if !batch[i].Finished && !abandoned() {
+			errs[i] = r.publish(ctx, batch[i], required)
+			batch[i].Sent = errs[i] == nil
 		}
-		err := r.publish(ctx, batch[i].Message, level, required)
-		if err != nil && mayLeave && !rmq.IsIllegal(err) {
-			return
-		}
-		if err != nil && !r.askBroker(ctx, &batch[i], level, err) {
-			return
-		}
-		batch[i].Sent = true
-		mayLeave = false
+		return nil
+	})
+	if !slices.ContainsFunc(batch, func(r Retry) bool { return r.Sent || needsCorrection(r) }) {
+		return
 	}
+	for i, err := range errs { // The client would repeat or misroute a part of this batch.
+		if err != nil && (abandoned() || !r.askBroker(ctx, &batch[i], err)) {
+			return
+		}
+	}
+}
+
+// SendAlone sends back a message that must leave its batch.
+func (r *Retrier) SendAlone(ctx context.Context, retry *Retry) {
+	ctx = context.WithoutCancel(ctx)
+	err := r.publish(ctx, *retry, r.mustPublish(ctx, *retry))
+	retry.Sent = err == nil || r.askBroker(ctx, retry, err)
+	if !retry.Sent && errors.Is(err, rmq.ErrSkipped) {
+		retry.Sent = r.sender.SendBack(ctx, retry.Message, retry.Level)
+	}
+}
+
+// SendAgain publishes retries that the broker rejected; see [RejectedLevel]. It stops at the first failure. The client
+// then retries the whole batch, so the earlier messages are delivered twice.
+//
+// Client bug: instead of repeating the request, it calls the callback again every five seconds, and counts each call
+// as a retry (TestClientRunsARejectedRetryAgain).
+func (r *Retrier) SendAgain(
+	ctx context.Context, c *primitive.ConsumeConcurrentlyContext, msgs []*primitive.MessageExt, level int,
+) consumer.ConsumeResult {
+	c.DelayLevelWhenNextConsume = level
+	for _, m := range msgs {
+		m.ReconsumeTimes-- // The client counted the rejection as a retry.
+	}
+	for _, m := range msgs {
+		next, reconsumeTimes := r.sender.nextDelivery(m, level)
+		err := r.sender.publish(ctx, m.MsgId, next, reconsumeTimes)
+		if err != nil && !r.deadLetterForeign(ctx, m, err) {
+			r.sender.ReportBlocked(c.MQ.String())
+			return consumer.ConsumeRetryLater
+		}
+	}
+	return consumer.ConsumeSuccess
+}
+
+// mustPublish returns a function that reports whether the broker would lose or misroute a retry that it is asked for.
+// It may ask the broker, so call it only when the answer matters.
+func (r *Retrier) mustPublish(ctx context.Context, batch ...Retry) func() bool {
+	needed := slices.ContainsFunc(batch, needsCorrection)
+	first := batch[0].Message
+	return sync.OnceValue(func() bool { return needed || r.publisher.RefusesSendBack(ctx, first) })
 }
 
 // needsCorrection reports whether the broker's retry would get the wrong topic, or no delay because of a forged
@@ -79,43 +122,50 @@ func isWorthPublishing(batch []Retry) bool {
 		!slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && !rmq.IsPortable(r.Message) })
 }
 
-// publish sends the next delivery of m. Only if that is required, it also tries brokers that have failed recently.
-func (r *Retrier) publish(ctx context.Context, m *primitive.MessageExt, level int, required func() bool) error {
-	next, reconsumeTimes := r.sender.nextDelivery(m, level)
+// publish sends the next delivery of a message. If that fails but is required, it tries once more, and then does not
+// wait for the replica, like the broker's own retry.
+func (r *Retrier) publish(ctx context.Context, retry Retry, required func() bool) error {
+	next, reconsumeTimes := r.sender.nextDelivery(retry.Message, retry.Level)
 	err := r.publisher.TrySend(ctx, next, reconsumeTimes)
-	if errors.Is(err, rmq.ErrSkipped) && required() {
-		err = r.publisher.Send(ctx, next, reconsumeTimes)
+	if err == nil {
+		return nil
 	}
-	if err != nil {
-		r.warn(ctx, err)
+	r.warn(ctx, err)
+	if rmq.IsIllegal(err) || !required() {
+		return err
 	}
-	return err
+	next.WithProperty(primitive.PropertyWaitStoreMsgOk, "false")
+	return r.publisher.Send(ctx, next, reconsumeTimes)
 }
 
-// askBroker asks the broker for the retry of a message that could not be published, and reports whether that worked.
-// With a foreign RETRY_TOPIC, that retry would go to the wrong handler. So if the broker has rejected the corrected
-// one, and is not just busy, the message becomes a dead letter.
-func (r *Retrier) askBroker(ctx context.Context, retry *Retry, level int, publishErr error) bool {
-	m := retry.Message
-	if !rmq.HasForeignRetryTopic(m) {
-		return r.publisher.SendBack(ctx, m, level, r.sender.maxReconsumeTimes) == nil
+// askBroker asks the broker for the retry of a message that could not be published, and returns the new value of Sent.
+func (r *Retrier) askBroker(ctx context.Context, retry *Retry, publishErr error) bool {
+	if rmq.HasForeignRetryTopic(retry.Message) {
+		retry.Dead = r.deadLetterForeign(ctx, retry.Message, publishErr)
+		retry.Sent = retry.Dead
+	} else {
+		retry.Sent = r.publisher.SendBack(ctx, retry.Message, retry.Level, r.sender.maxReconsumeTimes) == nil
 	}
+	return retry.Sent
+}
+
+// deadLetterForeign makes m a dead letter if it has a foreign RETRY_TOPIC and the broker has rejected the corrected
+// retry. It reports whether it did. A busy broker gets another chance, if [PrepareSendBack] makes that safe.
+func (r *Retrier) deadLetterForeign(ctx context.Context, m *primitive.MessageExt, publishErr error) bool {
 	isBusy := rmq.HasCode(publishErr, remoting.SystemBusy) || rmq.HasCode(publishErr, remoting.ServiceNotAvailable)
-	if !rmq.IsRejected(publishErr) || isBusy {
+	if !rmq.HasForeignRetryTopic(m) || !rmq.IsRejected(publishErr) || (isBusy && !IsOldClient()) ||
+		r.publisher.SendBack(ctx, m, DeadLetterLevel, r.sender.maxReconsumeTimes) != nil {
 		return false
 	}
-	retry.Dead = r.publisher.SendBack(ctx, m, DeadLetterLevel, r.sender.maxReconsumeTimes) == nil
-	if retry.Dead {
-		r.log.ErrorContext(ctx, "dedup: a message's RETRY_TOPIC names another topic, and the broker rejected the corrected "+
-			"retry, so it became a dead letter", "topic", m.Topic, "msgId", m.MsgId, "error", publishErr)
-	}
-	return retry.Dead
+	r.log.ErrorContext(ctx, "dedup: a message's RETRY_TOPIC names another topic, and the broker rejected the corrected "+
+		"retry, so it became a dead letter", "topic", m.Topic, "msgId", m.MsgId, "error", publishErr)
+	return true
 }
 
 func (r *Retrier) warn(ctx context.Context, err error) {
 	last, now := r.warned.Load(), time.Now()
 	if (last == nil || now.Sub(*last) >= warningInterval) && r.warned.CompareAndSwap(last, &now) {
-		r.log.WarnContext(ctx, "dedup: could not publish a retry, so the broker is asked for it, and a failover can "+
-			"lose it: see docs/rocketmq.md#retries", "error", err)
+		r.log.WarnContext(ctx, "dedup: could not publish a retry as usual, so a failover can lose it: "+
+			"see docs/rocketmq.md#retries", "error", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
@@ -21,7 +22,7 @@ import (
 func batchOf(messages ...string) (batch []Retry) {
 	for i, traits := range messages {
 		has := func(trait string) bool { return slices.Contains(strings.Fields(traits), trait) }
-		m := &primitive.MessageExt{OffsetMsgId: "place", CommitLogOffset: int64(i), BornTimestamp: 7}
+		m := &primitive.MessageExt{OffsetMsgId: fmt.Sprintf("%032X", i), CommitLogOffset: int64(i), BornTimestamp: 7}
 		m.Topic, m.Body, m.Flag = ordersTopic, []byte("body"), int32(i)
 		m.Queue = &primitive.MessageQueue{Topic: ordersTopic, BrokerName: "a"}
 		switch {
@@ -38,7 +39,7 @@ func batchOf(messages ...string) (batch []Retry) {
 		case has("padded"):
 			m.WithProperty("padding", strings.Repeat("x", rmq.MaxPropertyBytes-100))
 		}
-		batch = append(batch, Retry{Message: m, Finished: has("done"), InFlight: has("busy")})
+		batch = append(batch, Retry{Message: m, Level: 7, Finished: has("done"), InFlight: has("busy")})
 	}
 	return batch
 }
@@ -46,13 +47,14 @@ func batchOf(messages ...string) (batch []Retry) {
 // retryScript describes how the broker responds. The messages are identified by their index.
 type retryScript struct {
 	sends     map[int]int // response codes
+	unwaited  int         // the response to a send that does not wait for the replica
 	sendBacks int
 	probe     int // the response to a send-back of nothing; 0 stands for the usual error, and discards for success
 }
 
 const discards = -2
 
-// play installs the script, and returns a function that lists the sends and send-backs since its last call.
+// play installs the script, and returns a function that lists the sends and send-backs since its last call, sorted.
 func (m *member) play(s retryScript) (requests func() string) {
 	var seen []string
 	m.broker.mu.Lock()
@@ -62,6 +64,10 @@ func (m *member) play(s retryScript) (requests func() string) {
 		case code == remoting.SendMessage:
 			i, _ := strconv.Atoi(f["flag"]) // batchOf sets a number.
 			verb := map[bool]string{false: "publish", true: "dead-letter"}[f["maxReconsumeTimes"] == "0"]
+			if strings.Contains(f["properties"], "WAIT\x01false") {
+				seen = append(seen, fmt.Sprint(verb, " ", i, " without waiting"))
+				return s.unwaited
+			}
 			seen = append(seen, fmt.Sprint(verb, " ", i))
 			return s.sends[i]
 		case f["offset"] == fmt.Sprint(rmq.MissingOffset):
@@ -74,14 +80,17 @@ func (m *member) play(s retryScript) (requests func() string) {
 		m.broker.mu.Lock()
 		defer m.broker.mu.Unlock()
 		defer func() { seen = nil }()
+		slices.Sort(seen)
 		return strings.Join(seen, ", ")
 	}
 }
 
+func never() bool { return false }
+
 // sendBack returns "client" if the client must send the batch back, and otherwise the indexes of its dead letters.
 func (m *member) sendBack(messages ...string) string {
 	batch := batchOf(messages...)
-	m.retrier.SendBack(m.t.Context(), batch, 7)
+	m.retrier.SendBatch(m.t.Context(), batch, never)
 	var dead []int
 	for i, r := range batch {
 		if !r.Finished && !r.Sent {
@@ -119,41 +128,85 @@ func TestHowABatchGoesBack(t *testing.T) {
 		"a duplicate without a retry queue": {batch{"busy"}, retryScript{probe: discards}, "publish 0", sent},
 		"a duplicate on a silent broker":    {batch{"busy"}, retryScript{probe: remoting.SystemBusy}, "", client},
 
-		"a body that we cannot unpack":      {batch{"", "zstd"}, retryScript{}, "", client},
-		"properties that do not fit":        {batch{"", "padded"}, retryScript{}, "", client},
-		"the same, without a retry queue":   {batch{"padded"}, retryScript{probe: discards}, "publish 0", sent},
-		"the replica is down":               {batch{""}, retryScript{sends: codes{0: remoting.SlaveNotAvailable}}, "publish 0", sent},
-		"the replica is stalled":            {batch{""}, retryScript{sends: codes{0: remoting.FlushSlaveTimeout}}, "publish 0", sent},
-		"the account may not publish":       {batch{"", ""}, retryScript{sends: codes{0: denied}}, "publish 0", client},
-		"the broker fails within the batch": {batch{"", "", ""}, retryScript{sends: codes{1: remoting.SystemBusy}}, "publish 0, publish 1, send back 1 at level 7, send back 2 at level 7", sent},
-		"a message is too large":            {batch{"", ""}, retryScript{sends: codes{0: illegal}}, "publish 0, send back 0 at level 7, publish 1", sent},
-		"the broker rejects both ways":      {batch{""}, retryScript{sends: codes{0: illegal}, sendBacks: denied}, "publish 0, send back 0 at level 7", client},
+		"a body that we cannot unpack":    {batch{"", "zstd"}, retryScript{}, "", client},
+		"properties that do not fit":      {batch{"", "padded"}, retryScript{}, "", client},
+		"the same, without a retry queue": {batch{"padded"}, retryScript{probe: discards}, "publish 0", sent},
+		"the replica is down":             {batch{""}, retryScript{sends: codes{0: remoting.SlaveNotAvailable}}, "publish 0", sent},
+		"the replica is stalled":          {batch{""}, retryScript{sends: codes{0: remoting.FlushSlaveTimeout}}, "publish 0", sent},
+		"the account may not publish":     {batch{""}, retryScript{sends: codes{0: denied}}, "publish 0", client},
+		"a message is too large":          {batch{""}, retryScript{sends: codes{0: illegal}}, "publish 0", client},
+		"the same, in a batch":            {batch{"", ""}, retryScript{sends: codes{0: illegal}}, "publish 0, publish 1, send back 0 at level 7", sent},
+		"the broker rejects both ways":    {batch{"", ""}, retryScript{sends: codes{0: illegal}, sendBacks: denied}, "publish 0, publish 1, send back 0 at level 7", client},
 
-		"a forwarded duplicate":        {batch{"busy foreign"}, retryScript{}, "publish 0", sent},
-		"a repeated retry topic":       {batch{"busy repeated"}, retryScript{}, "publish 0", sent},
-		"a negative retry count":       {batch{"busy negative"}, retryScript{}, "publish 0", sent},
-		"a finished forgery":           {batch{"done foreign", "busy"}, retryScript{}, "publish 1", sent},
-		"a forgery that is too large":  {batch{"", "foreign", "foreign"}, retryScript{sends: codes{1: illegal}}, "publish 0, publish 1, send back 1 at level -1, publish 2", "dead [1]"},
-		"a forgery without permission": {batch{"", "foreign"}, retryScript{sends: codes{0: denied, 1: denied}}, "publish 0, send back 0 at level 7, publish 1, send back 1 at level -1", "dead [1]"},
-		"a forgery on a busy broker":   {batch{"foreign"}, retryScript{sends: codes{0: remoting.SystemBusy}}, "publish 0", client},
-		"a forgery gets no response":   {batch{"foreign"}, retryScript{sends: codes{0: hangUp}}, "publish 0, publish 0", client},
+		"a forwarded duplicate":                     {batch{"busy foreign"}, retryScript{}, "publish 0", sent},
+		"a repeated retry topic":                    {batch{"busy repeated"}, retryScript{}, "publish 0", sent},
+		"a negative retry count":                    {batch{"busy negative"}, retryScript{}, "publish 0", sent},
+		"a finished forgery":                        {batch{"done foreign", "busy"}, retryScript{}, "publish 1", sent},
+		"a forwarded message with too few replicas": {batch{"foreign"}, retryScript{sends: codes{0: remoting.SystemError}}, "publish 0, publish 0 without waiting", sent},
+		"a forgery that is too large":               {batch{"", "foreign", "foreign"}, retryScript{sends: codes{1: illegal}}, "publish 0, publish 1, publish 2, send back 1 at level -1", "dead [1]"},
+		"a forgery without permission":              {batch{"foreign"}, retryScript{sends: codes{0: denied}, unwaited: denied}, "publish 0, publish 0 without waiting, send back 0 at level -1", "dead [0]"},
+		"a forgery on a busy broker":                {batch{"foreign"}, retryScript{sends: codes{0: remoting.SystemBusy}, unwaited: remoting.SystemBusy}, "publish 0, publish 0 without waiting", client},
+		"a forgery gets no response":                {batch{"foreign"}, retryScript{sends: codes{0: hangUp}, unwaited: hangUp}, "publish 0, publish 0 without waiting", client},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withMember(t, func(t *testing.T, m *member) {
 				m.run()
 				requests := m.play(c.broker)
 				wantEqual(t, "the result", m.sendBack(c.batch...), c.result)
-				wantEqual(t, "the requests", requests(), c.requests)
+				// A request that gets no response is repeated on a new connection.
+				wantEqual(t, "the requests", strings.Join(slices.Compact(strings.Split(requests(), ", ")), ", "), c.requests)
 			})
 		})
 	}
 }
 
 func TestTheClientCannotSendAForgedRetryTopicBack(t *testing.T) {
-	batch := batchOf("foreign", "")
-	PrepareSendBack([]*primitive.MessageExt{batch[0].Message, batch[1].Message}, 0)
-	wantEqual(t, "the forgery's offset", batch[0].Message.CommitLogOffset, rmq.MissingOffset)
-	wantEqual(t, "the other offset", batch[1].Message.CommitLogOffset, 1)
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		batch := batchOf("", "foreign")
+		msgs := []*primitive.MessageExt{batch[0].Message, batch[1].Message}
+		PrepareSendBack(msgs, 0)
+		wantEqual(t, "the offsets", []int64{msgs[0].CommitLogOffset, msgs[1].CommitLogOffset}, []int64{0, rmq.MissingOffset})
+		msgs[1].ReconsumeTimes++ // The client could not publish it either.
+		requests := m.play(retryScript{sends: map[int]int{1: remoting.MessageIllegal}})
+		result := m.retrier.SendAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), msgs[1:], 0)
+		wantEqual(t, "the result", result, consumer.ConsumeSuccess)
+		wantEqual(t, "the requests", requests(), "publish 1, send back 1 at level -1")
+	})
+}
+
+func TestAnAbandonedBatchIsNotSent(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		requests := m.play(retryScript{})
+		m.retrier.SendBatch(t.Context(), batchOf("", "foreign"), func() bool { return true })
+		wantEqual(t, "the requests", requests(), "")
+	})
+}
+
+// A send can wait three seconds for a replica that is down, so such a broker gets only one at a time.
+func TestRetriesDoNotWaitForAReplicaThatIsDown(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		requests := m.play(retryScript{sends: map[int]int{0: remoting.FlushSlaveTimeout}})
+		wantEqual(t, "the first", m.sendBack(""), "dead []")
+		wantEqual(t, "the second", m.sendBack(""), "client")
+		wantEqual(t, "a forwarded message", m.sendBack("foreign"), "dead []")
+		alone := batchOf("")[0]
+		m.retrier.SendAlone(t.Context(), &alone)
+		wantEqual(t, "alone", alone.Sent, true)
+		wantEqual(t, "the requests", requests(), "publish 0, publish 0 without waiting, send back 0 at level 7")
+		m.wantLog(t, "could not publish a retry")
+		advance(time.Second)
+		timeouts := map[int]int{}
+		for i := range 8 {
+			timeouts[i] = remoting.FlushSlaveTimeout
+		}
+		requests = m.play(retryScript{sends: timeouts})
+		wantEqual(t, "a batch", m.sendBack(make([]string, len(timeouts))...), "dead []")
+		all := requests()
+		wantEqual(t, "sends and send-backs", []int{strings.Count(all, "publish"), strings.Count(all, "send back")}, []int{1, 7})
+	})
 }
 
 func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
@@ -161,11 +214,12 @@ func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
 		m.run()
 		m.factory.Sender.maxReconsumeTimes = 100
 		batch := batchOf(make([]string, 64)...)
-		for _, r := range batch {
+		for i, r := range batch {
+			batch[i].Level = 0
 			r.Message.ReconsumeTimes = 20
 			r.Message.WithProperty(primitive.PropertyWaitStoreMsgOk, "false")
 		}
-		m.retrier.SendBack(t.Context(), batch, 0)
+		m.retrier.SendBatch(t.Context(), batch, never)
 		queues := map[string]bool{}
 		for _, f := range m.broker.requests[remoting.SendMessage] {
 			var sent primitive.Message
@@ -192,10 +246,13 @@ func TestRejectedSendsAreRareAndLoggedOnce(t *testing.T) {
 		requests = m.play(retryScript{probe: discards})
 		advance(1100 * time.Millisecond)
 		wantEqual(t, "without a retry queue", m.sendBack(""), "dead []")
-		m.play(retryScript{})
-		advance(1100 * time.Millisecond)
-		wantEqual(t, "after a success", m.sendBack(""), "dead []")
-		wantEqual(t, "the requests", requests(), "publish 0")
+		wantEqual(t, "the requests", requests(), "publish 0 without waiting")
+		requests = m.play(retryScript{})
+		advance(30 * time.Second)
+		for range 2 {
+			wantEqual(t, "with the permission", m.sendBack(""), "dead []")
+			wantEqual(t, "the requests", requests(), "publish 0")
+		}
 	})
 }
 

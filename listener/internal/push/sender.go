@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -9,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
@@ -52,27 +52,6 @@ func (s *Sender) CanSend() bool { return s.send.Load() != nil }
 // ReportBlocked makes the metrics show a queue as blocked until blockedTime has passed.
 func (s *Sender) ReportBlocked(queue string) { time.AfterFunc(blockedTime, s.health.Block(queue)) }
 
-// SendBackAgain publishes retries that the broker rejected; see [RejectedLevel]. It stops at the first failure. The
-// client then retries the whole batch, so the earlier messages are delivered twice.
-//
-// Client bug: instead of repeating the request, it calls the callback again every five seconds, and counts each call
-// as a retry (TestClientRunsARejectedRetryAgain).
-func (s *Sender) SendBackAgain(
-	ctx context.Context, c *primitive.ConsumeConcurrentlyContext, msgs []*primitive.MessageExt, level int,
-) consumer.ConsumeResult {
-	c.DelayLevelWhenNextConsume = level
-	for _, m := range msgs {
-		m.ReconsumeTimes-- // The client counted the rejection as a retry.
-	}
-	for _, m := range msgs {
-		if !s.SendBack(ctx, m, level) {
-			s.ReportBlocked(c.MQ.String())
-			return consumer.ConsumeRetryLater
-		}
-	}
-	return consumer.ConsumeSuccess
-}
-
 // PrepareSendBack prepares a batch that the client is about to send back. It adds a property by which the messages are
 // recognized if the broker rejects the retry and the client redelivers them.
 //
@@ -91,7 +70,7 @@ func PrepareSendBack(msgs []*primitive.MessageExt, level int) {
 // is negative, as the broker would.
 func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
 	c, reconsumeTimes := s.nextDelivery(m, level)
-	return s.publish(ctx, m.MsgId, c, reconsumeTimes)
+	return s.publish(ctx, m.MsgId, c, reconsumeTimes) == nil
 }
 
 // nextDelivery returns the retry or the dead letter that the broker would create of m, and its retry count.
@@ -118,31 +97,33 @@ func (s *Sender) retryOf(m *primitive.MessageExt, level, timesRepublished int) *
 
 // SendRetry publishes one message to the retry topic.
 func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
-	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)), reconsumeTimes)
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)), reconsumeTimes) == nil
 }
 
 // SendDeadLetter publishes one message to the dead-letter queue.
 func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) bool {
-	return s.publish(ctx, m.MsgId, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes)
+	return s.publish(ctx, m.MsgId, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes) == nil
 }
 
 // Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
 func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)+1), 0)
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)+1), 0) == nil
 }
 
-// publish sends a retry or dead letter for the given message ID, and reports whether the original may be acknowledged.
-func (s *Sender) publish(ctx context.Context, id string, m *primitive.MessageExt, reconsumeTimes int32) bool {
+var errNoConsumer = errors.New("only a consumer from NewPushConsumer can send")
+
+// publish sends a retry or dead letter for the given message ID, and logs a failure.
+func (s *Sender) publish(ctx context.Context, id string, m *primitive.MessageExt, reconsumeTimes int32) error {
 	send := s.send.Load()
 	if send == nil {
-		return false
+		return errNoConsumer
 	}
 	err := (*send)(context.WithoutCancel(ctx), m, reconsumeTimes)
 	if err != nil {
 		s.log.ErrorContext(ctx, "dedup: a retry or dead letter could not be sent, so the message was not acknowledged",
 			"topic", m.Topic, "msgId", id, "error", err)
 	}
-	return err == nil
+	return err
 }
 
 func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {

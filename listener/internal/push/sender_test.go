@@ -88,21 +88,11 @@ func TestARejectedRetryKeepsItsLevelAndItsCount(t *testing.T) {
 		t.Error("a retry that the broker has stored counts as rejected")
 	}
 	level, rejected := RejectedLevel(m)
-	result := s.SendBackAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, level)
+	result := (&Retrier{sender: s}).SendAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, level)
 	want := []string{"%RETRY%billing retries=1 level=7 republished="}
 	if !rejected || result != consumer.ConsumeSuccess || !slices.Equal(*sent, want) {
 		t.Errorf("got rejected=%v, the result %v and %q; want a success after %q", rejected, result, *sent, want)
 	}
-}
-
-func TestABatchIsNotAcknowledgedIfOneRetryIsRejected(t *testing.T) {
-	withMember(t, func(t *testing.T, m *member) {
-		s, _ := recordingSender(1)
-		s.health = m.brokers.Health
-		batch := []*primitive.MessageExt{retryOf("orders", 1), retryOf("orders", 1)}
-		got := s.SendBackAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, 0)
-		wantEqual(t, "the result", got, consumer.ConsumeRetryLater)
-	})
 }
 
 func TestARetryThatIsRejectedAgainBlocksItsQueueForAWhile(t *testing.T) {
@@ -110,7 +100,7 @@ func TestARetryThatIsRejectedAgainBlocksItsQueueForAWhile(t *testing.T) {
 		m.broker.respondWith(remoting.SendMessage, remoting.NoPermission)
 		for id := range 2 {
 			c := &primitive.ConsumeConcurrentlyContext{MQ: primitive.MessageQueue{QueueId: id}}
-			result := m.factory.Sender.SendBackAgain(t.Context(), c, []*primitive.MessageExt{retryOf(ordersTopic, 1)}, 7)
+			result := m.retrier.SendAgain(t.Context(), c, []*primitive.MessageExt{retryOf(ordersTopic, 1)}, 7)
 			wantEqual(t, "the result", result, consumer.ConsumeRetryLater)
 			wantEqual(t, "the level", c.DelayLevelWhenNextConsume, 7)
 			m.wantLog(t, "topic="+retryTopic)

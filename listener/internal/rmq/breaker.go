@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
 // After a failed send, a broker is skipped for as long as its sends have been failing, within these limits.
@@ -45,18 +47,21 @@ func (b *circuitBreaker) allow(s QueueSet) bool {
 	return true
 }
 
-// note records the result of a send. A broker that rejects only this message works.
+// note records the result of a send. A broker that rejects only this message works. One that has waited in vain for its
+// replica or its disk has stored the message, but would hold up every callback.
 func (b *circuitBreaker) note(s QueueSet, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	key := master{s.Broker, s.Master}
-	if stored(err) || IsIllegal(err) {
+	timedOut := errors.Is(err, context.DeadlineExceeded) || HasCode(err, remoting.FlushSlaveTimeout) ||
+		HasCode(err, remoting.FlushDiskTimeout)
+	if !timedOut && (stored(err) || IsIllegal(err)) {
 		delete(b.outages, key)
 		return
 	}
 	o := b.current(key)
 	o.until = time.Now().Add(min(max(time.Since(o.since), minSkipTime), maxSkipTime))
-	o.hangs = errors.Is(err, context.DeadlineExceeded)
+	o.hangs = timedOut
 	if b.outages == nil {
 		b.outages = map[master]outage{}
 	}

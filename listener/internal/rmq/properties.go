@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
@@ -32,13 +33,22 @@ const (
 	overflowProperty = "DEDUP_OVERFLOW"
 )
 
-// HideProperties removes the properties that the listener adds to a retry or a dead letter for its own use.
+// HideProperties makes a retry or a dead letter that the listener has published look like the broker's own. It keeps
+// the properties without which a listener inside the handler would find another key.
 func HideProperties(m *primitive.MessageExt) {
 	if !IsSentBack(m) {
 		return
 	}
-	for _, name := range []string{OriginProperty, QueueProperty, sourceProperty, RepublishedProperty, SentBackProperty} {
+	for _, name := range []string{QueueProperty, RepublishedProperty, SentBackProperty} {
 		m.RemoveProperty(name)
+	}
+	origin := m.RemoveProperty(OriginProperty)
+	if strings.Contains(origin, "::") { // The original had no UNIQ_KEY, but RocketMQ 5 adds one to every send.
+		m.RemoveProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+		m.MsgId = m.OffsetMsgId
+	}
+	if without, _ := OriginOf(m); without != origin { // An empty value is not set.
+		m.WithProperty(OriginProperty, origin)
 	}
 }
 

@@ -105,7 +105,9 @@ func (p *Publisher) send(
 			fields["properties"] += invalidTimer
 		}
 		response, failure := p.Brokers.Request(ctx, remoting.SendMessage, s, queue, fields, body)
-		p.breaker.note(s, failure)
+		if m.GetProperty(primitive.PropertyWaitStoreMsgOk) != "false" { // Such a send says nothing about the replica.
+			p.breaker.note(s, failure)
+		}
 		if failure == nil {
 			return s, response.ExtFields["msgId"], nil
 		}
@@ -143,7 +145,11 @@ func (p *Publisher) SendBack(ctx context.Context, m *primitive.MessageExt, level
 	if own < 0 {
 		return errNoMaster
 	}
-	return p.Brokers.sendBack(ctx, sets[own], m.Topic, m.CommitLogOffset, level, maxReconsumeTimes)
+	offset, err := commitLogOffset(m.OffsetMsgId) // CommitLogOffset may have been set to MissingOffset.
+	if err != nil {
+		return err
+	}
+	return p.Lookups.sendBack(ctx, sets[own], m.Topic, offset, level, maxReconsumeTimes)
 }
 
 // RefusesSendBack reports whether the broker that has delivered m is known to be read-only or to have no retry queue.
