@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -46,9 +47,6 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	}
 	return c
 }
-
-// compressFrom is the body size in bytes from which a message is compressed, as in the RocketMQ client.
-const compressFrom = 4096
 
 // encodeSend returns the request that publishes m to the group's retry topic or dead-letter queue, depending on
 // m.Topic, with the given number of retries already used. We avoid the client's producer, which claims that a message
@@ -176,13 +174,33 @@ func stored(err error) bool {
 		HasCode(err, remoting.SlaveNotAvailable) || HasCode(err, remoting.FlushSlaveTimeout)
 }
 
+const (
+	// compressFrom is the body size in bytes from which a message is compressed, as in the RocketMQ client.
+	compressFrom = 4096
+	// compressFastUpTo is the size up to which speed comes first. A larger body might exceed the broker's limit then.
+	compressFastUpTo = 128 << 10
+)
+
+// fastWriters keeps zlib writers, because creating one takes longer than compressing a usual body.
+var fastWriters = sync.Pool{New: func() any {
+	w, _ := zlib.NewWriterLevel(nil, zlib.BestSpeed) // The level is valid.
+	return w
+}}
+
 // compress returns the body to send, compressed with zlib if it is large and that helps, and its system flag.
 func compress(body []byte) (_ []byte, sysFlag int) {
 	if len(body) < compressFrom {
 		return body, 0
 	}
 	var packed bytes.Buffer
-	w := zlib.NewWriter(&packed)
+	var w *zlib.Writer
+	if len(body) <= compressFastUpTo {
+		w = fastWriters.Get().(*zlib.Writer)
+		defer fastWriters.Put(w)
+		w.Reset(&packed)
+	} else {
+		w = zlib.NewWriter(&packed)
+	}
 	_, _ = w.Write(body) // writing to a buffer cannot fail
 	_ = w.Close()
 	if packed.Len() >= len(body) {
