@@ -54,7 +54,7 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
 			"a handler can outlast all retries (%v), so duplicates of its message could go to the dead-letter queue: "+
 				"shorten MaxConsumeTime or raise MaxReconsumeTimes", budget)
 	}
-	if o.BatchSize > 1 { // the broker redelivers a whole batch for as long as one of its messages fails
+	if o.BatchSize > 1 { // the broker can redeliver a whole batch for as long as one of its messages fails
 		stay := addTimes(addTimes(budget, latest, 1), p.MaxConsumeTime, o.MaxReconsumeTimes)
 		add(p.Retention <= stay, true, "Retention", p.Retention,
 			"a failing batch can redeliver a completed message for up to %v, which outlasts the message's "+

@@ -94,7 +94,7 @@ type retryPlan struct {
 	// the message's state and plan again. The other fields apply only when this list is empty.
 	alone []sendBack
 
-	level int   // the delay level with which the client retries the whole batch, if a message is still unfinished
+	level int   // the delay level for the messages that are still unfinished
 	dead  []int // the indexes of the messages that become dead letters, alone or with the batch
 }
 

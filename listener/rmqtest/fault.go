@@ -75,7 +75,8 @@ func (b *Broker) RejectRequests(r Request, n, code int) {
 }
 
 // RejectSendBack makes the broker reject the next n messages that consumers send back. The
-// client then sends them to the retry topic itself. n < 0 means all messages.
+// client then sends them to the retry topic itself. n < 0 means all messages. It does not affect the retries
+// that the listener publishes.
 func (b *Broker) RejectSendBack(n int) { b.RejectRequests(SendBack, n, remoting.SystemError) }
 
 // ClearFaults stops dropping, delaying, rejecting and duplicating.

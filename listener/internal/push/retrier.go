@@ -94,8 +94,9 @@ func (r *Retrier) SendAgain(
 	}
 	for _, m := range msgs {
 		next, reconsumeTimes := r.sender.nextDelivery(m, level)
-		err := r.sender.publish(ctx, m.MsgId, next, reconsumeTimes)
+		err := r.publisher.Send(ctx, next, reconsumeTimes)
 		if err != nil && !r.deadLetterForeign(ctx, m, err) {
+			r.sender.logFailure(ctx, m.MsgId, next, err)
 			r.sender.ReportBlocked(c.MQ.String())
 			return consumer.ConsumeRetryLater
 		}
@@ -165,7 +166,7 @@ func (r *Retrier) deadLetterForeign(ctx context.Context, m *primitive.MessageExt
 func (r *Retrier) warn(ctx context.Context, err error) {
 	last, now := r.warned.Load(), time.Now()
 	if (last == nil || now.Sub(*last) >= warningInterval) && r.warned.CompareAndSwap(last, &now) {
-		r.log.WarnContext(ctx, "dedup: could not publish a retry as usual, so a failover can lose it: "+
-			"see docs/rocketmq.md#retries", "error", err)
+		r.log.WarnContext(ctx, "dedup: could not publish a retry, so a failover can lose it: see docs/rocketmq.md#retries",
+			"error", err)
 	}
 }

@@ -2,7 +2,6 @@ package push
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -70,7 +69,7 @@ func PrepareSendBack(msgs []*primitive.MessageExt, level int) {
 // is negative, as the broker would.
 func (s *Sender) SendBack(ctx context.Context, m *primitive.MessageExt, level int) bool {
 	c, reconsumeTimes := s.nextDelivery(m, level)
-	return s.publish(ctx, m.MsgId, c, reconsumeTimes) == nil
+	return s.publish(ctx, m.MsgId, c, reconsumeTimes)
 }
 
 // nextDelivery returns the retry or the dead letter that the broker would create of m, and its retry count.
@@ -97,33 +96,35 @@ func (s *Sender) retryOf(m *primitive.MessageExt, level, timesRepublished int) *
 
 // SendRetry publishes one message to the retry topic.
 func (s *Sender) SendRetry(ctx context.Context, m *primitive.MessageExt, level int, reconsumeTimes int32) bool {
-	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)), reconsumeTimes) == nil
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)), reconsumeTimes)
 }
 
 // SendDeadLetter publishes one message to the dead-letter queue.
 func (s *Sender) SendDeadLetter(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) bool {
-	return s.publish(ctx, m.MsgId, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes) == nil
+	return s.publish(ctx, m.MsgId, rmq.CopyTo(rmq.DeadLetterPrefix+s.group, m), reconsumeTimes)
 }
 
 // Republish publishes one message to the retry topic with its retry count reset; see [TimesRepublished].
 func (s *Sender) Republish(ctx context.Context, m *primitive.MessageExt, level int) bool {
-	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)+1), 0) == nil
+	return s.publish(ctx, m.MsgId, s.retryOf(m, level, TimesRepublished(m)+1), 0)
 }
 
-var errNoConsumer = errors.New("only a consumer from NewPushConsumer can send")
-
-// publish sends a retry or dead letter for the given message ID, and logs a failure.
-func (s *Sender) publish(ctx context.Context, id string, m *primitive.MessageExt, reconsumeTimes int32) error {
+// publish sends a retry or dead letter for the given message ID, and reports whether the original may be acknowledged.
+func (s *Sender) publish(ctx context.Context, id string, m *primitive.MessageExt, reconsumeTimes int32) bool {
 	send := s.send.Load()
 	if send == nil {
-		return errNoConsumer
+		return false
 	}
 	err := (*send)(context.WithoutCancel(ctx), m, reconsumeTimes)
 	if err != nil {
-		s.log.ErrorContext(ctx, "dedup: a retry or dead letter could not be sent, so the message was not acknowledged",
-			"topic", m.Topic, "msgId", id, "error", err)
+		s.logFailure(ctx, id, m, err)
 	}
-	return err
+	return err == nil
+}
+
+func (s *Sender) logFailure(ctx context.Context, id string, m *primitive.MessageExt, err error) {
+	s.log.ErrorContext(ctx, "dedup: a retry or dead letter could not be sent, so the message was not acknowledged",
+		"topic", m.Topic, "msgId", id, "error", err)
 }
 
 func (s *Sender) noRetryLeft(m *primitive.MessageExt) bool {

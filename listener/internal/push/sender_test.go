@@ -77,7 +77,6 @@ func TestEveryNegativeLevelCausesDeadLetter(t *testing.T) {
 }
 
 func TestARejectedRetryKeepsItsLevelAndItsCount(t *testing.T) {
-	s, sent := recordingSender(0)
 	m := retryOf("orders", 0)
 	batch := []*primitive.MessageExt{m}
 	PrepareSendBack(batch, 7)
@@ -88,11 +87,15 @@ func TestARejectedRetryKeepsItsLevelAndItsCount(t *testing.T) {
 		t.Error("a retry that the broker has stored counts as rejected")
 	}
 	level, rejected := RejectedLevel(m)
-	result := (&Retrier{sender: s}).SendAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, level)
-	want := []string{"%RETRY%billing retries=1 level=7 republished="}
-	if !rejected || result != consumer.ConsumeSuccess || !slices.Equal(*sent, want) {
-		t.Errorf("got rejected=%v, the result %v and %q; want a success after %q", rejected, result, *sent, want)
-	}
+	wantEqual(t, "rejected", rejected, true)
+	withMember(t, func(t *testing.T, member *member) {
+		member.run()
+		result := member.retrier.SendAgain(t.Context(), primitive.NewConsumeConcurrentlyContext(), batch, level)
+		wantEqual(t, "the result", result, consumer.ConsumeSuccess)
+		sent := member.broker.requests[remoting.SendMessage][0]
+		wantEqual(t, "the count", sent["reconsumeTimes"], "1")
+		wantEqual(t, "the level is kept", strings.Contains("\x02"+sent["properties"], "\x02DELAY\x017\x02"), true)
+	})
 }
 
 func TestARetryThatIsRejectedAgainBlocksItsQueueForAWhile(t *testing.T) {

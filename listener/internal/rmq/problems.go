@@ -171,7 +171,7 @@ func (g GroupClient) CheckRetryQueues(ctx context.Context, s QueueSet) *Problem 
 	n, known := g.retryQueues(ctx, s)
 	switch {
 	case known && n <= 0 && !g.Orderly:
-		return newProblem(nil, "group", "the broker discards every message that is sent back for a retry",
+		return newProblem(nil, "group", "the broker discards every retry that a client asks for",
 			"run mqadmin updateSubGroup -q 1", "the consumer group %s has retryQueueNums=%d on %s", g.Group, n, s.Broker)
 	case known && n > s.Read && s.Topic == RetryPrefix+g.Group:
 		return newProblem(nil, "group", "retries in the other queues are never delivered",

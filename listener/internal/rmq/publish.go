@@ -33,7 +33,7 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	}) {
 		c.RemoveProperty(name)
 	}
-	// With "true", a broker would wait for a commit. Only the Go client takes "1" for true, and then sets TransactionId.
+	// With TRAN_MSG=true, a broker would wait for a commit. Only the Go client accepts "1", and sets TransactionId.
 	if transactional, _ := strconv.ParseBool(c.RemoveProperty(primitive.PropertyTransactionPrepared)); transactional {
 		c.WithProperty(primitive.PropertyTransactionPrepared, "1")
 	}
@@ -72,7 +72,8 @@ func (g GroupClient) encodeSend(m *primitive.MessageExt, reconsumeTimes int32) (
 
 // invalidTimer is a property that keeps a retry from becoming a dead letter. While any queue of the group is locked, as
 // after a switch from ordered consumption, RocketMQ 5 removes the delay level of a retry that we send, stores it as a
-// dead letter, and reports success. It drops this property from a message with a delay level, and rejects any other.
+// dead letter, and reports success. It drops this property from a message with a delay level, and rejects it in one
+// without.
 const invalidTimer = "TIMER_DELAY_SEC\x01none\x02"
 
 // IsIllegal reports whether a broker has rejected a send because of the message itself, such as its size.
