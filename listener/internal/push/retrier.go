@@ -135,6 +135,7 @@ func (r *Retrier) publish(ctx context.Context, retry Retry, required func() bool
 	if rmq.IsIllegal(err) || !required() {
 		return err
 	}
+	next, _ = r.sender.nextDelivery(retry.Message, retry.Level) // A send may have moved properties into the body.
 	next.WithProperty(primitive.PropertyWaitStoreMsgOk, "false")
 	return r.publisher.Send(ctx, next, reconsumeTimes)
 }

@@ -233,6 +233,30 @@ func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
 	})
 }
 
+func TestTheSecondTryHasTheSameMessage(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.run()
+		m.play(retryScript{sends: map[int]int{0: remoting.SystemError}})
+		m.broker.respondWith(remoting.QueryOffset, remoting.SystemBusy) // The broker's version is unknown.
+		m.monitor.brokers.ClearCache()
+		batch := batchOf("foreign")
+		for i := range 4000 { // They fill the limit exactly, so the property that counts the overflow exceeds it.
+			batch[0].Message.WithProperty(fmt.Sprintf("p%04d", i), "x")
+		}
+		batch[0].Message.WithProperty("large", strings.Repeat("x", 1000))
+		m.retrier.SendBatch(t.Context(), batch, never)
+		for _, properties := range m.broker.received(remoting.SendMessage, "properties") {
+			var sent primitive.Message
+			sent.UnmarshalProperties([]byte(properties))
+			if moved, _ := strconv.Atoi(sent.GetProperty("DEDUP_OVERFLOW")); moved < 1000 {
+				t.Errorf("got %d bytes of properties in the body, want the large one among them", moved)
+			}
+			wantEqual(t, "the invalid timer", sent.GetProperty("TIMER_DELAY_SEC"), "none")
+		}
+		wantEqual(t, "sent", batch[0].Sent, true)
+	})
+}
+
 func TestRejectedSendsAreRareAndLoggedOnce(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
 		m.run()

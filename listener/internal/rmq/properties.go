@@ -52,6 +52,14 @@ func HideProperties(m *primitive.MessageExt) {
 	}
 }
 
+// RestoreTransactionID sets the TransactionId of a transactional message's retry. The client sets it only if it finds
+// TRAN_MSG, which our copies must not have: a broker might wait for their commit.
+func RestoreTransactionID(m *primitive.MessageExt) {
+	if m.TransactionId == "" && IsSentBack(m) && m.GetProperty(primitive.PropertyProducerGroup) != "" {
+		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+	}
+}
+
 // IsPortable reports whether a client without this library can read a copy of m that we publish.
 func IsPortable(m *primitive.MessageExt) bool {
 	return m.GetProperty(CodecProperty) == "" && len(CopyTo("", m).MarshallProperties()) <= MaxPropertyBytes-roomForRetry

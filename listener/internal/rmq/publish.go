@@ -28,14 +28,10 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	c.WithProperties(m.GetProperties())
 	for _, name := range slices.Concat(DelayProperties, []string{
 		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
-		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime,
+		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
 		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
 	}) {
 		c.RemoveProperty(name)
-	}
-	// With TRAN_MSG=true, a broker would wait for a commit. Only the Go client accepts "1", and sets TransactionId.
-	if transactional, _ := strconv.ParseBool(c.RemoveProperty(primitive.PropertyTransactionPrepared)); transactional {
-		c.WithProperty(primitive.PropertyTransactionPrepared, "1")
 	}
 	// A broker sets this to false in its own retries. The send would then not wait for the replica.
 	c.WithProperty(primitive.PropertyWaitStoreMsgOk, "true")

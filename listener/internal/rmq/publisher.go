@@ -66,8 +66,8 @@ func (p *Publisher) knownRoute() []QueueSet {
 	return nil
 }
 
-// Send publishes m, a result of [CopyTo], with the given number of retries already used. With synchronous replication,
-// the broker responds once its replica has m. If Send knows no route, it asks the name servers.
+// Send publishes m, a new result of [CopyTo], with the given number of retries already used. With synchronous
+// replication, the broker responds once its replica has m. If Send knows no route, it asks the name servers.
 func (p *Publisher) Send(ctx context.Context, m *primitive.MessageExt, reconsumeTimes int32) error {
 	_, _, err := p.send(ctx, m, reconsumeTimes, true)
 	return err
@@ -122,10 +122,10 @@ func (p *Publisher) send(
 	return QueueSet{}, "", cmp.Or(err, ErrSkipped)
 }
 
-// hasTimers reports whether the broker of s is known to run RocketMQ 5. Version 4 would store invalidTimer.
+// hasTimers reports whether the broker of s may run RocketMQ 5. Version 4 would store invalidTimer.
 func (p *Publisher) hasTimers(ctx context.Context, s QueueSet) bool {
-	v4, err := p.Lookups.isV4(ctx, s)
-	return err == nil && !v4
+	v4, _ := p.Lookups.isV4(ctx, s) // After an error, a useless property is better than a dead letter.
+	return !v4
 }
 
 // lookUpRoute asks the name servers for the brokers that can take a retry of m.
