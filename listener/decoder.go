@@ -39,7 +39,6 @@ func (d decoder) decode(m *primitive.MessageExt, to *core.Message) {
 func (d decoder) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	rmq.RestoreProperties(m)
-	rmq.RestoreTransactionID(m)
 	if rmq.IsSentBack(m) {
 		codec = cmp.Or(codec, m.GetProperty(rmq.CodecProperty))
 	} else {

@@ -237,9 +237,6 @@ func TestBrokerTheRetryOfATransactionalMessageKeepsItsTransactionID(t *testing.T
 			if m.TransactionId == "" || m.TransactionId != m.MsgId {
 				t.Errorf("retry %d: got the transaction ID %q, want %q", m.ReconsumeTimes, m.TransactionId, m.MsgId)
 			}
-			if flag := m.GetProperty(primitive.PropertyTransactionPrepared); flag != "" && flag != "true" {
-				t.Errorf("got TRAN_MSG=%s, with which a forwarded copy would be lost", flag)
-			}
 			if m.ReconsumeTimes < 2 {
 				return errBoom
 			}

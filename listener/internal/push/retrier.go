@@ -44,8 +44,8 @@ type Retry struct {
 // SendBatch sends the unfinished messages of a batch back. Unless it sets Sent for all of them, the client must send
 // the whole batch back. It sends no more once abandoned returns true.
 //
-// It leaves the batch to the client if all of them are in-flight duplicates, if other clients could not read one of our
-// copies, or if none can be published. The exception is a batch that the client's request would lose or misroute.
+// It leaves the batch to the client if all of them are in-flight duplicates, if one of our copies would differ from the
+// broker's, or if none can be published. The exception is a batch that the client's request would lose or misroute.
 func (r *Retrier) SendBatch(ctx context.Context, batch []Retry, abandoned func() bool) {
 	ctx = context.WithoutCancel(ctx)
 	required := r.mustPublish(ctx, batch...)

@@ -34,6 +34,8 @@ func batchOf(messages ...string) (batch []Retry) {
 			m.ReconsumeTimes = -1 << 31
 		case has("last"):
 			m.ReconsumeTimes = 3
+		case has("transactional"):
+			m.TransactionId = "U"
 		case has("zstd"):
 			m.WithProperty(rmq.CodecProperty, "zstd")
 		case has("padded"):
@@ -128,6 +130,7 @@ func TestHowABatchGoesBack(t *testing.T) {
 		"a duplicate without a retry queue": {batch{"busy"}, retryScript{probe: discards}, "publish 0", sent},
 		"a duplicate on a silent broker":    {batch{"busy"}, retryScript{probe: remoting.SystemBusy}, "", client},
 
+		"a transactional message":         {batch{"transactional"}, retryScript{}, "", client},
 		"a body that we cannot unpack":    {batch{"", "zstd"}, retryScript{}, "", client},
 		"properties that do not fit":      {batch{"", "padded"}, retryScript{}, "", client},
 		"the same, without a retry queue": {batch{"padded"}, retryScript{probe: discards}, "publish 0", sent},

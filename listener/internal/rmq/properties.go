@@ -52,17 +52,11 @@ func HideProperties(m *primitive.MessageExt) {
 	}
 }
 
-// RestoreTransactionID sets the TransactionId of a transactional message's retry. The client sets it only if it finds
-// TRAN_MSG, which our copies must not have: a broker might wait for their commit.
-func RestoreTransactionID(m *primitive.MessageExt) {
-	if m.TransactionId == "" && IsSentBack(m) && m.GetProperty(primitive.PropertyProducerGroup) != "" {
-		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
-	}
-}
-
-// IsPortable reports whether a client without this library can read a copy of m that we publish.
+// IsPortable reports whether every client reads a copy of m that we publish as it would read the broker's. Our copy of
+// a transactional message has no transaction ID: it lacks TRAN_MSG, with which a broker might wait for a commit.
 func IsPortable(m *primitive.MessageExt) bool {
-	return m.GetProperty(CodecProperty) == "" && len(CopyTo("", m).MarshallProperties()) <= MaxPropertyBytes-roomForRetry
+	return m.TransactionId == "" && m.GetProperty(CodecProperty) == "" &&
+		len(CopyTo("", m).MarshallProperties()) <= MaxPropertyBytes-roomForRetry
 }
 
 // roomForRetry is more than the bytes of the delay level and RepublishedProperty, which are added after CopyTo.
