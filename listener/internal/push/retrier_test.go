@@ -215,6 +215,8 @@ func TestRetriesDoNotWaitForAReplicaThatIsDown(t *testing.T) {
 func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
 		m.run()
+		m.broker.reply(remoting.GetGroup, remoting.Command{Body: []byte(`{"retryQueueNums":2}`)})
+		m.monitor.brokers.ClearCache()
 		m.factory.Sender.maxReconsumeTimes = 100
 		batch := batchOf(make([]string, 64)...)
 		for i, r := range batch {
@@ -233,6 +235,12 @@ func TestAPublishedRetryIsLikeTheBrokersOwn(t *testing.T) {
 			queues[f["queueId"]] = true
 		}
 		wantEqual(t, "the queues", queues, map[string]bool{"0": true, "1": true})
+
+		m.broker.reply(remoting.GetGroup, remoting.Command{Body: []byte(`{"retryQueueNums":1}`)})
+		m.monitor.brokers.ClearCache()
+		m.broker.received(remoting.SendMessage, "")
+		m.sendBack(make([]string, 64)...)
+		wantEqual(t, "with one retry queue", slices.Compact(m.broker.received(remoting.SendMessage, "queueId")), []string{"0"})
 	})
 }
 

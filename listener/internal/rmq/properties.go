@@ -52,11 +52,9 @@ func HideProperties(m *primitive.MessageExt) {
 	}
 }
 
-// IsPortable reports whether every client reads a copy of m that we publish as it would read the broker's. Our copy of
-// a transactional message has no transaction ID: it lacks TRAN_MSG, with which a broker might wait for a commit.
-func IsPortable(m *primitive.MessageExt) bool {
-	return m.TransactionId == "" && m.GetProperty(CodecProperty) == "" &&
-		len(CopyTo("", m).MarshallProperties()) <= MaxPropertyBytes-roomForRetry
+// Overflows reports whether a copy of m that we publish may have properties in its body.
+func Overflows(m *primitive.MessageExt) bool {
+	return len(CopyTo("", m).MarshallProperties()) > MaxPropertyBytes-roomForRetry
 }
 
 // roomForRetry is more than the bytes of the delay level and RepublishedProperty, which are added after CopyTo.

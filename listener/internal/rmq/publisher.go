@@ -96,8 +96,8 @@ func (p *Publisher) send(
 			continue
 		}
 		queue := 0
-		if known != nil { // Like a broker, spread the retries over the queues of the retry topic.
-			queue = rand.N(max(min(s.Read, s.Write), 1))
+		if known != nil {
+			queue = p.chooseQueue(ctx, s)
 		}
 		fields, body := encode()
 		if m.GetProperty(primitive.PropertyDelayTimeLevel) != "" && p.hasTimers(ctx, s) {
@@ -120,6 +120,17 @@ func (p *Publisher) send(
 		return QueueSet{}, "", cmp.Or(err, errNoMaster)
 	}
 	return QueueSet{}, "", cmp.Or(err, ErrSkipped)
+}
+
+// chooseQueue returns a random queue of the retry topic below the group's retryQueueNums, as the broker would. If the
+// server does not report that setting, it returns the first.
+func (p *Publisher) chooseQueue(ctx context.Context, s QueueSet) int {
+	n := min(s.Read, s.Write)
+	if n > 1 {
+		setting, _ := p.Lookups.retryQueues(ctx, s)
+		n = min(n, setting)
+	}
+	return rand.N(max(n, 1))
 }
 
 // hasTimers reports whether the broker of s may run RocketMQ 5. Version 4 would store invalidTimer.
