@@ -129,6 +129,9 @@ func placeholderRemedy(field string) string {
 	if variable := variableOf(field); variable != "" {
 		return "set " + variable + " to the actual value"
 	}
+	if strings.HasSuffix(field, ".key") || strings.HasSuffix(field, ".fingerprint") {
+		return "write a field of the message without the $, as in {json:no}"
+	}
 	return "write the actual value instead"
 }
 

@@ -144,6 +144,10 @@ func TestAPlaceholderIsRejectedInEverySource(t *testing.T) {
 		"topics[0].tags: "+problem+"write the actual value instead")
 	wantProblem(t, with("topics: [{name: orders, key: keys, same_key_as: [body, 'json:$(OLD)']}]"),
 		"topics[0].same_key_as[1]: "+problem+"write the actual value instead")
+	for _, field := range []string{"key", "fingerprint"} {
+		wantProblem(t, with("topics: [{name: orders, "+field+": '{json:shop}/${json:no}'}]"),
+			"topics[0]."+field+": "+problem+"write a field of the message without the $, as in {json:no}")
+	}
 	wantProblem(t, with("store: {redis: {addrs: ['${REDIS}:6379']}}"),
 		"store.redis.addrs[0]: "+problem+"set DEDUP_STORE_REDIS_ADDRS to the actual value")
 }
