@@ -172,8 +172,11 @@ func (t Topic) check(path string, r *report) {
 		r.wrong(path+".missing_key", shown(t.MissingKey), "%s", keyProblem(err))
 	}
 	if _, err := t.ParseFingerprint(); err != nil {
-		r.wrong(path+".fingerprint", shown(t.Fingerprint),
-			`must be json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`)
+		problem := keyProblem(err)
+		if !strings.ContainsAny(t.Fingerprint, ":{｛") { // The advice for a key lists forms that a fingerprint cannot have.
+			problem = `must be json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`
+		}
+		r.wrong(path+".fingerprint", shown(t.Fingerprint), "%s", problem)
 	}
 	t.Policy.check(path, r)
 }

@@ -3,6 +3,8 @@ package key
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -10,6 +12,18 @@ const keyExpressions = "keys, property:NAME, json:PATH, body, message_id, defaul
 	"or a template such as {topic}:{json:order.no}"
 
 const templatePieces = "{topic}, {tag}, {keys}, {property:NAME}, {json:PATH}, {body} or {message_id}"
+
+var (
+	// secondField matches two fields that are written as one, such as json:shop/json:no.
+	secondField = regexp.MustCompile(
+		`^((?:json|property):[^"\\]+?)(?:｝?([/,;+ ])|｝(.)) *｛?((?:json|property):.+)`)
+	// bracedField matches a placeholder in literal or full-width braces.
+	bracedField = regexp.MustCompile(`(?i)[{｛] *(topic|tag|keys|body|message_id|(?:json|property)[:：][^{}｝]+?) *[}｝]`)
+	// bareField matches a placeholder without braces. Ordinary words, such as keys and body, can be meant as text.
+	bareField = regexp.MustCompile(`(?i)(?:^|[^a-z\d])((?:json|property)[:：] *[^\s/:;|+={}()<>]*[\pL\pN#]|message_id$)`)
+	// namespace matches text such as urn:json:v1:, in which json is one of several names. v2: is only a version.
+	namespace = regexp.MustCompile(`(?i)[a-z]{2}\d*[-_.:](?:json|property):[\w.-]+:`)
+)
 
 // Parse converts a key expression from a configuration file into an [Extractor]:
 //
@@ -38,7 +52,7 @@ func parseExpr(expr string, standard *Extractor) (*Extractor, error) {
 			kind, kind)
 	case named:
 		return parsePiece(expr)
-	case braces:
+	case braces || strings.ContainsAny(expr, "｛｝"):
 		return parseTemplate(expr)
 	case expr == "default":
 		return standard, nil
@@ -58,10 +72,13 @@ func parsePiece(piece string) (*Extractor, error) {
 	switch {
 	case hasArgument && (argument == "" || strings.TrimSpace(argument) != argument):
 		return nil, fmt.Errorf("%s: must be followed by a name with no surrounding spaces", kind)
+	case secondField.MatchString(piece):
+		return nil, errors.New("each field needs its own ASCII braces: write " +
+			secondField.ReplaceAllString(piece, "{$1}$2$3{$4}"))
 	case hasArgument && kind == "property":
 		return Property(argument), nil
 	case hasArgument && kind == "json":
-		return JSON(argument), nil
+		return JSON(argument), checkPath("json:", argument)
 	}
 	switch piece {
 	case "topic":
@@ -84,7 +101,8 @@ func parsePiece(piece string) (*Extractor, error) {
 // A message has no key if any placeholder's value is missing. At least one placeholder must vary between messages, and
 // placeholders must be separated by a space or by ASCII punctuation other than '%'. Different values never produce the
 // same key: in every value but the last, '%' and the first character of the following text are escaped as %XX. The
-// listener rejects a template that breaks these rules.
+// listener rejects a template that breaks these rules, or whose constant text looks like a placeholder, such as json:no
+// without braces or {{json:no}}.
 func Template(template string) *Extractor {
 	key, err := parseTemplate(template)
 	if err != nil {
@@ -127,11 +145,17 @@ func parseTemplate(template string) (*Extractor, error) {
 			rest = after
 		}
 	}
+	t.texts = append(t.texts, text.String())
+	for _, constant := range t.texts {
+		if name := t.lostField(constant); name != "" {
+			return nil, fmt.Errorf("%s is constant text here, so different messages would look the same: "+
+				"write {%s}, with one pair of ASCII braces", name, name)
+		}
+	}
 	if !identifying {
 		return nil, errors.New("all messages would have the same key: " +
 			"add {keys}, {property:NAME}, {json:PATH}, {body} or {message_id}")
 	}
-	t.texts = append(t.texts, text.String())
 	return builtin(template, t.key), nil
 }
 
@@ -146,6 +170,21 @@ func (t *compiled) add(text, name string) error {
 	t.texts = append(t.texts, text)
 	t.pieces = append(t.pieces, piece)
 	return nil
+}
+
+// lostField returns a placeholder that was mistyped and so became part of a constant text, or "". A label for one of
+// the template's placeholders, as in json:no={json:no}, is not a mistake.
+func (t *compiled) lostField(text string) string {
+	matches := bracedField.FindAllStringSubmatch(text, -1)
+	matches = append(matches, bareField.FindAllStringSubmatch(namespace.ReplaceAllString(text, ""), -1)...)
+	for _, match := range matches {
+		kind, argument, _ := strings.Cut(strings.Replace(match[1], "：", ":", 1), ":")
+		name := strings.TrimSuffix(strings.ToLower(kind)+":"+strings.TrimSpace(argument), ":")
+		if !slices.ContainsFunc(t.pieces, func(piece *Extractor) bool { return piece.expression == name }) {
+			return name
+		}
+	}
+	return ""
 }
 
 // separates reports whether a byte may separate two placeholders of a key template: printable ASCII that cannot

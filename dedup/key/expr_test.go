@@ -58,7 +58,7 @@ func TestParseSaysWhatIsAllowed(t *testing.T) {
 		"topic":                   "many messages share this value",
 		"{topic}":                 "all messages would have the same key",
 		"{topic}:{tag}":           "all messages would have the same key",
-		"{{keys}}":                "all messages would have the same key",
+		"{{keys}}":                "write {keys}",
 		"{topic}:{nme}":           "unknown placeholder {nme}: must be {topic}, {tag}, {keys}",
 		"{default}:{keys}":        "unknown placeholder {default}",
 		"{property:}:{keys}":      "must be followed by a name",
@@ -76,6 +76,98 @@ func TestParseSaysWhatIsAllowed(t *testing.T) {
 	} {
 		if _, err := key.Parse(expr, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", expr, err, want)
+		}
+	}
+}
+
+func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
+	t.Parallel()
+	for want, templates := range map[string][]string{
+		"write {json:no},": {
+			"{json:shop}/json:no", "{json:shop}/{{json:no}}", "{json:shop}:json:no", "{json:shop}_json:no",
+			"{json:shop}/{{ json:no }}", "{json:shop}/｛json:no｝", "{json:shop}/json：no", "{json:shop}/｛json：no｝",
+			"{json:shop}/$json:no", "{json:shop}/${{json:no}}", "{json:shop}/(json:no)", "{json:shop}/[json:no]",
+			"{json:shop}/JSON: no", "v2:json:no:{json:shop}", "order:json:no/{json:shop}", "{keys}-json:no-{tag}",
+			"{{json:no}}", "｛json:no｝", "{topic}:json:no", "{json:shop}/【json:no】",
+		},
+		"write {json:订单.编号},":             {"{keys}/json:订单.编号"},
+		"write {json:[a,b].0},":           {"{keys}/json:[a,b].0", "{keys}/{{json:[a,b].0}}"},
+		"write {property:X-No},":          {"{keys}/property:X-No", "{keys}/{{property:X-No}}"},
+		"write {keys},":                   {"{json:shop}/{{keys}}", "{json:shop}/｛keys｝"},
+		"write {body},":                   {"{json:shop}/{{body}}"},
+		"write {tag},":                    {"{{tag}}/{keys}"},
+		"write {message_id},":             {"{json:shop}/{{message_id}}", "{json:shop}/message_id"},
+		"write {json:shop}/{json:no}":     {"{json:shop/json:no}", "{json:shop｝/｛json:no}"},
+		"write {json:shop}:{json:no}":     {"{json:shop｝:｛json:no}"},
+		"write {property:shop},{json:no}": {"{property:shop, json:no}"},
+	} {
+		for _, template := range templates {
+			_, errFile := key.Parse(template, nil)
+			_, errGo := key.Template(template).Expression()
+			if !strings.Contains(fmt.Sprint(errFile), want) || !strings.Contains(fmt.Sprint(errGo), want) {
+				t.Errorf("%s: got %v and %v, want errors with %q", template, errFile, errGo, want)
+			}
+		}
+	}
+}
+
+func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
+	t.Parallel()
+	for _, form := range []string{
+		"v2:%s", "urn:body:%s", "urn:json:%s", "urn:json:v1:%s", "app:property:rent:%s", "geojson:v1/%s", "keys:%s",
+		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "{{orders}}:%s", "{{%s}}",
+	} {
+		want := fmt.Sprintf(strings.NewReplacer("{{", "{", "}}", "}").Replace(form), "A1")
+		got, err := key.Template(fmt.Sprintf(form, "{json:no}")).Extract(message(`{"no":"A1"}`))
+		if got != want || err != nil {
+			t.Errorf("%s: got %q, %v, want %q", form, got, err, want)
+		}
+	}
+}
+
+func TestOtherPathSyntaxIsRejectedWithOurs(t *testing.T) {
+	t.Parallel()
+	const generic = "items.0.id"
+	for path, want := range map[string]string{
+		"$.order.no": "order.no", ".order.no": "order.no", "/order/no": "order.no", "/a.b/c~1d/0": `a\.b.c\/d.0`,
+		"list[1].id": "list.1.id", "$.list[1][2]": "list.1.2", ".list.[1].id": "list.1.id", "$[1].id": "1.id",
+		"[1].id": "1.id", ".[1]": "1", "['no']": "no", `["no"]`: "no", "$['order']['no']": "order.no",
+		`order["a.b"]`: `order.a\.b`, "list[*].id": "list.#.id", ".list[].id": "list.#.id", ".": "@this",
+		"list[-1].id": "list.@reverse.0.id",
+		"$.订单[0]":     "订单.0", ".订单": "订单", "$['$'].id": `\$.id`,
+		"[$.a,$.b].0": "[a,b].0", "[a[1],b].0": "[a.1,b].0", "[a,b][0]": "[a,b].0",
+		"$.list[?(@.sku == 'tea')].id": `list.#(sku=="tea").id`,
+		"$..no":                        generic, "..no": generic, "list[0:2]": generic, "list[0,1]": generic, ".list | length": generic,
+		".a // .b": generic, "$.": generic, "/": generic,
+	} {
+		_, errGo := key.JSON(path).Expression()
+		_, errFile := key.Parse("json:"+path, nil)
+		_, errTemplate := key.Template("{keys}/{json:" + path + "}").Expression()
+		if !strings.Contains(fmt.Sprint(errGo), " "+want+";") || !strings.Contains(fmt.Sprint(errFile), " json:"+want+";") ||
+			!strings.Contains(fmt.Sprint(errTemplate), " json:"+want+";") {
+			t.Errorf("%s: got %v, %v and %v, want errors that show %s", path, errGo, errFile, errTemplate, want)
+		}
+		parsed(t, "json:"+want)
+	}
+}
+
+func TestPathsThatResembleOtherSyntaxKeepTheirKey(t *testing.T) {
+	t.Parallel()
+	for path, body := range map[string]string{
+		"$": `{"$":7}`, "$id": `{"$id":7}`, "_id.$oid": `{"_id":{"$oid":7}}`, "order.$.id": `{"order":{"$":{"id":7}}}`,
+		`\$.id`: `{"$":{"id":7}}`, `a\[0]`: `{"a[0]":7}`, `a\[0\]`: `{"a[0]":7}`, `\/a`: `{"/a":7}`, `\.a`: `{".a":7}`,
+		"@this..a": `{"":{"a":7}}`, "a/b": `{"a/b":7}`, "data[id]": `{"data[id]":7}`, "..0.a": `{"a":7}`,
+		"[a,b].0": `{"b":7}`, "[$id,$].0": `{"$":7}`, "[1,0].0": `[7]`, "l.[0].0": `{"l":[7]}`, "[*].0": `{"a":7}`,
+		`[o.id,o.no].#(!="")`: `{"o":{"id":"","no":7}}`, `[a,b].#(!="")#|#(!=0)`: `{"a":0,"b":7}`,
+		`[a,!7].0`: `{}`, `[a,![7]].0.0`: `{}`, "[[a],[b]].@flatten.0": `{"b":7}`,
+		`l.#(t=="a[0],.b)/json:c").n`: `{"l":[{"t":"a[0],.b)/json:c","n":7}]}`,
+		`l.#(t==a[0]).n`:              `{"l":[{"t":"a[0]","n":7}]}`, `l.#[t=="a[0]"].n`: `{"l":[{"t":"a[0]","n":7}]}`,
+		"p.@fromstr.id": `{"p":"{\"id\":7}"}`, "@dig:id|0": `{"a":{"id":7}}`, "og:property:id": `{"og:property:id":7}`,
+	} {
+		for _, expr := range []string{"json:" + path, "{json:" + path + "}"} {
+			if got, err := parsed(t, expr).Extract(message(body)); got != "7" || err != nil {
+				t.Errorf("%s: got %q, %v, want 7", expr, got, err)
+			}
 		}
 	}
 }

@@ -52,7 +52,11 @@ func Property(name string) *Extractor {
 
 // JSON uses the string, number or boolean at path in a JSON body as the key. The path uses gjson syntax, such as
 // order.no or items.0.id. If the value is missing or null, or the body is empty, the message has no key. It is an error
-// if a non-empty body is not JSON, or if the value is an object or array. The listener rejects an empty path.
+// if a non-empty body is not JSON, or if the value is an object or array, which only a fingerprint can be (see
+// [Extractor.ExtractFingerprint]).
+//
+// The listener rejects an empty path, and JSONPath, jq or JSON Pointer syntax such as $.no, .no, /no or items[0]. If
+// a field has such a name, escape it: \$.no or items\[0]. If the first field's name is empty, write @this..no.
 //
 // Numbers are used exactly as written: long IDs keep all their digits, and 1 and 1.0 are different keys. The string "1"
 // and the number 1 are the same key.
@@ -64,33 +68,50 @@ func JSON(path string) *Extractor {
 	if path == "" {
 		return invalid("key.JSON: a path is required, such as order.no")
 	}
+	if err := checkPath("", path); err != nil {
+		return invalid(fmt.Sprintf("key.JSON %s: %v", path, err))
+	}
 	fields := fieldsOf(path)
 	return builtin("json:"+path, func(m *Message) (string, error) {
-		if len(m.Body) > 0 && !validJSON(m.Body) {
-			return "", fmt.Errorf("key.JSON %s: the body is not JSON: fix the producer, or change this setting", path)
+		value, err := valueAt(m, path, fields)
+		if err != nil {
+			return "", fmt.Errorf("key.JSON %s: %w", path, err)
 		}
-		for _, f := range fields {
-			if f.ambiguous(m.Body) {
-				return "", fmt.Errorf("key.JSON %s: a field on this path is repeated with different values: fix the producer", path)
-			}
-		}
-		return scalar(path, gjson.GetBytes(m.Body, path)) // the result does not point into the body
+		return value, nil
 	})
 }
 
-func scalar(path string, r gjson.Result) (string, error) {
+func valueAt(m *Message, path string, fields []field) (string, error) {
+	if len(m.Body) > 0 && !validJSON(m.Body) {
+		return "", fmt.Errorf("the body is not JSON: %s: fix the producer, or change this setting", whyNotJSON(m.Body))
+	}
+	for _, f := range fields {
+		if f.ambiguous(m.Body) {
+			return "", errors.New("a field on this path is repeated with different values: fix the producer")
+		}
+	}
+	r := gjson.GetBytes(m.Body, path) // the result does not point into the body
+	if r.Type == gjson.JSON && m.allowComposite {
+		return composite(r)
+	}
+	return scalar(r)
+}
+
+// replacement is what gjson decodes all lone surrogates to, which would merge different values.
+const replacement = "\uFFFD"
+
+func scalar(r gjson.Result) (string, error) {
 	switch r.Type {
 	case gjson.Number:
 		if r.Raw != "" {
 			return r.Raw, nil
 		}
 	case gjson.String:
-		const unknown = "\uFFFD" // gjson decodes all lone surrogates to this, which would merge different keys
-		if strings.Count(r.Str, unknown) > strings.Count(r.Raw, unknown) {
+		if strings.Count(r.Str, replacement) > strings.Count(r.Raw, replacement) {
 			return r.Raw, nil
 		}
 	case gjson.JSON:
-		return "", fmt.Errorf("key.JSON %s: the value must be a string or a number, not an object or array", path)
+		return "", errNotScalar
 	}
 	return r.String(), nil // "" for null and for a path that leads nowhere
 }
@@ -104,6 +125,20 @@ func validJSON(body []byte) bool {
 		return gjson.ValidBytes(body)
 	}
 	return json.Valid(body) // encoding/json is slower, but limits the nesting depth
+}
+
+// whyNotJSON describes an invalid body without quoting it, as the errors of encoding/json would.
+func whyNotJSON(body []byte) string {
+	var syntax *json.SyntaxError
+	switch {
+	case bytes.HasPrefix(body, []byte("\xef\xbb\xbf")):
+		return "it starts with a UTF-8 byte order mark"
+	case bytes.HasPrefix(body, []byte("\xff\xfe")), bytes.HasPrefix(body, []byte("\xfe\xff")):
+		return "it starts with a UTF-16 byte order mark"
+	case errors.As(json.Unmarshal(body, new(json.RawMessage)), &syntax):
+		return fmt.Sprintf("syntax error at byte %d of %d", syntax.Offset, len(body))
+	}
+	return "syntax error"
 }
 
 // Body uses the whole body as the key. It suits messages that contain only an ID, or whose duplicates are identical.

@@ -98,6 +98,11 @@ func TestJSON(t *testing.T) {
 		{"an empty body has no key", path("id"), message(""), "", ""},
 		{"a truncated body is rejected", path("id"), message(`{"id":"A1","x":`), "", "not JSON"},
 		{"garbage after the value is rejected", path("id"), message(`{"id":"A1"} x`), "", "not JSON"},
+		{"a UTF-8 mark", path("id"), message("\ufeff{}"), "", "not JSON: it starts with a UTF-8 byte order mark"},
+		{"UTF-16LE", path("id"), message("\xff\xfe1\x00"), "", "not JSON: it starts with a UTF-16 byte order mark"},
+		{"UTF-16BE", path("id"), message("\xfe\xff\x001"), "", "not JSON: it starts with a UTF-16 byte order mark"},
+		{"only the position", path("id"), message(`{"id":secret}`), "", "not JSON: syntax error at byte 7 of 13: fix"},
+		{"a schema prefix", path("id"), message("\x00\x00\x00\x00\x01{}"), "", "syntax error at byte 1 of 7"},
 		{"no path", path(""), message(`{}`), "", "path is required"},
 	})
 }
@@ -118,6 +123,45 @@ func TestDeeplyNestedBodyIsRejectedAndNotFatal(t *testing.T) {
 	if got, err := key.JSON("id").Extract(message(wide)); got != "A1" || err != nil {
 		t.Errorf("a wide body: got %q, %v, want A1", got, err)
 	}
+}
+
+// Stores hold the hashes of these texts, so they must never change.
+func TestFingerprintOfAnArrayOrObject(t *testing.T) {
+	t.Parallel()
+	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
+	of := func(e *key.Extractor) *key.Extractor { return key.Func(e.ExtractFingerprint) }
+	whole := of(key.JSON("v"))
+	v := func(value string) *key.Message { return message(`{"no":"A1","v":` + value + `}`) }
+	fallback := key.Func(func(m *key.Message) (string, error) {
+		if value, err := key.JSON("v").Extract(m); err == nil {
+			return value, nil
+		}
+		return key.JSON("v.sum").Extract(m)
+	})
+	runKeyCases(t, []keyCase{
+		{"a scalar is as in a key", whole, v(`"1.0"`), "1.0", ""},
+		{"members are sorted", whole, v(`[ {"sku": "tea",` + "\r\n" + `"n" : 1 } ]`), `[{"n":1,"sku":"tea"}]`, ""},
+		{"nested members are sorted", whole, v(`{"b":{"d":[ ],"c":{ }},"a":0}`), `{"a":0,"b":{"c":{},"d":[]}}`, ""},
+		{"elements keep order and type", whole, v(`[2 ,"1",null ,true,false ]`), `[2,"1",null,true,false]`, ""},
+		{"numbers stay", whole, v(`[9007199254740993,1.0,1e999,-0]`), `[9007199254740993,1.0,1e999,-0]`, ""},
+		{"plain strings", whole, v(`{"a":"茶/<😀\"�"}`), `{"a":"\u8336/<\U0001f600\"\ufffd"}`, ""},
+		{"escapes", whole, v(`{"\u0061":"\u8336\/\u003c\ud83d\ude00\u0022\uFFFD"}`),
+			`{"a":"\u8336/<\U0001f600\"\ufffd"}`, ""},
+		{"lone surrogates and GBK stay apart", whole, v(`["\ud800","` + "\xb2\xe8" + `"]`), `["\ud800","\xb2\xe8"]`, ""},
+		{"an equal repeat counts once", whole, v(`{"n":[1],"n":[ 1 ]}`), `{"n":[1]}`, ""},
+		{"a different repeat is rejected", whole, v(`[{"n":1,"\u006e":2}]`), "", "repeated with different values"},
+		{"a repeat in a multipath", of(key.JSON("[no,v]")), v(`1,"v":2`), "", "repeated with different values"},
+		{"an empty array", whole, v(`[ ]`), "[]", ""},
+		{"a path that matches nothing is missing", of(key.JSON("v.#.typo")), v(`[{"n":1}]`), "", ""},
+		{"a field of each element", of(key.JSON("v.#.n")), v(`[{"n":1},{"n":2}]`), "[1,2]", ""},
+		{"the whole body", of(key.JSON("@this")), message(" {\"b\":1, \"a\":2}\n"), `{"a":2,"b":1}`, ""},
+		{"the deepest value", whole, v(nested(64)), nested(64), ""},
+		{"one level more", whole, v(nested(65)), "", "more than 64 levels"},
+		{"a string that is not JSON", of(key.JSON("v.@fromstr")), v(`"[1,"`), "", "the value is not JSON"},
+		{"in a template", of(key.Template("{json:v}/{json:no}")), v(`[ "a/b" ]`), `["a%2Fb"]/A1`, ""},
+		{"in a function", of(key.Func(key.JSON("v").Extract)), v(`[ 1 ]`), "[1]", ""},
+		{"a function that handles the error", of(fallback), v(`{"sum":5}`), "5", ""},
+	})
 }
 
 func TestKeysDoNotAliasTheBody(t *testing.T) {
@@ -167,7 +211,19 @@ func FuzzJSON(f *testing.F) {
 			t.Fatalf("accepted a body that is not JSON")
 		}
 		checkMember(t, body)
+		checkSpacing(t, body)
 	})
+}
+
+func checkSpacing(t *testing.T, body string) {
+	var indented bytes.Buffer
+	if json.Indent(&indented, []byte(body), "", " ") != nil {
+		return
+	}
+	want, _ := key.JSON("@this").ExtractFingerprint(message(body))
+	if got, err := key.JSON("@this").ExtractFingerprint(message(indented.String())); got != want {
+		t.Fatalf("the fingerprint of the indented body: got %q, %v, want %q", got, err, want)
+	}
 }
 
 func checkMember(t *testing.T, body string) {

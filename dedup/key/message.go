@@ -21,6 +21,8 @@ type Message struct {
 	// Source provides the message's properties or Kafka headers. Package listener sets it to the *primitive.MessageExt,
 	// and package kafkalistener to its Record.
 	Source interface{ GetProperty(name string) string }
+
+	allowComposite bool // JSON accepts an array or object; see ExtractFingerprint
 }
 
 // Property returns the named message property, or "" if there is none.

@@ -16,7 +16,7 @@ var (
 	pathStep   = regexp.MustCompile(`(?:` + pathGroup + `|[^.|])+`)
 	pathItem   = regexp.MustCompile(`(?:` + pathGroup + `|[^,])+`)
 	pathEscape = regexp.MustCompile(`^(#\(.*)|\\(.)`) // a query keeps its backslashes
-	multipath  = regexp.MustCompile(`^(?:(.*?[^\\])[.|])??\[(.*?)\][.|]` + pathStep.String() + `(?:[.|](.+))?$`)
+	multipath  = regexp.MustCompile(`^(?:(.*?[^\\])[.|])??\[(.*?)\](?:[.|]` + pathStep.String() + `(?:[.|](.+))?)?$`)
 )
 
 // A field is a value that a gjson path reads.
@@ -161,7 +161,7 @@ func closingQuote(text []byte, i int) int {
 // keyAt returns the key for the JSON value at the start of text. For an object or array it returns the JSON itself.
 func keyAt(text []byte) string {
 	value := gjson.GetBytes(text, "..0") // the first of several values
-	key, err := scalar("", value)
+	key, err := scalar(value)
 	if err != nil {
 		return value.Raw
 	}

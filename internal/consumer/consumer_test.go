@@ -174,6 +174,9 @@ func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
 		"two missing amounts are equal":     {key.Topic{}, none, none, consumer.Acknowledge, 1, "treated as empty"},
 		"an optional field hides no change": {key.Topic{Fingerprint: key.Template("{json:coupon}/{json:amount}")}, ten, `{"amount":99}`, consumer.DeadLetter, 1, "treated as empty"},
 		"an optional field is no conflict":  {key.Topic{Fingerprint: key.Template("{json:amount}/{json:coupon}")}, ten, `{"amount":"10","coupon":null}`, consumer.Acknowledge, 1, "treated as empty"},
+		"an equal list is a duplicate":      {key.Topic{}, `{"amount":[{"sku":"tea","n":1}]}`, `{"amount":[{"n": 1, "sku": "tea"}]}`, consumer.Acknowledge, 1, ""},
+		"a changed list is a conflict":      {key.Topic{}, `{"amount":[{"sku":"tea","n":1}]}`, `{"amount":[{"sku":"tea","n":2}]}`, consumer.DeadLetter, 1, "conflict=true"},
+		"a list after a missing field":      {key.Topic{Fingerprint: key.Template("{json:coupon}/{json:amount}")}, `{"amount":[1]}`, `{"amount":[2]}`, consumer.DeadLetter, 1, "conflict=true"},
 		"a failure uses up a retry":         {key.Topic{}, broken, broken, consumer.Retry, 0, "not JSON"},
 		"a failure with MissingDeadLetter":  {key.Topic{MissingKey: key.MissingDeadLetter}, ten, broken, consumer.DeadLetter, 1, "topic's Fingerprint"},
 		"a failure runs in shadow mode":     {key.Topic{Policy: dedup.Policy{Mode: dedup.Shadow}}, ten, broken, consumer.Acknowledge, 2, "cannot compute"},
@@ -220,6 +223,7 @@ func TestAFingerprintThatCannotWorkIsRejectedAtTheStart(t *testing.T) {
 		{withJava{Store: index}, key.JSON("amount"), "Java"},
 		{layers, key.Func(func(*key.Message) (string, error) { return "", nil }), "Java"},
 		{index, key.JSON(""), "a path is required"},
+		{index, key.JSON("$.order.amount"), "write order.amount"},
 		{index, key.Template("{json:amount}/{message_id}"), "different ID"},
 	} {
 		o := consumer.Options{Group: "billing", Topics: []key.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}

@@ -70,7 +70,7 @@ func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) err
 	if m.Err != nil {
 		return dedup.WithClass(undecodable, m.Err)
 	}
-	id, err := callKey(t.Key, &m.Fields)
+	id, err := callKey(t.Key.Extract, &m.Fields)
 	if err != nil || id == "" {
 		return r.missingKey(d, m, t, err)
 	}
@@ -81,12 +81,12 @@ func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) err
 // FingerprintValue returns the value that a fingerprint function extracts from a message, and whether a field was
 // missing. If so, the value contains the remaining fields, so that an optional field cannot hide a changed amount.
 func FingerprintValue(f *key.Extractor, m *key.Message) (value string, missing bool, err error) {
-	if value, err = callKey(f, m); value != "" || err != nil {
+	if value, err = callKey(f.ExtractFingerprint, m); value != "" || err != nil {
 		return value, false, err
 	}
 	partial := *m
 	partial.AllowMissing = true
-	value, err = callKey(f, &partial)
+	value, err = callKey(f.ExtractFingerprint, &partial)
 	return value, true, err
 }
 
@@ -223,9 +223,9 @@ func keyExpression(t *key.Topic) string {
 }
 
 // callKey calls the user's key function and turns a panic into an error.
-func callKey(f *key.Extractor, m *key.Message) (id string, err error) {
+func callKey(extract func(*key.Message) (string, error), m *key.Message) (id string, err error) {
 	err = Protect(func() error {
-		id, err = f.Extract(m)
+		id, err = extract(m)
 		return err
 	})
 	return id, err
