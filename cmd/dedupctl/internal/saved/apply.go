@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
@@ -52,13 +53,19 @@ func Apply(c config.Config, s status.Settings, other []string) (config.Config, m
 	return c, functions, errors.Join(errs...)
 }
 
-// replaceFunction replaces an expression that the tool cannot or must not evaluate.
+// replaceFunction replaces an expression that the tool cannot or must not evaluate. That includes one that
+// only the consumer's version of the library accepts.
 func replaceFunction(expression *string) (replaced bool) {
-	if *expression != status.Function && !isCostly(*expression) {
+	if *expression == "" || (*expression != status.Function && !isCostly(*expression) && parses(*expression)) {
 		return false
 	}
 	*expression = placeholder
 	return true
+}
+
+func parses(expression string) bool {
+	_, err := key.Parse(expression, nil)
+	return err == nil
 }
 
 // Limits of a saved key expression.

@@ -219,6 +219,19 @@ func TestInexpressibleSettingIsShownAsAFunction(t *testing.T) {
 	}
 }
 
+func TestExpressionThatOnlyAnOlderConsumerAcceptsIsShownAsAFunction(t *testing.T) {
+	s := status.Settings{Topics: map[string]status.Values{
+		"orders": {"key": "{json:shop}/json:no", "fingerprint": "json:$.amount"},
+	}}
+	c, functions, err := saved.Apply(config.Config{}, s, nil)
+	check(t, err)
+	if got, want := functions["orders"], (saved.Functions{Key: true, Fingerprint: true}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	_, err = key.Parse(c.Topics[0].Key, nil)
+	check(t, err)
+}
+
 // These are the settings in test/formats/testdata/v0.1.0, whose names and values every later version must understand.
 func TestSettingsOfTheFirstVersionAreApplied(t *testing.T) {
 	var s status.Settings
