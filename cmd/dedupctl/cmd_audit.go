@@ -87,8 +87,8 @@ func whyNoAudit(op *operator, topic string) error {
 	if op.session.config.UsesKafka() {
 		broker = "l.Broker(kafkaClient)"
 	}
-	text := fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function.
-Using the service's store and its listener l:
+	text := fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function,
+or an expression that dedupctl cannot evaluate. Using the service's store and its listener l:
   a, err := admin.New(records, admin.Options{Application: %q, Broker: %s})
   report, err := a.Audit(ctx, admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
 See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.application, broker)

@@ -144,6 +144,10 @@ func TestForgedSettingsDoNotSteerTheTool(t *testing.T) {
 			topic:   values{"key": "json:" + strings.Repeat("[@this,@this].", 20) + "no"},
 			command: "audit", want: "must run inside your service",
 		},
+		"expressions that only an older consumer accepts": {
+			topic:   values{"key": "{json:shop}/json:no", "fingerprint": "json:$.amount"},
+			command: "doctor --verbose", want: "ok +settings",
+		},
 		"a number that is too large": {
 			topic: values{"max_attempts": "99999999999"}, command: "get K", want: `cannot use the stored setting max_attempts=`,
 		},
