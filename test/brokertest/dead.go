@@ -123,7 +123,7 @@ func errorTexts(f *Fixture) {
 		"conflict":  {`{"amount":"` + secret + `"}`, "fingerprint"},
 		"not-json":  {"{" + secret, "not JSON"},
 		"repeated":  {`{"amount":1,"amount":"` + secret + `"}`, "is repeated"},
-		"an-object": {`{"amount":` + body + `}`, "an object or array"},
+		"an-object": {`{"amount":{"` + secret + `":1,"` + secret + `":2}}`, "is repeated"},
 	}
 	f.Options.Retries = 1
 	f.Options.Fingerprint = key.JSON("amount")
