@@ -89,6 +89,9 @@ func TestMissingKeysHaveNames(t *testing.T) {
 			t.Errorf("%v: got %v, %v", k, got, err)
 		}
 	}
+	if got, err := key.ParseMissing("Dead_Letter"); got != key.MissingDeadLetter || err != nil {
+		t.Errorf("another letter case: got %v, %v", got, err)
+	}
 	if _, err := key.ParseMissing("drop"); err == nil || !strings.Contains(err.Error(), "retry, dead_letter or run") {
 		t.Errorf("another name: got %v, want those that there are", err)
 	}

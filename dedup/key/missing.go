@@ -3,6 +3,7 @@ package key
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Missing determines what happens to a message that has no business key. With the zero value, the message is retried
@@ -42,10 +43,10 @@ func (m Missing) String() string {
 	return fmt.Sprintf("Missing(%d)", uint8(m))
 }
 
-// ParseMissing is the inverse of [Missing.String].
+// ParseMissing is the inverse of [Missing.String]. It ignores letter case.
 func ParseMissing(name string) (Missing, error) {
 	for m, known := range missingNames {
-		if name == known {
+		if strings.EqualFold(name, known) {
 			return Missing(m), nil
 		}
 	}
