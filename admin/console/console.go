@@ -124,8 +124,18 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 			http.Error(w, "The request is too long or malformed.", http.StatusBadRequest)
 			return
 		}
+		lowerNames(r.Form)
 		next.ServeHTTP(w, r)
 	})
+}
+
+// lowerNames converts each parameter that takes one of a fixed list of names to lower case.
+func lowerNames(form url.Values) {
+	for _, parameter := range []string{"action", "lang", "page", "sort", "status"} {
+		if form.Has(parameter) {
+			form.Set(parameter, strings.ToLower(form.Get(parameter)))
+		}
+	}
 }
 
 // view holds one request and the data that its template shows.

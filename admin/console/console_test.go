@@ -370,6 +370,7 @@ func TestTheListIsSortedAndCounted(t *testing.T) {
 		}
 		for query, want := range map[string]string{
 			"": "15324", "sort=oldest": "54321", "sort=newest": "12345", "status=dead": "15", "status=corrupt": "",
+			"sort=Oldest": "54321", "status=DEAD": "15",
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			s.ask(ctx, "GET", "/events", "page=keys&topic=orders&"+query) // counts the other statuses
