@@ -29,6 +29,7 @@ type Config struct {
 	file         string          // the file that the settings came from, or ""
 	set          map[string]bool // see IsSet
 	loadWarnings Problems        // warnings about the file or the environment, found by Load
+	beforeURL    *Redis          // Store.Redis before a URL filled it in, or nil
 }
 
 // RocketMQ configures a RocketMQ consumer.
@@ -70,7 +71,7 @@ type Store struct {
 
 // Redis configures the connection to a Redis server, a cluster, or a master managed by Sentinel.
 type Redis struct {
-	Addrs         []string      `yaml:"addrs"` // server, cluster node or sentinel addresses
+	Addrs         []string      `yaml:"addrs"` // host:port of each server; for a URL, see Config.SetRedisAddrs
 	Username      string        `yaml:"username"`
 	Password      Secret        `yaml:"password"`
 	PasswordFile  string        `yaml:"password_file"`

@@ -12,6 +12,8 @@ import (
 
 	"github.com/go-viper/mapstructure/v2"
 	"github.com/spf13/viper"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 // envName returns the environment variable of a key, such as DEDUP_STORE_REDIS_DB for store.redis.db.
@@ -34,8 +36,12 @@ func variableOf(field string) string {
 func decode(tree map[string]any, c *Config, r *report) error {
 	topics, _ := tree["topics"].([]any)
 	for _, topic := range topics {
-		if t, _ := topic.(map[string]any); meansZero("defaults.busy_wait", t["busy_wait"]) {
+		t, _ := topic.(map[string]any)
+		if meansZero("defaults.busy_wait", t["busy_wait"]) {
 			t["busy_wait"] = zero{}
+		}
+		if text, isText := t["same_key_as"].(string); isText {
+			t["same_key_as"] = splitKeys(text)
 		}
 	}
 	v := viper.New()
@@ -58,8 +64,26 @@ func decode(tree map[string]any, c *Config, r *report) error {
 			DecodeHook: mapstructure.DecodeHookFuncValue(convert),
 		}
 	})
+	c.lowerNames()
 	c.fillDerived(v, topics)
 	return reportMismatches(err, r)
+}
+
+// lowerNames converts each setting that takes one of a fixed list of names to lower case, the only spelling that is
+// compared or saved.
+func (c *Config) lowerNames() {
+	names := []*string{
+		&c.RocketMQ.ConsumeFrom, &c.Kafka.ConsumeFrom, &c.Kafka.Order, &c.Kafka.SASL.Mechanism,
+		&c.Store.Type, &c.Store.Layered.Index, &c.Store.Layered.Recent, &c.Store.Layered.Filter,
+		&c.Defaults.Mode, &c.Defaults.OnStoreDown, &c.Defaults.OnConflict, &c.Log.Level, &c.Log.Format,
+	}
+	for i := range c.Topics {
+		t := &c.Topics[i]
+		names = append(names, &t.Mode, &t.OnStoreDown, &t.OnConflict, &t.MissingKey)
+	}
+	for _, name := range names {
+		*name = strings.ToLower(*name)
+	}
 }
 
 // zeroWords lists, by configuration key, the values such as "off" that set the key to zero. Other duration keys reject
@@ -72,7 +96,9 @@ var zeroWords = map[string][]string{
 // zero stands in for a value such as "off" until the decoder replaces it by the zero value of the field's type.
 type zero struct{}
 
-func meansZero(path string, raw any) bool { return slices.Contains(zeroWords[path], fmt.Sprint(raw)) }
+func meansZero(path string, raw any) bool {
+	return slices.Contains(zeroWords[path], strings.ToLower(fmt.Sprint(raw)))
+}
 
 // reportMismatches adds each placeholder and each value of the wrong type in the decoder's error to r. It returns the
 // remaining errors, which are not the file's fault.
@@ -170,10 +196,7 @@ func convert(from, to reflect.Value) (any, error) {
 		return toBool(raw)
 	case reflect.Slice:
 		if isText {
-			if to.Type() == reflect.TypeFor[[]time.Duration]() { // the broker's messageDelayLevel has spaces
-				text = strings.Join(strings.Fields(text), ",")
-			}
-			return splitList(text), nil
+			return settings.SplitList(text), nil
 		}
 		if _, ok := raw.([]any); !ok {
 			return nil, &mismatch{shown(raw), "must be a list"}
@@ -198,9 +221,9 @@ func toDuration(raw any) (any, error) {
 		}
 		return nil, &mismatch{shown(raw), fmt.Sprintf("needs a unit, e.g. %vs", example)}
 	}
-	d, err := time.ParseDuration(text)
+	d, err := settings.ParseDuration(text)
 	if !isText || err != nil {
-		return nil, &mismatch{shown(raw), "must be a duration such as 500ms, 10s, 5m or 24h"}
+		return nil, &mismatch{shown(raw), "must be a duration such as 500ms, 10s, 5m, 24h or 7d"}
 	}
 	if d <= 0 {
 		return nil, &mismatch{shown(raw), "must be a positive duration"}
@@ -217,15 +240,15 @@ func toInt(raw any) (any, error) {
 }
 
 func toBool(raw any) (any, error) {
-	if text := fmt.Sprint(raw); text == "true" || text == "false" {
-		return text == "true", nil
+	if b, err := strconv.ParseBool(strings.ToLower(fmt.Sprint(raw))); err == nil {
+		return b, nil
 	}
 	return nil, &mismatch{shown(raw), "must be true or false"}
 }
 
-// splitList splits a list written as one string, as in an environment variable, at commas and semicolons.
-func splitList(text string) []string {
-	var list []string
+// splitKeys splits a list of key expressions at commas and semicolons. Unlike an address, a key may contain spaces.
+func splitKeys(text string) []any {
+	var list []any
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ';' }) {
 		item = strings.TrimSpace(item)
 		if item != "" {

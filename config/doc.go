@@ -20,6 +20,9 @@
 // and numbers must not have leading zeros. A file must contain a single YAML document of at most 1 MiB. With
 // [FromViper], viper parses the file instead. It ignores the case of keys, and reads 010 in YAML as octal.
 //
+// A duration may start with days of 24 hours, as in 7d or 1d12h. Booleans and names such as info may be in any letter
+// case, and 1 and 0 mean true and false. A Config that you build in code needs the names in lower case.
+//
 // # Environment and secrets
 //
 // The variable DEDUP_ROCKETMQ_GROUP overrides the key rocketmq.group. Every key outside the topics list has such a
@@ -103,7 +106,7 @@
 //	store.layered.filter_keys  0      expected number of done keys; required with a filter
 //
 //	store.redis.addrs                   required      list of host:port: the server, the nodes of a cluster, or the
-//	                                                  sentinels
+//	                                                  sentinels; or one redis:// or rediss:// URL
 //	store.redis.username                none          Redis user
 //	store.redis.password                none          its password
 //	store.redis.password_file           none          file that holds the password

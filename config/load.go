@@ -41,6 +41,7 @@ func load(file string, tree map[string]any, err error) (Config, error) {
 	err = errors.Join(err, decode(known, &c, r))
 	c.set = setKeys(known)
 	readSecrets(reflect.ValueOf(&c).Elem(), "", filepath.Dir(file), r)
+	c.readRedisURL(r)
 	checkVariables(r)
 	if err != nil {
 		r.wrong("", "", "%v", err)

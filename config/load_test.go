@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -271,7 +272,7 @@ func TestAListOfAddressesRevealsNoPartOfAPassword(t *testing.T) {
 	for _, variable := range []string{"DEDUP_STORE_REDIS_ADDRS", "DEDUP_ROCKETMQ_NAME_SERVERS", "DEDUP_KAFKA_BROKERS"} {
 		t.Run(variable, func(t *testing.T) {
 			for _, list := range []string{
-				"redis://:hunter2,hunter2@a:1", "u:hunter2;hunter2;x@a:1,b:1", "a:1?password=x,hunter2", "a:1,password=hunter2:1",
+				"tcp://:hunter2,hunter2@a:1", "u:hunter2;hunter2;x@a:1,b:1", "a:1?password=x,hunter2", "a:1,password=hunter2:1",
 			} {
 				t.Setenv(variable, list)
 				_, err := config.Load(write(t, "c.yaml", minimal))
@@ -410,5 +411,116 @@ func TestWithoutAFileTheEnvironmentIsTheOnlySource(t *testing.T) {
 	}
 	if !c.IsSet("kafka.order") || c.IsSet("kafka.parallel") {
 		t.Error("want only the key of the variable set, although it has its default")
+	}
+}
+
+// inEverySource loads minimal with one more setting: from a file, from viper and from a variable.
+func inEverySource(t *testing.T, key, value string, check func(config.Config, error)) {
+	t.Helper()
+	v := newViper(t, write(t, "c.yaml", minimal))
+	v.Set(key, value)
+	check(config.FromViper(v, ""))
+	file := filepath.Join(t.TempDir(), "c.yaml")
+	if err := v.WriteConfigAs(file); err != nil {
+		t.Fatal(err)
+	}
+	check(config.Load(file))
+	t.Setenv("DEDUP_"+strings.ToUpper(strings.ReplaceAll(key, ".", "_")), value)
+	check(config.Load(write(t, "c.yaml", minimal)))
+}
+
+func TestOtherSpellingsMeanTheSame(t *testing.T) {
+	for _, c := range []struct{ key, value, same string }{
+		{"defaults.retention", "7d", "168h"},
+		{"defaults.retention", "1.5d", "36h"},
+		{"defaults.retention", "0.7d", "16h48m"},
+		{"defaults.retention", "1d12h", "36h"},
+		{"rocketmq.delay_levels", "1s 1d", "1s,24h"},
+		{"kafka.retries", "1m;\n2d", "1m,48h"},
+		{"rocketmq.tls", "True", "true"},
+		{"rocketmq.tls", "TRUE", "true"},
+		{"rocketmq.tls", "1", "true"},
+		{"store.sweep.enabled", "0", "false"},
+		{"rocketmq.consume_from", "First", "first"},
+		{"kafka.consume_from", "LAST", "last"},
+		{"kafka.order", "Key_Only", "key_only"},
+		{"kafka.sasl.mechanism", "SCRAM-SHA-512", "scram-sha-512"},
+		{"kafka.sasl.mechanism", "NONE", "none"},
+		{"store.type", "Memory", "memory"},
+		{"store.layered.index", "SQLite", "sqlite"},
+		{"store.layered.recent", "Memory", "memory"},
+		{"store.layered.filter", "Bloom", "bloom"},
+		{"defaults.mode", "Shadow", "shadow"},
+		{"defaults.on_store_down", "RETRY", "retry"},
+		{"defaults.on_conflict", "Skip", "skip"},
+		{"defaults.busy_wait", "OFF", "off"},
+		{"log.level", "WARN", "warn"},
+		{"log.format", "JSON", "json"},
+		{"rocketmq.name_servers", "a:1 b:1;\r\nhttp://c:1,\td:1", "a:1,b:1,http://c:1,d:1"},
+		{"store.redis.addrs", "redis://a", "a:6379"},
+		{"store.redis.addrs", " REDIS://[::1]:7/\n", "[::1]:7"},
+	} {
+		t.Run(c.key+"="+c.value, func(t *testing.T) {
+			v := newViper(t, write(t, "c.yaml", minimal))
+			v.Set(c.key, c.same)
+			want, _ := config.FromViper(v, "")
+			inEverySource(t, c.key, c.value, func(got config.Config, err error) {
+				if err != nil || got.String() != want.String() {
+					t.Errorf("got %v and\n%v\nwant\n%v", err, got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestATopicKeepsTheCaseOfAllButNames(t *testing.T) {
+	got := load(t, with("topics: [{name: Orders, tags: Paid, key: 'json:No', same_key_as: 'json:Old No; json:@this', "+
+		"key_without_tag: 1, missing_key: Run, mode: Shadow, on_store_down: Retry, on_conflict: Skip, retention: 7d}]"))
+	want := config.Topic{
+		Name: "Orders", Tags: "Paid", Key: "json:No", SameKeyAs: []string{"json:Old No", "json:@this"},
+		KeyWithoutTag: true, MissingKey: "run",
+		Policy: config.Policy{Mode: "shadow", OnStoreDown: "retry", OnConflict: "skip", Retention: 168 * time.Hour},
+	}
+	if !reflect.DeepEqual(got.Topics[0], want) {
+		t.Errorf("got %+v, want %+v", got.Topics[0], want)
+	}
+}
+
+// https://github.com/redis/redis-rb/issues/863, https://github.com/docmost/docmost/issues/512 and
+// https://github.com/sewenew/redis-plus-plus/issues/383
+func TestARedisURLSetsTheUserPasswordDatabaseAndTLS(t *testing.T) {
+	for written, password := range map[string]string{
+		"hunter2,a;b c": "hunter2,a;b c", "hunter2+a=": "hunter2+a=", "hunter2%23%2F": "hunter2#/", "hunter2@:": "hunter2@:",
+	} {
+		t.Run("", func(t *testing.T) {
+			inEverySource(t, "store.redis.addrs", "rediss://Ann:"+written+"@a:1/3", func(c config.Config, err error) {
+				r := c.Store.Redis
+				got := fmt.Sprintln(r.Addrs, r.Username, r.Password.Reveal(), r.DB, r.TLS.Enabled, err)
+				if want := "[a:1] Ann " + password + " 3 true <nil>\n"; got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+				if text := fmt.Sprintf("%v %#v %v", c, c, c.Warnings()); strings.Contains(text, "hunter2") {
+					t.Errorf("the password is in %s", text)
+				}
+			})
+		})
+	}
+}
+
+// https://github.com/cameronmaske/celery-once/issues/135
+func TestAWrongRedisURLIsNeverPrinted(t *testing.T) {
+	for _, url := range []string{
+		"redis://u:57#hunter2@a:1", "redis://u:57?hunter2@a:1", "redis://u:57/hunter2@a:1", "redis://:hunter2%@a:1",
+		"redis://:hunter2", "redis://:hunter2@", "redis://:hunter2@a:1,b:1", "redis://:hunter2@a:1 redis://:hunter2@b:1",
+		"redis://a:1?password=hunter2", "http://:hunter2@a:1", "redis://:hunter2@a:1/x",
+	} {
+		t.Run("", func(t *testing.T) {
+			inEverySource(t, "store.redis.addrs", url, func(c config.Config, err error) {
+				got := fmt.Sprint(err, c)
+				if !strings.Contains(got, "or a URL such as") || strings.Contains(got, "hunter2") {
+					t.Errorf("%s: got %s, want the form of a URL and no secret", url, got)
+				}
+			})
+		})
 	}
 }

@@ -89,10 +89,16 @@ func disambiguate(n *yaml.Node) error {
 // quoted matches from the first quotation mark to the last, because the quoted text may contain more of them.
 var quoted = regexp.MustCompile("(?s)[`\"'].*[`\"']")
 
+// missingSyntax matches the parser's errors that quote only YAML's punctuation, as in "could not find expected ':'".
+var missingSyntax = regexp.MustCompile(`^yaml: (line \d+: )?(could|did) not find `)
+
 // withoutQuotes removes quoted parts of the file from a parser's error, because they may be secrets. For example, YAML
 // reads a password that starts with * as an alias and prints its name.
 func withoutQuotes(err error) error {
 	text := err.Error()
+	if missingSyntax.MatchString(text) {
+		return err
+	}
 	if duplicates, ok := backport.AsType[*yaml.TypeError](err); ok {
 		text = "yaml: " + duplicates.Errors[0]
 	}

@@ -51,7 +51,7 @@ func newAuditCommand(t *tool) *cobra.Command {
 	f.DurationVar(&o.recheck, "recheck", settings.AuditRecheck, "grace period before a message is unaccounted")
 	f.StringSliceVar(&o.list, "list", nil,
 		"list the messages with this `STATUS` (default: unaccounted): "+strings.Join(auditStatuses, ", "))
-	complete(c, "list", auditStatuses...)
+	oneOf(c, "list", auditStatuses...)
 	return c
 }
 

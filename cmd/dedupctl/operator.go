@@ -69,7 +69,7 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 	c.Flags().StringVar(&op.session.applicationFlag, "application", "",
 		"first part of the keys, or '*' for all (default: the group's application)")
 	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object per line")
-	complete(c, "output", "table", "json")
+	oneOf(c, "output", "table", "json")
 	return c, op
 }
 

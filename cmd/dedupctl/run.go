@@ -175,15 +175,26 @@ func newVerb(use, short string, run func(context.Context, []string) error, requi
 	}}
 }
 
-// complete registers the values that shell completion offers for a flag.
-func complete[T ~string](c *cobra.Command, flag string, values ...T) {
+// oneOf registers the names that shell completion offers for a flag, and accepts them in any letter case.
+func oneOf[T ~string](c *cobra.Command, flag string, values ...T) {
 	var words []string
 	for _, v := range values {
 		words = append(words, string(v))
 	}
 	offer := cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 	_ = c.RegisterFlagCompletionFunc(flag, offer) // it fails for an unknown flag only
+	f := c.Flags().Lookup(flag)
+	f.Value = lowerCase{f.Value}
+	f.DefValue = f.Value.String()
 }
+
+// lowerCase converts a flag's value to lower case.
+type lowerCase struct{ pflag.Value }
+
+func (v lowerCase) Set(text string) error { return v.Value.Set(strings.ToLower(text)) }
+
+// String returns "" for an empty list, so that the help does not show it as a default.
+func (v lowerCase) String() string { return strings.Trim(v.Value.String(), "[]") }
 
 // usageError is a mistake on the command line. It makes dedupctl exit with code 2.
 type usageError string

@@ -29,7 +29,7 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 		"* matches any text, as in '*declined*', and # matches one value")
 	f.DurationVar(&ks.OlderThan, "older-than", 0, "only keys that have had their status for at least this long")
 	f.DurationVar(&ks.NewerThan, "newer-than", 0, "only keys that got their status within this time")
-	complete(c, "status", admin.Statuses()...)
+	oneOf(c, "status", admin.Statuses()...)
 }
 
 // takeID treats an argument that is not a full key as the business ID, and returns the arguments that are left. A

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
-	"github.com/redis/go-redis/v9"
 	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -139,8 +138,8 @@ func (fl *connectionFlags) applyToConsumer(c *config.Config) error {
 	}
 	group := cmp.Or(fl.group, c.Group(), c.RocketMQ.Group)
 	if fl.nameServers+fl.kafka != "" {
-		c.RocketMQ.NameServers = splitAddresses(fl.nameServers)
-		c.Kafka.Brokers = splitAddresses(fl.kafka)
+		c.RocketMQ.NameServers = settings.SplitList(fl.nameServers)
+		c.Kafka.Brokers = settings.SplitList(fl.kafka)
 	}
 	onKafka := len(c.Kafka.Brokers) > 0 || (len(c.RocketMQ.NameServers) == 0 && c.UsesKafka())
 	setGroup(c, group, onKafka)
@@ -165,7 +164,7 @@ func setGroup(c *config.Config, group string, onKafka bool) {
 
 func (fl *connectionFlags) applyToStore(c *config.Config) error {
 	s := &c.Store
-	if err := fl.applyToRedis(&s.Redis); err != nil {
+	if err := fl.applyToRedis(c); err != nil {
 		return err
 	}
 	s.Redis.Prefix = cmp.Or(fl.prefix, s.Redis.Prefix)
@@ -201,37 +200,17 @@ func (fl *connectionFlags) checkUsed(s config.Store) error {
 	return nil
 }
 
-// applyToRedis reads --redis, or else the equivalent variable. Unlike the setting in the configuration file, both
-// accept a URL, and both treat several addresses as a cluster.
-func (fl *connectionFlags) applyToRedis(r *config.Redis) error {
-	const variable = "DEDUP_STORE_REDIS_ADDRS"
-	source := "--redis"
-	if fl.redis == "" {
-		source = variable
+// applyToRedis reads --redis. Unlike a consumer, the tool treats several addresses in that flag or in the equivalent
+// variable as a cluster.
+func (fl *connectionFlags) applyToRedis(c *config.Config) error {
+	if fl.redis != "" {
+		if err := c.SetRedisAddrs(fl.redis); err != nil {
+			return usageError("--redis: " + err.Error())
+		}
 	}
-	address := cmp.Or(fl.redis, os.Getenv(variable))
-	if address == "" {
-		return nil
-	}
-	if !strings.Contains(address, "://") {
-		r.Addrs = splitAddresses(address)
+	if r := &c.Store.Redis; fl.redis+os.Getenv("DEDUP_STORE_REDIS_ADDRS") != "" {
 		r.Cluster = r.Cluster || (len(r.Addrs) > 1 && r.Sentinel.MasterName == "")
-		return nil
 	}
-	o, err := redis.ParseURL(address)
-	// An unescaped # or ? in the password would turn its first part into the address.
-	credentials := address[:max(strings.LastIndex(address, "@"), 0)]
-	if err != nil || o.Network != "tcp" || strings.ContainsAny(credentials, "#?") { // err would quote the password.
-		return usageError(source + " must be HOST:PORT or a URL such as redis://user@host:6379/0 (rediss:// for TLS); set " +
-			"the password in DEDUP_STORE_REDIS_PASSWORD")
-	}
-	r.Addrs = []string{o.Addr}
-	if o.DB != 0 || strings.HasSuffix(address, "/0") {
-		r.DB = o.DB
-	}
-	r.Username = cmp.Or(o.Username, r.Username)
-	r.Password = cmp.Or(config.Secret(o.Password), r.Password)
-	r.TLS.Enabled = r.TLS.Enabled || o.TLSConfig != nil
 	return nil
 }
 
@@ -285,10 +264,6 @@ func inferType(s *config.Store) error {
 	return nil
 }
 
-func splitAddresses(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
-}
-
 // arguments returns the flags as another command needs them, without passwords. For each password that it has left
 // out, it returns the environment variable that can hold it.
 func (fl *connectionFlags) arguments() (words, variables []string) {
@@ -319,7 +294,7 @@ func (fl *connectionFlags) arguments() (words, variables []string) {
 func withoutPassword(flag, value string) (_, variable string) {
 	switch flag {
 	case "redis":
-		u, err := url.Parse(value)
+		u, err := settings.ParseURL(value)
 		if err != nil {
 			break
 		}

@@ -2,13 +2,12 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
 var (
@@ -16,22 +15,11 @@ var (
 	errSince    = errors.New(`must be a duration such as 6h or 2d, or a time such as 09:30 or "2026-03-14 09:30"`)
 )
 
-var leadingDays = regexp.MustCompile(`^(\d+(?:\.\d+)?)d(\d.*)?$`)
-
-// parseDuration is like time.ParseDuration, but also accepts days of 24 hours, as in 2d or 1d12h.
-func parseDuration(text string) (time.Duration, error) {
-	if match := leadingDays.FindStringSubmatch(text); match != nil {
-		days, _ := strconv.ParseFloat(match[1], 64) // A number that is too large is rejected below.
-		text = fmt.Sprintf("%fh%s", 24*days, match[2])
-	}
-	return time.ParseDuration(text)
-}
-
 // withDays lets a duration flag accept days.
 type withDays struct{ pflag.Value }
 
 func (v withDays) Set(text string) error {
-	d, err := parseDuration(text)
+	d, err := settings.ParseDuration(text)
 	if err != nil {
 		return errDuration
 	}
@@ -81,7 +69,7 @@ func (v *sinceValue) Set(text string) error {
 // parseSince returns the time that a value of --since specifies. A time without a zone is in the zone of now, and one
 // without a date lies in the last 24 hours. It also accepts the times that dedupctl prints.
 func parseSince(text string, now time.Time) (time.Time, error) {
-	if d, err := parseDuration(text); err == nil {
+	if d, err := settings.ParseDuration(text); err == nil {
 		return now.Add(-d), nil
 	}
 	text = strings.NewReplacer(" UTC+", "+", " UTC-", "-", " UTC", "Z", "T", " ").Replace(text)

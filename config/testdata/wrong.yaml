@@ -28,7 +28,7 @@ store:
     cluster: true
     tls: {ca_file: ca.pem}
     prefix: "{dedup}"
-    read_timeout: 1d
+    read_timeout: 1w
     hunter: hunter2
   mysql: hunter2
   mongo: hunter2

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestTheRedisFlagReplacesAllOfTheVariablesURL(t *testing.T) {
+	t.Setenv("DEDUP_STORE_REDIS_ADDRS", "rediss://ann:old@a:1/3")
+	for flag, want := range map[string]string{
+		"":                           "[a:1] ann old 3 true false",
+		"b:1":                        "[b:1]   0 false false",
+		"b:1\nc:1\td:1":              "[b:1 c:1 d:1]   0 false true",
+		"redis://:hunter2, ;x@b:1/2": "[b:1]  hunter2, ;x 2 false false",
+	} {
+		fl := connectionFlags{redis: flag}
+		c, _, err := fl.load()
+		r := c.Store.Redis
+		got := fmt.Sprintln(r.Addrs, r.Username, r.Password.Reveal(), r.DB, r.TLS.Enabled, r.Cluster)
+		if err != nil || got != want+"\n" {
+			t.Errorf("%q: got %q, %v, want %q", flag, got, err, want)
+		}
+		if words, _ := fl.arguments(); strings.Contains(fmt.Sprint(words), "hunter2") {
+			t.Errorf("%q: the password is in %q", flag, words)
+		}
+	}
+}
+
+func TestTheRedisFlagMustNotConflictWithOtherSettings(t *testing.T) {
+	t.Setenv("DEDUP_STORE_REDIS_DB", "1")
+	fl := connectionFlags{redis: "redis://a:1/2"}
+	if _, _, err := fl.load(); !strings.Contains(fmt.Sprint(err), "--redis: the URL conflicts with store.redis.db") {
+		t.Errorf("got %v, want the conflict", err)
+	}
+}
+
+func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
+	for _, c := range []struct{ command, flag, value, want string }{
+		{"ls", "status", "Dead", "dead"},
+		{"ls", "output", "JSON", "json"},
+		{"audit", "list", "Dead,DONE", "dead,done"},
+		{"ls", "topic", "Orders", "Orders"},
+	} {
+		command, _, _ := (&tool{stdout: io.Discard, stderr: io.Discard}).root().Find([]string{c.command})
+		err := command.Flags().Set(c.flag, c.value)
+		if got := command.Flags().Lookup(c.flag).Value.String(); got != c.want || err != nil {
+			t.Errorf("--%s %s: got %q, %v, want %q", c.flag, c.value, got, err, c.want)
+		}
+	}
+}
