@@ -154,7 +154,9 @@ func (t Topic) checkRocketMQ(path string, r *report) {
 	case strings.HasPrefix(t.Name, "%RETRY%"):
 		r.wrong(path+".name", shown(t.Name), "remove this topic: the client subscribes to the retry topic automatically")
 	}
-	if !areTags(t.Tags) {
+	if err := settings.CheckTags(t.Tags); err != nil {
+		r.wrong(path+".tags", shown(t.Tags), "%v", err)
+	} else if !areTags(t.Tags) {
 		r.wrong(path+".tags", shown(t.Tags), `must be tags such as "paid" or "paid || refunded", or "*" alone for all`)
 	}
 }
@@ -181,15 +183,15 @@ func (t Topic) check(path string, r *report) {
 	t.Policy.check(path, r)
 }
 
-// areTags reports whether text is a usable tag filter. It rejects a list with commas and a * combined with other tags,
-// because the broker would read them as literal tags that match no message.
+// areTags reports whether text has no empty tag, no tag with a space, and no * next to other tags. Subscribe accepts
+// these, but in a file they are most likely mistakes.
 func areTags(text string) bool {
 	if text == "" || text == "*" {
 		return true
 	}
 	return !slices.ContainsFunc(strings.Split(text, "||"), func(tag string) bool {
 		tag = strings.Trim(tag, " ") // the RocketMQ client trims only spaces
-		return tag == "" || strings.ContainsAny(tag, "|*,;，；、") || strings.ContainsFunc(tag, unicode.IsSpace)
+		return tag == "" || tag == "*" || strings.ContainsFunc(tag, unicode.IsSpace)
 	})
 }
 

@@ -196,6 +196,8 @@ func (l *base) checkGroup(group string) error {
 
 // Tags returns a selector that matches messages with any of the given tags, or all messages if no tags are given. Use
 // it to subscribe a framework-created consumer to non-ASCII tags; otherwise the client never receives those messages.
+//
+// Pass each tag as its own argument. Subscribe and Attach reject a tag that looks mistyped, such as "paid,refunded".
 func Tags(tags ...string) consumer.MessageSelector {
 	// An invalid tag is reported on subscribe or at startup.
 	s, _ := push.BrokerSelector(consumer.MessageSelector{Expression: strings.Join(tags, " || ")})

@@ -156,6 +156,28 @@ func TestAWrongWayToStartIsRejected(t *testing.T) {
 	}
 }
 
+func TestMistypedTagsAreRejected(t *testing.T) {
+	t.Parallel()
+	for tags, character := range map[string]string{
+		"paid｜｜refunded": "U+FF5C '｜'", "paid丨丨refunded": "'丨'", "paid|refunded": "'|'", "paid|||refunded": "'|'",
+		"paid,refunded": "','", "paid，refunded": "'，'", "已支付、已退款": "'、'", "a;b": "';'", "a；b": "'；'",
+		"“paid”": "'“'", "‘paid’": "'‘'", "「paid」": "'「'", "a || b』": "'』'", `"a || b"`: `'"'`, "'paid'": "U+0027",
+		"＊": "'＊'", "order_*": "'*'", "paid\u3000refunded": "invisible character U+3000",
+		"paid\u200b": "U+200B", "\ufeffpaid": "U+FEFF", "a\u00a0b": "U+00A0", "paid\u3164": "U+3164", "a\x1b": "U+001B",
+	} {
+		r := newFixture(t, listener.Options{})
+		c := consumerOf(t, r, unstarted()...)
+		err := c.Subscribe("orders", consumer.MessageSelector{Expression: tags}, r.Each(succeed))
+		wantError(t, err, character)
+		wantError(t, err, `"paid || refunded"`)
+
+		r = newFixture(t, listener.Options{})
+		c = newPushConsumer(t, unstarted()...)
+		err = c.Subscribe("orders", listener.Tags(tags), r.Each(succeed))
+		wantError(t, errors.Join(err, r.Attach(t.Context(), c)), character)
+	}
+}
+
 func TestSubscribeTakesOnlyCallbacksThatCanBeProtected(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, listener.Options{})

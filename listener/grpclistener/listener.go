@@ -14,6 +14,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
@@ -159,6 +160,11 @@ func (l *Listener) checkSubscription(s subscription, h *consumer.Handler[*delive
 		return errors.New(`the topic already has a handler: combine the tags with "||" in one subscription`)
 	case slices.Contains(selector.Tags, ""), slices.Contains(selector.Tags, "*"):
 		return errors.New(`the filter contains an empty tag or mixes * with tags: use "*", or tags like "created || paid"`)
+	}
+	if s.filter.Type == pb.FilterType_TAG {
+		if err := settings.CheckTags(s.filter.Expression); err != nil {
+			return fmt.Errorf("filter %q: %w", s.filter.Expression, err)
+		}
 	}
 	return l.consumer.CheckHandler(s.topic, h)
 }

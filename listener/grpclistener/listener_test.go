@@ -82,6 +82,11 @@ func TestSubscribeRejectsMistakes(t *testing.T) {
 		{"%RETRY%billing_orders", "*", "retry topics"},
 		{"refunds", "paid ||", "an empty tag"},
 		{"refunds", "paid || *", "mixes * with tags"},
+		{"refunds", "paid,refunded", "U+002C ','"},
+		{"refunds", "paid｜｜refunded", "U+FF5C '｜'"},
+		{"refunds", "“paid”", "U+201C '“'"},
+		{"refunds", "＊", "U+FF0A '＊'"},
+		{"refunds", "paid ||\u3000refunded", "invisible character U+3000"},
 	} {
 		wantError(t, l.Subscribe(c.topic, c.filter, succeed), c.want)
 	}
@@ -92,6 +97,8 @@ func TestSubscribeRejectsMistakes(t *testing.T) {
 	if len(l.subscriptions) != 1 {
 		t.Errorf("got %d subscriptions, want only the first", len(l.subscriptions))
 	}
+	wantError(t, l.Subscribe("refunds", "order paid ||\t已支付", succeed), "")
+	wantError(t, l.Subscribe("returns", SQL92("TAGS IN ('a,b', '“c”')"), succeed), "")
 }
 
 func TestFilters(t *testing.T) {

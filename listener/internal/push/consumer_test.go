@@ -173,7 +173,7 @@ func TestANewTopicOfARunningConsumerIsCheckedAndPrepared(t *testing.T) {
 		m.wantRebalance("shop%refunds")
 		m.wantLog(t, "shop%refunds does not exist")
 		m.broker.put("shop%refunds", 0, fakeQueue{end: 4})
-		m.client.subscribe("shop%refunds", `"paid"`)
+		m.client.subscribe("shop%refunds", `a\b`)
 		m.wantRebalance("shop%refunds")
 		m.wantLog(t, "characters that the client does not escape")
 		filter := consumer.MessageSelector{Type: consumer.SQL92, Expression: "a > 1"}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -26,7 +26,8 @@ func checkSelector(s consumer.MessageSelector) error {
 	return err
 }
 
-// BrokerSelector rewrites a tag selector so that the broker delivers all matching messages. It is idempotent.
+// BrokerSelector rewrites a tag selector so that the broker delivers all matching messages. It is idempotent. It
+// returns the rewritten selector even with an error, because listener.Tags cannot report one.
 //
 // Client bug: the broker filters by the hashes of the tags' UTF-16 units, while the client sends the hashes of their
 // UTF-8 bytes, so a tag that is not ASCII never matches. For each such tag, an ASCII tag with the expected hash is
@@ -42,11 +43,8 @@ func BrokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error
 		s.Expression = "*"
 		return s, nil
 	}
+	err := checkTags(tags)
 	for _, tag := range slices.Clone(tags) {
-		if !utf8.ValidString(tag) || strings.ContainsAny(tag, `"\`) || strings.ContainsFunc(tag, unicode.IsControl) {
-			return s, fmt.Errorf("the tag %q contains characters that the client does not escape: "+
-				"subscribe to * and check the tag in the handler", tag)
-		}
 		ascii := len(tag) == utf8.RuneCountInString(tag)
 		if extra := tagWithHash(javaHash(tag)); !ascii && !slices.Contains(tags, extra) {
 			tags = append(tags, extra)
@@ -55,7 +53,21 @@ func BrokerSelector(s consumer.MessageSelector) (consumer.MessageSelector, error
 	if strings.ContainsFunc(s.Expression, func(r rune) bool { return r < ' ' || r > '~' }) {
 		s.Expression = strings.Join(tags, " || ")
 	}
-	return s, nil
+	return s, err
+}
+
+// checkTags returns an error if a tag is mistyped, or if the client cannot send it.
+func checkTags(tags []string) error {
+	for _, tag := range tags {
+		if err := settings.CheckTags(tag); err != nil {
+			return fmt.Errorf("tag %q: %w", tag, err)
+		}
+		if strings.ContainsAny(tag, `"\`) {
+			return fmt.Errorf("the tag %q contains characters that the client does not escape: "+
+				"subscribe to * and check the tag in the handler", tag)
+		}
+	}
+	return nil
 }
 
 // javaHash is Java's String.hashCode.
