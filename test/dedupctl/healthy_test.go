@@ -46,7 +46,8 @@ var setups = []setup{
 	{name: "a framework's consumer with middleware", on: onlyRocketMQ, prepare: func(d *deployment) { d.framework = true }},
 	{
 		name: "tags", on: onlyRocketMQ,
-		prepare: func(d *deployment) { d.tags = []string{"paid"} },
+		// A file rejects the second tag, but the tool must still accept the settings that the consumer has saved.
+		prepare: func(d *deployment) { d.tags = []string{"paid", "order paid"} },
 		stage: func(d *deployment) {
 			d.start()
 			d.order("A", "--tag=paid")
