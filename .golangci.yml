@@ -78,7 +78,7 @@ linters:
             - "${config-path}/{dedup/internal,internal,metrics/internal}/**"
             - "${config-path}/listener/{anylistener,inspect}/*.go"
             - "${config-path}/store/{filter,internal/*,layeredstore,memstore,pgstore,reconcile,sweep}/*.go"
-            - "!${config-path}/internal/{connect,remoting,testkit/pushtest,testkit/testserver}/**"
+            - "!${config-path}/internal/{connect,remoting,testkit/pushtest,testkit/testserver,textfile}/**"
             - "!$test"
           allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/]
 

@@ -16,7 +16,9 @@ import (
 
 	"github.com/spf13/viper"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 )
 
 // Load reads a YAML file (.yaml or .yml), the environment and any secret files, and validates the result. It does not
@@ -86,8 +88,8 @@ func (c Config) source(field string) string {
 	return cmp.Or(c.file, "config")
 }
 
-// readFile reads a regular file of at most limit bytes. It rejects devices and pipes, because opening or reading them
-// can block forever.
+// readFile returns the text of a regular file of at most limit bytes. It rejects devices and pipes, because opening or
+// reading them can block forever.
 func readFile(file string, limit int64) ([]byte, error) {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
@@ -101,7 +103,7 @@ func readFile(file string, limit int64) ([]byte, error) {
 	if err == nil && int64(len(data)) > limit {
 		err = fmt.Errorf("larger than %d bytes", limit)
 	}
-	return data, withoutPath(err)
+	return textfile.Decode(data), withoutPath(err)
 }
 
 // withoutPath removes the file name from a file error, because the problem's message already shows the name.
@@ -191,6 +193,10 @@ func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
 	if text == "" {
 		r.wrong(fileKey, shown(file), "the file is empty")
 		return
+	}
+	if text != printable.Trim(text) { // It is not trimmed, because a password can have such characters.
+		r.warn(fileKey, "the file starts or ends with a space or an invisible character; remove it, unless the server "+
+			"expects it too")
 	}
 	secret.SetString(text)
 }

@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unicode/utf16"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 )
@@ -204,6 +206,17 @@ func TestANumberWithALeadingZeroIsRejected(t *testing.T) {
 	}
 }
 
+// fromWindows returns a text with CRLF and a byte order mark, in UTF-8 and in both forms of UTF-16.
+func fromWindows(text string) []string {
+	text = "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
+	var little, big []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		little = binary.LittleEndian.AppendUint16(little, unit)
+		big = binary.BigEndian.AppendUint16(big, unit)
+	}
+	return []string{text, string(little), string(big)}
+}
+
 func TestSecretsFromFiles(t *testing.T) {
 	file := write(t, "c.yaml", strings.Replace(minimal, "{addrs:", "{password_file: secrets/redis, addrs:", 1))
 	folder := filepath.Join(filepath.Dir(file), "secrets")
@@ -234,6 +247,21 @@ func TestSecretsFromFiles(t *testing.T) {
 	if err != nil || c.Store.Redis.Password.Reveal() != " ${hunter2} " {
 		t.Errorf("got %q, %v, want the file without its line end", c.Store.Redis.Password.Reveal(), err)
 	}
+	if got := fmt.Sprint(c.Warnings()); !strings.Contains(got, "password_file: the file starts or ends with a space") {
+		t.Errorf("got %s, want a warning about the spaces", got)
+	}
+	for _, text := range fromWindows("密码 1\n") {
+		put(text)
+		if got, err := config.Load(file); err != nil || got.Store.Redis.Password.Reveal() != "密码 1" {
+			t.Errorf("%q: got %q, %v, want the password", text, got.Store.Redis.Password.Reveal(), err)
+		}
+	}
+	put("a\xff\xfe")
+	if got, err := config.Load(file); err != nil || got.Store.Redis.Password.Reveal() != "a\xff\xfe" {
+		t.Errorf("got %q, %v, want bytes without a mark unchanged", got.Store.Redis.Password.Reveal(), err)
+	}
+	put("\ufeff\r\n")
+	wants(fmt.Sprintf("%q: the file is empty", secret))
 	t.Setenv("DEDUP_STORE_REDIS_PASSWORD", "other")
 	wants("store.redis.password is also set; use only one of them")
 }

@@ -56,7 +56,7 @@ func TestADSNComesFromTheEnvironmentOrFromAFile(t *testing.T) {
 	const dsn = "dedup:hunter2@tcp(db-1:3306)/orders?charset=utf8mb4"
 	text := strings.Replace(onMySQL, "address: db-1:3306, database: orders, username: dedup", "dsn_file: secret", 1)
 	file := write(t, "c.yaml", text)
-	if err := os.WriteFile(filepath.Join(filepath.Dir(file), "secret"), []byte(dsn+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(filepath.Dir(file), "secret"), []byte("\ufeff"+dsn+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c, err := config.Load(file)

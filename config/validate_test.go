@@ -151,6 +151,17 @@ func TestTLSFiles(t *testing.T) {
 	if err != nil || tlsConfig.ServerName != "r" || tlsConfig.RootCAs == nil || len(tlsConfig.Certificates) != 1 {
 		t.Errorf("got %+v, %v", tlsConfig, err)
 	}
+	certText, errCert := os.ReadFile(cert)
+	keyText, errKey := os.ReadFile(key)
+	if errCert != nil || errKey != nil {
+		t.Fatal(errCert, errKey)
+	}
+	for _, text := range fromWindows(string(certText) + string(keyText)) {
+		both := write(t, "both.pem", text)
+		if _, err := (config.TLS{Enabled: true, CAFile: both, CertFile: both, KeyFile: both}).Config(); err != nil {
+			t.Errorf("a file that starts with %.4q: %v", text, err)
+		}
+	}
 	if open, err := (config.TLS{Enabled: true, Insecure: true}).Config(); err != nil || !open.InsecureSkipVerify {
 		t.Errorf("got %+v, %v, want no verification", open, err)
 	}

@@ -25,6 +25,11 @@ func Is(texts ...string) bool {
 	return true
 }
 
+// Trim removes the spaces and invisible characters that copying and pasting can leave around a text.
+func Trim(text string) string {
+	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
+}
+
 func escape(text, keep string) string {
 	var b strings.Builder
 	copied := 0
