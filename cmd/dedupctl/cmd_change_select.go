@@ -1,17 +1,15 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
@@ -97,16 +95,11 @@ func (o *changeCommand) selectFromFile(
 	if len(args) > 0 || o.keys != (keySelector{}) || o.MessageID != "" {
 		return nil, nil, usageError("--from cannot be combined with another selection")
 	}
-	input := op.stdin
-	if o.from != "-" {
-		f, err := os.Open(o.from)
-		if err != nil {
-			return nil, nil, usageError("--from: " + err.Error())
-		}
-		defer f.Close() //nolint:errcheck // The file is only read.
-		input = f
+	text, err := op.readText(o.from)
+	if err != nil {
+		return nil, nil, usageError("--from: " + err.Error())
 	}
-	entries, anyLost, err := readAudited(input, o.EffectsLost)
+	entries, anyLost, err := readAudited(text, o.EffectsLost)
 	if err != nil {
 		return nil, nil, usageError("--from must be the JSON output of an audit: " + err.Error())
 	}
@@ -137,19 +130,20 @@ func (o *changeCommand) selectFromFile(
 // Limits on the --from file.
 const (
 	maxListed    = 100_000
-	maxNameBytes = 4 << 10  // topic, queue, message ID and key of a line together
-	maxLineBytes = 16 << 20 // An audit's summary line lists every queue.
+	maxNameBytes = 4 << 10 // topic, queue, message ID and key of an entry together
 )
 
-// auditedLine is a line of the --from file.
-type auditedLine struct {
+// auditEntry is a JSON object in the --from file.
+type auditEntry struct {
 	Status, Topic, Queue, Key string
 	Offset                    int64
 	MessageID                 string `json:"message_id"`
 	Lost                      bool
+
+	line int // where the entry starts
 }
 
-func (m auditedLine) selected(lost bool) bool {
+func (m auditEntry) selected(lost bool) bool {
 	if lost {
 		return m.Lost
 	}
@@ -158,15 +152,13 @@ func (m auditedLine) selected(lost bool) bool {
 
 // readAudited returns an entry for each unaccounted message in the JSON output of an audit, without duplicates. If lost
 // is true, it returns the lost messages instead. anyLost reports whether the output contains any lost message.
-func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost bool, _ error) {
-	lines := bufio.NewScanner(input)
-	lines.Buffer(nil, maxLineBytes)
+func readAudited(text []byte, lost bool) (entries []admin.Entry, anyLost bool, _ error) {
+	listed, err := decodeAudit(text)
+	if err != nil {
+		return nil, false, err
+	}
 	seen := map[admin.MessageRef]bool{}
-	for n := 1; lines.Scan(); n++ {
-		m := auditedLine{Offset: -1}
-		if len(bytes.TrimSpace(lines.Bytes())) > 0 && json.Unmarshal(lines.Bytes(), &m) != nil {
-			return nil, false, fmt.Errorf("line %d is not a valid JSON audit entry", n)
-		}
+	for _, m := range listed {
 		anyLost = anyLost || m.Lost
 		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
 		names := m.Topic + m.Queue + m.MessageID + m.Key
@@ -174,9 +166,9 @@ func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost boo
 		case m.MessageID == "" || !m.selected(lost) || seen[ref]:
 			continue
 		case m.Topic == "" || m.Queue == "" || m.Offset < 0 || m.Offset == math.MaxInt64:
-			return nil, false, fmt.Errorf("line %d is missing its topic, queue or offset", n)
+			return nil, false, fmt.Errorf("the entry at line %d is missing its topic, queue or offset", m.line)
 		case len(names) > maxNameBytes || !printable.Is(m.Topic, m.Queue):
-			return nil, false, fmt.Errorf("line %d contains a control character or a name that is too long", n)
+			return nil, false, fmt.Errorf("the entry at line %d has a control character or a name that is too long", m.line)
 		case len(entries) == maxListed:
 			return nil, false, fmt.Errorf("the file lists more than %d messages: split it up", maxListed)
 		}
@@ -185,5 +177,33 @@ func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost boo
 		k.Topic = m.Topic
 		entries = append(entries, admin.Entry{Key: k, Status: admin.Absent, Message: &ref})
 	}
-	return entries, anyLost, lines.Err()
+	return entries, anyLost, nil
+}
+
+// decodeAudit returns the JSON objects in a text. They may be indented, and may be in an array, as jq prints them.
+func decodeAudit(text []byte) (listed []auditEntry, _ error) {
+	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("[,]", r) }
+	line := 1
+	openArrays := 0
+	for {
+		rest := bytes.TrimLeftFunc(text, isSeparator)
+		separators := string(text[:len(text)-len(rest)])
+		line += strings.Count(separators, "\n")
+		openArrays += strings.Count(separators, "[") - strings.Count(separators, "]")
+		if len(rest) == 0 {
+			break
+		}
+		m := auditEntry{Offset: -1, line: line}
+		decoder := json.NewDecoder(bytes.NewReader(rest))
+		if decoder.Decode(&m) != nil { // Its error may quote the file.
+			return nil, fmt.Errorf("line %d does not start a valid JSON audit entry", line)
+		}
+		listed = append(listed, m)
+		line += bytes.Count(rest[:decoder.InputOffset()], []byte("\n"))
+		text = rest[decoder.InputOffset():]
+	}
+	if openArrays != 0 {
+		return nil, fmt.Errorf("the file ends at line %d with an unmatched [ or ]", line)
+	}
+	return listed, nil
 }

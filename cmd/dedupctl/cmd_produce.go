@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,7 +63,7 @@ func (o *produceCommand) run(ctx context.Context, _ []string) error {
 		return o.sendLines(ctx, c)
 	}
 	if o.file != "" {
-		if o.content, err = o.read(o.file); err != nil {
+		if o.content, err = o.readBody(o.file); err != nil {
 			return fmt.Errorf("--file: %w", err)
 		}
 	}
@@ -146,7 +145,7 @@ func (o *produceCommand) sendLines(ctx context.Context, c config.Config) (err er
 	defer func() { err = errors.Join(err, stop()) }()
 	sent := 0
 	defer func() { fmt.Fprintf(o.stdout, "sent=%d\n", sent) }()
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
@@ -157,15 +156,6 @@ func (o *produceCommand) sendLines(ctx context.Context, c config.Config) (err er
 		sent++
 	}
 	return nil
-}
-
-// readText reads a text file. Editors and shells on Windows may start it with a byte order mark, or write UTF-16.
-func (o *produceCommand) readText(file string) (string, error) {
-	content, err := o.read(file)
-	if bytes.HasPrefix(content, []byte("\xff\xfe")) {
-		return "", errors.New("the file is encoded as UTF-16: save it as UTF-8")
-	}
-	return strings.TrimPrefix(string(content), "\ufeff"), err
 }
 
 // send sends the test messages and their duplicates. It prints how many were sent, even after an error.

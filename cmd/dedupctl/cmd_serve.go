@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 )
 
 // serveCommand is "dedupctl serve".
@@ -80,7 +81,7 @@ func (p *serveCommand) password() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--password-file: %w", err)
 	}
-	if password := strings.TrimSpace(string(text)); len(password) >= minPassword {
+	if password := strings.TrimSpace(string(textfile.Decode(text))); len(password) >= minPassword {
 		return password, nil
 	}
 	return "", usageError(fmt.Sprintf("--password-file: the password must be at least %d characters long", minPassword))

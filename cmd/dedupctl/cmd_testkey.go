@@ -11,6 +11,8 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // testKeyCommand is "dedupctl config test-key".
@@ -52,19 +54,34 @@ func (o *testKeyCommand) run(context.Context, []string) error {
 		return usageError("config test-key: Kafka does not support tags: remove --tag")
 	}
 	if o.bodyFile != "" {
-		if o.body, err = o.read(o.bodyFile); err != nil {
+		if o.body, err = o.readBody(o.bodyFile); err != nil {
 			return fmt.Errorf("--body: %w", err)
 		}
 	}
-	k, err := o.key(c)
-	if err != nil {
+	k, err := acceptedKey(c, o.testMessage)
+	if err == nil {
+		_, err = fmt.Fprintln(o.stdout, k)
 		return err
 	}
-	if err := checkFingerprint(c, o.testMessage); err != nil {
-		return fmt.Errorf("check the message, or the fingerprint setting of topic %s: %w", o.topic, err)
+	withoutMark := o.testMessage
+	withoutMark.body = textfile.Decode(o.body)
+	if k, errWithoutMark := acceptedKey(c, withoutMark); errWithoutMark == nil {
+		return fmt.Errorf("a real message with this byte order mark fails; as UTF-8 without the mark, its key is %v\n%w",
+			k, err)
 	}
-	_, err = fmt.Fprintln(o.stdout, k)
 	return err
+}
+
+// acceptedKey returns the key of a message, or an error if its key or its fingerprint cannot be computed.
+func acceptedKey(c config.Config, m testMessage) (store.Key, error) {
+	k, err := m.key(c)
+	if err != nil {
+		return k, err
+	}
+	if err := checkFingerprint(c, m); err != nil {
+		return k, fmt.Errorf("check the message, or the fingerprint setting of topic %s: %w", m.topic, err)
+	}
+	return k, nil
 }
 
 // checkFingerprint returns an error if the fingerprint of a configured topic fails on the message. A missing field is

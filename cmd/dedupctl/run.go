@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -86,6 +88,23 @@ func (t *tool) read(file string) ([]byte, error) {
 		return io.ReadAll(t.stdin)
 	}
 	return os.ReadFile(file)
+}
+
+// readText is read for a text file, which may have a byte order mark or be UTF-16.
+func (t *tool) readText(file string) ([]byte, error) {
+	content, err := t.read(file)
+	return textfile.Decode(content), err
+}
+
+// readBody is read for a message's body. It keeps a byte order mark, because the body may be binary, and because a
+// consumer sees the mark too.
+func (t *tool) readBody(file string) ([]byte, error) {
+	body, err := t.read(file)
+	if !bytes.Equal(body, textfile.Decode(body)) {
+		t.warn(errors.New("the file starts with a byte order mark, which is kept as part of the body; if your editor " +
+			"or shell added it, save the file as UTF-8 without BOM"))
+	}
+	return body, err
 }
 
 // flagError turns a mistake in the flags into a usageError.

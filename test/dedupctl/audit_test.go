@@ -70,6 +70,8 @@ func TestAnAuditListsUnaccountedMessagesForReplay(t *testing.T) {
 		s.says(t, 1, "audit --recheck=1ms -o=json", "rollback")
 		s.says(t, 2, "replay -y --reason=r --from "+list, "--never-ran")
 		s.says(t, 0, "replay --dry-run --from "+list, "the replay itself would be rejected")
+		indented := s.write(t, "indented.json", inUTF16(strings.ReplaceAll(s.read("audit.json"), `,"`, ",\r\n  \"")))
+		s.says(t, 0, "replay --dry-run --from "+indented, "1 of 1 would be changed")
 		s.says(t, 1, "replay -y --reason=r --lost --from "+list, "contains no lost messages")
 		lost := s.write(t, "lost.json", strings.Replace(s.read("audit.json"), "{", `{"lost":true,`, 1))
 		s.says(t, 2, "replay -y --reason=r --lost --from "+lost, "this store has no transactions")

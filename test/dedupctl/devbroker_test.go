@@ -74,8 +74,10 @@ func TestEachLineOfAFileFromWindowsIsOneMessage(t *testing.T) {
 	t.Parallel()
 	_, address := startDevBroker(t)
 	args := []string{"produce", "--name-server", address, "--topic", "orders", "--lines"}
-	_, stderr := once(t, 1, append(args, file(t, "\xff\xfeA\x001\x00"))...)
-	matches(t, stderr, "save it as UTF-8")
+	once(t, 0, append(args, file(t, inUTF16("订单4\r\n")))...)
+	_, stderr := once(t, 0, "produce", "--name-server", address, "--topic", "orders", "--key", "K", "--file",
+		file(t, "\ufeffA5"))
+	matches(t, stderr, "byte order mark, which is kept")
 	stdout, stderr := once(t, 0, append(args, file(t, "\ufeffA1\r\n\r\n A2 \r\n \nA3"))...)
 	if stdout != "sent=3\n" || stderr != "" {
 		t.Errorf("got %q and %q, want sent=3 and no warning", stdout, stderr)
@@ -84,7 +86,7 @@ func TestEachLineOfAFileFromWindowsIsOneMessage(t *testing.T) {
 rocketmq: {name_servers: [%q], group: billing}
 store: {type: memory}
 topics: [{name: orders}]`, address)))
-	for _, want := range []string{"<A1>", "< A2 >", "<A3>"} {
+	for _, want := range []string{"<A1>", "< A2 >", "<A3>", "<订单4>", "<\ufeffA5>"} {
 		wait.Until(t, "the command gets "+want, func() bool { return strings.Contains(c.stdout.String(), want) })
 	}
 }

@@ -12,6 +12,7 @@ func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 	conf := file(t, strings.Replace(valid, `topics: [`, `topics: [{name: refunds, key: "{keys}-{property:region}"}, {name: plain}, `+
 		`{name: paid, key: keys, fingerprint: "json:order"}, `, 1))
 	body := file(t, `{"order":{"no":"A 1"}}`)
+	marked := file(t, "\ufeff"+`{"order":{"no":"A1"}}`)
 	for _, row := range []struct {
 		args string
 		code int
@@ -27,6 +28,10 @@ func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 		{"-topic paid -keys 7 -body " + body, 1, "not an object or array"},
 		{"-topic paid -keys 7", 1, "the fingerprint setting of topic paid"},
 		{"-topic paid -keys 7 -body " + file(t, `{"order":1}`), 0, "billing:paid::7\n"},
+		{"-topic orders -body " + marked, 1, "mark fails; as UTF-8 without the mark, its key is billing:orders::A1"},
+		{"-topic orders -body " + file(t, inUTF16(`{"order":{"no":"A1"}}`)), 1, "a real message with this byte order mark fails"},
+		{"-topic paid -keys 7 -body " + file(t, "\ufeff"+`{"order":1}`), 1, "a real message with this byte order mark fails"},
+		{"-topic refunds -keys 7 -property region=eu -body " + marked, 0, "billing:refunds::7-eu\n"},
 		{"-topic orders -body nowhere.json", 1, "-body: "},
 		{"-topic orders -property region", 2, "must be NAME=VALUE"},
 	} {

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
@@ -18,6 +19,15 @@ func once(t *testing.T, code int, args ...string) (stdout, stderr string) {
 	p := call(t, nil, args...)
 	p.exits(t, code)
 	return p.stdout.String(), p.stderr.String()
+}
+
+// inUTF16 returns a text as Windows PowerShell writes it to a file.
+func inUTF16(text string) string {
+	var encoded []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		encoded = append(encoded, byte(unit), byte(unit>>8))
+	}
+	return string(encoded)
 }
 
 func file(t *testing.T, text string) string {
