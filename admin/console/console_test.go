@@ -168,6 +168,19 @@ func (s *site) untouched() bool {
 var forget = url.Values{"action": {"forget"}, "key": {dead.String()}, "q": {hostile}}.Encode() +
 	"&" + url.Values{"application": {"billing"}, "queue": {hostile}, "id": {hostile}}.Encode()
 
+func TestTheSearchPrefersAnExactMatchToATrimmedOne(t *testing.T) {
+	s := newSite(t, "")
+	s.add(t, store.StatusDone, order("A1"), order("A1 "))
+	for text, want := range map[string]string{
+		"A1": "A1", "A1 ": "A1%20", " A1\r": "A1", "\u200bA1\u00a0": "A1", "billing:orders::A1\ufeff": "A1",
+	} {
+		_, page := s.ask(t.Context(), "GET", "/find", url.Values{"q": {text}}.Encode())
+		if !strings.Contains(page, ">billing:orders::"+want+"</h2>") {
+			t.Errorf("%q: the page does not show the record of %s", text, want)
+		}
+	}
+}
+
 func TestEveryPageIsTranslatedAndEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, hostile)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
@@ -15,7 +14,7 @@ import (
 
 // find handles the search box, which accepts a full key as the log prints it, or only a business ID.
 func (c *console) find(ctx context.Context, v *view) (err error) {
-	text := strings.TrimSpace(v.Form.Get("q"))
+	text := v.Form.Get("q")
 	if _, notKey := store.ParseKey(text); notKey == nil {
 		v.Entries, err = c.one(ctx, text)
 	} else if text != "" {

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -34,7 +34,7 @@ var errBusy = errors.New("too many searches are running: reload the page to try 
 // lookUp serves a key's page. It sends the record first, so that a slow broker delays only the message list.
 func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // stops nginx from holding back the first part
-	v := c.respond(w, r, "find", c.withCoverage(c.findAnywhere))
+	v := c.respond(w, r, "find", c.withCoverage(c.findPasted))
 	if v.Err != nil {
 		return
 	}
@@ -79,6 +79,18 @@ func (all messages) DeadLetterOf(m inspect.Message) *admin.Entry {
 	return nil
 }
 
+// findPasted looks up the exact text in the search box, because a key can start or end with a space. If that has no
+// record, it removes the spaces and invisible characters around the text, and tries again.
+func (c *console) findPasted(v *view) error {
+	err := c.findAnywhere(v)
+	text := v.Form.Get("q")
+	if len(v.Entries) > 0 || text == printable.Trim(text) {
+		return err
+	}
+	v.Form.Set("q", printable.Trim(text))
+	return c.findAnywhere(v)
+}
+
 // findAnywhere looks up the key in the store. If that needs a scan and the store does not support scans, it searches
 // the broker for messages with the business key, and uses their tags to look up the records.
 func (c *console) findAnywhere(v *view) error {
@@ -112,7 +124,7 @@ func (c *console) search(ctx context.Context, run func(context.Context) error) e
 
 // wanted returns the key in the search box. Only its ID is set if the text is not a full key.
 func (v *view) wanted() store.Key {
-	text := strings.TrimSpace(v.Form.Get("q"))
+	text := v.Form.Get("q")
 	if k, err := store.ParseKey(text); err == nil {
 		return k
 	}

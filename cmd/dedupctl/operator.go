@@ -50,6 +50,9 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 	op := &operator{tool: t, session: new(session)}
 	var c *cobra.Command
 	c = newVerb(use, short, func(ctx context.Context, args []string) (err error) {
+		for _, id := range args {
+			op.warn(checkPadding(id))
+		}
 		if err := op.load(); err != nil {
 			return err
 		}

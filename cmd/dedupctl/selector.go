@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -48,6 +49,17 @@ func (ks *keySelector) takeID(op *operator, args []string) ([]string, error) {
 	}
 	ks.ID = args[0]
 	return nil, nil
+}
+
+// checkPadding returns a warning for an ID that starts or ends with a space or an invisible character. The ID is never
+// trimmed, because a real key can have such characters, and the trimmed ID would then be a different order.
+func checkPadding(id string) error {
+	before, after, _ := strings.Cut(id, printable.Trim(id))
+	if before+after == "" {
+		return nil
+	}
+	return fmt.Errorf("the ID starts or ends with a space or an invisible character (%+q); remove it, unless it is "+
+		"part of the key", before+after)
 }
 
 // warnOfMasking explains why an --error that was copied from the log misses the saved errors.

@@ -53,7 +53,7 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 			`"body":"\{.*4111\\u009b\\u007f\\u202e\\udb40\\udc41.*"complete":true`)
 
 		server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0",
-			"--password-file", s.write(t, "password", "a-long-password"))
+			"--password-file", s.write(t, "password", inUTF16("a-long-password\r\n")))
 		v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
 		find := "find?q=" + url.QueryEscape("订单1")
 		page := v.text(http.Get(v.site + find))
@@ -72,6 +72,40 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		s.produce(t, "K", "--body", `{"no":"订单3`)
 		s.awaitOutput(t, "get 订单3", `incomplete.*no readable key.*: 1;`)
 	}, "key: keys", "key: json:no")
+}
+
+func TestAPastedIDIsNotMistakenForAnOrderThatNeverRan(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, "key: keys", "key: json:no")
+	s.consume(t, "true")
+	s.produce(t, "K", "--body", `{"no":"A1"}`)
+	s.produce(t, "K", "--body", `{"no":"B1 "}`)
+	s.awaitKeys(t, "--status done", 2)
+	matches(t, s.ctl(t, 0, "get", "B1 "), `::B1%20\n`)
+	for _, row := range []struct {
+		command, id string
+		code        int
+		character   string
+	}{
+		{"get", "A1 ", 2, `" "`},
+		{"get", "A1\r", 2, `"\r"`},
+		{"get", "\tA1", 2, `"\t"`},
+		{"get", "A1\u00a0", 2, `"\u00a0"`},
+		{"get", "\ufeffA1\u200b", 2, `"\ufeff\u200b"`},
+		{"get", s.topic + ":" + s.topic + "::A1\r", 2, `"\r"`},
+		{"ls", "A1\r", 0, `"\r"`},
+		{"mark-done -y --reason=r", "A2\r", 1, `"\r"`},
+		{"mark-done -y --reason=r", s.topic + ":" + s.topic + "::A2\r", 2, `"\r"`},
+		{"forget -y --reason=r --force", "A1 ", 1, `" "`},
+		{"dead-letter --dry-run", "0@1\r", 1, `"\r"`},
+		{"replay --dry-run --message-id", "0@1\r", 1, `"\r"`},
+	} {
+		stdout, stderr := once(t, row.code, append(strings.Fields(row.command), row.id, "-c", s.file)...)
+		if !strings.Contains(stderr, "invisible character ("+row.character) || strings.Contains(stdout, "no record") {
+			t.Errorf("%s %q: got %q and %q, want the character %s", row.command, row.id, stdout, stderr, row.character)
+		}
+	}
+	s.awaitKeys(t, "--status done", 2)
 }
 
 func TestADeadLetterOfAMistypedKeyHasItsAdviceAndIsNotRunning(t *testing.T) {
