@@ -22,6 +22,7 @@ func TestOnlyWellFormedUnaccountedLinesAreReplayed(t *testing.T) {
 		{`7,`, "\r\n  8,\r\n  ", 2},
 		{line, "[\n" + strings.Replace(line, "7", "8", 1) + "," + strings.Replace(line, "7", "9", 1) + "]", 3},
 		{line, "[" + line + ",", rejected},
+		{line, strings.Replace(strings.TrimSpace(line), "7", "8", 1), 2},
 		{line, "[1]", rejected},
 		{"}", "", rejected},
 		{`"offset":7,`, "", rejected},

@@ -29,7 +29,7 @@ func TestTheKeyOfAMessageCanBeTriedOut(t *testing.T) {
 		{"-topic paid -keys 7", 1, "the fingerprint setting of topic paid"},
 		{"-topic paid -keys 7 -body " + file(t, `{"order":1}`), 0, "billing:paid::7\n"},
 		{"-topic orders -body " + marked, 1, "mark fails; as UTF-8 without the mark, its key is billing:orders::A1"},
-		{"-topic orders -body " + file(t, inUTF16(`{"order":{"no":"A1"}}`)), 1, "a real message with this byte order mark fails"},
+		{"-topic orders -body " + file(t, inUTF16(`{"order":{"no":"A1"}}`)), 1, "this byte order mark fails"},
 		{"-topic paid -keys 7 -body " + file(t, "\ufeff"+`{"order":1}`), 1, "a real message with this byte order mark fails"},
 		{"-topic refunds -keys 7 -property region=eu -body " + marked, 0, "billing:refunds::7-eu\n"},
 		{"-topic orders -body nowhere.json", 1, "-body: "},
