@@ -26,9 +26,9 @@
 // # Environment and secrets
 //
 // The variable DEDUP_ROCKETMQ_GROUP overrides the key rocketmq.group. Every key outside the topics list has such a
-// variable. Separate list items with commas. An empty variable counts as not set. An unknown variable that starts with
-// DEDUP_ROCKETMQ_, DEDUP_KAFKA_, DEDUP_STORE_ or DEDUP_DEFAULTS_ is an error, and any other unknown DEDUP_ variable is
-// a warning.
+// variable. Separate list items with commas, semicolons or white space. An empty variable counts as not set. An unknown
+// variable that starts with DEDUP_ROCKETMQ_, DEDUP_KAFKA_, DEDUP_STORE_ or DEDUP_DEFAULTS_ is an error, and any other
+// unknown DEDUP_ variable is a warning.
 //
 // Placeholders are not expanded. A value that contains ${NAME}, ${NAME:default} or $(NAME) is an error, unless a
 // variable overrides it. A key template therefore cannot have a $ directly before a field, as in ${json:amount}. A

@@ -90,13 +90,13 @@ func (t *tool) read(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// readText is read for a text file, which may have a byte order mark or be UTF-16.
+// readText reads a text file, which may have a byte order mark or be UTF-16.
 func (t *tool) readText(file string) ([]byte, error) {
 	content, err := t.read(file)
 	return textfile.Decode(content), err
 }
 
-// readBody is read for a message's body. It keeps a byte order mark, because the body may be binary, and because a
+// readBody reads a message's body. It keeps a byte order mark, because the body may be binary, and because a
 // consumer sees the mark too.
 func (t *tool) readBody(file string) ([]byte, error) {
 	body, err := t.read(file)

@@ -20,8 +20,8 @@ var errNotScalar = errors.New("the value must be a string or a number, not an ob
 // result to dedup.FingerprintOf.
 //
 // Spacing, the order of an object's members and the escapes in strings make no difference. Everything else does: the
-// order of an array, 1 or 1.0 or "1", and a member that is null or absent. It is an error if a member is repeated with
-// different values, or if the value is nested more than 64 levels deep.
+// order of an array, 1 instead of 1.0 or "1", and null instead of an absent member. It is an error if a member is
+// repeated with different values, or if the value is nested more than 64 levels deep.
 func (e *Extractor) ExtractFingerprint(m *Message) (string, error) {
 	value, err := e.Extract(m)
 	if !errors.Is(err, errNotScalar) { // A custom function that handles this error keeps its result.

@@ -44,7 +44,8 @@ func trap(t *testing.T) (string, *atomic.Int64) {
 	return l.Addr().String(), connections
 }
 
-// savedSettings returns what a consumer of the fixture would save, with changes to its values and to those of its topic.
+// savedSettings returns what a consumer of the fixture would save, with changes to its values and to those of its
+// topic.
 func (s fixture) savedSettings(values, topic status.Values) status.Settings {
 	saved := status.Settings{
 		Group: s.topic, Application: s.topic, Broker: status.RocketMQ, Values: status.Values{"application": s.topic},
