@@ -29,7 +29,7 @@ type Config struct {
 	file         string          // the file that the settings came from, or ""
 	set          map[string]bool // see IsSet
 	loadWarnings Problems        // warnings about the file or the environment, found by Load
-	beforeURL    *Redis          // Store.Redis before a URL filled it in, or nil
+	redisURL     *urlChange      // what a URL has changed in Store.Redis, or nil
 }
 
 // RocketMQ configures a RocketMQ consumer.

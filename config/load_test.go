@@ -535,6 +535,25 @@ func TestARedisURLSetsTheUserPasswordDatabaseAndTLS(t *testing.T) {
 	}
 }
 
+func TestAnUnusedRedisURLMayBeInvalid(t *testing.T) {
+	t.Setenv("DEDUP_STORE_TYPE", "memory")
+	t.Setenv("DEDUP_STORE_REDIS_ADDRS", "redis://:hunter2@a:1/0?protocol=2")
+	if c := load(t, minimal); strings.Contains(fmt.Sprint(c, c.Warnings()), "hunter2") {
+		t.Errorf("the password is in %v", c)
+	}
+}
+
+func TestSetRedisAddrsKeepsWhatTheProgramHasSet(t *testing.T) {
+	t.Setenv("DEDUP_STORE_REDIS_ADDRS", "redis://ann:old@a:1/3")
+	c := load(t, minimal)
+	c.Store.Redis.Password, c.Store.Redis.TLS.Enabled = "vault", true
+	err := c.SetRedisAddrs("b:1")
+	r := c.Store.Redis
+	if got := fmt.Sprintln(r.Addrs, r.Username, r.Password.Reveal(), r.DB, r.TLS.Enabled, err); got != "[b:1]  vault 0 true <nil>\n" {
+		t.Errorf("got %s, want the program's password and TLS, and nothing of the URL", got)
+	}
+}
+
 // https://github.com/cameronmaske/celery-once/issues/135
 func TestAWrongRedisURLIsNeverPrinted(t *testing.T) {
 	for _, url := range []string{

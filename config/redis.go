@@ -3,9 +3,9 @@ package config
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,75 +15,84 @@ import (
 
 // errRedisURL does not quote the URL, which may contain a password.
 var errRedisURL = errors.New("must be HOST:PORT or a URL such as redis://user:password@host:6379/0 (rediss:// for " +
-	"TLS), without ?options; in a file, put the URL in quotes; percent-encode special characters in the password, or " +
-	"set it in DEDUP_STORE_REDIS_PASSWORD")
+	"TLS), as the only address and without ?options; in a file, put the URL in quotes; percent-encode special " +
+	"characters in the password, or set it in DEDUP_STORE_REDIS_PASSWORD")
+
+// invalidURL replaces a URL that cannot be read, so that printing the configuration cannot reveal its password. It is
+// reported only if the store uses Redis.
+const invalidURL = "(invalid URL)"
 
 // SetRedisAddrs replaces the setting store.redis.addrs, as the variable DEDUP_STORE_REDIS_ADDRS does. The text is a
-// list of host:port, or a URL such as rediss://user:password@host:6379/0. A URL also sets the username, the password,
-// the database and TLS, and it is an error if one of those already has a different value.
+// list of host:port, or a URL such as rediss://user:password@host:6379/0, whose parts override the username, the
+// password, the database and TLS. The values that an earlier URL has set no longer apply.
 func (c *Config) SetRedisAddrs(text string) error {
-	if old := c.beforeURL; old != nil { // The previous URL's values belong to the previous server.
-		r := &c.Store.Redis
-		r.Username = old.Username
-		r.Password = old.Password
-		r.DB = old.DB
-		r.TLS.Enabled = old.TLS.Enabled
+	r := &c.Store.Redis
+	if u := c.redisURL; u != nil {
+		undo(&r.Username, u.after.Username, u.before.Username)
+		undo(&r.Password, u.after.Password, u.before.Password)
+		undo(&r.DB, u.after.DB, u.before.DB)
+		undo(&r.TLS.Enabled, u.after.TLS.Enabled, u.before.TLS.Enabled)
 	}
-	return c.setRedisAddrs(settings.SplitList(text))
+	r.Addrs = settings.SplitList(text)
+	_, err := c.expandRedisURL()
+	return err
 }
 
-// readRedisURL moves the parts of a URL in store.redis.addrs to their own settings.
+// urlChange holds the Redis settings before and after a URL was applied.
+type urlChange struct{ before, after Redis }
+
+// undo restores a value, unless the program has changed it since.
+func undo[T comparable](value *T, after, before T) {
+	if *value == after {
+		*value = before
+	}
+}
+
+// readRedisURL expands a URL in store.redis.addrs. One in the variable overrides the other settings. One in the file
+// must agree with them, because it cannot override a variable.
 func (c *Config) readRedisURL(r *report) {
 	const path = "store.redis.addrs"
-	password := c.Store.Redis.Password
-	if err := c.setRedisAddrs(c.Store.Redis.Addrs); err != nil {
-		r.wrong(path, "", "%v", err)
+	change, _ := c.expandRedisURL() // Redis.check reports an invalid URL.
+	if change == nil || os.Getenv(envName(path)) != "" {
+		return
 	}
-	if c.Store.Redis.Password != password && os.Getenv(envName(path)) == "" {
+	const conflict = "the URL conflicts with store.redis.%s; set that value in only one place"
+	switch old, now := change.before, change.after; {
+	case differ(now.Username, old.Username):
+		r.wrong(path, "", conflict, "username")
+	case differ(now.Password, old.Password):
+		r.wrong(path, "", conflict, "password or password_file")
+	case now.DB != old.DB && c.IsSet("store.redis.db"):
+		r.wrong(path, "", conflict, "db")
+	case now.TLS.Enabled != old.TLS.Enabled && c.IsSet("store.redis.tls.enabled"):
+		r.wrong(path, "", conflict, "tls.enabled")
+	case now.Password != old.Password:
 		r.warn(path, "%s; prefer DEDUP_STORE_REDIS_PASSWORD or a file named by store.redis.password_file", secretInFile)
 	}
 }
 
-// setRedisAddrs stores only the host:port of a URL, and no address after an error, so that printing the configuration
-// cannot reveal a password.
-func (c *Config) setRedisAddrs(list []string) error {
-	c.beforeURL = nil
-	c.Store.Redis.Addrs = list
-	if !strings.Contains(strings.Join(list, ""), "://") {
-		return nil
-	}
-	c.Store.Redis.Addrs = nil
-	if len(list) > 1 {
-		return errors.New("a URL must be the only address; in a file, put it in quotes; list several servers as host:port")
-	}
-	return c.applyRedisURL(list[0])
-}
-
-func (c *Config) applyRedisURL(text string) error {
-	u, hasDB, err := parseRedisURL(text)
-	if err != nil {
-		return err
-	}
-	old := c.Store.Redis
-	const conflict = "the URL conflicts with store.redis.%s; set that value in only one place"
-	switch {
-	case differ(u.Username, old.Username):
-		return fmt.Errorf(conflict, "username")
-	case differ(u.Password, old.Password):
-		return fmt.Errorf(conflict, "password or password_file")
-	case hasDB && u.DB != old.DB && (old.DB != 0 || c.IsSet("store.redis.db")):
-		return fmt.Errorf(conflict, "db")
-	case u.TLS.Enabled && !old.TLS.Enabled && c.IsSet("store.redis.tls.enabled"):
-		return fmt.Errorf(conflict, "tls.enabled")
-	}
-	c.beforeURL = &old
+// expandRedisURL moves the parts of a URL in store.redis.addrs to their own settings. It returns nil if there is none.
+func (c *Config) expandRedisURL() (*urlChange, error) {
 	r := &c.Store.Redis
+	c.redisURL = nil
+	if !strings.Contains(strings.Join(r.Addrs, ""), "://") {
+		return nil, nil
+	}
+	u, hasDB, err := parseRedisURL(r.Addrs[0])
+	if err != nil || len(r.Addrs) > 1 {
+		r.Addrs = []string{invalidURL}
+		return nil, errRedisURL
+	}
 	r.Addrs = u.Addrs
-	r.Username = cmp.Or(u.Username, old.Username)
-	r.Password = cmp.Or(u.Password, old.Password)
-	r.DB = cmp.Or(u.DB, old.DB)
-	r.TLS.Enabled = u.TLS.Enabled || old.TLS.Enabled
-	return nil
+	before := *r
+	r.Username = cmp.Or(u.Username, r.Username)
+	r.Password = cmp.Or(u.Password, r.Password)
+	r.TLS.Enabled = u.TLS.Enabled || r.TLS.Enabled
+	if hasDB {
+		r.DB = u.DB
+	}
+	c.redisURL = &urlChange{before, *r}
+	return c.redisURL, nil
 }
 
 // differ reports whether both values are set, and are not equal.
@@ -112,7 +121,11 @@ func parseRedisURL(text string) (r Redis, hasDB bool, _ error) {
 
 func (c Redis) check(r *report) {
 	const path = "store.redis"
-	r.addresses(path+".addrs", c.Addrs)
+	if slices.Contains(c.Addrs, invalidURL) {
+		r.wrong(path+".addrs", "", "%v", errRedisURL)
+	} else {
+		r.addresses(path+".addrs", c.Addrs)
+	}
 	if !c.JavaCompatible {
 		r.notZero(path+".prefix", c.Prefix)
 	}

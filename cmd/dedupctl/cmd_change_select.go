@@ -6,14 +6,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"math"
+	"os"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -95,11 +99,16 @@ func (o *changeCommand) selectFromFile(
 	if len(args) > 0 || o.keys != (keySelector{}) || o.MessageID != "" {
 		return nil, nil, usageError("--from cannot be combined with another selection")
 	}
-	text, err := op.readText(o.from)
-	if err != nil {
-		return nil, nil, usageError("--from: " + err.Error())
+	input := op.stdin
+	if o.from != "-" {
+		f, err := os.Open(o.from)
+		if err != nil {
+			return nil, nil, usageError("--from: " + err.Error())
+		}
+		defer f.Close() //nolint:errcheck // The file is only read.
+		input = f
 	}
-	entries, anyLost, err := readAudited(text, o.EffectsLost)
+	entries, anyLost, err := readAudited(textfile.NewReader(input), o.EffectsLost)
 	if err != nil {
 		return nil, nil, usageError("--from must be the JSON output of an audit: " + err.Error())
 	}
@@ -129,8 +138,9 @@ func (o *changeCommand) selectFromFile(
 
 // Limits on the --from file.
 const (
-	maxListed    = 100_000
-	maxNameBytes = 4 << 10 // topic, queue, message ID and key of an entry together
+	maxListed     = 100_000
+	maxNameBytes  = 4 << 10  // topic, queue, message ID and key of an entry together
+	maxValueBytes = 16 << 20 // An audit's summary lists every queue.
 )
 
 // auditEntry is a JSON object in the --from file.
@@ -139,8 +149,6 @@ type auditEntry struct {
 	Offset                    int64
 	MessageID                 string `json:"message_id"`
 	Lost                      bool
-
-	line int // where the entry starts
 }
 
 func (m auditEntry) selected(lost bool) bool {
@@ -152,13 +160,18 @@ func (m auditEntry) selected(lost bool) bool {
 
 // readAudited returns an entry for each unaccounted message in the JSON output of an audit, without duplicates. If lost
 // is true, it returns the lost messages instead. anyLost reports whether the output contains any lost message.
-func readAudited(text []byte, lost bool) (entries []admin.Entry, anyLost bool, _ error) {
-	listed, err := decodeAudit(text)
-	if err != nil {
-		return nil, false, err
-	}
+func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost bool, _ error) {
 	seen := map[admin.MessageRef]bool{}
-	for _, m := range listed {
+	n := 0
+	for value, err := range jsonValues(input) {
+		n++
+		m := auditEntry{Offset: -1}
+		if err == nil && json.Unmarshal(value, &m) != nil {
+			err = errors.New("is not an audit entry")
+		}
+		if err != nil {
+			return nil, false, fmt.Errorf("entry %d %w", n, err)
+		}
 		anyLost = anyLost || m.Lost
 		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
 		names := m.Topic + m.Queue + m.MessageID + m.Key
@@ -166,9 +179,9 @@ func readAudited(text []byte, lost bool) (entries []admin.Entry, anyLost bool, _
 		case m.MessageID == "" || !m.selected(lost) || seen[ref]:
 			continue
 		case m.Topic == "" || m.Queue == "" || m.Offset < 0 || m.Offset == math.MaxInt64:
-			return nil, false, fmt.Errorf("the entry at line %d is missing its topic, queue or offset", m.line)
+			return nil, false, fmt.Errorf("entry %d is missing its topic, queue or offset", n)
 		case len(names) > maxNameBytes || !printable.Is(m.Topic, m.Queue):
-			return nil, false, fmt.Errorf("the entry at line %d has a control character or a name that is too long", m.line)
+			return nil, false, fmt.Errorf("entry %d has a control character or a name that is too long", n)
 		case len(entries) == maxListed:
 			return nil, false, fmt.Errorf("the file lists more than %d messages: split it up", maxListed)
 		}
@@ -180,30 +193,38 @@ func readAudited(text []byte, lost bool) (entries []admin.Entry, anyLost bool, _
 	return entries, anyLost, nil
 }
 
-// decodeAudit returns the JSON objects in a text. They may be indented, and may be in an array, as jq prints them.
-func decodeAudit(text []byte) (listed []auditEntry, _ error) {
-	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("[,]", r) }
-	line := 1
-	openArrays := 0
-	for {
-		rest := bytes.TrimLeftFunc(text, isSeparator)
-		separators := string(text[:len(text)-len(rest)])
-		line += strings.Count(separators, "\n")
-		openArrays += strings.Count(separators, "[") - strings.Count(separators, "]")
-		if len(rest) == 0 {
-			break
+// jsonValues returns the JSON values in a stream. It replaces an array, as jq -s prints it, with its elements.
+func jsonValues(input io.Reader) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		limited := &io.LimitedReader{R: input}
+		decoder := json.NewDecoder(limited)
+		for {
+			limited.N = maxValueBytes
+			values := make([]json.RawMessage, 1)
+			err := decoder.Decode(&values[0])
+			if err == nil && values[0][0] == '[' {
+				err = json.Unmarshal(bytes.Clone(values[0]), &values)
+			}
+			_, isSyntax := backport.AsType[*json.SyntaxError](err)
+			switch {
+			case err != nil && limited.N == 0:
+				err = fmt.Errorf("is larger than %d MiB: split an array with jq -c '.[]'", maxValueBytes>>20)
+			case errors.Is(err, io.EOF):
+				return
+			case isSyntax: // Its text quotes the file.
+				err = errors.New("is not JSON in UTF-8, or in UTF-16 with a byte order mark")
+			case err != nil:
+				err = fmt.Errorf("could not be read: %w", err)
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, value := range values {
+				if !yield(value, nil) {
+					return
+				}
+			}
 		}
-		m := auditEntry{Offset: -1, line: line}
-		decoder := json.NewDecoder(bytes.NewReader(rest))
-		if decoder.Decode(&m) != nil { // Its error may quote the file.
-			return nil, fmt.Errorf("line %d does not start a valid JSON audit entry", line)
-		}
-		listed = append(listed, m)
-		line += bytes.Count(rest[:decoder.InputOffset()], []byte("\n"))
-		text = rest[decoder.InputOffset():]
 	}
-	if openArrays != 0 {
-		return nil, fmt.Errorf("the file ends at line %d with an unmatched [ or ]", line)
-	}
-	return listed, nil
 }

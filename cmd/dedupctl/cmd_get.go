@@ -126,8 +126,9 @@ func (g *getCommand) showWithoutRecord(
 	if len(list.found) > 0 && !slices.ContainsFunc(list.found, hasKey) {
 		return g.showMessageID(ctx, op, a, list)
 	}
-	if len(list.found) == 0 && !noted && checkPadding(g.keys.ID) != nil {
-		return usageError("nothing matches the ID with its space or invisible character: try again without it")
+	if len(list.found) == 0 && !noted && doubt == nil && checkPadding(g.keys.ID) != nil {
+		return usageError("no record has the ID with its space or invisible character: unless that is part of the key, " +
+			"try again without it")
 	}
 	var result error = errNoRecord
 	mayBeRunning := !list.Complete

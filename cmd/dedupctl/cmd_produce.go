@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 )
 
 // placeholder is the text in --body that is replaced by each message's business key.
@@ -131,7 +132,7 @@ func (o *produceCommand) newSender(ctx context.Context, c config.Config) (send s
 
 // sendLines sends each line of --lines that is not blank. It prints how many were sent, even after an error.
 func (o *produceCommand) sendLines(ctx context.Context, c config.Config) (err error) {
-	text, err := o.readText(o.lines)
+	text, err := o.read(o.lines)
 	if err != nil {
 		return fmt.Errorf("--lines: %w", err)
 	}
@@ -145,7 +146,7 @@ func (o *produceCommand) sendLines(ctx context.Context, c config.Config) (err er
 	defer func() { err = errors.Join(err, stop()) }()
 	sent := 0
 	defer func() { fmt.Fprintf(o.stdout, "sent=%d\n", sent) }()
-	for i, line := range strings.Split(string(text), "\n") {
+	for i, line := range strings.Split(string(textfile.Decode(text)), "\n") {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}

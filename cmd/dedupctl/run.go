@@ -90,12 +90,6 @@ func (t *tool) read(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// readText reads a text file, which may have a byte order mark or be UTF-16.
-func (t *tool) readText(file string) ([]byte, error) {
-	content, err := t.read(file)
-	return textfile.Decode(content), err
-}
-
 // readBody reads a message's body. It keeps a byte order mark, because the body may be binary, and because a
 // consumer sees the mark too.
 func (t *tool) readBody(file string) ([]byte, error) {

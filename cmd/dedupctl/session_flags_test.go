@@ -28,11 +28,17 @@ func TestTheRedisFlagReplacesAllOfTheVariablesURL(t *testing.T) {
 	}
 }
 
-func TestTheRedisFlagMustNotConflictWithOtherSettings(t *testing.T) {
+func TestARedisURLInAFlagOrAVariableOverridesOtherSettings(t *testing.T) {
 	t.Setenv("DEDUP_STORE_REDIS_DB", "1")
-	fl := connectionFlags{redis: "redis://a:1/2"}
-	if _, _, err := fl.load(); !strings.Contains(fmt.Sprint(err), "--redis: the URL conflicts with store.redis.db") {
-		t.Errorf("got %v, want the conflict", err)
+	t.Setenv("DEDUP_STORE_REDIS_PASSWORD", "old")
+	const url = "redis://:new@a:1/0"
+	for flag, variable := range map[string]string{url: "redis://invalid?", "": url} {
+		t.Setenv("DEDUP_STORE_REDIS_ADDRS", variable)
+		fl := connectionFlags{redis: flag}
+		c, _, err := fl.load()
+		if r := c.Store.Redis; err != nil || r.DB != 0 || r.Password.Reveal() != "new" {
+			t.Errorf("--redis %q: got the database %d and %v, want the URL's values", flag, r.DB, err)
+		}
 	}
 }
 

@@ -15,14 +15,17 @@ const templatePieces = "{topic}, {tag}, {keys}, {property:NAME}, {json:PATH}, {b
 
 var (
 	// secondField matches two fields that are written as one, such as json:shop/json:no.
-	secondField = regexp.MustCompile(
-		`^((?:json|property):[^"\\]+?)(?:｝?([/,;+ ])|｝(.)) *｛?((?:json|property):.+)`)
+	secondField = regexp.MustCompile(`^(?:json|property):[^"\\]+?(?:｝?[-/,;+ |，；]|｝.) *｛?(?:json|property):.`)
 	// bracedField matches a placeholder in literal or full-width braces.
 	bracedField = regexp.MustCompile(`(?i)[{｛] *(topic|tag|keys|body|message_id|(?:json|property)[:：][^{}｝]+?) *[}｝]`)
 	// bareField matches a placeholder without braces. Ordinary words, such as keys and body, can be meant as text.
-	bareField = regexp.MustCompile(`(?i)(?:^|[^a-z\d])((?:json|property)[:：] *[^\s/:;|+={}()<>]*[\pL\pN#]|message_id$)`)
-	// namespace matches text such as urn:json:v1:, in which json is one of several names. v2: is only a version.
-	namespace = regexp.MustCompile(`(?i)[a-z]{2}\d*[-_.:](?:json|property):[\w.-]+:`)
+	bareField = regexp.MustCompile(`(?i)(?:^|[^a-z\d])((?:json|property)[:：] *[^\s/:;|+={}()<>]*[\pL\pN_]|message_id$)`)
+	// namespace matches text in which json or property is an ordinary word, such as json:v1 or urn:property:room:.
+	namespace = regexp.MustCompile(`(?i)json:v\d+\b|[a-z]{2}\d*[-_.:/]property:[\w.-]+[:/]`)
+	// otherSyntax matches a field in the syntax of Mustache, Go templates or JSONPath, such as {{order.no}}.
+	otherSyntax = regexp.MustCompile(`[{｛] *\.?([\w.]+) *[}｝]|\$\.([\w.]+)`)
+	// hashTag matches a word in literal braces at the start of a template, which can be meant as a prefix.
+	hashTag = regexp.MustCompile(`^[\w:-]*\{[\w-]+\}`)
 )
 
 // Parse converts a key expression from a configuration file into an [Extractor]:
@@ -73,8 +76,7 @@ func parsePiece(piece string) (*Extractor, error) {
 	case hasArgument && (argument == "" || strings.TrimSpace(argument) != argument):
 		return nil, fmt.Errorf("%s: must be followed by a name with no surrounding spaces", kind)
 	case secondField.MatchString(piece):
-		return nil, errors.New("each field needs its own ASCII braces: write " +
-			secondField.ReplaceAllString(piece, "{$1}$2$3{$4}"))
+		return nil, errors.New("each field needs its own ASCII braces, as in {json:shop}/{json:no}")
 	case hasArgument && kind == "property":
 		return Property(argument), nil
 	case hasArgument && kind == "json":
@@ -146,8 +148,8 @@ func parseTemplate(template string) (*Extractor, error) {
 		}
 	}
 	t.texts = append(t.texts, text.String())
-	for _, constant := range t.texts {
-		if name := t.lostField(constant); name != "" {
+	for i, constant := range t.texts {
+		if name := t.lostField(constant, i == 0); name != "" {
 			return nil, fmt.Errorf("%s is constant text here, so different messages would look the same: "+
 				"write {%s}, with one pair of ASCII braces", name, name)
 		}
@@ -174,7 +176,7 @@ func (t *compiled) add(text, name string) error {
 
 // lostField returns a placeholder that was mistyped and so became part of a constant text, or "". A label for one of
 // the template's placeholders, as in json:no={json:no}, is not a mistake.
-func (t *compiled) lostField(text string) string {
+func (t *compiled) lostField(text string, isPrefix bool) string {
 	matches := bracedField.FindAllStringSubmatch(text, -1)
 	matches = append(matches, bareField.FindAllStringSubmatch(namespace.ReplaceAllString(text, ""), -1)...)
 	for _, match := range matches {
@@ -183,6 +185,15 @@ func (t *compiled) lostField(text string) string {
 		if !slices.ContainsFunc(t.pieces, func(piece *Extractor) bool { return piece.expression == name }) {
 			return name
 		}
+	}
+	if len(matches) > 0 {
+		return ""
+	}
+	if isPrefix {
+		text = hashTag.ReplaceAllString(text, "")
+	}
+	if match := otherSyntax.FindStringSubmatch(text); match != nil {
+		return "json:" + match[1] + match[2]
 	}
 	return ""
 }

@@ -89,17 +89,26 @@ func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
 			"{json:shop}/$json:no", "{json:shop}/${{json:no}}", "{json:shop}/(json:no)", "{json:shop}/[json:no]",
 			"{json:shop}/JSON: no", "v2:json:no:{json:shop}", "order:json:no/{json:shop}", "{keys}-json:no-{tag}",
 			"{{json:no}}", "｛json:no｝", "{topic}:json:no", "{json:shop}/【json:no】",
+			"{json:shop}/{{no}}", "{json:shop}/｛no｝", "prod:json:no:{json:shop}",
 		},
-		"write {json:订单.编号},":             {"{keys}/json:订单.编号"},
-		"write {json:[a,b].0},":           {"{keys}/json:[a,b].0", "{keys}/{{json:[a,b].0}}"},
-		"write {property:X-No},":          {"{keys}/property:X-No", "{keys}/{{property:X-No}}"},
-		"write {keys},":                   {"{json:shop}/{{keys}}", "{json:shop}/｛keys｝"},
-		"write {body},":                   {"{json:shop}/{{body}}"},
-		"write {tag},":                    {"{{tag}}/{keys}"},
-		"write {message_id},":             {"{json:shop}/{{message_id}}", "{json:shop}/message_id"},
-		"write {json:shop}/{json:no}":     {"{json:shop/json:no}", "{json:shop｝/｛json:no}"},
-		"write {json:shop}:{json:no}":     {"{json:shop｝:｛json:no}"},
-		"write {property:shop},{json:no}": {"{property:shop, json:no}"},
+		"write {json:订单.编号},":    {"{keys}/json:订单.编号"},
+		"write {json:[a,b].0},":  {"{keys}/json:[a,b].0", "{keys}/{{json:[a,b].0}}"},
+		"write {property:X-No},": {"{keys}/property:X-No", "{keys}/{{property:X-No}}"},
+		"write {keys},":          {"{json:shop}/{{keys}}", "{json:shop}/｛keys｝"},
+		"write {body},":          {"{json:shop}/{{body}}"},
+		"write {tag},":           {"{{tag}}/{keys}"},
+		"write {message_id},":    {"{json:shop}/{{message_id}}", "{json:shop}/message_id"},
+		"as in {json:shop}/{json:no}": {
+			"{json:shop/json:no}", "{json:shop｝/｛json:no}", "{json:shop｝:｛json:no}", "{property:shop, json:no}",
+			"{json:a-json:b}", "{json:a|json:b}", "{json:a，json:b}",
+		},
+		"write {json:order.no},": {
+			"{json:shop}/{{order.no}}", "{json:shop}/{{ .order.no }}", "{json:shop}/$.order.no", "{{order.no}}/{json:shop}",
+		},
+		"write {json:no_},": {"{json:shop}/json:no_"},
+		"is read as part of a field's name": {
+			"{json:items【0】.id}", "{json:items［0］.id}", "{json:＄.order.no}", "{json:order。no}", "{json:“order.no”}",
+		},
 	} {
 		for _, template := range templates {
 			_, errFile := key.Parse(template, nil)
@@ -115,7 +124,8 @@ func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{
 		"v2:%s", "urn:body:%s", "urn:json:%s", "urn:json:v1:%s", "app:property:rent:%s", "geojson:v1/%s", "keys:%s",
-		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "{{orders}}:%s", "{{%s}}",
+		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "application/json:v2:%s",
+		"hotel/property:room/%s", "app:{{orders}}:%s", "{{orders}}:%s", "{{%s}}",
 	} {
 		want := fmt.Sprintf(strings.NewReplacer("{{", "{", "}}", "}").Replace(form), "A1")
 		got, err := key.Template(fmt.Sprintf(form, "{json:no}")).Extract(message(`{"no":"A1"}`))
@@ -133,8 +143,8 @@ func TestOtherPathSyntaxIsRejectedWithOurs(t *testing.T) {
 		"list[1].id": "list.1.id", "$.list[1][2]": "list.1.2", ".list.[1].id": "list.1.id", "$[1].id": "1.id",
 		"[1].id": "1.id", ".[1]": "1", "['no']": "no", `["no"]`: "no", "$['order']['no']": "order.no",
 		`order["a.b"]`: `order.a\.b`, "list[*].id": "list.#.id", ".list[].id": "list.#.id", ".": "@this",
-		"list[-1].id": "list.@reverse.0.id",
-		"$.订单[0]":     "订单.0", ".订单": "订单", "$['$'].id": `\$.id`,
+		"list[*]": "list", "$.list[]": "list", "list[-1].id": "list.@reverse.0.id",
+		"$.订单[0]": "订单.0", ".订单": "订单", "$['$'].id": `\$.id`,
 		"[$.a,$.b].0": "[a,b].0", "[a[1],b].0": "[a.1,b].0", "[a,b][0]": "[a,b].0",
 		"$.list[?(@.sku == 'tea')].id": `list.#(sku=="tea").id`,
 		"$..no":                        generic, "..no": generic, "list[0:2]": generic, "list[0,1]": generic, ".list | length": generic,
@@ -156,6 +166,7 @@ func TestPathsThatResembleOtherSyntaxKeepTheirKey(t *testing.T) {
 	for path, body := range map[string]string{
 		"$": `{"$":7}`, "$id": `{"$id":7}`, "_id.$oid": `{"_id":{"$oid":7}}`, "order.$.id": `{"order":{"$":{"id":7}}}`,
 		`\$.id`: `{"$":{"id":7}}`, `a\[0]`: `{"a[0]":7}`, `a\[0\]`: `{"a[0]":7}`, `\/a`: `{"/a":7}`, `\.a`: `{".a":7}`,
+		`a\【0】`: `{"a【0】":7}`, "【订单】号": `{"【订单】号":7}`,
 		"@this..a": `{"":{"a":7}}`, "a/b": `{"a/b":7}`, "data[id]": `{"data[id]":7}`, "..0.a": `{"a":7}`,
 		"[a,b].0": `{"b":7}`, "[$id,$].0": `{"$":7}`, "[1,0].0": `[7]`, "l.[0].0": `{"l":[7]}`, "[*].0": `{"a":7}`,
 		`[o.id,o.no].#(!="")`: `{"o":{"id":"","no":7}}`, `[a,b].#(!="")#|#(!=0)`: `{"a":0,"b":7}`,

@@ -33,12 +33,16 @@ func (e *Extractor) ExtractFingerprint(m *Message) (string, error) {
 }
 
 // composite returns the fingerprint value of an array or object.
-func composite(r gjson.Result) (string, error) {
+func composite(path string, r gjson.Result) (string, error) {
+	isBuilt := r.Index == 0                               // The value is not a part of the body.
+	if isBuilt && strings.TrimRight(path, "]}") != path { // gjson silently drops a field that is missing from a list.
+		return "", errors.New("fields in brackets cannot be a fingerprint: use a template, as in {json:sku}/{json:amount}")
+	}
 	if !validJSON([]byte(r.Raw)) { // @fromstr can return any text.
 		return "", errors.New("the value is not JSON: fix the producer, or change this setting")
 	}
 	text, err := canonical(r, maxDepth)
-	if r.Index == 0 && (text == "[]" || text == "{}") {
+	if isBuilt && err == nil && strings.Trim(text, "[]{},") == "" {
 		return "", nil // gjson builds this for a path that matches nothing, such as items.#.typo.
 	}
 	return text, err

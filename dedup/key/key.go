@@ -92,7 +92,7 @@ func valueAt(m *Message, path string, fields []field) (string, error) {
 	}
 	r := gjson.GetBytes(m.Body, path) // the result does not point into the body
 	if r.Type == gjson.JSON && m.allowComposite {
-		return composite(r)
+		return composite(path, r)
 	}
 	return scalar(r)
 }

@@ -23,11 +23,17 @@ var (
 	afterList    = regexp.MustCompile(`^(?:[.|][\d#@!\[{]|[,\]}])`) // what can follow a multipath
 	simpleFilter = regexp.MustCompile(`^\?\(?@\.([\w.]+) *([=!<>]=|[<>]) *('[^'"]*'|"[^'"]*"|[\w.]+)\)?$`)
 	noEquivalent = regexp.MustCompile(`\.\.|[ |()"?*]`) // recursive descent, operators and functions
+	// fullWidth matches an index, a dot, a root or quotes from a Chinese input method.
+	fullWidth = regexp.MustCompile(`[^\\]([【［])\d+[】］]|\w([。．])\w|^(＄)[.。．]|^(“).*”$`)
 )
 
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // the path in gjson syntax, after prefix.
 func checkPath(prefix, path string) error {
+	if match := fullWidth.FindStringSubmatch(path); match != nil {
+		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+
+			"character, put a backslash before it", strings.Join(match[1:], ""), prefix)
+	}
 	own := toGJSON(path)
 	if own == path {
 		return nil
@@ -76,7 +82,10 @@ func withoutSubscripts(path string) string {
 		if step == "" {
 			return ""
 		}
-		own.WriteString(path[done:start] + "." + step)
+		own.WriteString(path[done:start])
+		if step != "#" || end < len(path) { // At the end, # would count the elements.
+			own.WriteString("." + step)
+		}
 		done = end
 	}
 	return own.String() + path[done:]

@@ -27,7 +27,10 @@ func Is(texts ...string) bool {
 
 // Trim removes the spaces and invisible characters that copying and pasting can leave around a text.
 func Trim(text string) string {
-	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
+	return strings.TrimFunc(text, func(r rune) bool {
+		return !unicode.IsGraphic(r) ||
+			unicode.In(r, unicode.White_Space, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
+	})
 }
 
 func escape(text, keep string) string {

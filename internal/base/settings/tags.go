@@ -7,7 +7,7 @@ import (
 )
 
 // notInTags holds the characters that people type instead of || and *. U+FFFD stands for bytes that are not UTF-8.
-const notInTags = "|｜丨‖,，、;；*＊\uFFFD"
+const notInTags = "|｜丨‖│︱¦,，、;；*＊\uFFFD"
 
 // CheckTags returns an error if a RocketMQ tag expression has a mistyped separator or wildcard, a quoted tag, or an
 // invisible character. The broker would read that character as part of a tag, and silently deliver no messages for it.
