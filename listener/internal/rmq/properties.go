@@ -54,11 +54,9 @@ func HideProperties(m *primitive.MessageExt) {
 
 // Overflows reports whether a copy of m that we publish may have properties in its body.
 func Overflows(m *primitive.MessageExt) bool {
-	return len(CopyTo("", m).MarshallProperties()) > MaxPropertyBytes-roomForRetry
+	const addedByCopy = 1024
+	return len(m.MarshallProperties()) > MaxPropertyBytes-addedByCopy
 }
-
-// roomForRetry is more than the bytes of the delay level and RepublishedProperty, which are added after CopyTo.
-const roomForRetry = 64
 
 // TxProbe is the value of TxProperty on the message that registers a producer with a broker and is rolled back.
 const TxProbe = "probe"
