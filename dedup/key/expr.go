@@ -20,12 +20,10 @@ var (
 	bracedField = regexp.MustCompile(`(?i)[{｛] *(topic|tag|keys|body|message_id|(?:json|property)[:：][^{}｝]+?) *[}｝]`)
 	// bareField matches a placeholder without braces. Ordinary words, such as keys and body, can be meant as text.
 	bareField = regexp.MustCompile(`(?i)(?:^|[^a-z\d])((?:json|property)[:：] *[^\s/:;|+={}()<>]*[\pL\pN_]|message_id$)`)
-	// namespace matches text in which json or property is an ordinary word, such as json:v1 or urn:property:room:.
-	namespace = regexp.MustCompile(`(?i)json:v\d+\b|[a-z]{2}\d*[-_.:/]property:[\w.-]+[:/]`)
 	// otherSyntax matches a field in the syntax of Mustache, Go templates or JSONPath, such as {{order.no}}.
-	otherSyntax = regexp.MustCompile(`[{｛] *\.?([\w.]+) *[}｝]|\$\.([\w.]+)`)
-	// hashTag matches a word in literal braces at the start of a template, which can be meant as a prefix.
-	hashTag = regexp.MustCompile(`^[\w:-]*\{[\w-]+\}`)
+	otherSyntax = regexp.MustCompile(`[{｛] *\.?([-\pL\pN_.\[\]]+) *[}｝]|\$\.([\pL\pN_.]+)`)
+	// hashTag matches a word in literal braces, which can be meant as a part of the key's prefix.
+	hashTag = regexp.MustCompile(`\{[\w-]+\}`)
 )
 
 // Parse converts a key expression from a configuration file into an [Extractor]:
@@ -149,7 +147,10 @@ func parseTemplate(template string) (*Extractor, error) {
 	}
 	t.texts = append(t.texts, text.String())
 	for i, constant := range t.texts {
-		if name := t.lostField(constant, i == 0); name != "" {
+		isPrefix := !slices.ContainsFunc(t.pieces[:i], func(e *Extractor) bool {
+			return e.expression != "topic" && e.expression != "tag"
+		})
+		if name := t.lostField(constant, isPrefix); name != "" {
 			return nil, fmt.Errorf("%s is constant text here, so different messages would look the same: "+
 				"write {%s}, with one pair of ASCII braces", name, name)
 		}
@@ -178,7 +179,7 @@ func (t *compiled) add(text, name string) error {
 // the template's placeholders, as in json:no={json:no}, is not a mistake.
 func (t *compiled) lostField(text string, isPrefix bool) string {
 	matches := bracedField.FindAllStringSubmatch(text, -1)
-	matches = append(matches, bareField.FindAllStringSubmatch(namespace.ReplaceAllString(text, ""), -1)...)
+	matches = append(matches, bareField.FindAllStringSubmatch(text, -1)...)
 	for _, match := range matches {
 		kind, argument, _ := strings.Cut(strings.Replace(match[1], "：", ":", 1), ":")
 		name := strings.TrimSuffix(strings.ToLower(kind)+":"+strings.TrimSpace(argument), ":")

@@ -105,9 +105,13 @@ func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
 		"write {json:order.no},": {
 			"{json:shop}/{{order.no}}", "{json:shop}/{{ .order.no }}", "{json:shop}/$.order.no", "{{order.no}}/{json:shop}",
 		},
-		"write {json:no_},": {"{json:shop}/json:no_"},
+		"write {json:订单号},":        {"{json:shop}/{{订单号}}", "{json:shop}/｛订单号｝", "{{订单号}}/{json:shop}"},
+		"write {json:v1.no},":      {"{json:shop}/json:v1.no"},
+		"write {property:tenant},": {"orders/property:tenant/{json:no}"},
+		"write {json:no_},":        {"{json:shop}/json:no_"},
 		"is read as part of a field's name": {
-			"{json:items【0】.id}", "{json:items［0］.id}", "{json:＄.order.no}", "{json:order。no}", "{json:“order.no”}",
+			"{json:items【0】.id}", "{json:items［0］.id}", "{json:＄.order.no}", "{json:order。no}", "{json:订单。编号}",
+			"{json:“order.no”}",
 		},
 	} {
 		for _, template := range templates {
@@ -123,9 +127,8 @@ func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
 func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{
-		"v2:%s", "urn:body:%s", "urn:json:%s", "urn:json:v1:%s", "app:property:rent:%s", "geojson:v1/%s", "keys:%s",
-		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "application/json:v2:%s",
-		"hotel/property:room/%s", "app:{{orders}}:%s", "{{orders}}:%s", "{{%s}}",
+		"v2:%s", "urn:body:%s", "urn:json:%s", "geojson:v1/%s", "keys:%s",
+		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "app.v2/{{orders}}:%s", "{{orders}}:%s", "{{%s}}",
 	} {
 		want := fmt.Sprintf(strings.NewReplacer("{{", "{", "}}", "}").Replace(form), "A1")
 		got, err := key.Template(fmt.Sprintf(form, "{json:no}")).Extract(message(`{"no":"A1"}`))
@@ -133,6 +136,7 @@ func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %q", form, got, err, want)
 		}
 	}
+	parsed(t, "{topic}:{{orders}}:{json:no}")
 }
 
 func TestOtherPathSyntaxIsRejectedWithOurs(t *testing.T) {
@@ -143,7 +147,7 @@ func TestOtherPathSyntaxIsRejectedWithOurs(t *testing.T) {
 		"list[1].id": "list.1.id", "$.list[1][2]": "list.1.2", ".list.[1].id": "list.1.id", "$[1].id": "1.id",
 		"[1].id": "1.id", ".[1]": "1", "['no']": "no", `["no"]`: "no", "$['order']['no']": "order.no",
 		`order["a.b"]`: `order.a\.b`, "list[*].id": "list.#.id", ".list[].id": "list.#.id", ".": "@this",
-		"list[*]": "list", "$.list[]": "list", "list[-1].id": "list.@reverse.0.id",
+		"list[*]": generic, "$.list[]": generic, "m[*][*]": generic, "$[*]": generic, "list[-1].id": "list.@reverse.0.id",
 		"$.订单[0]": "订单.0", ".订单": "订单", "$['$'].id": `\$.id`,
 		"[$.a,$.b].0": "[a,b].0", "[a[1],b].0": "[a.1,b].0", "[a,b][0]": "[a,b].0",
 		"$.list[?(@.sku == 'tea')].id": `list.#(sku=="tea").id`,
@@ -166,7 +170,8 @@ func TestPathsThatResembleOtherSyntaxKeepTheirKey(t *testing.T) {
 	for path, body := range map[string]string{
 		"$": `{"$":7}`, "$id": `{"$id":7}`, "_id.$oid": `{"_id":{"$oid":7}}`, "order.$.id": `{"order":{"$":{"id":7}}}`,
 		`\$.id`: `{"$":{"id":7}}`, `a\[0]`: `{"a[0]":7}`, `a\[0\]`: `{"a[0]":7}`, `\/a`: `{"/a":7}`, `\.a`: `{".a":7}`,
-		`a\【0】`: `{"a【0】":7}`, "【订单】号": `{"【订单】号":7}`,
+		`l.#(t=="【1】。5").n`: `{"l":[{"t":"【1】。5","n":7}]}`,
+		`a\【0】`:             `{"a【0】":7}`, "【订单】号": `{"【订单】号":7}`,
 		"@this..a": `{"":{"a":7}}`, "a/b": `{"a/b":7}`, "data[id]": `{"data[id]":7}`, "..0.a": `{"a":7}`,
 		"[a,b].0": `{"b":7}`, "[$id,$].0": `{"$":7}`, "[1,0].0": `[7]`, "l.[0].0": `{"l":[7]}`, "[*].0": `{"a":7}`,
 		`[o.id,o.no].#(!="")`: `{"o":{"id":"","no":7}}`, `[a,b].#(!="")#|#(!=0)`: `{"a":0,"b":7}`,

@@ -23,14 +23,15 @@ var (
 	afterList    = regexp.MustCompile(`^(?:[.|][\d#@!\[{]|[,\]}])`) // what can follow a multipath
 	simpleFilter = regexp.MustCompile(`^\?\(?@\.([\w.]+) *([=!<>]=|[<>]) *('[^'"]*'|"[^'"]*"|[\w.]+)\)?$`)
 	noEquivalent = regexp.MustCompile(`\.\.|[ |()"?*]`) // recursive descent, operators and functions
+	quotedText   = regexp.MustCompile(quoted)
 	// fullWidth matches an index, a dot, a root or quotes from a Chinese input method.
-	fullWidth = regexp.MustCompile(`[^\\]([【［])\d+[】］]|\w([。．])\w|^(＄)[.。．]|^(“).*”$`)
+	fullWidth = regexp.MustCompile(`[^\\]([【［])\d+[】］]|[\pL\pN]([。．])[\pL\pN]|^(＄)[.。．]|^(“).*”$`)
 )
 
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // the path in gjson syntax, after prefix.
 func checkPath(prefix, path string) error {
-	if match := fullWidth.FindStringSubmatch(path); match != nil {
+	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {
 		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+
 			"character, put a backslash before it", strings.Join(match[1:], ""), prefix)
 	}
@@ -79,13 +80,10 @@ func withoutSubscripts(path string) string {
 			continue // This is a multipath, such as [0,1].0.
 		}
 		step := stepFor(inside)
-		if step == "" {
+		if step == "" || (step == "#" && end == len(path)) { // At the end, # would count the elements.
 			return ""
 		}
-		own.WriteString(path[done:start])
-		if step != "#" || end < len(path) { // At the end, # would count the elements.
-			own.WriteString("." + step)
-		}
+		own.WriteString(path[done:start] + "." + step)
 		done = end
 	}
 	return own.String() + path[done:]
