@@ -22,8 +22,6 @@ var (
 	bareField = regexp.MustCompile(`(?i)(?:^|[^a-z\d])((?:json|property)[:：] *[^\s/:;|+={}()<>]*[\pL\pN_]|message_id$)`)
 	// otherSyntax matches a field in the syntax of Mustache, Go templates or JSONPath, such as {{order.no}}.
 	otherSyntax = regexp.MustCompile(`[{｛] *\.?([-\pL\pN_.\[\]]+) *[}｝]|\$\.([\pL\pN_.]+)`)
-	// hashTag matches a word in literal braces, which can be meant as a part of the key's prefix.
-	hashTag = regexp.MustCompile(`\{[\w-]+\}`)
 )
 
 // Parse converts a key expression from a configuration file into an [Extractor]:
@@ -187,11 +185,8 @@ func (t *compiled) lostField(text string, isPrefix bool) string {
 			return name
 		}
 	}
-	if len(matches) > 0 {
+	if len(matches) > 0 || isPrefix { // A prefix can have a word in literal braces, like a Redis hash tag.
 		return ""
-	}
-	if isPrefix {
-		text = hashTag.ReplaceAllString(text, "")
 	}
 	if match := otherSyntax.FindStringSubmatch(text); match != nil {
 		return "json:" + match[1] + match[2]

@@ -103,14 +103,14 @@ func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
 			"{json:a-json:b}", "{json:a|json:b}", "{json:a，json:b}",
 		},
 		"write {json:order.no},": {
-			"{json:shop}/{{order.no}}", "{json:shop}/{{ .order.no }}", "{json:shop}/$.order.no", "{{order.no}}/{json:shop}",
+			"{json:shop}/{{order.no}}", "{json:shop}/{{ .order.no }}", "{json:shop}/$.order.no",
 		},
-		"write {json:订单号},":        {"{json:shop}/{{订单号}}", "{json:shop}/｛订单号｝", "{{订单号}}/{json:shop}"},
+		"write {json:订单号},":        {"{json:shop}/{{订单号}}", "{json:shop}/｛订单号｝"},
 		"write {json:v1.no},":      {"{json:shop}/json:v1.no"},
 		"write {property:tenant},": {"orders/property:tenant/{json:no}"},
 		"write {json:no_},":        {"{json:shop}/json:no_"},
 		"is read as part of a field's name": {
-			"{json:items【0】.id}", "{json:items［0］.id}", "{json:＄.order.no}", "{json:order。no}", "{json:订单。编号}",
+			"{json:items【0】.id}", "{json:items［0］.id}", "{json:＄.order.no}", "{json:order。no}", "{json:订单。编号}", "{json:a。_id}",
 			"{json:“order.no”}",
 		},
 	} {
@@ -128,7 +128,7 @@ func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{
 		"v2:%s", "urn:body:%s", "urn:json:%s", "geojson:v1/%s", "keys:%s",
-		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "app.v2/{{orders}}:%s", "{{orders}}:%s", "{{%s}}",
+		"%s/keys", "%s.json", "$%s", "json:no=%s", "订单：%s", "app.v2/{{orders}}:%s", "{{订单}}:%s", "{{orders}}:%s", "{{%s}}",
 	} {
 		want := fmt.Sprintf(strings.NewReplacer("{{", "{", "}}", "}").Replace(form), "A1")
 		got, err := key.Template(fmt.Sprintf(form, "{json:no}")).Extract(message(`{"no":"A1"}`))

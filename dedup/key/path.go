@@ -25,7 +25,7 @@ var (
 	noEquivalent = regexp.MustCompile(`\.\.|[ |()"?*]`) // recursive descent, operators and functions
 	quotedText   = regexp.MustCompile(quoted)
 	// fullWidth matches an index, a dot, a root or quotes from a Chinese input method.
-	fullWidth = regexp.MustCompile(`[^\\]([【［])\d+[】］]|[\pL\pN]([。．])[\pL\pN]|^(＄)[.。．]|^(“).*”$`)
+	fullWidth = regexp.MustCompile(`[^\\]([【［])\d+[】］]|[\pL\pN_]([。．])[\pL\pN_]|^(＄)[.。．]|^(“).*”$`)
 )
 
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
