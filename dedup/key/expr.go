@@ -185,8 +185,11 @@ func (t *compiled) lostField(text string, isPrefix bool) string {
 			return name
 		}
 	}
-	if len(matches) > 0 || isPrefix { // A prefix can have a word in literal braces, like a Redis hash tag.
+	if len(matches) > 0 {
 		return ""
+	}
+	if isPrefix { // A prefix can have a word in literal braces, like a Redis hash tag.
+		text = strings.ReplaceAll(text, "{", " ")
 	}
 	if match := otherSyntax.FindStringSubmatch(text); match != nil {
 		return "json:" + match[1] + match[2]

@@ -104,6 +104,7 @@ func TestAFieldThatBecameConstantTextIsRejected(t *testing.T) {
 		},
 		"write {json:order.no},": {
 			"{json:shop}/{{order.no}}", "{json:shop}/{{ .order.no }}", "{json:shop}/$.order.no",
+			"$.order.no/{json:shop}", "{topic}/｛order.no｝/{json:shop}",
 		},
 		"write {json:订单号},":        {"{json:shop}/{{订单号}}", "{json:shop}/｛订单号｝"},
 		"write {json:v1.no},":      {"{json:shop}/json:v1.no"},

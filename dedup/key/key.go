@@ -97,7 +97,8 @@ func valueAt(m *Message, path string, fields []field) (string, error) {
 	return scalar(r)
 }
 
-// replacement is what gjson decodes all lone surrogates to, which would merge different values.
+// replacement is Unicode's replacement character. gjson decodes every lone surrogate to it, so different values could
+// look equal.
 const replacement = "\uFFFD"
 
 func scalar(r gjson.Result) (string, error) {

@@ -89,7 +89,7 @@ func startBroker(t testing.TB, nameServer, settings string, environment ...strin
 	return startJavaServer(t, "broker.BrokerStartup", "services/broker.conf", settings, environment)
 }
 
-// startJavaServer runs a server of RocketMQ with the settings of a file in the folder scripts, followed by more.
+// startJavaServer starts a name server or a broker. Its settings are a file under scripts, with more appended.
 func startJavaServer(t testing.TB, class, file, more string, environment []string) *process {
 	t.Helper()
 	settings, err := os.ReadFile(script(t, file))
