@@ -4,17 +4,17 @@ import (
 	"context"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 func TestDisconnectingVisitorDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	var c actionCache
-	deadLetters := []admin.Entry{{Message: &admin.MessageRef{Name: "m"}}}
+	deadLetters := []ops.Entry{{Message: &ops.MessageRef{Name: "m"}}}
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
-	c.get(ctx, deadLetters, func() []admin.Action { return nil })
-	if got := c.get(t.Context(), deadLetters, func() []admin.Action { return []admin.Action{admin.Replay} }); len(got) != 1 {
+	c.get(ctx, deadLetters, func() []ops.Action { return nil })
+	if got := c.get(t.Context(), deadLetters, func() []ops.Action { return []ops.Action{ops.Replay} }); len(got) != 1 {
 		t.Errorf("got %v, want a replay", got)
 	}
 }

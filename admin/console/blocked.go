@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 var errNotBlocked = errors.New("nothing was changed because this message is no longer listed as blocking its queue")
@@ -13,9 +13,9 @@ var errNotBlocked = errors.New("nothing was changed because this message is no l
 // unblocking is what the confirmation page and the result page show when a visitor frees a blocked queue. An ordered
 // queue is blocked while its first message cannot finish. Freeing it moves that message to the dead-letter queue.
 type unblocking struct {
-	Queue     admin.BlockedQueue
-	WithSteps bool         // the message may have saved steps
-	Outcome   admin.Status // the status of the message's key; "" until the message has left the queue
+	Queue     ops.BlockedQueue
+	WithSteps bool       // the message may have saved steps
+	Outcome   ops.Status // the status of the message's key; "" until the message has left the queue
 }
 
 // chooseQueue finds the blocked queue that the visitor's form specifies, and stores it in v.Unblocking. The form also
@@ -30,7 +30,7 @@ func (c *console) chooseQueue(ctx context.Context, v *view) error {
 		return err
 	}
 	all := blocked.All()
-	i := slices.IndexFunc(all, func(q admin.BlockedQueue) bool {
+	i := slices.IndexFunc(all, func(q ops.BlockedQueue) bool {
 		sameQueue := q.Application == v.Form.Get("application") && q.Queue == v.Form.Get("queue")
 		return sameQueue && q.MessageID == v.Form.Get("id") && q.Key == v.Form.Get("key")
 	})
@@ -49,7 +49,7 @@ func (c *console) unblock(ctx context.Context, v *view) error {
 		return err
 	}
 	// Unblock ignores the action. One is set only because Validate, which checks the name and the reason, requires it.
-	wanted := admin.Change{Action: admin.Release, Who: v.Who, Reason: v.Form.Get("reason")}
+	wanted := ops.Change{Action: ops.Release, Who: v.Who, Reason: v.Form.Get("reason")}
 	if err := wanted.Validate(); err != nil {
 		return err
 	}

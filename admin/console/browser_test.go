@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -130,8 +131,8 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 			if err := status.SaveDeadLetters(t.Context(), s, status.Failure{Key: order("A1"), Number: 1, Steps: true}); err != nil {
 				t.Fatal(err)
 			}
-			a, _ := admin.New(s, admin.Options{Application: "billing", Broker: broker})
-			s.handler = console.New(a, console.Options{Authorize: func(*http.Request) string { return "ann" }})
+			a, _ := ops.New(s, ops.Options{Application: "billing", Broker: broker})
+			s.handler = console.New((*admin.Admin)(a), console.Options{Authorize: func(*http.Request) string { return "ann" }})
 			b, address := browse(t, s)
 			shows := showsIn(t, b)
 			apply := func(rows, action, force, result string) {
@@ -198,8 +199,8 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	s.addSteps(t, long, strings.Repeat("W", 199), strings.Repeat("W", 3000))
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
-	a, _ := admin.New(s, admin.Options{Application: "billing", Broker: &echoBroker{}, Topics: []string{long.Topic}})
-	s.handler = console.New(a, console.Options{
+	a, _ := ops.New(s, ops.Options{Application: "billing", Broker: &echoBroker{}, Topics: []string{long.Topic}})
+	s.handler = console.New((*admin.Admin)(a), console.Options{
 		ShowBodies: true, Authorize: func(*http.Request) string { return long.Topic },
 	})
 	b, address := browse(t, s)

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 func (c *console) configuration(ctx context.Context, v *view) (err error) {
@@ -22,19 +22,19 @@ type setting struct {
 }
 
 // VersionsOf returns all versions of the settings of the group that a version belongs to.
-func (v *view) VersionsOf(version admin.SettingsVersion) []admin.SettingsVersion {
-	return slices.DeleteFunc(slices.Clone(v.Settings.Versions), func(other admin.SettingsVersion) bool {
+func (v *view) VersionsOf(version ops.SettingsVersion) []ops.SettingsVersion {
+	return slices.DeleteFunc(slices.Clone(v.Settings.Versions), func(other ops.SettingsVersion) bool {
 		return other.Group != version.Group || other.Namespace != version.Namespace
 	})
 }
 
 // SettingsOf returns the settings of a topic, sorted by name. For the topic "" it returns those of the whole consumer.
-func (v *view) SettingsOf(version admin.SettingsVersion, topic string) (lines []setting) {
+func (v *view) SettingsOf(version ops.SettingsVersion, topic string) (lines []setting) {
 	values := valuesOf(version, topic)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		line := setting{Name: name, Value: values[name]}
 		line.IsFunction = line.Value == status.Function && (name == "key" || name == "fingerprint")
-		line.Differs = slices.ContainsFunc(v.VersionsOf(version), func(other admin.SettingsVersion) bool {
+		line.Differs = slices.ContainsFunc(v.VersionsOf(version), func(other ops.SettingsVersion) bool {
 			return valuesOf(other, topic)[name] != line.Value
 		})
 		lines = append(lines, line)
@@ -42,7 +42,7 @@ func (v *view) SettingsOf(version admin.SettingsVersion, topic string) (lines []
 	return lines
 }
 
-func valuesOf(version admin.SettingsVersion, topic string) map[string]string {
+func valuesOf(version ops.SettingsVersion, topic string) map[string]string {
 	if topic == "" {
 		return version.Values
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -39,14 +40,14 @@ type Options struct {
 var files embed.FS
 
 type console struct {
-	admin    *admin.Admin
+	admin    *ops.Admin
 	options  Options
 	pages    map[language]*template.Template
-	stats    *cache[admin.Stats]
-	survey   *cache[admin.Survey]
-	letters  *cache[admin.DeadLetters]
-	blocked  *cache[admin.Blocked]
-	lag      *cache[[]admin.Lag]
+	stats    *cache[ops.Stats]
+	survey   *cache[ops.Survey]
+	letters  *cache[ops.DeadLetters]
+	blocked  *cache[ops.Blocked]
+	lag      *cache[[]ops.Lag]
 	silent   *cache[[]string]
 	readOnly *cache[error]
 	lists    listCaches
@@ -65,21 +66,23 @@ const (
 
 // New returns a handler that serves the web UI for a. Mount it with http.StripPrefix at a path that ends in a slash.
 // The handler is safe for concurrent use, and queries the store only while someone is viewing a page.
-func New(a *admin.Admin, o Options) http.Handler {
+func New(a *admin.Admin, o Options) http.Handler { return newConsole((*ops.Admin)(a), o) }
+
+func newConsole(a *ops.Admin, o Options) http.Handler {
 	c := &console{
 		admin: a, options: o, pages: map[language]*template.Template{}, slots: make(chan struct{}, 4),
 		searches: make(chan struct{}, 2),
-		stats:    newCache(func(ctx context.Context) (admin.Stats, error) { return a.Stats(ctx, localtime.Today()) }),
-		survey:   newCache(func(ctx context.Context) (admin.Survey, error) { return a.Survey(ctx, "", 0) }),
-		lag:      newCache(func(ctx context.Context) ([]admin.Lag, error) { return a.Lag(ctx, settings.StalledAfter) }),
+		stats:    newCache(func(ctx context.Context) (ops.Stats, error) { return a.Stats(ctx, localtime.Today()) }),
+		survey:   newCache(func(ctx context.Context) (ops.Survey, error) { return a.Survey(ctx, "", 0) }),
+		lag:      newCache(func(ctx context.Context) ([]ops.Lag, error) { return a.Lag(ctx, settings.StalledAfter) }),
 		silent:   newCache(func(ctx context.Context) ([]string, error) { return a.Silent(ctx, settings.StalledAfter) }),
 		readOnly: newCache(a.ReadOnly),
-		blocked: newCache(func(ctx context.Context) (admin.Blocked, error) {
+		blocked: newCache(func(ctx context.Context) (ops.Blocked, error) {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
 		}),
 	}
-	c.letters = newCache(func(ctx context.Context) (admin.DeadLetters, error) {
-		return a.DeadLetters(ctx, admin.Selection{})
+	c.letters = newCache(func(ctx context.Context) (ops.DeadLetters, error) {
+		return a.DeadLetters(ctx, ops.Selection{})
 	})
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
@@ -142,10 +145,10 @@ func lowerNames(form url.Values) {
 type view struct {
 	request  *http.Request
 	response http.ResponseWriter
-	admin    *admin.Admin
+	admin    *ops.Admin
 
 	deadLetterActions *actionCache
-	checker           *admin.Checker // nil until it is needed
+	checker           *ops.Checker // nil until it is needed
 
 	Page        string // the name of the template
 	TopSent     bool   // keepAlive has sent the template "top" already
@@ -156,21 +159,21 @@ type view struct {
 	Form        url.Values
 	Err         error
 
-	Stats       admin.Stats
-	Survey      admin.Survey
-	DeadLetters admin.DeadLetters
-	Lag         []admin.Lag
+	Stats       ops.Stats
+	Survey      ops.Survey
+	DeadLetters ops.DeadLetters
+	Lag         []ops.Lag
 	Silent      []string
-	Blocked     admin.Blocked
-	Entries     []admin.Entry
+	Blocked     ops.Blocked
+	Entries     []ops.Entry
 	Pager       pager // which part of a list Entries is
 	List        list
 	Tabs        []tab
 	Change      change
 
 	Messages   messages
-	Coverage   admin.Coverage
-	Settings   admin.Settings
+	Coverage   ops.Coverage
+	Settings   ops.Settings
 	Unblocking unblocking
 }
 
@@ -203,7 +206,7 @@ func (v *view) rejection() error {
 func (v *view) MayChange() bool { return v.rejection() == nil }
 
 // Actions returns the actions that the visitor may apply to a key in this status.
-func (v *view) Actions(s admin.Status) []admin.Action {
+func (v *view) Actions(s ops.Status) []ops.Action {
 	if !v.MayChange() {
 		return nil
 	}
@@ -211,7 +214,7 @@ func (v *view) Actions(s admin.Status) []admin.Action {
 }
 
 // BulkActions returns the subset of Actions that may be applied to several keys at once.
-func (v *view) BulkActions(s admin.Status) []admin.Action {
+func (v *view) BulkActions(s ops.Status) []ops.Action {
 	return slices.DeleteFunc(v.Actions(s), takesOneKey)
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -32,9 +33,9 @@ import (
 
 func Example() {
 	records, _ := memstore.New(memstore.Options{})
-	a, _ := admin.New(records, admin.Options{Application: "billing"})
+	a, _ := ops.New(records, ops.Options{Application: "billing"})
 	mux := http.NewServeMux()
-	mux.Handle("/dedup/", http.StripPrefix("/dedup", console.New(a, console.Options{})))
+	mux.Handle("/dedup/", http.StripPrefix("/dedup", console.New((*admin.Admin)(a), console.Options{})))
 
 	page := httptest.NewRecorder()
 	mux.ServeHTTP(page, httptest.NewRequest("GET", "/dedup/find?q=billing:orders::A42", nil))
@@ -69,7 +70,7 @@ func newSite(t testing.TB, who string) *site {
 	}
 	w.SetSettings(saved, time.Hour)
 	gauges := map[string]float64{"filter_bytes": 4096, "filter_fill_ratio": 0.85, "queue_blocked_seconds": 77}
-	a, err := admin.New(s, admin.Options{Application: "billing", ChangeLog: slog.New(slog.DiscardHandler)})
+	a, err := ops.New(s, ops.Options{Application: "billing", ChangeLog: slog.New(slog.DiscardHandler)})
 	if err = errors.Join(err, errClaim, contract.Single(s).DeadLetter(ctx, dead, owner, time.Hour), w.SendReport(ctx, status.ProcessState{Gauges: gauges})); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +87,7 @@ func newSite(t testing.TB, who string) *site {
 	if who != "" {
 		o.Authorize = func(*http.Request) string { return who }
 	}
-	s.handler = console.New(a, o)
+	s.handler = console.New((*admin.Admin)(a), o)
 	return s
 }
 
@@ -205,7 +206,7 @@ func TestStepsAreListedAndTheirResultsShownOnlyOnRequest(t *testing.T) {
 	s := newSite(t, "")
 	s.add(t, store.StatusRunning, order("A1"))
 	s.addSteps(t, order("A1"), hostile, "secret"+hostile)
-	a, _ := admin.New(s, admin.Options{})
+	a, _ := ops.New(s, ops.Options{})
 	for _, c := range []struct {
 		path, form, want string
 		allowed, shown   bool
@@ -216,7 +217,7 @@ func TestStepsAreListedAndTheirResultsShownOnlyOnRequest(t *testing.T) {
 		{"/change", "lang=en&results=1&action=forget", "Finished steps run again", true, false},
 		{"/change", "lang=zh&action=release", "步骤会保留", true, false},
 	} {
-		s.handler = console.New(a, console.Options{ShowBodies: c.allowed, Authorize: func(*http.Request) string { return "ann" }})
+		s.handler = console.New((*admin.Admin)(a), console.Options{ShowBodies: c.allowed, Authorize: func(*http.Request) string { return "ann" }})
 		_, body := s.ask(t.Context(), "GET", c.path, c.form+"&q=billing:orders::A1&key=billing:orders::A1")
 		if !strings.Contains(body, c.want) || strings.Contains(body, "secret") != c.shown ||
 			strings.Count(body, "<li>") != 3 || strings.Contains(body, "<evil") {
@@ -241,8 +242,8 @@ func (b silentBroker) LookUp(ctx context.Context, _ string, _ []string, found fu
 func TestTheRecordIsSentBeforeTheBrokerResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		looked := make(chan struct{})
-		a, _ := admin.New(newSite(t, ""), admin.Options{Broker: &silentBroker{looked: looked}})
-		page := console.New(a, console.Options{ShowBodies: true})
+		a, _ := ops.New(newSite(t, ""), ops.Options{Broker: &silentBroker{looked: looked}})
+		page := console.New((*admin.Admin)(a), console.Options{ShowBodies: true})
 		w := httptest.NewRecorder()
 		done := make(chan struct{})
 		go func() {
@@ -269,8 +270,8 @@ func TestASilentBrokerBlocksNoOtherPage(t *testing.T) {
 		looked := make(chan struct{})
 		close(looked)
 		s.scan = func(context.Context, store.Query) (store.Page, error) { return store.Page{}, errors.ErrUnsupported }
-		a, _ := admin.New(s, admin.Options{Broker: &silentBroker{looked: looked}})
-		s.handler = console.New(a, console.Options{})
+		a, _ := ops.New(s, ops.Options{Broker: &silentBroker{looked: looked}})
+		s.handler = console.New((*admin.Admin)(a), console.Options{})
 		var visitors sync.WaitGroup
 		defer visitors.Wait()
 		for range 4 {
@@ -461,7 +462,7 @@ func TestAKeyCountsAsChangedEvenIfItsQueueMayStillWait(t *testing.T) {
 		_, seen, _ := strings.Cut(body, `name="seen" value="`)
 		seen, _, _ = strings.Cut(seen, `"`)
 		_, body = s.ask(t.Context(), "POST", "/change", form+"&seen="+seen)
-		if !strings.Contains(body, "1 of 1 changed") || !strings.Contains(body, admin.ErrStillBlocked.Error()) {
+		if !strings.Contains(body, "1 of 1 changed") || !strings.Contains(body, ops.ErrStillBlocked.Error()) {
 			t.Errorf("got %s, want the change and a warning about the queue", body)
 		}
 	})

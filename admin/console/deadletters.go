@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -14,7 +14,7 @@ import (
 func (c *console) fillDeadLetters(ctx context.Context, v *view) (err error) {
 	v.DeadLetters, err = c.letters.get(ctx)
 	if wanted := untranslatedClass(v.Form.Get("error")); wanted != "" {
-		other := func(e admin.Entry) bool { return !e.HasError(wanted) }
+		other := func(e ops.Entry) bool { return !e.HasError(wanted) }
 		v.DeadLetters.Open = slices.DeleteFunc(slices.Clone(v.DeadLetters.Open), other)
 	}
 	v.showPage(v.DeadLetters.Open)
@@ -32,15 +32,15 @@ func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 }
 
 // chosenDeadLetters returns the open dead letters that a form selects: by their names, by their error, or all.
-func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []admin.Entry, err error) {
+func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []ops.Entry, err error) {
 	names := v.Form["message"]
 	if len(names) > maxShown {
 		return nil, fmt.Errorf("%w: %d messages are selected, but the limit is %d", store.ErrInvalid, len(names), maxShown)
 	}
-	v.DeadLetters, err = c.admin.DeadLetters(ctx, admin.Selection{Error: untranslatedClass(v.Form.Get("error"))})
-	dismisses := admin.Action(v.Form.Get("action")) == admin.Dismiss
-	chosen := slices.DeleteFunc(v.DeadLetters.All(), func(e admin.Entry) bool {
-		partOfAll := slices.Contains(names, "all") && (e.Status == admin.Dead || !dismisses)
+	v.DeadLetters, err = c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(v.Form.Get("error"))})
+	dismisses := ops.Action(v.Form.Get("action")) == ops.Dismiss
+	chosen := slices.DeleteFunc(v.DeadLetters.All(), func(e ops.Entry) bool {
+		partOfAll := slices.Contains(names, "all") && (e.Status == ops.Dead || !dismisses)
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
 	if err == nil && len(chosen) == 0 {
@@ -53,6 +53,6 @@ func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []admin.Ent
 func (v *view) FilterHasValue() bool { return masking.HasValue(v.Form.Get("error")) }
 
 // CanReplay reports whether a replay of a dead letter can work. A conflict would only happen again.
-func (v *view) CanReplay(letter admin.Entry) bool {
+func (v *view) CanReplay(letter ops.Entry) bool {
 	return v.HasBroker() && letter.Key.ID != "" && letter.Error != "conflict"
 }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,17 +27,17 @@ func (c *console) find(ctx context.Context, v *view) (err error) {
 	return err
 }
 
-func (c *console) one(ctx context.Context, name string) ([]admin.Entry, error) {
+func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
 	k, err := store.ParseKey(name)
 	if err != nil {
 		return nil, err
 	}
 	e, err := c.admin.Get(ctx, k)
-	return []admin.Entry{e}, err
+	return []ops.Entry{e}, err
 }
 
 // several returns the entries of the named keys, without duplicates.
-func (c *console) several(ctx context.Context, names []string) (entries []admin.Entry, _ error) {
+func (c *console) several(ctx context.Context, names []string) (entries []ops.Entry, _ error) {
 	if len(names) == 0 || len(names) > maxShown {
 		return nil, fmt.Errorf("%w: %d keys are selected; select between 1 and %d", store.ErrInvalid, len(names), maxShown)
 	}
@@ -46,7 +46,7 @@ func (c *console) several(ctx context.Context, names []string) (entries []admin.
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Key == found[0].Key }) {
+		if !slices.ContainsFunc(entries, func(e ops.Entry) bool { return e.Key == found[0].Key }) {
 			entries = append(entries, found[0])
 		}
 	}
@@ -61,28 +61,28 @@ var (
 
 // change is the data of the pages that confirm an action on keys, such as a replay, and show its result.
 type change struct {
-	Action         admin.Action
+	Action         ops.Action
 	Count, Changed int
-	Skipped        int            // how many of Changed were not replayed, because they were already done
-	Warnings       []string       // each once
-	WithSteps      bool           // some of the keys may have saved steps
-	LookAlike      string         // see masking.Warning
-	Rejected       int            // how many of Count are in a status that does not allow the action
-	Seen           string         // a digest of the records that the visitor confirms
-	Failed         []admin.Result // at most maxShown
-	MoreFailed     int            // how many failures are not in Failed
+	Skipped        int          // how many of Changed were not replayed, because they were already done
+	Warnings       []string     // each once
+	WithSteps      bool         // some of the keys may have saved steps
+	LookAlike      string       // see masking.Warning
+	Rejected       int          // how many of Count are in a status that does not allow the action
+	Seen           string       // a digest of the records that the visitor confirms
+	Failed         []ops.Result // at most maxShown
+	MoreFailed     int          // how many failures are not in Failed
 }
 
 // takesOneKey reports whether an action is rejected for several keys at once, because it can make work happen twice.
-func takesOneKey(a admin.Action) bool { return a == admin.Forget || a == admin.Release }
+func takesOneKey(a ops.Action) bool { return a == ops.Forget || a == ops.Release }
 
 // choose returns the entries that a form selects: dead letters, all dead keys with one error, or the named keys.
-func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, err error) {
+func (c *console) choose(ctx context.Context, v *view) (entries []ops.Entry, err error) {
 	if err := v.rejection(); err != nil {
 		return nil, err
 	}
-	action := admin.Action(v.Form.Get("action"))
-	if err := (admin.Change{Action: action, DryRun: true}).Validate(); err != nil {
+	action := ops.Action(v.Form.Get("action"))
+	if err := (ops.Change{Action: action, DryRun: true}).Validate(); err != nil {
 		return nil, err
 	}
 	lastError := v.Form.Get("error")
@@ -93,7 +93,7 @@ func (c *console) choose(ctx context.Context, v *view) (entries []admin.Entry, e
 	case v.Form.Has("message"):
 		entries, err = c.chosenDeadLetters(ctx, v)
 	case lastError != "":
-		entries, _, err = c.admin.Select(ctx, admin.Selection{Status: admin.Dead, Error: lastError})
+		entries, _, err = c.admin.Select(ctx, ops.Selection{Status: ops.Dead, Error: lastError})
 	default:
 		entries, err = c.several(ctx, v.Form["key"])
 	}
@@ -122,13 +122,13 @@ func (c *console) confirm(ctx context.Context, v *view) error {
 }
 
 // Allows reports whether the action of the change applies to a key in this status.
-func (v *view) Allows(s admin.Status) bool { return slices.Contains(v.Actions(s), v.Change.Action) }
+func (v *view) Allows(s ops.Status) bool { return slices.Contains(v.Actions(s), v.Change.Action) }
 
 // OffersForce reports whether Force can make a difference to the change.
 func (v *view) OffersForce() bool {
-	absent := func(e admin.Entry) bool { return e.Status == admin.Absent }
+	absent := func(e ops.Entry) bool { return e.Status == ops.Absent }
 	a := v.Change.Action
-	return a == admin.Replay || a == admin.Forget || (a == admin.MarkDone && slices.ContainsFunc(v.Entries, absent))
+	return a == ops.Replay || a == ops.Forget || (a == ops.MarkDone && slices.ContainsFunc(v.Entries, absent))
 }
 
 // change applies an action, such as a replay, that the visitor has confirmed. It fails if the records have changed
@@ -141,7 +141,7 @@ func (c *console) change(ctx context.Context, v *view) error {
 	if v.request.PostFormValue("seen") != v.Change.Seen {
 		return errStale
 	}
-	wanted := admin.Change{
+	wanted := ops.Change{
 		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"),
 		Force: v.Form.Get("force") == "1", NeverRan: v.Form.Get("force") == "never-ran",
 	}
@@ -151,8 +151,8 @@ func (c *console) change(ctx context.Context, v *view) error {
 	defer c.expireCaches()
 	stop := c.keepAlive(v)
 	defer stop()
-	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r admin.Result) {
-		if r.Err == nil || errors.Is(r.Err, admin.ErrStillBlocked) { // The key has changed even if its queue still waits.
+	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r ops.Result) {
+		if r.Err == nil || errors.Is(r.Err, ops.ErrStillBlocked) { // The key has changed even if its queue still waits.
 			v.Change.Changed++
 		}
 		if r.Skipped {

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
@@ -26,8 +27,8 @@ func TestABrowserShowsTheLag(t *testing.T) {
 	s := newSite(t, "")
 	broker := new(brokerWithoutConsumers)
 	broker.Messages = slices.Repeat([]inspect.Message{{Key: order("A1"), Stored: time.Now().Add(-7 * time.Hour)}}, 40)
-	a, _ := admin.New(s, admin.Options{Broker: broker, Topics: []string{"orders"}})
-	s.handler = console.New(a, console.Options{})
+	a, _ := ops.New(s, ops.Options{Broker: broker, Topics: []string{"orders"}})
+	s.handler = console.New((*admin.Admin)(a), console.Options{})
 	b, address := browse(t, s)
 	shows := showsIn(t, b)
 	for language, want := range map[string]string{"en": "No consumer", "zh": "没有消费者"} {

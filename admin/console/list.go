@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // Limits of a list of keys.
@@ -19,17 +19,17 @@ const (
 )
 
 // byUrgency is the default sort order of the statuses. Those that need an operator's attention come first.
-var byUrgency = []admin.Status{admin.Dead, admin.Corrupt, admin.Retrying, admin.Running, admin.Done}
+var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, ops.Done}
 
 // listQuery specifies which keys a list contains, and in which order.
 type listQuery struct {
-	admin.Selection
+	ops.Selection
 	sort  string // "oldest" or "newest"; anything else sorts by urgency
 	start int    // the first row of the page
 }
 
 // compare orders two rows. The default order does not use the age, so that rows keep their positions between updates.
-func (q listQuery) compare(a, b admin.Entry) int {
+func (q listQuery) compare(a, b ops.Entry) int {
 	first := slices.Index(byUrgency, a.Status) - slices.Index(byUrgency, b.Status)
 	switch q.sort {
 	case "oldest":
@@ -43,8 +43,8 @@ func (q listQuery) compare(a, b admin.Entry) int {
 
 // since returns the time by which e is sorted: e.Since or, for a running key whose start time is unknown, the time when
 // its lease was last renewed.
-func since(e admin.Entry) time.Time {
-	if e.Since.IsZero() && e.Status == admin.Running {
+func since(e ops.Entry) time.Time {
+	if e.Since.IsZero() && e.Status == ops.Running {
 		return e.LeaseEnds.Add(-e.Record.Lease)
 	}
 	return e.Since
@@ -53,9 +53,9 @@ func since(e admin.Entry) time.Time {
 // list is the result of a listQuery. Visitors share it, so it must not be changed.
 type list struct {
 	ReadAt  time.Time
-	Entries []admin.Entry // one page
+	Entries []ops.Entry // one page
 	Pager   pager
-	Counts  map[admin.Status]int
+	Counts  map[ops.Status]int
 	Total   int
 	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
 
@@ -63,10 +63,10 @@ type list struct {
 }
 
 // readList counts the keys that match q and keeps those of its page.
-func readList(ctx context.Context, a *admin.Admin, q listQuery) (list, error) {
-	l := list{ReadAt: time.Now(), Counts: map[admin.Status]int{}}
+func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
+	l := list{ReadAt: time.Now(), Counts: map[ops.Status]int{}}
 	seen := map[string]bool{}
-	var first []admin.Entry
+	var first []ops.Entry
 	l.OmitsDone = a.OmitsDone(ctx, q.Selection)
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
@@ -130,8 +130,8 @@ func (c *console) listCache(q listQuery) *cache[list] {
 
 // tab is a link to the keys in one status, with their number.
 type tab struct {
-	Status  admin.Status // "" for all
-	Counted bool         // false until the list of all statuses has been read
+	Status  ops.Status // "" for all
+	Counted bool       // false until the list of all statuses has been read
 	Count   int
 	Partial bool // there may be more than Count
 	Current bool
@@ -141,9 +141,9 @@ func (c *console) keys(v *view) error { return c.fillList(v.request.Context(), v
 
 // listQuery returns the query that the form asks for.
 func (v *view) listQuery() listQuery {
-	status := admin.Status(v.Form.Get("status"))
+	status := ops.Status(v.Form.Get("status"))
 	class := untranslatedClass(v.Form.Get("error"))
-	selection := admin.Selection{Status: status, Topic: v.Form.Get("topic"), Error: class}
+	selection := ops.Selection{Status: status, Topic: v.Form.Get("topic"), Error: class}
 	return listQuery{Selection: selection, sort: v.Form.Get("sort"), start: v.start()}
 }
 
@@ -169,7 +169,7 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	v.Entries = v.List.Entries
 	v.Pager = v.List.Pager
 	v.Tabs = nil
-	for _, s := range append([]admin.Status{""}, byUrgency...) {
+	for _, s := range append([]ops.Status{""}, byUrgency...) {
 		t := tab{Status: s, Current: s == q.Status}
 		from := all
 		if t.Current {
@@ -189,7 +189,7 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 }
 
 // ListActions returns the actions that the visitor may apply to at least one of the listed keys.
-func (v *view) ListActions() (actions []admin.Action) {
+func (v *view) ListActions() (actions []ops.Action) {
 	for _, s := range byUrgency {
 		for _, action := range v.BulkActions(s) {
 			if v.List.Counts[s] > 0 && !slices.Contains(actions, action) {

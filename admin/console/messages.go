@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -23,8 +23,8 @@ type messages struct {
 	Err    error // why there may be more
 	Bodies bool  // visitors may ask for a body, and for the results of steps
 
-	Records []admin.Entry // of their keys, if the visitor entered a message ID
-	letters []admin.Entry // the dead letters among them that are retrying or dismissed
+	Records []ops.Entry // of their keys, if the visitor entered a message ID
+	letters []ops.Entry // the dead letters among them that are retrying or dismissed
 
 	MoreRecords bool // the search was incomplete, so the business key may have more records
 }
@@ -64,13 +64,13 @@ func (c *console) describeMessages(ctx context.Context, v *view) (err error) {
 	if !slices.ContainsFunc(v.Messages.Found, func(m inspect.Message) bool { return m.Dead }) {
 		return nil
 	}
-	letters, err := c.admin.DeadLetters(ctx, admin.Selection{Topic: k.Topic, ID: k.ID})
+	letters, err := c.admin.DeadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID})
 	v.Messages.letters = slices.Concat(letters.Retrying, letters.Dismissed)
 	return err
 }
 
 // DeadLetterOf returns the entry of a dead letter that is retrying or dismissed, or nil.
-func (all messages) DeadLetterOf(m inspect.Message) *admin.Entry {
+func (all messages) DeadLetterOf(m inspect.Message) *ops.Entry {
 	for _, e := range all.letters {
 		if e.Message.ID == m.ID && e.Key.Bounded() == m.Key.Bounded() {
 			return &e

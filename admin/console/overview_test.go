@@ -23,18 +23,19 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 // newEmptySite returns a page over an empty store, on which ann may make changes.
-func newEmptySite(o admin.Options) *site {
+func newEmptySite(o ops.Options) *site {
 	s := &site{}
 	s.Store, _ = memstore.New(memstore.Options{})
 	o.Application = "billing"
-	a, _ := admin.New(s, o)
-	s.handler = console.New(a, console.Options{Authorize: func(*http.Request) string { return "ann" }})
+	a, _ := ops.New(s, o)
+	s.handler = console.New((*admin.Admin)(a), console.Options{Authorize: func(*http.Request) string { return "ann" }})
 	return s
 }
 
@@ -132,7 +133,7 @@ func TestTheMessageOfABlockedQueueBecomesADeadLetter(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			s := newEmptySite(admin.Options{ChangeLog: slog.New(slog.NewTextHandler(&log, nil))})
+			s := newEmptySite(ops.Options{ChangeLog: slog.New(slog.NewTextHandler(&log, nil))})
 			s.addBlocked(t, blocking...)
 			go s.handleRequest(t.Context(), c.outcome)
 			code, page := s.ask(t.Context(), c.method, "/unblock", c.form, c.header...)
@@ -178,7 +179,7 @@ func TestTheOverviewExplainsDeadLettersAndOffersWhatCanWork(t *testing.T) {
 		{"conflict", "", true, "1 × 指纹冲突", "dismiss mark-done "},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var o admin.Options
+			var o ops.Options
 			broker := &fakebroker.Broker{}
 			if c.broker {
 				o.Broker = broker
@@ -199,7 +200,7 @@ func TestTheOverviewExplainsDeadLettersAndOffersWhatCanWork(t *testing.T) {
 }
 
 func TestALongListHasPagesAndAButtonSelectsOneError(t *testing.T) {
-	s := newEmptySite(admin.Options{})
+	s := newEmptySite(ops.Options{})
 	var deadLetters []status.Failure
 	for i := range 450 {
 		k := order(fmt.Sprint("A", i))
@@ -241,7 +242,7 @@ func TestALongListHasPagesAndAButtonSelectsOneError(t *testing.T) {
 }
 
 func TestThePagesExplainMaskedValues(t *testing.T) {
-	s := newEmptySite(admin.Options{})
+	s := newEmptySite(ops.Options{})
 	for i, text := range []string{"entry # exists", "entry # exists", "declined", "declined"} {
 		k := order(fmt.Sprint("A", i))
 		s.add(t, store.StatusDead, k)
@@ -269,7 +270,7 @@ func TestThePagesExplainMaskedValues(t *testing.T) {
 }
 
 func TestAKeyIsFoundByItsTranslatedClass(t *testing.T) {
-	s := newEmptySite(admin.Options{})
+	s := newEmptySite(ops.Options{})
 	s.add(t, store.StatusDead, order("A1"))
 	s.put(t, store.Metadata{Group: status.KeyGroup(order("A1")), Name: status.MetaError, Text: "error", Retention: time.Hour})
 	for _, path := range []string{"/keys", "/find"} {
@@ -281,7 +282,7 @@ func TestAKeyIsFoundByItsTranslatedClass(t *testing.T) {
 }
 
 func TestDeadLettersWithVariousTextsAreListedByClassButHaveNoButton(t *testing.T) {
-	s := newEmptySite(admin.Options{})
+	s := newEmptySite(ops.Options{})
 	for i, text := range strings.Fields("a b c d e f g") {
 		deadLetter := status.Failure{Key: order(fmt.Sprint("A", i)), Number: uint64(i + 1), Error: "error", ErrorText: text}
 		if err := status.SaveDeadLetters(t.Context(), s, deadLetter); err != nil {
@@ -306,7 +307,7 @@ func TestAReadOnlyAdminWarnsAndOffersNoChange(t *testing.T) {
 	button := regexp.MustCompile(`change\?|unblock\?|checkbox`)
 	for _, readOnly := range []error{nil, errors.New(why)} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newEmptySite(admin.Options{ReadOnly: readOnly, Broker: &fakebroker.Broker{}})
+			s := newEmptySite(ops.Options{ReadOnly: readOnly, Broker: &fakebroker.Broker{}})
 			s.add(t, store.StatusDone, order("A1"))
 			s.addBlocked(t, blocking...)
 			s.putJSON(t, `coverage "billing"`, "since", map[string]any{"application": "billing", "kind": "since", "time": time.Now().AddDate(0, -1, 0)})
@@ -336,7 +337,7 @@ func TestAReadOnlyAdminWarnsAndOffersNoChange(t *testing.T) {
 }
 
 func TestTheConfigurationIsWhatConsumersHaveSaved(t *testing.T) {
-	s := newEmptySite(admin.Options{})
+	s := newEmptySite(ops.Options{})
 	shows := func(want string) {
 		t.Helper()
 		_, page := s.ask(t.Context(), "GET", "/configuration", "")

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // pager says which rows of a list a page shows. They are counted from 0.
@@ -30,7 +30,7 @@ func (v *view) start() int {
 }
 
 // showPage gives the view the page of all entries that its form asks for.
-func (v *view) showPage(all []admin.Entry) {
+func (v *view) showPage(all []ops.Entry) {
 	v.Pager = newPager(v.start(), len(all))
 	v.Entries = all[v.Pager.Start:v.Pager.End]
 }

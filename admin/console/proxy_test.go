@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -36,7 +36,7 @@ func TestRejectionBehindProxyMentionsHostHeader(t *testing.T) {
 		r.Header.Set("Origin", "http://ops.example:8000")
 		r.Header.Set(c.header, c.value)
 		w := httptest.NewRecorder()
-		newEmptySite(admin.Options{}).handler.ServeHTTP(w, r)
+		newEmptySite(ops.Options{}).handler.ServeHTTP(w, r)
 		text := w.Body.String()
 		if w.Code != c.code || strings.Contains(text, remedy) != c.remedy || strings.Contains(text, "10.1.2.3") {
 			t.Errorf("%s: got %d, want %d, the remedy (%v) and no internal address in\n%s", name, w.Code, c.code, c.remedy, text)
@@ -49,7 +49,7 @@ func TestAPrefixMayBeStrippedWithOrWithoutItsSlash(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.URL.Path = path
 		w := httptest.NewRecorder()
-		newEmptySite(admin.Options{}).handler.ServeHTTP(w, r)
+		newEmptySite(ops.Options{}).handler.ServeHTTP(w, r)
 		if w.Code != 200 {
 			t.Errorf("%q: got %d to %q, want the page", path, w.Code, w.Header().Get("Location"))
 		}
@@ -70,7 +70,7 @@ func (w *timedRecorder) Flush() {
 
 func TestALongChangeIsNeverSilentForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newEmptySite(admin.Options{ChangeLog: slog.New(slog.DiscardHandler)})
+		s := newEmptySite(ops.Options{ChangeLog: slog.New(slog.DiscardHandler)})
 		s.addBlocked(t, blocking...)
 		w := &timedRecorder{ResponseRecorder: httptest.NewRecorder(), last: time.Now()}
 		s.handler.ServeHTTP(w, httptest.NewRequest("POST", "/unblock?reason=r&"+unblock, nil))
@@ -95,7 +95,7 @@ func TestAnEventStreamEndsWithoutAFalseAlarm(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newEmptySite(admin.Options{})
+			s := newEmptySite(ops.Options{})
 			s.scan = func(ctx context.Context, q store.Query) (store.Page, error) {
 				if q.Status == 0 {
 					time.Sleep(2 * time.Second)

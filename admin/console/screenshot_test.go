@@ -26,6 +26,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -116,8 +117,8 @@ func newIncident(t *testing.T, cause, otherCause string) *site {
 	since := now.AddDate(0, 0, -20).Truncate(time.Hour)
 	s.putJSON(t, `coverage "billing"`, "since", map[string]any{"application": "billing", "kind": "since", "time": since})
 	s.addTraffic(t)
-	a, _ := admin.New(justReported{s.Store}, admin.Options{Application: "billing", Broker: broker, Topics: []string{"orders"}})
-	s.handler = console.New(a, console.Options{Authorize: func(*http.Request) string { return "ann" }})
+	a, _ := ops.New(justReported{s.Store}, ops.Options{Application: "billing", Broker: broker, Topics: []string{"orders"}})
+	s.handler = console.New((*admin.Admin)(a), console.Options{Authorize: func(*http.Request) string { return "ann" }})
 	return s
 }
 

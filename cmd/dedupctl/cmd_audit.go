@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
@@ -34,11 +34,11 @@ const mayBeLost = "cannot_tell,retrying"
 
 // auditCommand is "dedupctl audit".
 type auditCommand struct {
-	admin.AuditOptions
+	ops.AuditOptions
 	recheck time.Duration
 	list    []string
 
-	anyLost bool // see admin.AuditedMessage.Lost
+	anyLost bool // see ops.AuditedMessage.Lost
 }
 
 func newAuditCommand(t *tool) *cobra.Command {
@@ -64,7 +64,7 @@ func (o *auditCommand) validate(op *operator) error {
 	case slices.ContainsFunc(o.list, func(status string) bool { return !slices.Contains(auditStatuses, status) }):
 		return usageError("--list must be one or more of " + strings.Join(auditStatuses, ", "))
 	case op.session.overGRPC:
-		return admin.ErrNoAudit
+		return ops.ErrNoAudit
 	case op.session.doubt() != nil:
 		return op.session.doubt()
 	case op.session.whyNoBroker() != nil:
@@ -89,8 +89,8 @@ func whyNoAudit(op *operator, topic string) error {
 	}
 	text := fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function,
 or an expression that dedupctl cannot evaluate. Using the service's store and its listener l:
-  a, err := admin.New(records, admin.Options{Application: %q, Broker: %s})
-  report, err := a.Audit(ctx, admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
+  a, err := ops.New(records, ops.Options{Application: %q, Broker: %s})
+  report, err := a.Audit(ctx, ops.AuditOptions{Since: time.Now().Add(-time.Hour)})
 See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.application, broker)
 	for _, name := range topicNames(op.session.config) {
 		if _, hasFunction := op.session.functions[name]; !hasFunction && topic == "" {
@@ -114,11 +114,11 @@ func (o *auditCommand) run(ctx context.Context, op *operator, _ []string) error 
 		return err
 	}
 	var errPrint error
-	var first []admin.AuditedMessage // printed below the verdict; a full list is streamed instead
+	var first []ops.AuditedMessage // printed below the verdict; a full list is streamed instead
 	if len(o.list) == 0 && op.verbose() {
 		o.list = []string{"unaccounted"}
 	}
-	o.Each = func(m admin.AuditedMessage) {
+	o.Each = func(m ops.AuditedMessage) {
 		o.anyLost = o.anyLost || m.Lost
 		switch {
 		case slices.Contains(o.list, m.Status) || slices.Contains(o.list, "all"):
@@ -162,7 +162,7 @@ func (b progressBroker) Read(ctx context.Context, ranges []inspect.Range, visit 
 	})
 }
 
-func printAudited(w io.Writer, m admin.AuditedMessage) {
+func printAudited(w io.Writer, m ops.AuditedMessage) {
 	line := fmt.Sprintf("%s  %s  %s  queue %s, offset %d, ID %q  %s",
 		m.Status, cmp.Or(m.Key, m.Topic), localtime.Format(m.Stored), m.Queue, m.Offset, m.MessageID, m.Reason)
 	fmt.Fprintln(w, strings.TrimSpace(line))
@@ -176,9 +176,9 @@ type auditedRange struct {
 	To    int64  `json:"to"`
 }
 
-func (o *auditCommand) printSummary(op *operator, found admin.AuditReport, first []admin.AuditedMessage) error {
+func (o *auditCommand) printSummary(op *operator, found ops.AuditReport, first []ops.AuditedMessage) error {
 	summary := struct {
-		admin.AuditReport
+		ops.AuditReport
 		Since  time.Time      `json:"since"`
 		Queues []auditedRange `json:"queues"`
 	}{found, localtime.Of(o.Since), []auditedRange{}}
@@ -207,7 +207,7 @@ func (o *auditCommand) printSummary(op *operator, found admin.AuditReport, first
 }
 
 // auditHeadline returns a human-readable verdict for an audit.
-func auditHeadline(found admin.AuditReport) string {
+func auditHeadline(found ops.AuditReport) string {
 	var unless string
 	if len(found.Unseen) > 0 {
 		unless = "; the counts are incomplete"
@@ -227,7 +227,7 @@ func auditHeadline(found admin.AuditReport) string {
 	return "all are accounted for"
 }
 
-func (o *auditCommand) printSteps(w io.Writer, op *operator, found admin.AuditReport) {
+func (o *auditCommand) printSteps(w io.Writer, op *operator, found ops.AuditReport) {
 	topic := op.scope(op.session.config.KeyApplication(), o.Topic)
 	again := func(flags ...string) string {
 		same := append([]string{"--since", localtime.Of(o.Since).Format(time.RFC3339)}, topic...)
@@ -256,7 +256,7 @@ func (o *auditCommand) printSteps(w io.Writer, op *operator, found admin.AuditRe
 }
 
 // printAuditCounts prints the number of messages with each status. It leaves out zeros unless verbose is true.
-func printAuditCounts(w io.Writer, found admin.AuditReport, verbose bool) {
+func printAuditCounts(w io.Writer, found ops.AuditReport, verbose bool) {
 	line := func(name string, n int) {
 		if n > 0 || verbose {
 			fmt.Fprintf(w, "%s:\t%d\n", name, n)
@@ -276,7 +276,7 @@ func printAuditCounts(w io.Writer, found admin.AuditReport, verbose bool) {
 }
 
 // auditProblems returns the number of each kind of problem, or "" if there is none.
-func auditProblems(found admin.AuditReport) string {
+func auditProblems(found ops.AuditReport) string {
 	var problems []string
 	if found.Unaccounted > 0 {
 		problems = append(problems, fmt.Sprintf("%d unaccounted", found.Unaccounted))
@@ -288,7 +288,7 @@ func auditProblems(found admin.AuditReport) string {
 }
 
 // auditUnseen returns why an audit may have missed a problem, or nil.
-func auditUnseen(found admin.AuditReport) (unseen error) {
+func auditUnseen(found ops.AuditReport) (unseen error) {
 	if found.CannotTell > 0 {
 		unseen = fmt.Errorf("cannot determine the status of %d", found.CannotTell)
 	}

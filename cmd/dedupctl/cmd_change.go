@@ -15,15 +15,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // changeCommand is one of replay, dismiss, release, mark-done and forget.
 type changeCommand struct {
-	admin.Change
+	ops.Change
 	keys keySelector
 	yes  bool
 	from string
@@ -31,8 +31,8 @@ type changeCommand struct {
 	unseen error // why dead letters may be missing from the selection
 }
 
-func newChangeCommand(t *tool, action admin.Action, short string) *cobra.Command {
-	o := &changeCommand{Change: admin.Change{Action: action}}
+func newChangeCommand(t *tool, action ops.Action, short string) *cobra.Command {
+	o := &changeCommand{Change: ops.Change{Action: action}}
 	c, op := t.operate(string(action)+" [ID|KEY]", short, o.run)
 	effect := action.Effect() + " " + action.EffectOnSteps()
 	if o.takesOneKey() {
@@ -50,16 +50,16 @@ func newChangeCommand(t *tool, action admin.Action, short string) *cobra.Command
 	f.BoolVar(&o.DryRun, "dry-run", false, "show what would change without changing anything; --verbose lists everything")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
 	switch action {
-	case admin.MarkDone:
+	case ops.MarkDone:
 		f.DurationVar(&o.Retention, "retention", 0,
 			"how long the key stays done (default: the longest retention, at least 24h)")
 		f.BoolVar(&o.Force, "force", false, "mark a key that has no record even if no consumer has used this store")
-	case admin.Forget:
+	case ops.Forget:
 		f.BoolVar(&o.Force, "force", false, "allow forgetting a done key, so that its duplicates run again")
-	case admin.Dismiss:
+	case ops.Dismiss:
 		c.Use = "dismiss [MESSAGE-ID|ID]"
 		c.Long = short + ". Pass a message ID or a business ID, or select dead letters with flags.\n" + effect
-	case admin.Replay:
+	case ops.Replay:
 		f.StringVar(&o.from, "from", "", "send the unaccounted messages in `FILE`, from audit -o json; - for standard input")
 		f.BoolVar(&o.Force, "force", false, "also send messages that may repeat work; rerun done keys if only done keys "+
 			"are selected")
@@ -75,17 +75,17 @@ func newChangeCommand(t *tool, action admin.Action, short string) *cobra.Command
 
 // takesOneKey reports whether the action can repeat work, and is therefore never applied to a selection of keys.
 func (o *changeCommand) takesOneKey() bool {
-	return o.Action == admin.Forget || o.Action == admin.Release
+	return o.Action == ops.Forget || o.Action == ops.Release
 }
 
 // meansOneKey reports whether the selection must be one key. Marking all keys of a business ID as done could skip the
 // refund of an order together with its payment.
 func (o *changeCommand) meansOneKey() bool {
-	return o.takesOneKey() || (o.Action == admin.MarkDone && o.keys.ID != "")
+	return o.takesOneKey() || (o.Action == ops.MarkDone && o.keys.ID != "")
 }
 
 // errSeveralKeys returns the error for a business ID that matches several keys, and lists them.
-func errSeveralKeys(entries []admin.Entry) error {
+func errSeveralKeys(entries []ops.Entry) error {
 	text := "nothing was changed, because several keys match: pass one of these instead of the ID"
 	for _, e := range entries {
 		text += fmt.Sprintf("\n  %v (%s)", e.Key, e.Status)
@@ -121,9 +121,9 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 		return errors.New("no matching record; to select a key that has no record, pass it as application:topic:tag:id")
 	case o.meansOneKey() && len(entries) > 1:
 		return errSeveralKeys(entries)
-	case o.from == "" && entries[0].Status == admin.Absent && !op.session.consumes(entries[0].Key):
-		return usageError("nothing was changed, because " + admin.ErrNotConsumed.Error())
-	case o.Action == admin.MarkDone && entries[0].Status == admin.Absent && op.session.known.Unused != nil && !o.Force:
+	case o.from == "" && entries[0].Status == ops.Absent && !op.session.consumes(entries[0].Key):
+		return usageError("nothing was changed, because " + ops.ErrNotConsumed.Error())
+	case o.Action == ops.MarkDone && entries[0].Status == ops.Absent && op.session.known.Unused != nil && !o.Force:
 		return usageError(fmt.Sprintf("nothing was changed, because %v. If the store is new or was emptied, add --force",
 			op.session.known.Unused))
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, a, entries):
@@ -141,7 +141,7 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 
 // apply changes the entries, and prints the progress and the results. The results of many entries are grouped.
 func (o *changeCommand) apply(
-	ctx context.Context, op *operator, a *admin.Admin, entries []admin.Entry, bar *progress,
+	ctx context.Context, op *operator, a *ops.Admin, entries []ops.Entry, bar *progress,
 ) error {
 	ctx, stop := untilHangup(ctx)
 	defer stop()
@@ -152,7 +152,7 @@ func (o *changeCommand) apply(
 	sum := outcomes{total: len(entries)}
 	var groups resultGroups
 	var warnings []string
-	err := a.Apply(ctx, o.Change, entries, func(r admin.Result) {
+	err := a.Apply(ctx, o.Change, entries, func(r ops.Result) {
 		sum.count(r)
 		if r.Warning != "" && !slices.Contains(warnings, r.Warning) {
 			warnings = append(warnings, r.Warning)
@@ -194,10 +194,10 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 	switch {
 	case o.Reason == "" && !o.DryRun:
 		return usageError("--reason is required for the change log")
-	case o.Action == admin.MarkDone && o.Retention == 0 && op.session.unread != nil && !op.session.learned:
+	case o.Action == ops.MarkDone && o.Retention == 0 && op.session.unread != nil && !op.session.learned:
 		return usageError("--retention is required, because the consumer's retention is unknown: see " + op.suggest("doctor"))
 	case o.EffectsLost && op.session.overGRPC:
-		return fmt.Errorf("--lost requires an audit, but %w", admin.ErrNoAudit)
+		return fmt.Errorf("--lost requires an audit, but %w", ops.ErrNoAudit)
 	case o.EffectsLost && o.from == "":
 		return usageError("--lost requires --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
@@ -205,35 +205,35 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 	case len(args) == 0 && o.keys != keySelector{} && op.session.application == "":
 		return errNoApplication
 	}
-	if err := o.Validate(); err != nil || o.Action != admin.Replay {
+	if err := o.Validate(); err != nil || o.Action != ops.Replay {
 		return err
 	}
 	return cmp.Or(op.session.whyNoReplay(), op.session.openBroker(ctx))
 }
 
-func (o *changeCommand) confirmed(ctx context.Context, op *operator, a *admin.Admin, entries []admin.Entry) bool {
+func (o *changeCommand) confirmed(ctx context.Context, op *operator, a *ops.Admin, entries []ops.Entry) bool {
 	printSome(op.stderr, entries[:min(len(entries), examplesPerGroup)], len(entries))
 	fmt.Fprintln(op.stderr, o.effect(ctx, a, entries))
 	return op.ask(ctx, fmt.Sprint(o.Action, " ", len(entries)))
 }
 
 // effect describes what the action does to the entries. It mentions steps only if they have any.
-func (o *changeCommand) effect(ctx context.Context, a *admin.Admin, entries []admin.Entry) string {
+func (o *changeCommand) effect(ctx context.Context, a *ops.Admin, entries []ops.Entry) string {
 	if a.MayHaveSteps(ctx, entries) {
 		return o.Action.Effect() + " " + o.Action.EffectOnSteps()
 	}
 	return o.Action.Effect()
 }
 
-func (o *changeCommand) printResult(op *operator, r admin.Result) {
+func (o *changeCommand) printResult(op *operator, r ops.Result) {
 	line := struct {
-		Key       string       `json:"key"`
-		Was       admin.Status `json:"was"`
-		Changed   bool         `json:"changed"`
-		MessageID string       `json:"message_id,omitempty"`
-		Run       string       `json:"run,omitempty"`
-		Error     string       `json:"error,omitempty"`
-		Steps     []admin.Step `json:"steps,omitempty"`
+		Key       string     `json:"key"`
+		Was       ops.Status `json:"was"`
+		Changed   bool       `json:"changed"`
+		MessageID string     `json:"message_id,omitempty"`
+		Run       string     `json:"run,omitempty"`
+		Error     string     `json:"error,omitempty"`
+		Steps     []ops.Step `json:"steps,omitempty"`
 
 		SentBefore time.Time `json:"sent_before,omitzero"`
 	}{Key: r.Entry.Key.String(), Was: r.Entry.Status, Changed: r.Changed, MessageID: r.MessageID, Steps: r.Entry.Steps()}
@@ -245,11 +245,11 @@ func (o *changeCommand) printResult(op *operator, r admin.Result) {
 	case r.Skipped:
 		line.Run = "already done"
 		remark = "(already done, so not sent)"
-	case errors.Is(r.Err, admin.ErrNotRun):
+	case errors.Is(r.Err, ops.ErrNotRun):
 		line.Run = "not yet"
-	case errors.Is(r.Err, admin.ErrRunFailed):
+	case errors.Is(r.Err, ops.ErrRunFailed):
 		line.Run = "failed"
-	case o.Action == admin.Replay && (r.Changed || !r.SentBefore.IsZero()):
+	case o.Action == ops.Replay && (r.Changed || !r.SentBefore.IsZero()):
 		line.Run = "done"
 	}
 	if r.Err != nil {
@@ -269,7 +269,7 @@ func (o *changeCommand) printResult(op *operator, r admin.Result) {
 // outcomes counts the per-key results of replay, release, mark-done or forget, for the summary line.
 type outcomes struct{ total, fine, stillCached, stillBlocked, failed, notRun, withSteps, skipped, sentBefore int }
 
-func (n *outcomes) count(r admin.Result) {
+func (n *outcomes) count(r ops.Result) {
 	if !r.SentBefore.IsZero() {
 		n.sentBefore++
 	}
@@ -280,11 +280,11 @@ func (n *outcomes) count(r admin.Result) {
 	case r.Err == nil:
 		n.fine++
 		n.withSteps += min(len(r.Entry.Steps()), 1)
-	case errors.Is(r.Err, admin.ErrRunFailed):
+	case errors.Is(r.Err, ops.ErrRunFailed):
 		n.failed++
-	case errors.Is(r.Err, admin.ErrNotRun):
+	case errors.Is(r.Err, ops.ErrNotRun):
 		n.notRun++
-	case errors.Is(r.Err, admin.ErrStillBlocked):
+	case errors.Is(r.Err, ops.ErrStillBlocked):
 		n.stillBlocked++
 	case r.Changed:
 		n.stillCached++
@@ -296,7 +296,7 @@ func (o *changeCommand) summarize(op *operator, n outcomes, err error) error {
 	switch {
 	case o.DryRun:
 		verb = "would be changed"
-	case o.Action == admin.Replay:
+	case o.Action == ops.Replay:
 		verb = "done"
 	}
 	text := fmt.Sprintf("%s: %d of %d %s", o.Action, n.fine, n.total, verb)
@@ -305,14 +305,14 @@ func (o *changeCommand) summarize(op *operator, n outcomes, err error) error {
 			text += fmt.Sprintf("; %d %s", count, what)
 		}
 	}
-	add(n.withSteps, "with steps, "+map[admin.Action]string{
-		admin.Replay:  "resumed after the finished ones",
-		admin.Release: "which are kept", admin.Dismiss: "which are kept",
-		admin.MarkDone: "which are removed", admin.Forget: "which will run again",
+	add(n.withSteps, "with steps, "+map[ops.Action]string{
+		ops.Replay:  "resumed after the finished ones",
+		ops.Release: "which are kept", ops.Dismiss: "which are kept",
+		ops.MarkDone: "which are removed", ops.Forget: "which will run again",
 	}[o.Action])
 	add(n.skipped, "of them not sent, because the key is already done")
 	add(n.failed, "failed")
-	add(n.notRun, admin.ErrNotRun.Error())
+	add(n.notRun, ops.ErrNotRun.Error())
 	add(n.sentBefore, "already sent by an earlier replay and not resent")
 	add(n.stillBlocked, "done, but the queue may still be blocked")
 	add(n.stillCached, "removed, but consumers may still skip it: restart them")

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // Limits of the output of a change of many entries.
@@ -34,7 +34,7 @@ type resultExample struct{ name, remark string }
 // idOrTime matches the words of a remark that can differ from one entry to the next.
 var idOrTime = regexp.MustCompile(`\S*\d\S*`)
 
-func (all *resultGroups) add(e admin.Entry, remark string) {
+func (all *resultGroups) add(e ops.Entry, remark string) {
 	pattern := idOrTime.ReplaceAllString(remark, "")
 	i := slices.IndexFunc(all.groups, func(g *resultGroup) bool { return g.pattern == pattern })
 	switch {

@@ -13,30 +13,30 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // selectTargets returns the keys or the messages that a command changes.
 func (o *changeCommand) selectTargets(
 	ctx context.Context, op *operator, args []string,
-) (*admin.Admin, []admin.Entry, error) {
-	replays := o.Action == admin.Replay && len(args) == 0
+) (*ops.Admin, []ops.Entry, error) {
+	replays := o.Action == ops.Replay && len(args) == 0
 	switch {
 	case o.from != "":
 		return o.selectFromFile(ctx, op, args)
-	case o.Action == admin.Dismiss && len(args) > 0:
+	case o.Action == ops.Dismiss && len(args) > 0:
 		return nil, nil, usageError("dismiss accepts a message ID or a business ID, not a full key")
-	case o.Action == admin.Dismiss && o.keys == keySelector{}:
+	case o.Action == ops.Dismiss && o.keys == keySelector{}:
 		return nil, nil, usageError("MESSAGE-ID is required, or pass --status dead to select all: see " + op.suggest("stuck"))
 	case replays && o.MessageID != "" && o.keys.ID == "":
 		o.keys.ID = o.MessageID
 		return o.selectDeadLetters(ctx, op)
-	case o.Action == admin.Dismiss, replays && o.MessageID == "" && o.keys.Status == admin.Dead:
+	case o.Action == ops.Dismiss, replays && o.MessageID == "" && o.keys.Status == ops.Dead:
 		return o.selectDeadLetters(ctx, op)
 	}
 	a, entries, err := o.keys.selectEntries(ctx, op, args, o.searchLimits())
@@ -55,13 +55,13 @@ func (o *changeCommand) selectTargets(
 var errNoDeadLetter = errors.New("no matching open dead letter was found")
 
 // selectDeadLetters returns the open dead letters that the flags select.
-func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*admin.Admin, []admin.Entry, error) {
+func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*ops.Admin, []ops.Entry, error) {
 	a, dead, err := op.deadLetters(ctx, o.keys.Selection)
 	if err != nil {
 		return nil, nil, err
 	}
 	selected := dead.All()
-	if o.Action == admin.Dismiss && o.keys.ID == "" { // A dead letter that is being retried cannot be dismissed.
+	if o.Action == ops.Dismiss && o.keys.ID == "" { // A dead letter that is being retried cannot be dismissed.
 		selected = dead.Open
 	}
 	if len(selected) == 0 {
@@ -71,7 +71,7 @@ func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*a
 	if o.keys.ID == "" {
 		o.unseen = dead.Unseen
 	}
-	if o.Action == admin.Dismiss { // A dead letter in the broker does not prove that the store is correct.
+	if o.Action == ops.Dismiss { // A dead letter in the broker does not prove that the store is correct.
 		o.unseen = errors.Join(o.unseen, op.session.known.Unused)
 	}
 	var names []string
@@ -95,7 +95,7 @@ const lostWarning = "The store may have lost the records of these orders. A repl
 // selectFromFile returns the messages listed in the --from file.
 func (o *changeCommand) selectFromFile(
 	ctx context.Context, op *operator, args []string,
-) (*admin.Admin, []admin.Entry, error) {
+) (*ops.Admin, []ops.Entry, error) {
 	if len(args) > 0 || o.keys != (keySelector{}) || o.MessageID != "" {
 		return nil, nil, usageError("--from cannot be combined with another selection")
 	}
@@ -112,7 +112,7 @@ func (o *changeCommand) selectFromFile(
 	if err != nil {
 		return nil, nil, usageError("--from must be the JSON output of an audit: " + err.Error())
 	}
-	ofOtherConsumer := func(e admin.Entry) bool { return e.Key.ID != "" && !op.session.consumes(e.Key) }
+	ofOtherConsumer := func(e ops.Entry) bool { return e.Key.ID != "" && !op.session.consumes(e.Key) }
 	if slices.ContainsFunc(entries, ofOtherConsumer) {
 		return nil, nil, usageError("--from contains a key whose application, topic or tag does not match the consumer's")
 	}
@@ -124,13 +124,13 @@ func (o *changeCommand) selectFromFile(
 	case len(entries) == 0:
 		return nil, nil, errors.New("--from contains no unaccounted messages")
 	case !o.NeverRan && !o.EffectsLost && !o.DryRun:
-		text := "nothing was sent. " + admin.NeverRanWarning
+		text := "nothing was sent. " + ops.NeverRanWarning
 		if op.session.searchesShards() {
 			text += " " + contract.MarkDoneOnShards
 		}
 		return nil, nil, usageError(text)
 	case !o.NeverRan && !o.EffectsLost:
-		op.warn(usageError("the replay itself would be rejected. " + admin.NeverRanWarning))
+		op.warn(usageError("the replay itself would be rejected. " + ops.NeverRanWarning))
 	}
 	a, err := op.admin(ctx)
 	return a, entries, err
@@ -160,8 +160,8 @@ func (m auditEntry) selected(lost bool) bool {
 
 // readAudited returns an entry for each unaccounted message in the JSON output of an audit, without duplicates. If lost
 // is true, it returns the lost messages instead. anyLost reports whether the output contains any lost message.
-func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost bool, _ error) {
-	seen := map[admin.MessageRef]bool{}
+func readAudited(input io.Reader, lost bool) (entries []ops.Entry, anyLost bool, _ error) {
+	seen := map[ops.MessageRef]bool{}
 	n := 0
 	for value, err := range jsonValues(input) {
 		n++
@@ -173,7 +173,7 @@ func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost boo
 			return nil, false, fmt.Errorf("entry %d %w", n, err)
 		}
 		anyLost = anyLost || m.Lost
-		ref := admin.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
+		ref := ops.MessageRef{ID: m.MessageID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset}
 		names := m.Topic + m.Queue + m.MessageID + m.Key
 		switch {
 		case m.MessageID == "" || !m.selected(lost) || seen[ref]:
@@ -188,7 +188,7 @@ func readAudited(input io.Reader, lost bool) (entries []admin.Entry, anyLost boo
 		seen[ref] = true
 		k, _ := store.ParseKey(m.Key) // The replay rejects a message whose key is different or missing.
 		k.Topic = m.Topic
-		entries = append(entries, admin.Entry{Key: k, Status: admin.Absent, Message: &ref})
+		entries = append(entries, ops.Entry{Key: k, Status: ops.Absent, Message: &ref})
 	}
 	return entries, anyLost, nil
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. A running handler is " +
@@ -20,7 +20,7 @@ const deadLetterEffect = "The message becomes a dead letter, and the messages be
 
 // deadLetterCommand is "dedupctl dead-letter".
 type deadLetterCommand struct {
-	admin.Change
+	ops.Change
 	queue string
 	yes   bool
 }
@@ -50,7 +50,7 @@ func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string
 	}
 	o.Who = operatorName()
 	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
-	o.Action = admin.Release    // Unblock ignores the action, but Validate needs one.
+	o.Action = ops.Release      // Unblock ignores the action, but Validate needs one.
 	if err := o.Validate(); err != nil {
 		return err
 	}
@@ -85,22 +85,22 @@ func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string
 }
 
 // find returns the one queue whose first message has this ID.
-func (o *deadLetterCommand) find(ctx context.Context, a *admin.Admin, id string) (admin.BlockedQueue, error) {
+func (o *deadLetterCommand) find(ctx context.Context, a *ops.Admin, id string) (ops.BlockedQueue, error) {
 	b, err := a.Blocked(ctx, "", 0)
 	if err != nil {
-		return admin.BlockedQueue{}, err
+		return ops.BlockedQueue{}, err
 	}
-	found := slices.DeleteFunc(b.All(), func(q admin.BlockedQueue) bool {
+	found := slices.DeleteFunc(b.All(), func(q ops.BlockedQueue) bool {
 		return q.MessageID != id || (o.queue != "" && q.Queue != o.queue)
 	})
 	if len(found) == 0 {
-		return admin.BlockedQueue{}, errors.New("nothing was changed: no running consumer reports this message at the head " +
+		return ops.BlockedQueue{}, errors.New("nothing was changed: no running consumer reports this message at the head " +
 			"of an ordered queue; see dedupctl stuck")
 	}
 	first := found[0]
 	for _, q := range found {
 		if q.Queue != first.Queue || q.Application != first.Application {
-			return admin.BlockedQueue{}, usageError(fmt.Sprintf("messages with this ID block %s of %s and %s of %s: "+
+			return ops.BlockedQueue{}, usageError(fmt.Sprintf("messages with this ID block %s of %s and %s of %s: "+
 				"choose one with --queue or --application", first.Queue, printable.ShellWord(first.Application), q.Queue,
 				printable.ShellWord(q.Application)))
 		}
@@ -108,14 +108,14 @@ func (o *deadLetterCommand) find(ctx context.Context, a *admin.Admin, id string)
 	return first, nil
 }
 
-func printMoved(op *operator, q admin.BlockedQueue, status admin.Status) error {
+func printMoved(op *operator, q ops.BlockedQueue, status ops.Status) error {
 	line := struct {
-		MessageID string       `json:"message_id"`
-		Queue     string       `json:"queue"`
-		Status    admin.Status `json:"status"`
+		MessageID string     `json:"message_id"`
+		Queue     string     `json:"queue"`
+		Status    ops.Status `json:"status"`
 	}{q.MessageID, q.Queue, status}
 	outcome := "is a dead letter"
-	if status == admin.Done {
+	if status == ops.Done {
 		outcome = "completed in the meantime, so it is not a dead letter"
 	}
 	return op.print(line, func(w io.Writer) {

@@ -14,11 +14,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -83,20 +83,20 @@ func (g *getCommand) run(ctx context.Context, op *operator, args []string) error
 	if !slices.ContainsFunc(entries, isKnown) {
 		return cmp.Or(result, g.showWithoutRecord(ctx, op, a, k, noted))
 	}
-	if slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status != admin.Absent }) {
+	if slices.ContainsFunc(entries, func(e ops.Entry) bool { return e.Status != ops.Absent }) {
 		op.warnOfCoverage(ctx, a, entries, "") // the key may have run before a loss, too
 	}
-	anyDead := slices.ContainsFunc(entries, func(e admin.Entry) bool { return e.Status == admin.Dead })
+	anyDead := slices.ContainsFunc(entries, func(e ops.Entry) bool { return e.Status == ops.Dead })
 	return cmp.Or(g.printMessages(ctx, op, g.findMessages(ctx, op, k, anyDead)), result)
 }
 
 // isKnown reports whether the store or a cache knows the status of a key.
-func isKnown(e admin.Entry) bool { return e.Status != admin.Absent || e.Cached != "" }
+func isKnown(e ops.Entry) bool { return e.Status != ops.Absent || e.Cached != "" }
 
-func hasNote(e admin.Entry) bool { return e.Operator != "" }
+func hasNote(e ops.Entry) bool { return e.Operator != "" }
 
 // showMessageID prints the records and the messages that were found for a message ID.
-func (g *getCommand) showMessageID(ctx context.Context, op *operator, a *admin.Admin, list messageList) error {
+func (g *getCommand) showMessageID(ctx context.Context, op *operator, a *ops.Admin, list messageList) error {
 	entries, err := a.EntriesOf(ctx, list.found)
 	switch {
 	case err != nil:
@@ -109,7 +109,7 @@ func (g *getCommand) showMessageID(ctx context.Context, op *operator, a *admin.A
 	default:
 		op.say("this is a message ID, and its key has no record; to see what that means: %s",
 			op.suggestFor("get", entries[0].Key.String()))
-		err = g.printRecords(ctx, op, slices.DeleteFunc(entries, func(e admin.Entry) bool { return !hasNote(e) }))
+		err = g.printRecords(ctx, op, slices.DeleteFunc(entries, func(e ops.Entry) bool { return !hasNote(e) }))
 	}
 	return cmp.Or(err, g.printMessages(ctx, op, list))
 }
@@ -118,7 +118,7 @@ func (g *getCommand) showMessageID(ctx context.Context, op *operator, a *admin.A
 // messages. The exit code is 1 only if the missing record proves that the key did not run within the retention. noted
 // is true if the key was printed with an operator's note.
 func (g *getCommand) showWithoutRecord(
-	ctx context.Context, op *operator, a *admin.Admin, k store.Key, noted bool,
+	ctx context.Context, op *operator, a *ops.Admin, k store.Key, noted bool,
 ) error {
 	coverage, doubt := op.readCoverage(ctx, a, k.Application, k.Topic)
 	list := g.findMessages(ctx, op, k, false)
@@ -168,7 +168,7 @@ var brokerMessageID = regexp.MustCompile(`^([0-9A-Fa-f]{32,}|\d+@\d+)$`)
 // explainMissingRecord prints why an order may have run although its key has no record and the store has lost no data.
 // The record may have expired, its transaction may still be open, or the handler may have run while the store was down.
 // Without --verbose, it prints a reason only if the age of the store or the topic's settings make it likely.
-func explainMissingRecord(ctx context.Context, op *operator, a *admin.Admin, coverage admin.Coverage, topic string) {
+func explainMissingRecord(ctx context.Context, op *operator, a *ops.Admin, coverage ops.Coverage, topic string) {
 	retentions, err := a.Retentions(ctx, topic)
 	if err != nil {
 		op.warn(err)
@@ -189,7 +189,7 @@ func explainMissingRecord(ctx context.Context, op *operator, a *admin.Admin, cov
 }
 
 // printRecords prints the entries of a business ID.
-func (g *getCommand) printRecords(ctx context.Context, op *operator, entries []admin.Entry) error {
+func (g *getCommand) printRecords(ctx context.Context, op *operator, entries []ops.Entry) error {
 	g.followReplays(ctx, op, entries)
 	for i, e := range entries {
 		if g.bodies {
@@ -200,7 +200,7 @@ func (g *getCommand) printRecords(ctx context.Context, op *operator, entries []a
 				fmt.Fprintln(w)
 			}
 			describe(w, e)
-			if e.Status == admin.Corrupt && op.mayChange(w) {
+			if e.Status == ops.Corrupt && op.mayChange(w) {
 				printStep(w, "if your own database shows a run", op.suggestFor("mark-done", e.Key.String(), "--reason", "WHY"))
 				fmt.Fprintln(w, "  otherwise remove the record with the forget command; an order that has run would run twice")
 			}
@@ -213,8 +213,8 @@ func (g *getCommand) printRecords(ctx context.Context, op *operator, entries []a
 }
 
 // followReplays queries the broker about replays that have no run in the store. If that fails, the entries say so.
-func (g *getCommand) followReplays(ctx context.Context, op *operator, entries []admin.Entry) {
-	anySent := slices.ContainsFunc(entries, func(e admin.Entry) bool { return !e.ReplaySent().IsZero() })
+func (g *getCommand) followReplays(ctx context.Context, op *operator, entries []ops.Entry) {
+	anySent := slices.ContainsFunc(entries, func(e ops.Entry) bool { return !e.ReplaySent().IsZero() })
 	if !anySent || g.timeout == 0 || op.session.whyNoBroker() != nil {
 		return
 	}
@@ -241,7 +241,7 @@ func describeRetentions(byTopic map[string]time.Duration) string {
 }
 
 // describe prints an entry for "dedupctl get", with one line for each field that has a value.
-func describe(w io.Writer, e admin.Entry) {
+func describe(w io.Writer, e ops.Entry) {
 	line := func(known bool, name, format string, args ...any) {
 		if known {
 			fmt.Fprintf(w, "%s:\t%s\n", name, fmt.Sprintf(format, args...))
@@ -249,21 +249,21 @@ func describe(w io.Writer, e admin.Entry) {
 	}
 	r := e.Record
 	line(true, "key", "%v", e.Key)
-	line(e.Status == admin.Absent, "status", "no record")
-	line(e.Status != admin.Absent && e.Since.IsZero(), "status", "%s", statusSince(e))
+	line(e.Status == ops.Absent, "status", "no record")
+	line(e.Status != ops.Absent && e.Since.IsZero(), "status", "%s", statusSince(e))
 	line(!e.Since.IsZero(), "status", "%s (%v)", statusSince(e), rounded(e.Age))
 	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(e.InTransaction(), "transaction", "open, according to its consumer; the record appears when it commits")
 	line(e.ReplayState() != "", "replay", "sent at %s, %s", localtime.Format(e.ReplaySent()), e.ReplayState())
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", localtime.Format(e.LeaseEnds), rounded(r.LeaseLeft))
-	if e.Status == admin.Done && isConflict(e) {
+	if e.Status == ops.Done && isConflict(e) {
 		line(true, "conflict", "another message with this key had a different fingerprint")
 	} else {
 		line(e.Error != "", "last error", "%s", e.Error)
 	}
 	line(e.ErrorText != "", "error text", "%s", markTruncated(e.ErrorText))
-	line(e.Status != admin.Done && errorTextHint(e) != "", "error text", "%s", errorTextHint(e))
+	line(e.Status != ops.Done && errorTextHint(e) != "", "error text", "%s", errorTextHint(e))
 	for _, s := range e.Steps() {
 		line(true, "step", "%s", describeStep(s))
 	}

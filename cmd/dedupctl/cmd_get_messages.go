@@ -10,8 +10,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -25,13 +25,13 @@ type messageList struct {
 	// OpenDeadLetters is the number of the key's open dead letters. It is nil if none were found or the number is unknown.
 	OpenDeadLetters *int `json:"open_dead_letters,omitempty"`
 
-	Retrying  []admin.Entry `json:"retrying_dead_letters,omitempty"`
-	Dismissed []admin.Entry `json:"dismissed_dead_letters,omitempty"`
+	Retrying  []ops.Entry `json:"retrying_dead_letters,omitempty"`
+	Dismissed []ops.Entry `json:"dismissed_dead_letters,omitempty"`
 
 	found       []inspect.Message
 	searched    bool
-	notSearched string        // why not; "" if the operator turned the search off
-	dead        []admin.Entry // the open dead letters of the key
+	notSearched string      // why not; "" if the operator turned the search off
+	dead        []ops.Entry // the open dead letters of the key
 }
 
 type listedMessage struct {
@@ -58,7 +58,7 @@ func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key
 		list.notSearched = err.Error()
 	} else {
 		found, err := g.search(ctx, op, k)
-		if errors.Is(err, admin.ErrOtherConsumer) {
+		if errors.Is(err, ops.ErrOtherConsumer) {
 			list.notSearched = err.Error()
 			return list
 		}
@@ -83,8 +83,8 @@ func isDeadLetter(m inspect.Message) bool { return m.Dead }
 func (g *getCommand) addOpenDeadLetters(ctx context.Context, op *operator, k store.Key, list *messageList) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	_, dead, err := op.deadLetters(ctx, admin.Selection{Topic: k.Topic, ID: k.ID})
-	otherKey := func(e admin.Entry) bool {
+	_, dead, err := op.deadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID})
+	otherKey := func(e ops.Entry) bool {
 		otherTag := k.Tag != "" && e.Key.Bounded().Tag != k.Bounded().Tag
 		return otherTag || cmp.Or(k.Application, e.Key.Application) != e.Key.Application
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 func newLsCommand(t *tool) *cobra.Command {
@@ -37,7 +37,7 @@ func newLsCommand(t *tool) *cobra.Command {
 const listRow = "%-40v  %-10v  %-29v  %-24v  %v\n"
 
 // listKeys prints the selected keys while the store is scanned.
-func listKeys(ctx context.Context, op *operator, selection admin.Selection) (err error) {
+func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err error) {
 	a, dead, err := deadLettersToList(ctx, op, selection)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func listKeys(ctx context.Context, op *operator, selection admin.Selection) (err
 	}
 	unseen := errors.Join(op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
 	switch {
-	case selection.Status == admin.Dead:
+	case selection.Status == ops.Dead:
 		unseen = errors.Join(unseen, dead.Unseen)
 	case op.session.whyNoBroker() == nil || op.verbose():
 		op.warn(dead.Unseen) // All keys with a record are listed, but some may be dead letters.
@@ -71,15 +71,15 @@ func listKeys(ctx context.Context, op *operator, selection admin.Selection) (err
 }
 
 // deadLettersToList reads the dead letters, unless they cannot affect the selection.
-func deadLettersToList(ctx context.Context, op *operator, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
-	if s.Status == "" || s.Status == admin.Dead || s.Status == admin.Retrying {
+func deadLettersToList(ctx context.Context, op *operator, s ops.Selection) (*ops.Admin, ops.DeadLetters, error) {
+	if s.Status == "" || s.Status == ops.Dead || s.Status == ops.Retrying {
 		return op.deadLetters(ctx, s)
 	}
 	a, err := op.admin(ctx)
-	return a, admin.DeadLetters{}, err
+	return a, ops.DeadLetters{}, err
 }
 
-func printRow(w io.Writer, op *operator, e admin.Entry) error {
+func printRow(w io.Writer, op *operator, e ops.Entry) error {
 	if op.format == "json" {
 		return writeJSON(w, e)
 	}

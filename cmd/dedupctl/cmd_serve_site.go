@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
@@ -72,7 +73,7 @@ func (g *generation) open(ctx context.Context, o console.Options) error {
 		return err
 	}
 	g.state = settingsState(op.session.groups, op.session.scopeTopics)
-	g.handler = console.New(a, o)
+	g.handler = console.New((*admin.Admin)(a), o)
 	return nil
 }
 

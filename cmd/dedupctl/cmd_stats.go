@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 func newStatsCommand(t *tool) *cobra.Command {
@@ -36,7 +36,7 @@ func newStatsCommand(t *tool) *cobra.Command {
 	return c
 }
 
-func printStats(w io.Writer, s *admin.Stats) {
+func printStats(w io.Writer, s *ops.Stats) {
 	fmt.Fprintf(w, "duplicates prevented since %s: %d\n", localtime.Format(s.Since), s.Total.Prevented)
 	fmt.Fprintf(w, "reporting consumers: %d\n", len(s.Consumers))
 	if s.Total.Shadow > 0 {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -55,18 +55,18 @@ func (o *stuckFlags) olderThanOr(d time.Duration) time.Duration {
 
 // stuckReport is the output of "dedupctl stuck".
 type stuckReport struct {
-	admin.Survey
-	Blocked             admin.Blocked `json:"blocked"`
-	DeadLetters         []admin.Entry `json:"dead_letters"`
-	RetryingDeadLetters []admin.Entry `json:"retrying_dead_letters,omitempty"`
-	Complete            bool          `json:"complete"`         // every source was read
-	Lag                 []admin.Lag   `json:"lag"`              // of the topics in which messages wait
-	Silent              []string      `json:"silent,omitempty"` // the consumers that have stopped reporting
+	ops.Survey
+	Blocked             ops.Blocked `json:"blocked"`
+	DeadLetters         []ops.Entry `json:"dead_letters"`
+	RetryingDeadLetters []ops.Entry `json:"retrying_dead_letters,omitempty"`
+	Complete            bool        `json:"complete"`         // every source was read
+	Lag                 []ops.Lag   `json:"lag"`              // of the topics in which messages wait
+	Silent              []string    `json:"silent,omitempty"` // the consumers that have stopped reporting
 
-	dead    admin.DeadLetters
-	lags    []admin.Lag // of all topics
-	errLag  error       // why lags may be incomplete
-	errList error       // why blocked queues or running and retrying keys may be missing
+	dead    ops.DeadLetters
+	lags    []ops.Lag // of all topics
+	errLag  error     // why lags may be incomplete
+	errList error     // why blocked queues or running and retrying keys may be missing
 }
 
 // stuckCount is the number of messages or keys that need attention for one reason.
@@ -108,8 +108,8 @@ func (r *stuckReport) problems() string {
 }
 
 // read finds the messages that need attention. It returns an error only if the store fails.
-func (o *stuckFlags) read(ctx context.Context, op *operator) (*admin.Admin, *stuckReport, error) {
-	a, dead, err := op.deadLetters(ctx, admin.Selection{Topic: o.topic})
+func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuckReport, error) {
+	a, dead, err := op.deadLetters(ctx, ops.Selection{Topic: o.topic})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -131,7 +131,7 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*admin.Admin, *stu
 }
 
 // readLag adds the lag of the topics and the silent consumers to the report, and returns why more messages may wait.
-func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *admin.Admin, r *stuckReport) error {
+func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *ops.Admin, r *stuckReport) error {
 	if !op.session.selectsOwnKeys() {
 		return nil // the list of dead letters says that the broker was not read
 	}
@@ -199,7 +199,7 @@ func (o *stuckCommand) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 }
 
 // printBlocked prints the blocked queues, each with the command that moves its first message aside.
-func printBlocked(w io.Writer, op *operator, b admin.Blocked) {
+func printBlocked(w io.Writer, op *operator, b ops.Blocked) {
 	for _, q := range b.Queues {
 		fmt.Fprintln(w)
 		printBlockedQueue(w, q)
@@ -216,7 +216,7 @@ func printMoveAside(w io.Writer, op *operator, when, application, queue, message
 }
 
 // unlistedQueues returns an error if consumers have more blocking messages than they list.
-func unlistedQueues(b admin.Blocked) error {
+func unlistedQueues(b ops.Blocked) error {
 	if b.More == 0 {
 		return nil
 	}
@@ -224,7 +224,7 @@ func unlistedQueues(b admin.Blocked) error {
 }
 
 // printSurvey prints the running and the retrying keys, with the command for the oldest of each.
-func printSurvey(ctx context.Context, w io.Writer, op *operator, survey admin.Survey, anyBlocked bool) {
+func printSurvey(ctx context.Context, w io.Writer, op *operator, survey ops.Survey, anyBlocked bool) {
 	var unlessBlocking string
 	if anyBlocked {
 		unlessBlocking = ", and it blocks no queue"
@@ -234,11 +234,11 @@ func printSurvey(ctx context.Context, w io.Writer, op *operator, survey admin.Su
 		printSome(w, g.Oldest, g.Count)
 		fmt.Fprintln(w, "  if it hangs, restart its process")
 		// A transaction, or a handler that kept running after a release, holds no claim that could be released.
-		holdsClaim := func(e admin.Entry) bool { return e.Record.Status == store.StatusRunning }
+		holdsClaim := func(e ops.Entry) bool { return e.Record.Status == store.StatusRunning }
 		if i := slices.IndexFunc(g.Oldest, holdsClaim); i >= 0 {
 			release := op.suggestFor("release", g.Oldest[i].Key.String(), "--reason", "WHY")
 			when := "or, only if it stops when canceled (a wrapped callback never gets canceled)" + unlessBlocking
-			op.offer(ctx, w, when, release, admin.Release, g.Oldest[i])
+			op.offer(ctx, w, when, release, ops.Release, g.Oldest[i])
 		}
 	}
 	if g := survey.Retrying; g.Count > 0 {
@@ -258,21 +258,21 @@ func printSurvey(ctx context.Context, w io.Writer, op *operator, survey admin.Su
 }
 
 // printRetryingDeadLetters prints the dead letters whose replays have not finished, however recent those replays are.
-func printRetryingDeadLetters(w io.Writer, op *operator, dead []admin.Entry, alone []admin.BlockedQueue) {
+func printRetryingDeadLetters(w io.Writer, op *operator, dead []ops.Entry, alone []ops.BlockedQueue) {
 	if len(dead) == 0 {
 		return
 	}
 	fmt.Fprintf(w, "\n%d retrying after a replay\n", len(dead))
 	printSome(w, dead[:min(len(dead), examplesShown)], len(dead))
 	printStep(w, "to check the progress of the first one", op.suggestFor("get", dead[0].Key.String()))
-	i := slices.IndexFunc(alone, func(q admin.BlockedQueue) bool { return q.Key == dead[0].Key.String() })
+	i := slices.IndexFunc(alone, func(q ops.BlockedQueue) bool { return q.Key == dead[0].Key.String() })
 	if i >= 0 {
 		printMoveAside(w, op, "to stop its retries", alone[i].Application, alone[i].Queue, alone[i].MessageID)
 	}
 }
 
-func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *operator, dead admin.DeadLetters) {
-	forAll := func(verb string, example admin.Entry, flags ...string) string {
+func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *operator, dead ops.DeadLetters) {
+	forAll := func(verb string, example ops.Entry, flags ...string) string {
 		scope := op.scope(cmp.Or(op.session.application, example.Key.Application), o.topic)
 		return op.suggest(verb, slices.Concat([]string{"--status", "dead"}, flags, scope, []string{"--reason", "WHY"})...)
 	}
@@ -296,7 +296,7 @@ func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *op
 		case replayable && dead.ReplayTogether: // The command follows the last group.
 		case replayable && several:
 			replay := forAll("replay", oldest, "--error", g.Error)
-			op.offer(ctx, w, "to run all when the cause is fixed", replay, admin.Replay, g.Oldest...)
+			op.offer(ctx, w, "to run all when the cause is fixed", replay, ops.Replay, g.Oldest...)
 		default:
 			op.printHowToRun(ctx, w, oldest, dead.All(), o.topic)
 		}
@@ -304,19 +304,19 @@ func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *op
 		switch {
 		case several:
 			op.offer(ctx, w, "if they do not need to run",
-				forAll("dismiss", oldest, "--error", g.Error), admin.Dismiss, g.Oldest...)
+				forAll("dismiss", oldest, "--error", g.Error), ops.Dismiss, g.Oldest...)
 		case g.Count > 1:
-			op.offer(ctx, w, "if the first one does not need to run", dismiss, admin.Dismiss, oldest)
+			op.offer(ctx, w, "if the first one does not need to run", dismiss, ops.Dismiss, oldest)
 			fmt.Fprintln(w, "  to select several by a word in their error text, use --status dead --error '*WORD*'")
 		default:
-			op.offer(ctx, w, "if it does not need to run", dismiss, admin.Dismiss, oldest)
+			op.offer(ctx, w, "if it does not need to run", dismiss, ops.Dismiss, oldest)
 		}
 	}
 	if dead.ReplayTogether && op.session.canReplay() {
 		fmt.Fprintln(w, "\nThese dead letters must run in their order.")
-		op.offer(ctx, w, "to replay them together", forAll("replay", dead.Open[0]), admin.Replay, dead.Open...)
+		op.offer(ctx, w, "to replay them together", forAll("replay", dead.Open[0]), ops.Replay, dead.Open...)
 	}
 }
 
 // describeError returns the error of a group, if possible in the form that --error accepts.
-func describeError(g admin.Group) string { return cmp.Or(g.Error, g.Class+" (various other texts)") }
+func describeError(g ops.Group) string { return cmp.Or(g.Error, g.Class+" (various other texts)") }

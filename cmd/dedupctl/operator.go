@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,8 +27,8 @@ type operator struct {
 
 	changeLogs []*os.File // opened by admin
 
-	checker *admin.Checker // set by deadLetters
-	printed []string       // see printOnce
+	checker *ops.Checker // set by deadLetters
+	printed []string     // see printOnce
 }
 
 // operatorFlags are the flags that control where and how an operator writes.
@@ -179,7 +179,7 @@ func (op *operator) admit(c *cobra.Command) error {
 }
 
 // admin returns the Admin of the session, with the change log that the flags ask for.
-func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
+func (op *operator) admin(ctx context.Context) (*ops.Admin, error) {
 	changeLog := logger(op.stderr, op.session.config.Log.Format, slog.LevelInfo)
 	if op.changeLogFile != "" {
 		f, err := openChangeLog(op.changeLogFile)
@@ -193,7 +193,7 @@ func (op *operator) admin(ctx context.Context) (*admin.Admin, error) {
 }
 
 // deadLetters lists the open dead letters. It reads the dead-letter queue too, if it can reach the broker.
-func (op *operator) deadLetters(ctx context.Context, s admin.Selection) (*admin.Admin, admin.DeadLetters, error) {
+func (op *operator) deadLetters(ctx context.Context, s ops.Selection) (*ops.Admin, ops.DeadLetters, error) {
 	errBroker := op.session.whyNoBroker()
 	if errBroker == nil && !op.session.selectsOwnKeys() {
 		errBroker = errors.New("--application does not match the group's application")
@@ -203,7 +203,7 @@ func (op *operator) deadLetters(ctx context.Context, s admin.Selection) (*admin.
 	}
 	a, err := op.admin(ctx)
 	if err != nil {
-		return nil, admin.DeadLetters{}, err
+		return nil, ops.DeadLetters{}, err
 	}
 	dead, err := a.DeadLetters(ctx, s)
 	op.checker = a.Checker(dead)

@@ -8,11 +8,11 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // examplesShown is how many messages of one kind stuck and audit print without --verbose. A change of more entries
@@ -20,7 +20,7 @@ import (
 const examplesShown = 10
 
 // printSome prints the entries, and how many of the total are left out.
-func printSome(w io.Writer, entries []admin.Entry, of int) {
+func printSome(w io.Writer, entries []ops.Entry, of int) {
 	for _, e := range entries {
 		fmt.Fprintf(w, "  %s  %s  %s", nameOf(e), statusSince(e), owner(e))
 		if !e.NextTry.IsZero() {
@@ -42,7 +42,7 @@ func printSome(w io.Writer, entries []admin.Entry, of int) {
 
 // nameOf returns the key of an entry, after its message ID if it represents a message. The ID may come from a file, so
 // its control characters are escaped.
-func nameOf(e admin.Entry) string {
+func nameOf(e ops.Entry) string {
 	if e.Message == nil {
 		return e.Key.String()
 	}
@@ -50,7 +50,7 @@ func nameOf(e admin.Entry) string {
 }
 
 // printSteps prints the saved steps of a key below its line in a list.
-func printSteps(w io.Writer, e admin.Entry) {
+func printSteps(w io.Writer, e ops.Entry) {
 	for _, s := range e.Steps() {
 		fmt.Fprintln(w, "    step", describeStep(s))
 	}
@@ -58,29 +58,29 @@ func printSteps(w io.Writer, e admin.Entry) {
 
 // statusSince formats the status and the time when it started. For a running key whose start time is unknown, it shows
 // how long the key has been running at least.
-func statusSince(e admin.Entry) string {
+func statusSince(e ops.Entry) string {
 	switch {
 	case !e.Since.IsZero():
 		return fmt.Sprintf("%s since %s", e.Status, localtime.Format(e.Since))
-	case e.Status == admin.Running:
+	case e.Status == ops.Running:
 		return fmt.Sprintf("%s for at least %v", e.Status, e.Age.Truncate(time.Second))
 	}
 	return string(e.Status)
 }
 
 // describeStep formats a step as its name, its status in parentheses and its result, if that was asked for.
-func describeStep(s admin.Step) string {
+func describeStep(s ops.Step) string {
 	return strings.TrimSpace(fmt.Sprintf("%s (%s) %s", s.Name, s.Status, s.Result))
 }
 
-func owner(e admin.Entry) string {
+func owner(e ops.Entry) string {
 	if e.OwnerGone {
 		return e.Owner + "(gone)"
 	}
 	return cmp.Or(e.Owner, "-")
 }
 
-func printBlockedQueue(w io.Writer, q admin.BlockedQueue) {
+func printBlockedQueue(w io.Writer, q ops.BlockedQueue) {
 	state := "is blocked"
 	if q.Alone {
 		state = "has had only this message"

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // printStep prints a line that says when a command helps, and then the command.
@@ -17,12 +17,12 @@ func printStep(w io.Writer, when, command string) { fmt.Fprintf(w, "  %s: %s\n",
 // offer is printStep for a command that applies an action to entries. If it would be rejected, offer prints why
 // instead. Call op.deadLetters first.
 func (op *operator) offer(
-	ctx context.Context, w io.Writer, when, command string, action admin.Action, entries ...admin.Entry,
+	ctx context.Context, w io.Writer, when, command string, action ops.Action, entries ...ops.Entry,
 ) {
 	if !op.mayChange(w) {
 		return
 	}
-	r := op.checker.Check(ctx, admin.Change{Action: action}, entries...)
+	r := op.checker.Check(ctx, ops.Change{Action: action}, entries...)
 	if r.Err == nil {
 		printStep(w, when, command)
 		return
@@ -51,38 +51,38 @@ func (op *operator) printOnce(w io.Writer, text string) {
 }
 
 // errorTextHint says where to find an error's text, if its class is uninformative and the text was not saved.
-func errorTextHint(e admin.Entry) string {
+func errorTextHint(e ops.Entry) string {
 	if e.Error != "error" || e.ErrorText != "" {
 		return ""
 	}
 	return "not saved; search the consumer's log for the key"
 }
 
-func isConflict(e admin.Entry) bool { return e.Error == dedup.ClassOf(dedup.ErrConflict) }
+func isConflict(e ops.Entry) bool { return e.Error == dedup.ClassOf(dedup.ErrConflict) }
 
 // canRun reports whether a replay of a dead letter can succeed. A conflict would only happen again.
-func canRun(e admin.Entry) bool { return e.Key.ID != "" && !isConflict(e) }
+func canRun(e ops.Entry) bool { return e.Key.ID != "" && !isConflict(e) }
 
 // printDeadLetterSteps prints the commands for the dead letter e. A topic of "" means all. Pass all open dead
 // letters that the commands could confuse with e.
 func (op *operator) printDeadLetterSteps(
-	ctx context.Context, w io.Writer, e admin.Entry, open []admin.Entry, topic string,
+	ctx context.Context, w io.Writer, e ops.Entry, open []ops.Entry, topic string,
 ) {
 	op.printHowToRun(ctx, w, e, open, topic)
 	if canRun(e) {
 		markDone := op.suggestFor("mark-done", e.Key.String(), "--reason", "WHY")
-		op.offer(ctx, w, "if it was already handled manually", markDone, admin.MarkDone, e)
+		op.offer(ctx, w, "if it was already handled manually", markDone, ops.MarkDone, e)
 	}
-	op.offer(ctx, w, "if it does not need to run", op.suggestDismissal(e, open, topic), admin.Dismiss, e)
+	op.offer(ctx, w, "if it does not need to run", op.suggestDismissal(e, open, topic), ops.Dismiss, e)
 }
 
-func (op *operator) suggestDismissal(e admin.Entry, open []admin.Entry, topic string) string {
+func (op *operator) suggestDismissal(e ops.Entry, open []ops.Entry, topic string) string {
 	flags := append(op.scope(e.Key.Application, topic), "--reason", "WHY")
 	return op.suggestFor("dismiss", deadLetterArgument(e, open), flags...)
 }
 
 // printHowToRun prints how to run the dead letter e again or, if it cannot run, how to read it.
-func (op *operator) printHowToRun(ctx context.Context, w io.Writer, e admin.Entry, open []admin.Entry, topic string) {
+func (op *operator) printHowToRun(ctx context.Context, w io.Writer, e ops.Entry, open []ops.Entry, topic string) {
 	scope := op.scope(e.Key.Application, topic)
 	withReason := slices.Concat(scope, []string{"--reason", "WHY"})
 	id := deadLetterArgument(e, open)
@@ -90,7 +90,7 @@ func (op *operator) printHowToRun(ctx context.Context, w io.Writer, e admin.Entr
 	case canRun(e) && !op.mayChange(w):
 	case canRun(e) && op.session.canReplay():
 		op.offer(ctx, w, "to run it when the cause is fixed",
-			op.suggest("replay", slices.Concat([]string{"--message-id", id}, withReason)...), admin.Replay, e)
+			op.suggest("replay", slices.Concat([]string{"--message-id", id}, withReason)...), ops.Replay, e)
 	case canRun(e) && !op.session.otherClient && op.session.learned:
 		fmt.Fprintln(w, "  it cannot be replayed yet:", op.session.whyNoReplay())
 	case canRun(e):
@@ -110,9 +110,9 @@ var plainMessageID = regexp.MustCompile(`^[\w@-]+$`)
 
 // deadLetterArgument returns the argument that selects only this one of the open dead letters. That is its message ID,
 // unless the ID is ambiguous or a producer has chosen an odd one.
-func deadLetterArgument(e admin.Entry, open []admin.Entry) string {
+func deadLetterArgument(e ops.Entry, open []ops.Entry) string {
 	id := e.Message.ID
-	alsoSelected := func(other admin.Entry) bool {
+	alsoSelected := func(other ops.Entry) bool {
 		return other.Message.Name != e.Message.Name && (other.Message.ID == id || other.Key.ID == id)
 	}
 	if !plainMessageID.MatchString(id) || slices.ContainsFunc(open, alsoSelected) {

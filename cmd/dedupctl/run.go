@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,12 +38,12 @@ func (t *tool) root() *cobra.Command {
 	root := newGroup("dedupctl", "Run idempotent RocketMQ or Kafka consumers, and manage their records",
 		newGetCommand(t), newLsCommand(t), newStuckCommand(t), newStatsCommand(t),
 		newDoctorCommand(t), newAuditCommand(t), newServeCommand(t),
-		newChangeCommand(t, admin.Replay, "Resend a key's message so that it runs"),
-		newChangeCommand(t, admin.Dismiss, "Remove a dead letter from the list without running it"),
-		newChangeCommand(t, admin.Release, "Release a running key from its consumer"),
+		newChangeCommand(t, ops.Replay, "Resend a key's message so that it runs"),
+		newChangeCommand(t, ops.Dismiss, "Remove a dead letter from the list without running it"),
+		newChangeCommand(t, ops.Release, "Release a running key from its consumer"),
 		newDeadLetterCommand(t),
-		newChangeCommand(t, admin.MarkDone, "Record a key as done without running it"),
-		newChangeCommand(t, admin.Forget, "Remove a key's record"),
+		newChangeCommand(t, ops.MarkDone, "Record a key as done without running it"),
+		newChangeCommand(t, ops.Forget, "Remove a key's record"),
 		newConsumeCommand(t), newProduceCommand(t), newDevBrokerCommand(t),
 		newGroup("config", "Check a configuration without connecting", newValidateCommand(t), newTestKeyCommand(t)),
 		newVersionCommand(t))

@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // keySelector holds the flags that select keys.
-type keySelector struct{ admin.Selection }
+type keySelector struct{ ops.Selection }
 
 func (ks *keySelector) topicFlag(c *cobra.Command) {
 	c.Flags().StringVar(&ks.Topic, "topic", "", "only keys of this `TOPIC`")
@@ -25,12 +25,12 @@ func (ks *keySelector) topicFlag(c *cobra.Command) {
 func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	ks.topicFlag(c)
 	f := c.Flags()
-	f.StringVar((*string)(&ks.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", admin.Statuses()))
+	f.StringVar((*string)(&ks.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", ops.Statuses()))
 	f.StringVar(&ks.Error, "error", "", "only keys with this last `ERROR`, as stuck prints it, or of this class;\n"+
 		"* matches any text, as in '*declined*', and # matches one value")
 	f.DurationVar(&ks.OlderThan, "older-than", 0, "only keys that have had their status for at least this long")
 	f.DurationVar(&ks.NewerThan, "newer-than", 0, "only keys that got their status within this time")
-	oneOf(c, "status", admin.Statuses()...)
+	oneOf(c, "status", ops.Statuses()...)
 }
 
 // takeID treats an argument that is not a full key as the business ID, and returns the arguments that are left. A
@@ -73,7 +73,7 @@ func (ks *keySelector) warnOfMasking(op *operator) {
 // key returns the one key that the argument spells out, or the zero key if there are only filters.
 func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 	switch {
-	case len(args) > 0 && ks.Selection != admin.Selection{Topic: ks.Topic}:
+	case len(args) > 0 && ks.Selection != ops.Selection{Topic: ks.Topic}:
 		return store.Key{}, usageError("a KEY cannot be combined with flags that select keys")
 	case len(args) > 0:
 		op.session.application = everyApplication
@@ -92,7 +92,7 @@ func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 }
 
 func (ks *keySelector) byID() bool {
-	return ks.ID != "" && ks.Selection == admin.Selection{Topic: ks.Topic, ID: ks.ID}
+	return ks.ID != "" && ks.Selection == ops.Selection{Topic: ks.Topic, ID: ks.ID}
 }
 
 // searchLimits bound a search for messages. A timeout of 0 forbids the search.
@@ -104,7 +104,7 @@ type searchLimits struct {
 // selectEntries connects to the store and reads the entries of the selected keys.
 func (ks *keySelector) selectEntries(
 	ctx context.Context, op *operator, args []string, limits searchLimits,
-) (*admin.Admin, []admin.Entry, error) {
+) (*ops.Admin, []ops.Entry, error) {
 	k, err := ks.key(op, args)
 	if err != nil {
 		return nil, nil, err
@@ -115,7 +115,7 @@ func (ks *keySelector) selectEntries(
 		return nil, nil, err
 	case k != store.Key{}:
 		e, err := a.Get(ctx, k)
-		return a, []admin.Entry{e}, err
+		return a, []ops.Entry{e}, err
 	case ks.byID():
 		entries, err := a.Find(ctx, ks.Topic, ks.ID)
 		if errors.Is(err, errors.ErrUnsupported) && limits.timeout > 0 && op.session.openBroker(ctx) == nil {
@@ -134,7 +134,7 @@ func (ks *keySelector) selectEntries(
 // findByMessages takes the tags of a business ID from its messages, for a store that cannot be listed.
 func findByMessages(
 	ctx context.Context, op *operator, k store.Key, limits searchLimits,
-) (*admin.Admin, []admin.Entry, error) {
+) (*ops.Admin, []ops.Entry, error) {
 	a, err := op.admin(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -8,11 +8,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -67,8 +67,8 @@ func (s *session) close() error {
 }
 
 // admin connects to the store and returns an Admin for it. The Admin can replay only if openBroker ran before.
-func (s *session) admin(ctx context.Context, changeLog *slog.Logger) (*admin.Admin, error) {
-	o := admin.Options{Broker: s.broker, ChangeLog: changeLog, Expected: admin.ExpectedSettings(s.query.Expected)}
+func (s *session) admin(ctx context.Context, changeLog *slog.Logger) (*ops.Admin, error) {
+	o := ops.Options{Broker: s.broker, ChangeLog: changeLog, Expected: ops.ExpectedSettings(s.query.Expected)}
 	if s.application != everyApplication {
 		o.Application = s.application
 	}
@@ -81,7 +81,7 @@ func (s *session) admin(ctx context.Context, changeLog *slog.Logger) (*admin.Adm
 	if err != nil {
 		return nil, err
 	}
-	return admin.New(records, o)
+	return ops.New(records, o)
 }
 
 // openStore connects to the store once. Later calls get the same result.

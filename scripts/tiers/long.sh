@@ -10,7 +10,7 @@ part_of_package() {
     test/listener/) echo chaos ;;
     test/postgres/broker/ | sample/*) echo kills ;;
     store/* | test/postgres/ | test/sqlite/ | test/layered/ | test/reconcile/ | test/formats/) echo stores ;;
-    admin/* | cmd/* | test/dedupctl/ | test/dedupbench/ | test/pairs/) echo tool ;;
+    admin/* | cmd/* | internal/tool/* | test/dedupctl/ | test/dedupbench/ | test/pairs/) echo tool ;;
     listener/* | config/* | test/config/ | test/kafka/ | test/rocketmq/) echo brokers ;;
     *) echo engine ;;
   esac

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -117,7 +118,7 @@ func (f *Fixture) awaitAlone(id string) admin.BlockedQueue {
 	a := f.admin()
 	var b admin.Blocked
 	f.Await(id+" to be retrying", func() bool {
-		survey, err := a.Survey(f.Context(), "", 0)
+		survey, err := (*ops.Admin)(a).Survey(f.Context(), "", 0)
 		f.Must(err)
 		b, err = a.Blocked(f.Context(), "", 0)
 		f.Must(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -98,11 +99,11 @@ func CountDeadLetters(f *Fixture) {
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, order("conflict", body))
-	f.AwaitCounts(admin.Counts{Ran: 1})
+	f.AwaitCounts(ops.Counts{Ran: 1})
 	f.Send(Orders, order("conflict", `{"amount":99}`), order("no JSON", "{"), Message{Body: []byte(body)},
 		order("permanent", body), order("fails", body))
 	f.Await("5 dead letters", func() bool { return len(f.Read(DeadLetters)) == 5 })
-	f.AwaitCounts(admin.Counts{Ran: 1, Failed: 1, Dead: 5})
+	f.AwaitCounts(ops.Counts{Ran: 1, Failed: 1, Dead: 5})
 	awaitInventory(f, "conflict", "error", "error", "no fingerprint", "no key")
 	if got := strings.Count(f.Logged(), " outcome="); got != 1 {
 		f.Errorf("got %d deliveries in the log, want only the retry, because a dead letter has its own line", got)
@@ -146,7 +147,7 @@ func errorTexts(f *Fixture) {
 	f.Create(Orders, 1)
 	f.Consume()
 	f.Send(Orders, Message{Body: []byte(body), Headers: Order("conflict").Headers})
-	f.AwaitCounts(admin.Counts{Ran: 1})
+	f.AwaitCounts(ops.Counts{Ran: 1})
 	for id, c := range cases {
 		f.Send(Orders, Message{Body: []byte(c.body), Headers: Order(id).Headers})
 	}
@@ -184,9 +185,9 @@ type badTime struct {
 func (t badTime) MarshalJSON() ([]byte, error) { return json.Marshal(t.text) }
 
 // AwaitCounts waits until the consumers have saved as many deliveries as want has, and compares their outcomes.
-func (f *Fixture) AwaitCounts(want admin.Counts) {
+func (f *Fixture) AwaitCounts(want ops.Counts) {
 	f.Helper()
-	sum := func(c admin.Counts) int64 { return c.Ran + c.Skipped + c.Deferred + c.Failed + c.Dead }
+	sum := func(c ops.Counts) int64 { return c.Ran + c.Skipped + c.Deferred + c.Failed + c.Dead }
 	f.Await("the deliveries to be counted", func() bool { return sum(f.counts()) >= sum(want) })
 	if got := f.counts(); got != want {
 		f.Errorf("got the counts %+v, want %+v", got, want)
@@ -194,10 +195,10 @@ func (f *Fixture) AwaitCounts(want admin.Counts) {
 }
 
 // counts returns the totals that dedupctl stats shows.
-func (f *Fixture) counts() admin.Counts {
+func (f *Fixture) counts() ops.Counts {
 	a, err := admin.New(f.Store, admin.Options{})
 	f.Must(err)
-	stats, err := a.Stats(f.Context(), time.Time{})
+	stats, err := (*ops.Admin)(a).Stats(f.Context(), time.Time{})
 	f.Must(err)
 	return stats.Total
 }
@@ -303,7 +304,7 @@ func changedAfterMarkDone(f *Fixture) {
 		return changed
 	})
 	f.Send(Orders, order(`{"amount":10,"resent":true}`), order(`{"amount":99}`))
-	f.AwaitCounts(admin.Counts{Skipped: 1, Prevented: 1, Dead: 2})
+	f.AwaitCounts(ops.Counts{Skipped: 1, Prevented: 1, Dead: 2})
 	awaitInventory(f, "conflict")
 	f.AwaitRuns(1, "A1")
 }
@@ -334,7 +335,8 @@ func replayConflict(f *Fixture, id string) {
 	a := f.admin()
 	var messages []inspect.Message
 	f.Await("the conflict to be listed", func() bool {
-		messages, _ = a.Messages(f.Context(), store.Key{ID: id}, 0) // It fails until the consumer has reported its topic.
+		// The search fails until the consumer has reported its topic.
+		messages, _ = (*ops.Admin)(a).Messages(f.Context(), store.Key{ID: id}, 0)
 		messages = slices.DeleteFunc(messages, func(m inspect.Message) bool { return !m.Conflict })
 		return len(messages) == 1
 	})

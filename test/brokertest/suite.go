@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -286,7 +287,7 @@ func (f *Fixture) WantReset(c Consumer, t Topic, cause status.ResetCause, offset
 	}
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
-	f.wantFinding(doctor.Examine(f.Context(), f.admin(), f.Store, time.Minute), diag.Warning,
+	f.wantFinding(doctor.Examine(f.Context(), (*ops.Admin)(f.admin()), f.Store, time.Minute), diag.Warning,
 		f.Driver.Name(t), string(cause), fmt.Sprintf("by %d,", offsets))
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -287,10 +288,11 @@ func (f *Fixture) wantUnread(why string) {
 	if !errors.Is(err, admin.ErrNoAudit) && !strings.Contains(fmt.Sprint(report.Unseen), why) {
 		f.Errorf("audit: got %+v, %v; want that %s were not read", report, err, why)
 	}
-	if lags, err := a.Lag(f.Context(), time.Hour); !strings.Contains(fmt.Sprint(err), why) {
+	if lags, err := (*ops.Admin)(a).Lag(f.Context(), time.Hour); !strings.Contains(fmt.Sprint(err), why) {
 		f.Errorf("lag: got %+v, %v; want that %s were not read", lags, err, why)
 	}
-	if _, err := a.Messages(f.Context(), store.Key{ID: "cut off-0"}, 0); !strings.Contains(fmt.Sprint(err), why) {
+	_, err = (*ops.Admin)(a).Messages(f.Context(), store.Key{ID: "cut off-0"}, 0)
+	if !strings.Contains(fmt.Sprint(err), why) {
 		f.Errorf("search: got %v, want that %s were not read", err, why)
 	}
 }

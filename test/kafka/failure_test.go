@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -480,7 +481,7 @@ func TestASearchReadsTheNewestRecordsFirstAndEachOnce(t *testing.T) {
 	}
 	a, err := admin.New(r.store, admin.Options{Broker: l.Broker(r.client), Topics: []string{r.orders}})
 	r.must(err)
-	_, err = a.Messages(t.Context(), store.Key{ID: "none"}, depth)
+	_, err = (*ops.Admin)(a).Messages(t.Context(), store.Key{ID: "none"}, depth)
 	if !errors.Is(err, inspect.ErrIncomplete) || len(ids) != depth {
 		t.Fatalf("got %d records and %v, want %d and that the search is incomplete", len(ids), err, depth)
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
@@ -293,14 +293,14 @@ func rejectedDeadLetter(f *brokertest.Fixture, d *driver) {
 	if got := d.committed(); got != 0 {
 		f.Errorf("got the offset %d, want it to stay before the blocked record", got)
 	}
-	f.AwaitCounts(admin.Counts{Ran: 5, Dead: 1})
+	f.AwaitCounts(ops.Counts{Ran: 5, Dead: 1})
 	raised, err := d.admin.AlterTopicConfigs(f.Context(),
 		[]kadm.AlterConfig{{Name: "max.message.bytes", Value: new("10000")}}, d.Name(deadLetters))
 	d.must(err, raised[0].Err)
 	f.AwaitDeadLetter("dead large")
 	f.AwaitGauge(c, "send_refused_queues", 0)
 	f.AwaitRuns(1, "dead large", "dead small")
-	f.AwaitCounts(admin.Counts{Ran: 5, Dead: 2})
+	f.AwaitCounts(ops.Counts{Ran: 5, Dead: 2})
 }
 
 // In headersWithOurNames the record is like a dead letter of another group.

@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -331,7 +332,7 @@ func listedMessages(f *brokertest.Fixture, d *driver) {
 	list := func() (inspect.Message, error) {
 		a, err := admin.New(f.Store, admin.Options{Broker: d.Operator(f.Store, f.Options), Topics: []string{d.Name(orders)}})
 		f.Must(err)
-		found, err := a.Messages(f.Context(), store.Key{Topic: d.Name(orders), ID: "dead-0"}, 0)
+		found, err := (*ops.Admin)(a).Messages(f.Context(), store.Key{Topic: d.Name(orders), ID: "dead-0"}, 0)
 		if len(found) != 1 || found[0].Retries != f.Options.Retries {
 			f.Fatalf("got %+v, %v; want one message with %d retries", found, err, f.Options.Retries)
 		}

@@ -11,18 +11,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Examine compares the store's latency with the shortest lease, and checks the consumers' reports. records must be the
 // store that a uses. Examine changes nothing, and has no timeout other than ctx.
-func Examine(ctx context.Context, a *admin.Admin, records store.Store, lease time.Duration) []diag.Finding {
+func Examine(ctx context.Context, a *ops.Admin, records store.Store, lease time.Duration) []diag.Finding {
 	all := []diag.Finding{latency(ctx, records, a.Application(), lease)}
 	s, err := a.Stats(ctx, localtime.Today())
 	if err != nil {
@@ -35,7 +35,7 @@ func Examine(ctx context.Context, a *admin.Admin, records store.Store, lease tim
 
 // reporting checks how many consumers are reporting to the store. Zero is fine if the group is stopped, because [Lag]
 // finds the messages waiting for it.
-func reporting(ctx context.Context, a *admin.Admin, n int) diag.Finding {
+func reporting(ctx context.Context, a *ops.Admin, n int) diag.Finding {
 	found := diag.Found("consumers", "%d reporting to the store", n)
 	if n == 0 && a.IsStopped(ctx) {
 		return found.If(true, diag.Note, "the group is stopped", "start a consumer, unless that is intended")
@@ -45,7 +45,7 @@ func reporting(ctx context.Context, a *admin.Admin, n int) diag.Finding {
 }
 
 // missingSweeper returns a warning if the store needs a sweeper and none of the running consumers has one.
-func missingSweeper(records store.Store, s admin.Stats) []diag.Finding {
+func missingSweeper(records store.Store, s ops.Stats) []diag.Finding {
 	_, needed := store.As[store.Sweeper](records)
 	if _, found := s.Gauges["sweep_lag_seconds"]; found || !needed || len(s.Consumers) == 0 {
 		return nil
@@ -88,7 +88,7 @@ func latency(ctx context.Context, records store.Store, application string, lease
 }
 
 // consumers checks the gauges of the consumers, such as lost records and a full filter.
-func consumers(s admin.Stats, t store.Traits) []diag.Finding {
+func consumers(s ops.Stats, t store.Traits) []diag.Finding {
 	all := []diag.Finding{lostRecords(s.Coverage, t)}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
@@ -149,7 +149,7 @@ func filterFinding(gauges map[string]float64) diag.Finding {
 
 // lostRecords checks for lost records. The level is "problem" only if the store was emptied while
 // consumers ran, because only that loss is certain.
-func lostRecords(c admin.Coverage, t store.Traits) diag.Finding {
+func lostRecords(c ops.Coverage, t store.Traits) diag.Finding {
 	level := diag.Unknown
 	if !c.Loss.IsZero() && !c.Since.Before(c.Loss) {
 		level = diag.Problem
@@ -176,7 +176,7 @@ func lostRecords(c admin.Coverage, t store.Traits) diag.Finding {
 
 const stalledFix = "see docs/runbook.md#messages-pile-up"
 
-// Silent returns a problem finding for the processes reported by admin.Admin.Silent.
+// Silent returns a problem finding for the processes reported by ops.Admin.Silent.
 func Silent(processes []string) diag.Finding {
 	const shown = 8
 	latest := strings.Join(processes[:min(len(processes), shown)], ", ")
@@ -185,7 +185,7 @@ func Silent(processes []string) diag.Finding {
 }
 
 // Lag returns a problem if messages are stalled or have no consumer, and a warning if the lag exceeds five minutes.
-func Lag(l admin.Lag) diag.Finding {
+func Lag(l ops.Lag) diag.Finding {
 	const check = "lag"
 	topic := l.Topic
 	if topic == inspect.RetryTopic {

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -24,11 +24,11 @@ func (s slow) Get(ctx context.Context, k store.Key) (store.Record, error) {
 
 func TestMissingOrSlowSweeperIsReported(t *testing.T) {
 	warns := func(f diag.Finding) bool { return f.Check == "sweeper" && f.Level == diag.Warning }
-	if got := missingSweeper(newStore(t), admin.Stats{Consumers: []admin.Consumer{{}}}); !slices.ContainsFunc(got, warns) {
+	if got := missingSweeper(newStore(t), ops.Stats{Consumers: []ops.Consumer{{}}}); !slices.ContainsFunc(got, warns) {
 		t.Errorf("got %+v for a consumer without a sweeper, want a warning", got)
 	}
 	for lag, want := range map[float64]bool{60: false, 1000: true} {
-		s := admin.Stats{Gauges: map[string]float64{"sweep_lag_seconds": lag}}
+		s := ops.Stats{Gauges: map[string]float64{"sweep_lag_seconds": lag}}
 		if got := consumers(s, store.Traits{}); slices.ContainsFunc(got, warns) != want {
 			t.Errorf("got %+v for a lag of %v s, want a warning: %v", got, lag, want)
 		}
@@ -40,7 +40,7 @@ func TestAFilterThatIsFullOrNotInUseIsReported(t *testing.T) {
 		bytes, fill float64
 		want        string
 	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Note}} {
-		s := admin.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
+		s := ops.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
 		if got := consumers(s, store.Traits{}); got[len(got)-1].Level != c.want {
 			t.Errorf("got %+v, want %+v", got, c)
 		}

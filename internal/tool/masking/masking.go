@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // LookAlike is the text that [Warning] returns.
@@ -14,9 +14,9 @@ const LookAlike = "A # in an error text hides a value, so two causes can look al
 	"consumer's log first."
 
 // Warning returns what to say before an action gives up several entries with a masked value, or else "".
-func Warning(action admin.Action, entries []admin.Entry) string {
-	givesUp := action == admin.Dismiss || action == admin.MarkDone
-	isMasked := func(e admin.Entry) bool { return strings.Contains(e.ErrorText, errortext.Placeholder) }
+func Warning(action ops.Action, entries []ops.Entry) string {
+	givesUp := action == ops.Dismiss || action == ops.MarkDone
+	isMasked := func(e ops.Entry) bool { return strings.Contains(e.ErrorText, errortext.Placeholder) }
 	if givesUp && len(entries) > 1 && slices.ContainsFunc(entries, isMasked) {
 		return LookAlike
 	}

@@ -1,0 +1,167 @@
+// Package ops lets operators inspect and change deduplication records. Use it to audit and replay messages in a
+// service whose key is computed by a Go function. Both dedupctl and package console are built on it.
+//
+// Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to the operator,
+// then pass them to [Admin.Apply].
+//
+// Owners, error classes and counts are reported by listeners, so they are available only once a listener has started.
+//
+// Anyone who can write to the store or to a topic controls the strings that this package returns. Invisible characters
+// are escaped in owners, errors and settings. Keys and bodies are returned raw, so print them with [store.Key.String]
+// and [inspect.Message.Text].
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Options configures an [Admin]. The zero value is ready to use.
+type Options struct {
+	Application string         // limits keys and counts to this application; "" for all
+	Broker      inspect.Broker // needed to read or replay messages, and for the audit
+	ChangeLog   *slog.Logger   // logs each change first, regardless of level; nil means slog.Default()
+
+	// Group is the consumer group, without its namespace. Set it if several groups share the Application. Other groups'
+	// dead letters are then not listed, and replaying one requires Change.Force.
+	Group string
+
+	// Topics limits Messages and Replay to these topics. If it is empty, the topic names are read from the store, where
+	// anyone with write access could forge them to expose another topic's messages.
+	Topics []string
+
+	Expected ExpectedSettings // optional
+
+	// ReadOnly, if non-nil, disables changes. Apply and Unblock return this error, even for a dry run, and the web UI
+	// shows it to every visitor.
+	ReadOnly error
+}
+
+// Admin reads and changes the records in one store. It gets the topics and retentions from the settings that consumers
+// save there, and picks up changes after a deploy. It is safe for concurrent use.
+type Admin struct {
+	store   store.Store
+	options Options
+	learned *atomic.Pointer[learned]
+
+	reader reader
+	caches caches
+	writer writer
+	finder messageFinder
+	waiter replayWaiter
+
+	deadLetters deadLetterReader
+}
+
+// callTimeout limits one call to the store.
+const callTimeout = 20 * time.Second
+
+// New returns an Admin for s. It does no I/O.
+func New(s store.Store, o Options) (*Admin, error) {
+	if o.ChangeLog == nil {
+		o.ChangeLog = slog.Default()
+	}
+	if err := contract.Validate(s); err != nil {
+		return nil, fmt.Errorf("admin: %w", err)
+	}
+	return newAdmin(s, o), nil
+}
+
+func newAdmin(s store.Store, o Options) *Admin {
+	rd := reader{application: o.Application, group: o.Group, store: s, withJava: s.Traits().SharesWithJava}
+	cs := caches{store: s}
+	a := &Admin{
+		store: s, options: o, learned: new(atomic.Pointer[learned]), reader: rd, caches: cs,
+		writer: writer{store: s, log: o.ChangeLog, reader: rd, caches: cs},
+		finder: messageFinder{broker: o.Broker, topics: o.Topics, reader: rd},
+		waiter: replayWaiter{reader: rd, store: s},
+
+		deadLetters: deadLetterReader{store: s, broker: o.Broker, reader: rd, group: o.Group},
+	}
+	a.finder.known = a.known
+	return a
+}
+
+// Application returns Options.Application.
+func (a *Admin) Application() string { return a.options.Application }
+
+// Get returns the entry for k. Its Status is Absent if the key has no record, has no pending retry, and is not reported
+// as running by any consumer. Get returns [store.ErrInvalid] if k does not belong to Options.Application.
+func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
+	e, err := a.get(ctx, k)
+	if err != nil || (e.Status != Absent && e.Status != Retrying) {
+		return e, err
+	}
+	messages, err := a.reader.retrying(ctx)
+	retriesOf(messages).addTo(&e)
+	return e, err
+}
+
+// get is Get for use in loops. It does not read the inventory, so the status and age come from the record.
+func (a *Admin) get(ctx context.Context, k store.Key) (Entry, error) {
+	entries, err := a.getAll(ctx, []store.Key{k})
+	if err != nil {
+		return Entry{}, err
+	}
+	return entries[0], nil
+}
+
+// getAll is get for up to a thousand different keys. If the store is known to be missing a shard, getAll returns the
+// records on the others.
+func (a *Admin) getAll(ctx context.Context, keys []store.Key) ([]Entry, error) {
+	nodes, err := a.reader.processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return a.getAllWith(ctx, nodes, keys...)
+}
+
+// getAllWith is getAll for a caller that has read the processes.
+func (a *Admin) getAllWith(
+	ctx context.Context, nodes map[string]*status.Process, keys ...store.Key,
+) (entries []Entry, _ error) {
+	shadow := shadowTopics(nodes)
+	var unseen error
+	for _, k := range keys {
+		asked := time.Now()
+		r, err := a.reader.record(ctx, k)
+		if errors.Is(err, contract.ErrShardUnseen) && contract.ShardDoubt(a.store) != nil {
+			unseen = err
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		e := entryOf(k, r, nodes)
+		if hasRecord(e) {
+			found, _ := a.reader.searchShards(ctx, k) // A change searches again, and reports the error.
+			e.Shards = describeShards(found)
+		}
+		e.written = asked.Add(-r.Age())
+		if a.store.Traits().HasTransactions {
+			e.addTransaction(nodes)
+		}
+		e.Shadow = shadow[topicOf(k)]
+		if e.Status != Done && e.Status != Dead {
+			e.Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
+		}
+		entries = append(entries, e)
+	}
+	if unseen != nil && !slices.ContainsFunc(entries, hasRecord) {
+		return nil, unseen
+	}
+	if err := a.reader.addNextTries(ctx, entries); err != nil {
+		return nil, err
+	}
+	return entries, a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
+}

@@ -1,0 +1,128 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// ExpectedSettings holds the settings that the consumers should have, named as in the configuration file. Only those
+// that determine a message's record, such as the key, can block changes: an Admin rejects all changes if the consumers
+// use a different value. If the running consumers disagree with each other, the Admin uses the expected value.
+type ExpectedSettings struct {
+	Source           string // where the settings came from, for error messages
+	Group, Namespace string // the consumer group that they apply to
+	Values           map[string]string
+
+	// Topics holds the per-topic settings. The "*" entry applies to all other topics.
+	Topics map[string]map[string]string
+}
+
+// ReadOnly returns the reason why Apply and Unblock currently reject all changes, or nil. Changes are rejected if
+// Options.ReadOnly is set, if the running consumers disagree about their keys, or if the Admin's store is missing their
+// shards or cache. Reads may then be incomplete too. The second result is non-nil if the store failed.
+func (a *Admin) ReadOnly(ctx context.Context) (reason, _ error) {
+	known, err := a.known(ctx)
+	if err != nil {
+		return a.options.ReadOnly, err
+	}
+	return cmp.Or(a.options.ReadOnly, known.Rejection()), nil
+}
+
+// Retentions returns each topic's retention, the age at which a done key may have expired. A non-empty topic limits the
+// result to that topic. If no topics are known, the result has a single entry under the key "".
+func (a *Admin) Retentions(ctx context.Context, topic string) (map[string]time.Duration, error) {
+	known, err := a.known(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Clone(a.options.Topics)
+	for _, s := range known.Topics() {
+		names = append(names, s.Topic)
+	}
+	if topic != "" {
+		names = slices.DeleteFunc(names, func(name string) bool { return name != topic })
+	}
+	if len(names) == 0 {
+		names = []string{""}
+	}
+	byTopic := map[string]time.Duration{}
+	for _, name := range names {
+		longest := known.LongestRetention(name) // Older records have expired under any version.
+		byTopic[name] = cmp.Or(known.ShortestRetention(name, time.Now().Add(-longest)), longest)
+	}
+	return byTopic, nil
+}
+
+// learned is the Admin's cached information about the consumers.
+type learned struct {
+	*consumers.Known
+	at time.Time
+}
+
+// learnedFor is how long reads reuse the cached information. A change always reloads it.
+const learnedFor = 2 * time.Second
+
+// known is learn, but may return a recent result.
+func (a *Admin) known(ctx context.Context) (*consumers.Known, error) {
+	if l := a.learned.Load(); l != nil && time.Since(l.at) < learnedFor {
+		return l.Known, nil
+	}
+	return a.learn(ctx)
+}
+
+// learn reads the settings that consumers have saved.
+func (a *Admin) learn(ctx context.Context) (*consumers.Known, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	o := a.options
+	named := status.GroupName{Namespace: o.Expected.Namespace, Name: o.Expected.Group}
+	groups, err := status.ReadGroups(ctx, a.store, named, o.Application)
+	if err != nil {
+		return nil, err
+	}
+	q := consumers.Query{Application: o.Application, Group: o.Group, Expected: consumers.Expected(o.Expected)}
+	known := consumers.Learn(ctx, a.store, groups, q)
+	a.learned.Store(&learned{known, time.Now()})
+	return known, nil
+}
+
+// admit returns what is known about the consumers, or an error if nothing may be changed.
+func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
+	if a.options.ReadOnly != nil {
+		return nil, a.options.ReadOnly
+	}
+	learn := a.learn
+	if c.DryRun {
+		learn = a.known
+	}
+	known, err := learn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return known, known.Rejection()
+}
+
+// ErrNotConsumed indicates that a key has no record and does not match any consumer's application, topic and tag.
+var ErrNotConsumed = errors.New("the key has no record, and its application, topic or tag does not match the " +
+	"consumer's: check its spelling")
+
+// checkAbsent returns why a key without a record must not be changed, or nil.
+func (a *Admin) checkAbsent(c Change, k store.Key) error {
+	mayBeWrongStore := c.known.Unused != nil && a.options.Expected.Source != "" // A service passes its own store.
+	switch {
+	case !c.known.Consumes(k, a.options.Topics):
+		return ErrNotConsumed
+	case c.Action == MarkDone && mayBeWrongStore && !c.Force:
+		// In the wrong store the record would stop nothing, and an order that was handled manually would run again.
+		return fmt.Errorf("%w; if the store is new or was emptied, %w", c.known.Unused, errNeedsForce)
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package ops
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Status is the state of a key, as operators see and type it.
+type Status string
+
+// The statuses of a key.
+const (
+	Absent   Status = "absent"   // there is no record
+	Running  Status = "running"  // a consumer holds its claim
+	Retrying Status = "retrying" // its run failed or was interrupted
+	Done     Status = "done"
+	Dead     Status = "dead"    // its message is a dead letter
+	Corrupt  Status = "corrupt" // the record cannot be read
+
+	// Dismissed means that an operator dismissed the key's dead letter. Only [Admin.ListWith] distinguishes it from Dead.
+	Dismissed Status = "dismissed"
+)
+
+// statuses maps each store.Status, as an index, to the Status that people see.
+var statuses = []Status{Absent, Running, Retrying, Done, Dead, Corrupt}
+
+// Statuses returns every status that a record can have, which excludes Absent.
+func Statuses() []Status { return slices.Clone(statuses[1:]) }
+
+// NextDelivery describes what happens to the next delivery of a key in this status, such as "will run".
+func (s Status) NextDelivery() string {
+	switch s {
+	case Running:
+		return "will wait for the current run to finish"
+	case Done:
+		return "will be skipped"
+	case Dead:
+		return "will not happen automatically, because the message is a dead letter: replay it or send it again"
+	case Dismissed:
+		return "will not happen automatically, because the dead letter was dismissed; a new message with this key will run"
+	case Corrupt:
+		return "will not run until you forget the record"
+	}
+	return "will run"
+}
+
+// Entry describes the state of one key.
+type Entry struct {
+	Key    store.Key
+	Status Status
+	Record store.Record // zero if Absent, or if Retrying after a failed transaction
+	Cached Cached       // lists report only CachedInMemory
+	Shadow bool         // consumers last handled the topic in shadow mode
+
+	// Message is set if the entry represents a single message rather than a key, as in the result of Admin.DeadLetters.
+	Message *MessageRef
+
+	// Age is how long the key has had its status. For running keys, this is known only for the ten oldest in each process;
+	// for the rest, Age is the time since the lease was renewed and Since is zero. For a retrying key, Age is measured
+	// from the first failure if known, and otherwise from the last.
+	Age time.Duration
+
+	// These times are derived from the store's durations using the local clock. They are zero if unknown.
+	Since      time.Time // the time from which Age is measured
+	LeaseEnds  time.Time // when a running key's lease expires, unless it is renewed
+	NextTry    time.Time // for a message backing off in an ordered queue; not set in lists
+	Expires    time.Time // when the record expires
+	OperatorAt time.Time // see Operator
+
+	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
+	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
+	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
+	ErrorText string // text of the last error, with # for masked values; "" if the consumer sets NoErrorText
+	Operator  string // the last change by an operator, with the reason
+
+	// Shards lists each shard and its status if the key has records on several shards. It is not set in lists.
+	Shards string
+
+	written     time.Time // when the record got its status; unlike Since, it is not rounded
+	replay      sentReplay
+	withResults bool
+	dismissed   bool // the status is Dead, and an operator dismissed the message that the record refers to
+}
+
+func entryOf(k store.Key, r store.Record, nodes map[string]*status.Process) Entry {
+	e := Entry{Key: k, Status: statuses[r.Status], Record: r, Age: r.Age()}
+	if e.Status == Retrying && r.Owner.IsDead() {
+		e.Status = Dead
+	}
+	if r.Owner.IsTx() {
+		e.Record.Attempt = 0
+	}
+	startKnown := e.Status != Running
+	if n := nodes[r.Owner.Node()]; n != nil {
+		e.Owner = n.Process
+		e.OwnerGone = !n.Alive()
+		if e.Status == Running && n.Longest[k.String()] > 0 {
+			e.Age = n.Longest[k.String()] + n.Age
+			startKnown = true
+		}
+	}
+	if startKnown {
+		e.Since = fromNow(-e.Age)
+	}
+	e.LeaseEnds = fromNow(max(r.LeaseLeft, 0))
+	e.Expires = fromNow(r.ExpiresIn)
+	return e
+}
+
+// addTransaction sets the status to Running if a consumer reports a run that the record does not show, as in an open
+// transaction. A consumer reports only its ten oldest runs, once they have lasted a second.
+func (e *Entry) addTransaction(nodes map[string]*status.Process) {
+	if e.Status != Absent && e.Status != Retrying && e.Status != Dead {
+		return
+	}
+	for _, n := range nodes {
+		age := n.Longest[e.Key.String()]
+		started := time.Now().Add(-age - n.Age)
+		recordIsOlder := e.Status == Absent || e.written.Before(started)
+		if age > 0 && n.Alive() && recordIsOlder {
+			e.Status = Running
+			e.Owner = n.Process
+			e.OwnerGone = false
+			e.setSince(started)
+			return
+		}
+	}
+}
+
+// InTransaction reports whether the key is running without a claim in the store, as happens in a transaction.
+func (e Entry) InTransaction() bool {
+	return e.Status == Running && e.Record.Status != store.StatusRunning
+}
+
+func (e *Entry) setSince(t time.Time) {
+	e.Since = localtime.Of(t)
+	e.Age = max(time.Since(t), 0)
+}
+
+// setNote sets the fields that come from the entry status.MetaOperator.
+func (e *Entry) setNote(text string, at time.Time) {
+	note, last, _ := strings.Cut(text, "\n")
+	e.OperatorAt = localtime.Of(at)
+	owner, err := store.ParseOwner(last)
+	if err != nil {
+		e.Operator = printable.Line(text)
+		return
+	}
+	e.Operator = printable.Line(note)
+	e.replay = sentReplay{owner: owner, at: at}
+}
+
+// setDismissal shows the note of a dismissed message as the last change by an operator, unless there is a later one.
+func (e *Entry) setDismissal(n status.Note) {
+	if !localtime.Of(n.At).Before(e.OperatorAt) {
+		e.Operator = string(Dismiss) + " by " + n.Reason
+		e.OperatorAt = localtime.Of(n.At)
+	}
+}
+
+// forgotten reports whether the last change by an operator was a Forget.
+func (e *Entry) forgotten() bool { return strings.HasPrefix(e.Operator, string(Forget)) }
+
+// fromNow returns the time after d, or the zero time if d is 0, which stores use for an unknown duration.
+func fromNow(d time.Duration) time.Time {
+	if d == 0 {
+		return time.Time{}
+	}
+	return localtime.Of(time.Now().Add(d))
+}
+
+// NextDelivery describes what happens to the next delivery of this key; see [Status.NextDelivery].
+func (e Entry) NextDelivery() string {
+	switch {
+	case e.Shards != "":
+		return "depends on the sharding function, because the key has records on several shards"
+	case e.dismissed:
+		return Dismissed.NextDelivery()
+	case e.Shadow && e.Status != Dead:
+		return "will run as long as consumers are in shadow mode"
+	case e.Status == Done && e.Record.Fingerprint != 0:
+		return "will be skipped, or is a conflict if its fingerprint differs"
+	}
+	return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery())
+}
+
+// MarshalJSON encodes the entry in dedupctl's output format, with durations in seconds and times in RFC 3339.
+func (e Entry) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		Key          string  `json:"key"`
+		Status       Status  `json:"status"`
+		Age          float64 `json:"age_seconds"`
+		Attempts     int     `json:"attempts,omitempty"`
+		Owner        string  `json:"owner,omitempty"`
+		OwnerGone    bool    `json:"owner_gone,omitempty"`
+		Error        string  `json:"error,omitempty"`
+		ErrorText    string  `json:"error_text,omitempty"`
+		Operator     string  `json:"operator,omitempty"`
+		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
+		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
+		NextDelivery string  `json:"next_delivery"`
+		Steps        []Step  `json:"steps,omitempty"`
+
+		Since       time.Time `json:"since,omitzero"`
+		LeaseEnds   time.Time `json:"lease_ends,omitzero"`
+		NextTry     time.Time `json:"next_try,omitzero"`
+		Expires     time.Time `json:"expires,omitzero"`
+		OperatorAt  time.Time `json:"operator_at,omitzero"`
+		ReplaySent  time.Time `json:"replay_sent,omitzero"`
+		ReplayState string    `json:"replay_state,omitempty"`
+
+		Message *MessageRef `json:"message,omitempty"`
+	}{
+		e.Key.String(), e.Status, e.Age.Seconds(), e.Record.Attempt, e.Owner, e.OwnerGone, e.Error, e.ErrorText, e.Operator,
+		max(e.Record.LeaseLeft, 0).Seconds(), e.Record.ExpiresIn.Seconds(), e.NextDelivery(), e.Steps(),
+		e.Since, e.LeaseEnds, e.NextTry, e.Expires, e.OperatorAt, e.ReplaySent(), e.ReplayState(), e.Message,
+	})
+}

@@ -1,0 +1,179 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// Selection specifies which keys to list. All fields that are set must match.
+type Selection struct {
+	Status    Status
+	Topic     string
+	ID        string        // the business key, with any tag
+	OlderThan time.Duration // see Entry.Age
+	NewerThan time.Duration
+
+	// Error is the class of the last error, or its class and text as in [Group].Error. A * matches any text, and a
+	// # matches one value, such as an order number. Done keys never match.
+	Error string
+}
+
+// Validate returns an error if a field is out of range. The error wraps [store.ErrInvalid].
+func (s Selection) Validate() error {
+	switch {
+	case s.Status != "" && slices.Index(statuses, s.Status) < 1:
+		return fmt.Errorf("%w: the status is %.20q, but must be one of %v", store.ErrInvalid, s.Status, statuses[1:])
+	case s.OlderThan < 0 || s.NewerThan < 0:
+		return fmt.Errorf("%w: the age must not be negative", store.ErrInvalid)
+	}
+	return nil
+}
+
+// matches reports whether an entry passes the selection's filters, except Selection.Error: the entry's error is not
+// known yet, because reading it takes another store call.
+func (s Selection) matches(e *Entry) bool {
+	return (s.Status == "" || s.Status == e.Status) && (s.Topic == "" || s.Topic == e.Key.Topic) &&
+		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
+		e.Age >= s.OlderThan && (s.NewerThan == 0 || e.Age < s.NewerThan)
+}
+
+const pageSize = 1000
+
+// List yields the selected entries in no particular order, stopping at the first error. It holds up to a thousand
+// entries in memory. With Redis, it may yield an entry twice, and scans all key names regardless of the selection.
+// Error and Operator are not set in done entries; see also [Admin.OmitsDone].
+func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if err := a.reader.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+// ListWith is like [Admin.List], but merges in d, the result of [Admin.DeadLetters] for the same selection. Each open
+// dead letter replaces its key's entry, carries that entry's Record, and is yielded last. ListWith also yields keys
+// that are running in an uncommitted transaction, as reported by [Admin.Survey].
+func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		ofDeadLetter := map[status.FailureID]Entry{}
+		var errUnlistable error
+		for e, err := range a.List(ctx, s) {
+			if errors.Is(err, errors.ErrUnsupported) { // The dead letters are known although the records cannot be listed.
+				errUnlistable = err
+				break
+			}
+			switch l := d.all.describedBy(e); {
+			case l == nil:
+			case l.State == status.Open:
+				ofDeadLetter[l.ID()] = e
+				continue
+			case l.State == status.Dismissed && s.Status != "":
+				continue
+			case l.State == status.Dismissed:
+				e.Status = Dismissed
+			}
+			if !yield(e, err) || err != nil {
+				return
+			}
+		}
+		recordless, err := a.reader.inTransactions(ctx, s)
+		if err != nil {
+			yield(Entry{}, err)
+			return
+		}
+		for _, e := range d.Retrying { // Those with a record were listed above.
+			if e.Record.Status == 0 && s.matches(&e) {
+				recordless = append(recordless, e)
+			}
+		}
+		for _, e := range recordless {
+			if !yield(e, nil) {
+				return
+			}
+		}
+		for _, e := range d.Open {
+			ofKey := ofDeadLetter[e.Message.deadLetter]
+			e.Record = ofKey.Record
+			e.Expires = ofKey.Expires
+			e.Operator = ofKey.Operator
+			e.OperatorAt = ofKey.OperatorAt
+			if !yield(e, nil) {
+				return
+			}
+		}
+		if errUnlistable != nil {
+			yield(Entry{}, errUnlistable)
+		}
+	}
+}
+
+// OmitsDone reports whether listing s omits done keys. A store with compact records lists only the keys that completed
+// in the last 30 seconds. OmitsDone returns false if the store does not respond.
+func (a *Admin) OmitsDone(ctx context.Context, s Selection) bool {
+	if (s.Status != "" && s.Status != Done) || s.Error != "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	q := store.Query{Application: a.Application(), Status: store.StatusDone, Limit: 1}
+	page, _ := a.store.Scan(ctx, q) // The list itself reports a store that is down.
+	return page.OmitsDone
+}
+
+// isInternal reports whether the key belongs to one of this library's bookkeeping records and not to a message.
+func isInternal(k store.Key) bool {
+	return k.CountsRuns() || strings.HasSuffix(k.Application, "#recent") ||
+		k.Application == "dedup-filter" || k.Application == "dedup-check"
+}
+
+const maxSelected = 100_000
+
+// Select returns the selected entries, deduplicated and sorted by key. If there are more than 100,000, it returns the
+// first 100,000 it finds and sets more to true. Like [Admin.ListWith], it omits the keys of other groups' dead letters
+// and, when selecting by status, keys whose dead letters were dismissed.
+func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
+	byName := map[string]Entry{}
+	err := a.reader.walk(ctx, s, func(e Entry) bool {
+		more = len(byName) == maxSelected
+		if !more {
+			byName[e.Key.String()] = e
+		}
+		return !more
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		entries = append(entries, byName[name])
+	}
+	if !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status == Dead || e.Status == Retrying }) {
+		return entries, more, nil
+	}
+	deadLetters, err := a.deadLetters.read(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	return slices.DeleteFunc(entries, func(e Entry) bool { return !a.selects(s, deadLetters, e) }), more, nil
+}
+
+// selects reports whether an entry that matches s belongs in the result of Select, given all dead letters.
+func (a *Admin) selects(s Selection, deadLetters deadLetterSet, e Entry) bool {
+	l := deadLetters.describedBy(e)
+	if l == nil {
+		return true
+	}
+	if l.State != status.Open { // An earlier message with the key may still be an open dead letter.
+		l = cmp.Or(deadLetters.byKey[e.Key.Bounded()].open, l)
+	}
+	return !a.deadLetters.leavesOut(l) && (l.State != status.Dismissed || s.Status == "")
+}

@@ -1,0 +1,167 @@
+//go:build go1.26
+
+package ops_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// metered is a store that counts the metadata that is read from it.
+type metered struct {
+	store.Store
+	mu   sync.Mutex // guards read
+	read volume
+}
+
+type volume struct{ groups, entries, bytes int }
+
+func (m *metered) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	entries, err := m.Store.GetMetadata(ctx, groups)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.read.groups += len(groups)
+	m.read.entries += len(entries)
+	for _, e := range entries {
+		m.read.bytes += len(e.Text)
+	}
+	return entries, err
+}
+
+// runFor lets processes of an application count one delivery an hour. They are replaced every six hours.
+func (s *shop) runFor(hours int, application string, processes int) {
+	writers := make([]*status.Writer, processes)
+	settings := status.Settings{Group: application, Application: application, Topics: map[string]status.Values{"orders": {}}}
+	for hour := range hours + 1 {
+		for i := range writers {
+			if hour%6 == 0 && (hour == 0 || hour < hours) {
+				if hour > 0 {
+					s.check(writers[i].SendReport(s.Context(), status.ProcessState{Ended: true}))
+				}
+				writers[i] = status.NewWriter(s.records, application, store.NewOwner())
+				writers[i].SetSettings(settings, time.Hour)
+			}
+			writers[i].Count(store.Key{Application: application, Topic: "orders"}, status.Counts{Ran: 1}, time.Hour)
+			s.check(writers[i].SendReport(s.Context(), status.ProcessState{}))
+		}
+		_, err := writers[0].Resolve(s.Context())
+		s.check(errors.Join(err, writers[0].SaveCoverage(s.Context(), time.Time{}, nil)))
+		if hour < hours {
+			time.Sleep(time.Hour)
+		}
+	}
+}
+
+// addNeighbor saves every kind of entry for another application.
+func (s *shop) addNeighbor(application string) {
+	s.runFor(0, application, 2)
+	k := store.Key{Application: application, Topic: "orders", ID: "1"}
+	w := status.NewWriter(s.records, application, store.NewOwner())
+	w.AddDead(status.Failure{Key: k, Number: 1})
+	w.AddRetrying(status.Failure{Key: k, Number: 2}, time.Hour)
+	w.SetBlocked([]status.BlockedMessage{{Name: "m1"}}, 0, []status.Request{{Name: "m0", Outcome: status.OutcomeDone}})
+	s.check(w.SaveTopicEntries(s.Context(), status.Reset{Application: application}.Metadata()))
+	s.check(w.Send(s.Context()))
+}
+
+// volumes returns how much metadata each kind of question reads, with an Admin that has read nothing yet.
+func (s *shop) volumes() map[string]volume {
+	ctx := s.Context()
+	m := &metered{Store: s.records}
+	w := status.NewWriter(m, "billing", store.NewOwner())
+	errorOf := func(_ any, err error) error { return err }
+	all := map[string]volume{}
+	for name, ask := range map[string]func() error{
+		"get":      func() error { return errorOf(s.Find(ctx, "", "1")) },
+		"ls":       func() error { _, _, err := s.Select(ctx, everything); return err },
+		"stuck":    func() error { return errorOf(s.Survey(ctx, "", 0)) },
+		"blocked":  func() error { return errorOf(s.Blocked(ctx, "", 0)) },
+		"letters":  func() error { return errorOf(s.DeadLetters(ctx, everything)) },
+		"stats":    func() error { return errorOf(s.Stats(ctx, time.Time{})) },
+		"settings": func() error { return errorOf(s.Settings(ctx)) },
+		"audit":    func() error { return errorOf(s.Audit(ctx, ops.AuditOptions{Since: time.Now().Add(-time.Hour)})) },
+		"consumer": func() error {
+			return errors.Join(errorOf(status.ReadInventory(ctx, m, "billing")), w.SaveCoverage(ctx, time.Time{}, nil))
+		},
+	} {
+		m.read = volume{}
+		s.use(m)
+		s.check(ask())
+		all[name] = m.read
+	}
+	return all
+}
+
+func TestOtherApplicationsCauseNoExtraReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.runFor(3, "billing", 2)
+		s.volumes() // Its writer changes the coverage.
+		alone := s.volumes()
+		for i := range 5 {
+			s.addNeighbor(fmt.Sprint("other", i))
+		}
+		for name, got := range s.volumes() {
+			if got != alone[name] {
+				t.Errorf("%s: got %+v, want %+v as without the others", name, got, alone[name])
+			}
+		}
+		a, _ := ops.New(s.records, ops.Options{})
+		stats, err := a.Stats(t.Context(), time.Time{})
+		deadLetters, errDeadLetters := a.DeadLetters(t.Context(), everything)
+		if len(stats.Topics) != 6 || len(deadLetters.Open) != 5 {
+			t.Errorf("got %v and %v (%v, %v), want all applications", stats.Topics, deadLetters.Open, err, errDeadLetters)
+		}
+	})
+}
+
+func TestDayOfReportsAndDeploysCausesFewExtraReads(t *testing.T) {
+	const processes = 40
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.runFor(24, "billing", processes)
+		for name, got := range s.volumes() {
+			if most := 5 * processes; got.entries > most {
+				t.Errorf("%s: got %+v, want at most %d entries", name, got, most)
+			}
+		}
+		for since, hours := range map[time.Duration]int64{0: 1, 5 * time.Hour: 6, 48 * time.Hour: 25} {
+			stats, err := s.Stats(t.Context(), time.Now().Add(-since))
+			if stats.Total.Ran != hours*processes || len(stats.Consumers) != processes {
+				t.Errorf("since %v: got %+v of %d processes and %v, want %d runs of each of %d",
+					since, stats.Total, len(stats.Consumers), err, hours, processes)
+			}
+		}
+	})
+}
+
+func TestAReplayDoesNotReadTheProcessesForEachKey(t *testing.T) {
+	const keys = 20
+	inShop(t, func(s *shop) {
+		for i := range keys {
+			s.deliver(fmt.Sprint(i), uint64(i+1), dedup.Permanent(errBug))
+		}
+		entries := s.selected(everything)
+		reads := 0
+		s.use(faulty{s.memory(), func(_ context.Context, call string) error {
+			if call == "get reports" {
+				reads++
+			}
+			return nil
+		}})
+		s.check(s.apply(ops.Change{Action: ops.Replay}, entries))
+		if len(s.sent) != keys || reads >= keys/2 {
+			s.Errorf("got %d messages and %d reads, want %d and only a few", len(s.sent), reads, keys)
+		}
+	})
+}
