@@ -15,7 +15,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -205,4 +207,21 @@ func (o *consumeCommand) runListener(
 	summary := append(counts.summary(), "duplicates", l.Stats().Duplicates)
 	logger(o.stderr, c.Log.Format, slog.LevelInfo).Info("dedupctl: stopped", summary...) // at any log.level
 	return err
+}
+
+// kafkaConsumer returns a listener that is subscribed to the configured topics, and the client options for its Run. It
+// does not connect to any server.
+func kafkaConsumer(
+	c config.Config, records store.Store, guard dedup.Options, h kafkalistener.Handler,
+) (*kafkalistener.Listener, []kgo.Opt, error) {
+	l, kafka, err := openkafka.Listener(c, records, openkafka.Options{Guard: guard})
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, topic := range c.Topics {
+		if err := l.Subscribe(topic.Name, h); err != nil {
+			return nil, nil, err
+		}
+	}
+	return l, kafka, kgo.ValidateOpts(append(kafka, kgo.ConsumerGroup(c.Kafka.Group))...)
 }

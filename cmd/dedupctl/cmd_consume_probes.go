@@ -8,17 +8,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// withProbes serves /healthz and /readyz with probes, and passes all other requests to next.
-func withProbes(probes, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" {
-			probes.ServeHTTP(w, r)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
 // serveProbes serves the consumer's /healthz and /readyz at the address of --probes until stop is called.
 func (o *consumeCommand) serveProbes(ctx context.Context) (stop func() error, err error) {
 	if o.probesAddress == "" {

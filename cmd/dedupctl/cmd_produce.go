@@ -116,9 +116,6 @@ func (o *produceCommand) check() error {
 	return nil
 }
 
-// sender sends one test message to a broker.
-type sender func(testMessage) error
-
 // newSender connects to the broker of c.
 func (o *produceCommand) newSender(ctx context.Context, c config.Config) (send sender, stop func() error, _ error) {
 	if !c.UsesKafka() {

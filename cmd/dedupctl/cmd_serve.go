@@ -5,11 +5,9 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -85,23 +83,4 @@ func (p *serveCommand) password() (string, error) {
 		return password, nil
 	}
 	return "", usageError(fmt.Sprintf("--password-file: the password must be at least %d characters long", minPassword))
-}
-
-// listen serves HTTP until stop is called. Requests are canceled when ctx is done. There is no write timeout, because
-// the console's event stream never ends and a replay can take 45 seconds.
-func listen(ctx context.Context, address string, h http.Handler) (_ net.Addr, stop func() error, _ error) {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		return nil, nil, err
-	}
-	server := &http.Server{
-		Handler: h, ReadTimeout: 10 * time.Second, IdleTimeout: time.Minute,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-	}
-	go server.Serve(l) //nolint:errcheck // It retries temporary errors, and returns at Shutdown.
-	return l.Addr(), func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		return server.Shutdown(ctx)
-	}, nil
 }

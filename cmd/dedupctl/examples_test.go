@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -44,4 +45,19 @@ func parseExample(t *testing.T, args []string) error {
 		t.Errorf("%q: got %d arguments, want at most %d", args, got, most)
 	}
 	return nil
+}
+
+func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
+	for _, c := range []struct{ command, flag, value, want string }{
+		{"ls", "status", "Dead", "dead"},
+		{"ls", "output", "JSON", "json"},
+		{"audit", "list", "Dead,DONE", "dead,done"},
+		{"ls", "topic", "Orders", "Orders"},
+	} {
+		command, _, _ := (&tool{stdout: io.Discard, stderr: io.Discard}).root().Find([]string{c.command})
+		err := command.Flags().Set(c.flag, c.value)
+		if got := command.Flags().Lookup(c.flag).Value.String(); got != c.want || err != nil {
+			t.Errorf("--%s %s: got %q, %v, want %q", c.flag, c.value, got, err, c.want)
+		}
+	}
 }

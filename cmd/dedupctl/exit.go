@@ -3,6 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // The exit codes of dedupctl.
@@ -22,19 +27,6 @@ type problemError string
 
 func (e problemError) Error() string { return string(e) }
 
-// verdict returns the result of a command that looks for problems. The argument problem is "" if it found none, and
-// unseen has an error for each source that it could not read. The result is nil only if there is neither.
-func verdict(problem string, unseen ...error) error {
-	err := errors.Join(unseen...)
-	if err != nil {
-		err = fmt.Errorf("%w: %w", errIncomplete, err)
-	}
-	if problem != "" {
-		return errors.Join(problemError(problem), err)
-	}
-	return err
-}
-
 // printedError decides the exit code like the error that it wraps. It has no text, because the command has printed its
 // verdict at the top of its output.
 type printedError struct{ error }
@@ -42,16 +34,44 @@ type printedError struct{ error }
 func (printedError) Error() string   { return "" }
 func (e printedError) Unwrap() error { return e.error }
 
-// verdictAfterTable returns an error with the same exit code as [verdict]. Use it in a command whose text output
-// already states the problem in its first line: the error then leaves the problem's text out, so that it is not printed
-// twice. With -o json there is no such line, and the error keeps the text.
-func (op *operator) verdictAfterTable(problem string, unseen ...error) error {
-	if problem == "" || op.format == "json" {
-		return verdict(problem, unseen...)
-	}
-	return errors.Join(printedError{problemError(problem)}, verdict("", unseen...))
-}
-
 func isProblem(err error) bool {
 	return errors.As(err, new(problemError))
+}
+
+// usageError is a mistake on the command line. It makes dedupctl exit with code 2.
+type usageError string
+
+func (e usageError) Error() string { return strings.TrimSuffix(string(e), "\n") }
+
+// report prints an error, to the log if one is configured, and returns the matching exit code.
+func (t *tool) report(err error, secrets *strings.Replacer) int {
+	if err == nil {
+		return exitDone
+	}
+	text := "dedupctl: " + t.completeCommands(secrets.Replace(strings.TrimSpace(err.Error())))
+	var usage usageError
+	var problems config.Problems
+	switch {
+	case strings.TrimSpace(err.Error()) == "": // see printedError
+	case errors.As(err, &usage):
+		fmt.Fprintln(t.stderr, "dedupctl: "+t.completeCommands(secrets.Replace(usage.Error())))
+		return exitUsage
+	case errors.Is(err, store.ErrInvalid) && t.log == nil:
+		fmt.Fprintln(t.stderr, strings.ReplaceAll(text, store.ErrInvalid.Error()+": ", ""))
+		return exitUsage
+	case errors.As(err, &problems):
+		fmt.Fprintln(t.stderr, secrets.Replace(problems.Error()))
+		return exitUsage
+	case t.log != nil:
+		t.log.Error(text)
+	default:
+		fmt.Fprintln(t.stderr, text)
+	}
+	switch {
+	case errors.Is(err, dedup.ErrDraining):
+		return exitDraining
+	case errors.Is(err, errIncomplete) && !isProblem(err):
+		return exitIncomplete
+	}
+	return exitFailed
 }

@@ -24,3 +24,13 @@ func logger(w io.Writer, format string, level slog.Level) *slog.Logger {
 	}
 	return slog.New(slog.NewTextHandler(w, o))
 }
+
+// loadConfig reads the configuration and sets up logging from its log section.
+func (t *tool) loadConfig(file string) (config.Config, error) {
+	c, err := config.Load(file)
+	if err != nil {
+		return c, err
+	}
+	t.setUpLog(c.Log)
+	return c, nil
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -119,4 +120,15 @@ func deadLetterArgument(e ops.Entry, open []ops.Entry) string {
 		return e.Message.Name
 	}
 	return id
+}
+
+// scope returns the flags that make another command select within an application, and within a topic unless that is "".
+func (op *operator) scope(application, topic string) (flags []string) {
+	if application != cmp.Or(op.session.applicationFlag, op.session.config.KeyApplication()) {
+		flags = append(flags, "--application", application)
+	}
+	if topic != "" {
+		flags = append(flags, "--topic", topic)
+	}
+	return flags
 }

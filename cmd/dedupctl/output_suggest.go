@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,17 +20,6 @@ func (t *tool) suggestFor(verb, id string, flags ...string) string {
 		return t.suggest(verb, slices.Concat(flags, []string{"--", id})...)
 	}
 	return t.suggest(verb, slices.Concat([]string{id}, flags)...)
-}
-
-// scope returns the flags that make another command select within an application, and within a topic unless that is "".
-func (op *operator) scope(application, topic string) (flags []string) {
-	if application != cmp.Or(op.session.applicationFlag, op.session.config.KeyApplication()) {
-		flags = append(flags, "--application", application)
-	}
-	if topic != "" {
-		flags = append(flags, "--topic", topic)
-	}
-	return flags
 }
 
 // onCallCommand matches the start of a command that needs the connection flags.

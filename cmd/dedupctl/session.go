@@ -51,11 +51,6 @@ func (s *session) load() (err error) {
 	return err
 }
 
-// renewed returns a session with the same flags and the same file, which has not learned or connected yet.
-func (s *session) renewed() *session {
-	return &session{sessionFlags: s.sessionFlags, given: s.given, unread: s.unread}
-}
-
 func (s *session) close() error {
 	if s.closeBroker != nil {
 		s.closeBroker()
@@ -103,22 +98,6 @@ func (s *session) wanted() storeadmin.Wanted {
 func (s *session) searchesShards() bool {
 	_, searches := store.As[contract.ShardSearcher](s.records)
 	return searches
-}
-
-// shardsHaveChanged reports whether the given databases started or stopped matching the consumers' shards since the
-// store was opened. The check needs new connections, so if they matched then, it runs only before a change.
-func (s *session) shardsHaveChanged(ctx context.Context, beforeChange bool) (bool, error) {
-	wereFine := contract.ShardDoubt(s.records) == nil
-	if !s.searchesShards() || (wereFine && !beforeChange) {
-		return false, nil
-	}
-	records, closeRecords, err := storeadmin.Open(ctx, s.config.Store, s.wanted())
-	if err != nil {
-		return false, err
-	}
-	_ = closeRecords() // It was only read.
-	areFine := contract.ShardDoubt(records) == nil
-	return areFine != wereFine, nil
 }
 
 // closeStore lets the next openStore connect again, with the current configuration.

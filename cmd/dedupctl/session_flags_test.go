@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 )
@@ -38,21 +37,6 @@ func TestARedisURLInAFlagOrAVariableOverridesOtherSettings(t *testing.T) {
 		c, _, err := fl.load()
 		if r := c.Store.Redis; err != nil || r.DB != 0 || r.Password.Reveal() != "new" {
 			t.Errorf("--redis %q: got the database %d and %v, want the URL's values", flag, r.DB, err)
-		}
-	}
-}
-
-func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
-	for _, c := range []struct{ command, flag, value, want string }{
-		{"ls", "status", "Dead", "dead"},
-		{"ls", "output", "JSON", "json"},
-		{"audit", "list", "Dead,DONE", "dead,done"},
-		{"ls", "topic", "Orders", "Orders"},
-	} {
-		command, _, _ := (&tool{stdout: io.Discard, stderr: io.Discard}).root().Find([]string{c.command})
-		err := command.Flags().Set(c.flag, c.value)
-		if got := command.Flags().Lookup(c.flag).Value.String(); got != c.want || err != nil {
-			t.Errorf("--%s %s: got %q, %v, want %q", c.flag, c.value, got, err, c.want)
 		}
 	}
 }

@@ -252,17 +252,3 @@ func (s *session) readScopeTopics(ctx context.Context, application string) (topi
 	slices.Sort(topics)
 	return slices.Compact(topics), err
 }
-
-// settingsState returns a string that changes whenever learn could produce a different result.
-func settingsState(groups []status.Group, scopeTopics []string) string {
-	state := fmt.Sprint(scopeTopics)
-	for _, g := range groups {
-		state += fmt.Sprint(g.Name, len(g.Unsaved) > 0)
-		for _, v := range g.Versions {
-			state += v.Digest()
-		}
-	}
-	return state
-}
-
-func namesBroker(c config.Config) bool { return len(c.RocketMQ.NameServers)+len(c.Kafka.Brokers) > 0 }
