@@ -43,7 +43,10 @@ type auditCommand struct {
 
 func newAuditCommand(t *tool) *cobra.Command {
 	var o auditCommand
-	c, _ := t.inspect("audit", "Check that every recent message was handled", o.run)
+	c, _ := newCommand(t, command{
+		use: "audit", short: "Check that every recent message was handled",
+		run: o.run, readOnly: true,
+	})
 	f := c.Flags()
 	sinceFlag(f, &o.Since, "1h", "check messages since this time")
 	f.StringVar(&o.Topic, "topic", "", "check only this `TOPIC` (default: all of the group's topics)")

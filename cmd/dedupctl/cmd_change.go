@@ -33,7 +33,7 @@ type changeCommand struct {
 
 func newChangeCommand(t *tool, action ops.Action, short string) *cobra.Command {
 	o := &changeCommand{Change: ops.Change{Action: action}}
-	c, op := t.operate(string(action)+" [ID|KEY]", short, o.run)
+	c, op := newCommand(t, command{use: string(action) + " [ID|KEY]", short: short, run: o.run})
 	effect := action.Effect() + " " + action.EffectOnSteps()
 	if o.takesOneKey() {
 		c.Use = string(action) + " ID|KEY"

@@ -27,7 +27,10 @@ type deadLetterCommand struct {
 
 func newDeadLetterCommand(t *tool) *cobra.Command {
 	o := new(deadLetterCommand)
-	c, op := t.operate("dead-letter MESSAGE-ID", "Dead-letter the first message of an ordered queue", o.run)
+	c, op := newCommand(t, command{
+		use: "dead-letter MESSAGE-ID", short: "Dead-letter the first message of an ordered queue",
+		run: o.run,
+	})
 	c.Long = c.Short + ". The stuck command shows its ID.\n" + deadLetterEffect
 	op.changeLogFlag(c)
 	f := c.Flags()

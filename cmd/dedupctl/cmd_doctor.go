@@ -21,7 +21,10 @@ type doctorCommand struct{ stuckFlags }
 
 func newDoctorCommand(t *tool) *cobra.Command {
 	var o doctorCommand
-	c, _ := t.inspect("doctor", "Check the configuration, the store, the broker and the consumers", o.run)
+	c, _ := newCommand(t, command{
+		use: "doctor", short: "Check the configuration, the store, the broker and the consumers",
+		run: o.run, readOnly: true, checksSettings: true,
+	})
 	o.olderThanFlag(c)
 	c.Long = c.Short + ".\n" +
 		"It exits with 1 if there is a problem, otherwise with 4 if something could not be checked, or with 0.\n" +

@@ -34,7 +34,10 @@ type getCommand struct {
 
 func newGetCommand(t *tool) *cobra.Command {
 	var g getCommand
-	c, _ := t.inspect("get ID|KEY|MESSAGE-ID", "Show what happened to an order: its record and its messages", g.run)
+	c, _ := newCommand(t, command{
+		use: "get ID|KEY|MESSAGE-ID", short: "Show what happened to an order: its record and its messages",
+		run: g.run, readOnly: true,
+	})
 	g.keys.topicFlag(c)
 	f := c.Flags()
 	f.BoolVar(&g.bodies, "body", false, "also print the first 64 KiB of each message's body, and the results of steps")

@@ -16,18 +16,21 @@ import (
 
 func newLsCommand(t *tool) *cobra.Command {
 	var ks keySelector
-	c, _ := t.inspect("ls [ID]", "List keys by status, topic, error or age",
-		func(ctx context.Context, op *operator, args []string) error {
-			wholeKey, err := ks.takeID(op, args)
-			if len(wholeKey) > 0 {
-				return usageError("ls accepts only a business ID; for a full key, use: " + op.suggestFor("get", wholeKey[0]))
-			}
-			if err := cmp.Or(err, ks.Validate()); err != nil {
-				return err
-			}
-			ks.warnOfMasking(op)
-			return listKeys(ctx, op, ks.Selection)
-		})
+	run := func(ctx context.Context, op *operator, args []string) error {
+		wholeKey, err := ks.takeID(op, args)
+		if len(wholeKey) > 0 {
+			return usageError("ls accepts only a business ID; for a full key, use: " + op.suggestFor("get", wholeKey[0]))
+		}
+		if err := cmp.Or(err, ks.Validate()); err != nil {
+			return err
+		}
+		ks.warnOfMasking(op)
+		return listKeys(ctx, op, ks.Selection)
+	}
+	c, _ := newCommand(t, command{
+		use: "ls [ID]", short: "List keys by status, topic, error or age",
+		run: run, readOnly: true,
+	})
 	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message."
 	ks.selectionFlags(c)
 	return c

@@ -24,7 +24,10 @@ type serveCommand struct {
 
 func newServeCommand(t *tool) *cobra.Command {
 	var p serveCommand
-	c, op := t.operate("serve", "Serve the web UI", p.run)
+	c, op := newCommand(t, command{
+		use: "serve", short: "Serve the web UI",
+		run: p.run, checksSettings: true, noVerbose: true,
+	})
 	c.Flags().StringVar(&p.address, "listen", "127.0.0.1:8080", "`HOST:PORT`; there is no TLS: use a tunnel or a proxy")
 	c.Flags().StringVar(&p.passwordFile, "password-file", "",
 		"`FILE` containing the web UI's password; visitors choose any name (default: print a generated one)")

@@ -15,23 +15,26 @@ import (
 
 func newStatsCommand(t *tool) *cobra.Command {
 	since := localtime.Today()
-	c, _ := t.inspect("stats", "Count duplicates and deliveries",
-		func(ctx context.Context, op *operator, _ []string) error {
-			a, err := op.admin(ctx)
-			if err != nil {
-				return err
-			}
-			stats, err := a.Stats(ctx, since)
-			if err != nil {
-				return err
-			}
-			var errExpired error
-			if stats.Since.Sub(since) > time.Minute {
-				errExpired = errors.New("--since is too far back: counts are only kept for a day")
-			}
-			err = op.print(stats, func(w io.Writer) { printStats(w, &stats) })
-			return verdict("", err, errExpired, op.checkCoverage(ctx, a, ""))
-		})
+	run := func(ctx context.Context, op *operator, _ []string) error {
+		a, err := op.admin(ctx)
+		if err != nil {
+			return err
+		}
+		stats, err := a.Stats(ctx, since)
+		if err != nil {
+			return err
+		}
+		var errExpired error
+		if stats.Since.Sub(since) > time.Minute {
+			errExpired = errors.New("--since is too far back: counts are only kept for a day")
+		}
+		err = op.print(stats, func(w io.Writer) { printStats(w, &stats) })
+		return verdict("", err, errExpired, op.checkCoverage(ctx, a, ""))
+	}
+	c, _ := newCommand(t, command{
+		use: "stats", short: "Count duplicates and deliveries",
+		run: run, readOnly: true,
+	})
 	sinceFlag(c.Flags(), &since, "", "count whole hours since this time, for up to a day (default: since midnight)")
 	return c
 }

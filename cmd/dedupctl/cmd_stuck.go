@@ -31,7 +31,10 @@ type stuckCommand struct{ stuckFlags }
 
 func newStuckCommand(t *tool) *cobra.Command {
 	var o stuckCommand
-	c, _ := t.inspect("stuck", "Show messages that need attention, and the commands to resolve them", o.run)
+	c, _ := newCommand(t, command{
+		use: "stuck", short: "Show messages that need attention, and the commands to resolve them",
+		run: o.run, readOnly: true,
+	})
 	c.Flags().StringVar(&o.topic, "topic", "", "only messages of this `TOPIC`")
 	o.olderThanFlag(c)
 	return c

@@ -33,6 +33,7 @@ type operator struct {
 // operatorFlags are the flags that control where and how an operator writes.
 type operatorFlags struct {
 	format        string
+	verboseFlag   bool
 	changeLogFile string
 }
 
@@ -44,11 +45,26 @@ const (
 // operation is the body of a subcommand that reads or changes keys, such as get or replay.
 type operation func(ctx context.Context, op *operator, args []string) error
 
-// operate returns a subcommand that discovers the consumers' settings, calls run, and closes the connections.
-func (t *tool) operate(use, short string, run operation) (*cobra.Command, *operator) {
+// command describes an on-call command.
+type command struct {
+	use, short string
+	run        operation
+
+	// readOnly is set if the command changes no record and sends no message. Any other command is rejected while the
+	// consumers' settings are missing or contradicted, so leaving the field out is safe.
+	readOnly bool
+
+	// checksSettings is set if the command starts despite such settings, because it reports them itself. If it also
+	// changes data, it must reject each change itself.
+	checksSettings bool
+
+	noVerbose bool // The command has no --verbose flag.
+}
+
+// newCommand returns a subcommand that discovers the consumers' settings, calls cmd.run, and closes the connections.
+func newCommand(t *tool, cmd command) (*cobra.Command, *operator) {
 	op := &operator{tool: t, session: new(session)}
-	var c *cobra.Command
-	c = newVerb(use, short, func(ctx context.Context, args []string) (err error) {
+	c := newVerb(cmd.use, cmd.short, func(ctx context.Context, args []string) (err error) {
 		for _, id := range args {
 			op.warn(checkPadding(id))
 		}
@@ -59,10 +75,13 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		if err := op.session.learn(ctx, applicationIn(args)); err != nil {
 			return err
 		}
-		if err := op.admit(c); err != nil {
+		if err := op.admit(cmd); err != nil {
 			return err
 		}
-		return run(ctx, op, args)
+		if cmd.readOnly {
+			return op.inspect(ctx, cmd.run, args)
+		}
+		return cmd.run(ctx, op, args)
 	})
 	c.GroupID = "operate"
 	c.PreRunE = rejectEmpty
@@ -72,22 +91,23 @@ func (t *tool) operate(use, short string, run operation) (*cobra.Command, *opera
 		"first part of the keys, or '*' for all (default: the group's application)")
 	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object per line")
 	oneOf(c, "output", "table", "json")
+	if !cmd.noVerbose {
+		c.Flags().BoolVar(&op.verboseFlag, "verbose", false, "also print details, and caveats that are unlikely to apply")
+	}
 	return c, op
 }
 
-// inspect is operate for a command that only reads. If it fails, it exits with code 4, so that a script does not
-// mistake a server that is down for a finding such as "no record".
-func (t *tool) inspect(use, short string, run operation) (*cobra.Command, *operator) {
-	return t.operate(use, short, func(ctx context.Context, op *operator, args []string) error {
-		err := run(ctx, op, args)
-		if err == nil && op.session.known.MissingShards != nil { // The command has warned of them.
-			err = printedError{errIncomplete}
-		}
-		if isProblem(err) || errors.Is(err, errIncomplete) || errors.Is(err, store.ErrInvalid) {
-			return err
-		}
-		return verdict("", err)
-	})
+// inspect runs a read-only command. If it fails, it exits with code 4, so that a script does not mistake a server that
+// is down for a finding such as "no record".
+func (op *operator) inspect(ctx context.Context, run operation, args []string) error {
+	err := run(ctx, op, args)
+	if err == nil && op.session.known.MissingShards != nil { // The command has warned of them.
+		err = printedError{errIncomplete}
+	}
+	if isProblem(err) || errors.Is(err, errIncomplete) || errors.Is(err, store.ErrInvalid) {
+		return err
+	}
+	return verdict("", err)
 }
 
 // load checks the flags, and reads the file and the environment.
@@ -112,14 +132,13 @@ func (op *operator) load() error {
 }
 
 // admit returns an error if a command must not run, because the consumers' settings are missing or contradicted.
-func (op *operator) admit(c *cobra.Command) error {
-	changes := c.Flags().Lookup("reason") != nil
+func (op *operator) admit(cmd command) error {
 	switch {
-	case c.Name() == "doctor", c.Name() == "serve": // They report these problems themselves.
+	case cmd.checksSettings:
 		return nil
-	case changes && op.session.rejection() != nil:
+	case !cmd.readOnly && op.session.rejection() != nil:
 		return usageError("nothing was changed, because " + op.session.rejection().Error())
-	case changes && errors.Is(op.session.storeErr, storeadmin.ErrNoFirstShard):
+	case !cmd.readOnly && errors.Is(op.session.storeErr, storeadmin.ErrNoFirstShard):
 		return usageError("nothing was changed, because " + op.session.storeErr.Error())
 	case op.session.known.UnknownGroup != nil:
 		return verdict("", op.session.known.UnknownGroup)

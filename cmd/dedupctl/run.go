@@ -41,13 +41,10 @@ func (t *tool) root() *cobra.Command {
 	return root
 }
 
-// addShared adds what all commands have in common to c and its subcommands. It sets the examples of the help, lets each
-// duration flag accept days, as in "2d", and gives the on-call commands the --verbose flag.
+// addShared adds what all commands have in common to c and its subcommands. It sets the examples of the help, and lets
+// each duration flag accept days, as in "2d".
 func (t *tool) addShared(c *cobra.Command) {
 	c.Example = "  dedupctl " + strings.Join(examples[c.Name()], "\n  dedupctl ")
-	if c.GroupID == "operate" && c.Name() != "serve" {
-		c.Flags().BoolVar(&t.verboseFlag, "verbose", false, "also print details, and caveats that are unlikely to apply")
-	}
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Value.Type() == "duration" {
 			f.Value = withDays{f.Value}

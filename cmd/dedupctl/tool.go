@@ -12,7 +12,6 @@ type tool struct {
 	stdout, stderr io.Writer
 	env            []string
 	log            *slog.Logger // nil until a configuration says how to log
-	verboseFlag    bool
 
 	commonArguments []string // the flags that a suggested command needs to reach the same group and servers
 }

@@ -170,7 +170,14 @@ func TestAFileThatContradictsTheConsumersChangesNothing(t *testing.T) {
 			o.says(s.markLine(), 2, "nothing was changed", c[2])
 			o.says("stuck", 0, "warning: the consumers' settings conflict", c[2])
 		}
-		s.variant(t, "other.yaml", cases[0][0], cases[0][1]).withFile(t).says("doctor", 1, cases[0][2])
+		contradicting := s.variant(t, "other.yaml", cases[0][0], cases[0][1]).withFile(t)
+		contradicting.says("doctor", 1, cases[0][2])
+		for _, verb := range []string{"replay", "dismiss", "release", "dead-letter", "mark-done", "forget"} {
+			contradicting.says(verb+" K -y --reason r", 2, "nothing was changed, because the consumers' settings conflict")
+		}
+		for _, line := range []string{"get K --timeout 0", "ls", "stats", "audit --since 1m --recheck 1ms"} {
+			matches(t, contradicting.run(line), "warning: the consumers' settings conflict")
+		}
 		operators[1].says("get K --timeout 0", 1, "(?i)no record")
 
 		// The same key in other words is no contradiction, and the tool does not act on a lease.
