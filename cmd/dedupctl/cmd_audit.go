@@ -68,8 +68,8 @@ func (o *auditCommand) validate(op *operator) error {
 		return usageError("--list must be one or more of " + strings.Join(auditStatuses, ", "))
 	case op.session.overGRPC:
 		return ops.ErrNoAudit
-	case op.session.doubt() != nil:
-		return op.session.doubt()
+	case op.session.known.Doubt() != nil:
+		return op.session.known.Doubt()
 	case op.session.whyNoBroker() != nil:
 		return op.session.whyNoBroker()
 	case op.session.application != op.session.config.KeyApplication():
@@ -96,7 +96,7 @@ or an expression that dedupctl cannot evaluate. Using the service's store and it
   report, err := a.Audit(ctx, ops.AuditOptions{Since: time.Now().Add(-time.Hour)})
 See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.application, broker)
 	for _, name := range topicNames(op.session.config) {
-		if _, hasFunction := op.session.functions[name]; !hasFunction && topic == "" {
+		if topic == "" && !slices.Contains(names, name) {
 			text += "\nYou can audit this topic from here: " + op.suggest("audit", "--topic", name)
 		}
 	}

@@ -33,7 +33,7 @@ func newDoctorCommand(t *tool) *cobra.Command {
 }
 
 func (o *doctorCommand) run(ctx context.Context, op *operator, _ []string) error {
-	all := append(checkSettings(op.session), checkFile(op.session)...)
+	all := op.session.examine()
 	for _, check := range []func(context.Context, *operator) []diag.Finding{checkStore, checkBroker} {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		all = append(all, check(ctx, op)...)

@@ -34,11 +34,7 @@ func newProduceCommand(t *tool) *cobra.Command {
 	c := newVerb("produce", "Send test messages", o.run, "topic")
 	f := c.Flags()
 	f.StringVarP(&o.connection.file, "config", "c", "", "configuration `FILE`")
-	for _, flag := range o.connection.all() {
-		if slices.Contains([]string{"name-server", "namespace", "kafka"}, flag.name) {
-			f.StringVar(flag.value, flag.name, "", flag.usage)
-		}
-	}
+	o.connection.registerBroker(f)
 	f.StringVar(&o.topic, "topic", "", "`TOPIC`, without namespace")
 	f.StringVar(&o.key, "key", "", "`KEY` of the message: set as KEYS and as the property named in the configuration")
 	f.StringVar(&o.tag, "tag", "", "`TAG` of the message")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -29,7 +28,6 @@ type site struct {
 // generation is the page's handler for one state of the consumers' settings.
 type generation struct {
 	op       *operator // has the connections of the handler
-	state    string
 	handler  http.Handler
 	requests sync.WaitGroup
 	replaced context.Context
@@ -44,37 +42,19 @@ func newSite(ctx context.Context, op *operator, o console.Options) (_ *site, err
 }
 
 func (s *site) newGeneration(ctx context.Context, from *operator) (*generation, error) {
-	op := &operator{tool: from.tool, operatorFlags: from.operatorFlags, session: from.session.renewed()}
-	g := &generation{op: op}
-	if err := g.open(ctx, s.options); err != nil {
+	renewed, err := from.session.renew(ctx, s.options.Authorize != nil)
+	if err != nil {
+		return nil, err
+	}
+	op := &operator{tool: from.tool, operatorFlags: from.operatorFlags, session: renewed}
+	a, err := op.admin(ctx)
+	if err != nil {
 		_ = op.close() // Nothing was written.
 		return nil, err
 	}
+	g := &generation{op: op, handler: console.New((*admin.Admin)(a), s.options)}
 	g.replaced, g.replace = context.WithCancel(context.Background())
 	return g, nil
-}
-
-func (g *generation) open(ctx context.Context, o console.Options) error {
-	op := g.op
-	if err := op.session.learn(ctx, ""); err != nil {
-		return err
-	}
-	op.session.readOnly = op.session.known.UnknownGroup
-	if op.session.whyNoBroker() == nil && !op.session.otherClient {
-		if err := op.session.openBroker(ctx); err != nil {
-			return err
-		}
-		if o.Authorize != nil { // A page that allows changes also offers replays.
-			op.session.readOnly = op.session.unconfirmed
-		}
-	}
-	a, err := op.admin(ctx)
-	if err != nil {
-		return err
-	}
-	g.state = settingsState(op.session.groups, op.session.scopeTopics)
-	g.handler = console.New((*admin.Admin)(a), o)
-	return nil
 }
 
 // ServeHTTP passes a request to the current handler. Before a change, it checks that the settings are still current.
@@ -111,18 +91,8 @@ func (s *site) refresh(ctx context.Context, beforeChange bool) error {
 	s.refreshing.Lock()
 	defer s.refreshing.Unlock()
 	old := s.current // Only a holder of refreshing changes it.
-	groups, err := old.op.session.readGroups(ctx)
-	if err != nil {
-		return fmt.Errorf("cannot read the consumers' settings: %w", err)
-	}
-	topics, err := old.op.session.readScopeTopics(ctx, old.op.session.config.KeyApplication())
-	if err != nil {
+	if outdated, err := old.op.session.isOutdated(ctx, beforeChange); !outdated {
 		return err
-	}
-	if settingsState(groups, topics) == old.state {
-		if changed, err := old.op.session.shardsHaveChanged(ctx, beforeChange); !changed {
-			return err
-		}
 	}
 	next, err := s.newGeneration(ctx, old.op)
 	if err != nil {

@@ -1,5 +1,11 @@
 package main
 
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
 // examples holds the command lines shown in each command's help, without the program name.
 var examples = map[string][]string{
 	"dedupctl": {"stuck --group billing", "get --group billing A42"},
@@ -35,4 +41,12 @@ var examples = map[string][]string{
 	"validate": {"config validate consumer.yaml"},
 	"test-key": {"config test-key -c consumer.yaml --topic orders --body order.json"},
 	"version":  {"version"},
+}
+
+// addExamples puts the examples into the help of c and its subcommands.
+func addExamples(c *cobra.Command) {
+	c.Example = "  dedupctl " + strings.Join(examples[c.Name()], "\n  dedupctl ")
+	for _, sub := range c.Commands() {
+		addExamples(sub)
+	}
 }

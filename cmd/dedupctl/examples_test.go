@@ -30,11 +30,11 @@ func TestTheHelpOfEveryCommandHasExamplesThatParse(t *testing.T) {
 			check(sub)
 		}
 	}
-	check(new(tool).root())
+	check(newRoot(new(tool)))
 }
 
 func parseExample(t *testing.T, args []string) error {
-	c, rest, err := new(tool).root().Find(args)
+	c, rest, err := newRoot(new(tool)).Find(args)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
 		{"audit", "list", "Dead,DONE", "dead,done"},
 		{"ls", "topic", "Orders", "Orders"},
 	} {
-		command, _, _ := (&tool{stdout: io.Discard, stderr: io.Discard}).root().Find([]string{c.command})
+		command, _, _ := newRoot(&tool{stdout: io.Discard, stderr: io.Discard}).Find([]string{c.command})
 		err := command.Flags().Set(c.flag, c.value)
 		if got := command.Flags().Lookup(c.flag).Value.String(); got != c.want || err != nil {
 			t.Errorf("--%s %s: got %q, %v, want %q", c.flag, c.value, got, err, c.want)

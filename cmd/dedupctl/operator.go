@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -44,6 +43,9 @@ const (
 
 // operation is the body of a subcommand that reads or changes keys, such as get or replay.
 type operation func(ctx context.Context, op *operator, args []string) error
+
+// helpGroup is the ID of the cobra.Group under which the help lists the on-call commands.
+const helpGroup = "operate"
 
 // command describes an on-call command.
 type command struct {
@@ -83,12 +85,9 @@ func newCommand(t *tool, cmd command) (*cobra.Command, *operator) {
 		}
 		return cmd.run(ctx, op, args)
 	})
-	c.GroupID = "operate"
+	c.GroupID = helpGroup
 	c.PreRunE = rejectEmpty
-	c.SetUsageTemplate(c.UsageTemplate() + "\n" + connectionHelp + "\n")
-	op.session.connection.register(c.Flags())
-	c.Flags().StringVar(&op.session.applicationFlag, "application", "",
-		"first part of the keys, or '*' for all (default: the group's application)")
+	op.session.addFlags(c)
 	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object per line")
 	oneOf(c, "output", "table", "json")
 	if !cmd.noVerbose {
@@ -120,10 +119,7 @@ func (op *operator) load() error {
 		return err
 	}
 	var variables []string
-	op.commonArguments, variables = op.session.connection.arguments()
-	if application := op.session.applicationFlag; application != "" {
-		op.commonArguments = append(op.commonArguments, "--application", application)
-	}
+	op.commonArguments, variables = op.session.arguments()
 	for _, name := range variables {
 		op.warn(fmt.Errorf("a password on the command line is visible to other users: set %s instead "+
 			"(suggested commands omit the password)", name))
@@ -136,10 +132,8 @@ func (op *operator) admit(cmd command) error {
 	switch {
 	case cmd.checksSettings:
 		return nil
-	case !cmd.readOnly && op.session.rejection() != nil:
-		return usageError("nothing was changed, because " + op.session.rejection().Error())
-	case !cmd.readOnly && errors.Is(op.session.storeErr, storeadmin.ErrNoFirstShard):
-		return usageError("nothing was changed, because " + op.session.storeErr.Error())
+	case !cmd.readOnly && op.session.whyNoChange() != nil:
+		return usageError("nothing was changed, because " + op.session.whyNoChange().Error())
 	case op.session.known.UnknownGroup != nil:
 		return verdict("", op.session.known.UnknownGroup)
 	}

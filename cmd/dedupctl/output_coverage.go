@@ -34,8 +34,8 @@ func (op *operator) readCoverage(
 ) (ops.Coverage, error) {
 	c, err := a.Coverage(ctx, application, topic)
 	switch {
-	case op.session.doubt() != nil:
-		return c, op.session.doubt()
+	case op.session.known.Doubt() != nil:
+		return c, op.session.known.Doubt()
 	case err != nil:
 		return c, err
 	case c.IsNew():

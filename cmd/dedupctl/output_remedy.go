@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -36,7 +35,7 @@ func (op *operator) offer(
 
 // mayChange reports whether the commands that change something work. If not, it prints why.
 func (op *operator) mayChange(w io.Writer) bool {
-	err := op.session.rejection()
+	err := op.session.known.Rejection()
 	if err != nil {
 		op.printOnce(w, "nothing can be changed yet, because "+err.Error())
 	}
@@ -124,7 +123,7 @@ func deadLetterArgument(e ops.Entry, open []ops.Entry) string {
 
 // scope returns the flags that make another command select within an application, and within a topic unless that is "".
 func (op *operator) scope(application, topic string) (flags []string) {
-	if application != cmp.Or(op.session.applicationFlag, op.session.config.KeyApplication()) {
+	if application != op.session.defaultApplication() {
 		flags = append(flags, "--application", application)
 	}
 	if topic != "" {

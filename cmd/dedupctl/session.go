@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,32 +9,46 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spf13/cobra"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // session finds the consumer group that a command is about, and connects to its store and its broker. It never prints.
+// Call addFlags on the zero value, parse the flags, call load and then learn. Call close at the end.
 type session struct {
+	// config comes from the flags, the environment and the file, and is completed with the consumers' saved settings.
+	config config.Config
+
+	// unread has the errors that cause everything in the file but the store section to be ignored.
+	unread config.Problems
+
+	// application selects the keys: it is that of the flag or of the group, everyApplication or "". A command may change
+	// it before it calls admin.
+	application string
+
+	known       consumers.Known // how the consumers' saved settings compare with the given ones
+	learned     bool            // config has the settings of the selected group
+	otherClient bool            // that group uses package anylistener
+	overGRPC    bool            // that group uses package grpclistener
+
+	records store.Store    // nil if learn could not connect to it
+	broker  inspect.Broker // nil until openBroker; a command may wrap it before it calls admin
+
 	sessionFlags
-
-	given  config.Config   // from the flags, the environment and the file
-	unread config.Problems // errors that cause everything in the file but the store section to be ignored
-	config config.Config   // given, completed with the settings that consumers have saved
 	learning
-
-	application string // whose keys the command selects: that of the flag or of the group, everyApplication or ""
-	readOnly    error  // why the web UI is read-only, apart from package admin's own reasons
-
-	records      store.Store // nil until openStore
+	given        config.Config // from the flags, the environment and the file
+	readOnly     error         // why the web UI is read-only, apart from package admin's own reasons
+	storeErr     error         // why the store cannot be used
 	closeRecords func() error
-	storeErr     error          // why the store cannot be used
-	broker       inspect.Broker // nil until openBroker
-	closeBroker  func()         // nil if the broker keeps no connection
+	closeBroker  func() // nil if the broker keeps no connection
 }
 
 // sessionFlags are the flags that specify what a session connects to.
@@ -44,6 +59,29 @@ type sessionFlags struct {
 
 // everyApplication is the value of --application that selects the keys of all applications.
 const everyApplication = "*"
+
+// addFlags adds the connection flags and --application to a command, and explains them at the end of its help.
+func (s *session) addFlags(c *cobra.Command) {
+	c.SetUsageTemplate(c.UsageTemplate() + "\n" + connectionHelp + "\n")
+	s.connection.register(c.Flags())
+	c.Flags().StringVar(&s.applicationFlag, "application", "",
+		"first part of the keys, or '*' for all (default: the group's application)")
+}
+
+// arguments returns the flags that let another command reach the same group and servers, without passwords. For each
+// password that it has left out, it returns the environment variable that can hold it.
+func (s *session) arguments() (words, variables []string) {
+	words, variables = s.connection.arguments()
+	if s.applicationFlag != "" {
+		words = append(words, "--application", s.applicationFlag)
+	}
+	return words, variables
+}
+
+// defaultApplication returns the application that another command selects if it gets the same arguments.
+func (s *session) defaultApplication() string {
+	return cmp.Or(s.applicationFlag, s.config.KeyApplication())
+}
 
 // load reads the file and the environment, and applies the flags to them.
 func (s *session) load() (err error) {
@@ -175,7 +213,7 @@ func (s *session) whyNoBroker() error {
 		//nolint:errorlint // The store's error must not set the exit code.
 		return fmt.Errorf("the topics are unknown: %v", s.storeErr)
 	case s.known.UnknownGroup != nil, s.known.Undecided != nil:
-		return s.doubt()
+		return s.known.Doubt()
 	case len(s.config.Topics) == 0:
 		return errors.New("the topics are unknown: no consumer has registered any in this store")
 	}
@@ -205,8 +243,16 @@ func (s *session) consumes(k store.Key) bool {
 	return s.known.Consumes(k, topicNames(s.config))
 }
 
+// whyNoChange returns why a command that changes data must not start, or nil.
+func (s *session) whyNoChange() error {
+	if s.known.Rejection() == nil && errors.Is(s.storeErr, storeadmin.ErrNoFirstShard) {
+		return s.storeErr
+	}
+	return s.known.Rejection()
+}
+
 // canReplay reports whether "dedupctl replay" can reach the consumers. Where it cannot, it is not suggested.
-func (s *session) canReplay() bool { return s.rejection() == nil && s.whyNoReplay() == nil }
+func (s *session) canReplay() bool { return s.known.Rejection() == nil && s.whyNoReplay() == nil }
 
 // whyNoReplay returns why "dedupctl replay" cannot reach the consumers, or nil.
 func (s *session) whyNoReplay() error {
@@ -226,7 +272,7 @@ func (s *session) whyNoReplay() error {
 
 // canAudit reports whether "dedupctl audit" can check a topic, or all for "". Where it cannot, it is not suggested.
 func (s *session) canAudit(topic string) bool {
-	return !s.overGRPC && s.doubt() == nil && s.whyNoBroker() == nil && len(s.topicsWithFunctions(topic)) == 0
+	return !s.overGRPC && s.known.Doubt() == nil && s.whyNoBroker() == nil && len(s.topicsWithFunctions(topic)) == 0
 }
 
 // topicsWithFunctions returns the sorted topics whose key or fingerprint is a Go function, which the tool cannot

@@ -12,8 +12,11 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
+// examine returns the findings of "dedupctl doctor" about the consumers' settings and the configuration file.
+func (s *session) examine() []diag.Finding { return append(s.checkSettings(), s.checkFile()...) }
+
 // checkSettings reports which consumer settings the tool is missing, and where the file differs from them.
-func checkSettings(s *session) (all []diag.Finding) {
+func (s *session) checkSettings() (all []diag.Finding) {
 	const check = "settings"
 	add := func(err error, level, why, fix string) {
 		if err != nil {
@@ -23,7 +26,7 @@ func checkSettings(s *session) (all []diag.Finding) {
 	const rejected = "commands that change records are rejected"
 	const asItSays = "follow the advice above"
 	add(s.known.Contradiction, diag.Problem, rejected, asItSays)
-	add(s.doubt(), diag.Unknown, "results may be incomplete, and "+rejected, asItSays)
+	add(s.known.Doubt(), diag.Unknown, "results may be incomplete, and "+rejected, asItSays)
 	add(s.known.MissingCache, diag.Unknown, "the cache is not checked, and "+rejected, asItSays)
 	for _, d := range s.known.Differences {
 		effect := "dedupctl uses the consumers' value"
@@ -40,7 +43,7 @@ func checkSettings(s *session) (all []diag.Finding) {
 	case s.otherClient:
 		add(errors.New("the consumers use another client, through package anylistener"), diag.Note,
 			"the broker is not checked", "watch the lag with the broker's own tools")
-	case s.learned && s.unread == nil && s.doubt() == nil:
+	case s.learned && s.unread == nil && s.known.Doubt() == nil:
 		add(err, diag.Unknown, "the broker is not checked", "use package admin inside your service")
 	}
 	if s.learned && len(all) == 0 {
@@ -51,7 +54,7 @@ func checkSettings(s *session) (all []diag.Finding) {
 
 // checkFile checks a file as a consumer would. A file without topics only provides server addresses, and the gRPC
 // listener does not read a file.
-func checkFile(s *session) (all []diag.Finding) {
+func (s *session) checkFile() (all []diag.Finding) {
 	const check = "configuration"
 	list := func(problems config.Problems, level string, why string) {
 		fix := "correct the setting"

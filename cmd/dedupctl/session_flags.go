@@ -62,6 +62,15 @@ func (fl *connectionFlags) register(f *pflag.FlagSet) {
 	}
 }
 
+// registerBroker adds only the flags that say where the broker is.
+func (fl *connectionFlags) registerBroker(f *pflag.FlagSet) {
+	for _, flag := range fl.all() {
+		if slices.Contains([]string{"name-server", "namespace", "kafka"}, flag.name) {
+			f.StringVar(flag.value, flag.name, "", flag.usage)
+		}
+	}
+}
+
 // shardSeparators maps each repeatable flag to the separator between its values in the configuration.
 var shardSeparators = map[string]string{"mysql": "\n", "table": ","}
 

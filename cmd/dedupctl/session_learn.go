@@ -23,29 +23,17 @@ import (
 // learnTimeout limits one reading of the settings that consumers have saved.
 const learnTimeout = 20 * time.Second
 
-// learning is what a command has learned from the settings that consumers have saved in the store.
+// learning holds the details of what learn has asked for and found.
 type learning struct {
-	groups []status.Group // those that the command can be about
-	query  consumers.Query
-	known  consumers.Known
-
-	applications []string // see applicationsToRead
-
-	learned     bool                       // the configuration has the settings of the selected group
-	otherClient bool                       // that group uses package anylistener
-	overGRPC    bool                       // that group uses package grpclistener
-	functions   map[string]saved.Functions // by topic
-	scopeTopics []string                   // see readScopeTopics
+	groups       []status.Group // those that the command can be about
+	query        consumers.Query
+	applications []string                   // see applicationsToRead
+	functions    map[string]saved.Functions // by topic
+	scopeTopics  []string                   // see readScopeTopics
 
 	// unconfirmed is set if the group or the topics that a replay would use come only from the store.
 	unconfirmed error
 }
-
-// rejection returns why nothing may be changed, or nil.
-func (l *learning) rejection() error { return l.known.Rejection() }
-
-// doubt returns why a read-only command's result may be incomplete, or nil.
-func (l *learning) doubt() error { return l.known.Doubt() }
 
 // learn opens the store and completes s.config with the settings that consumers have saved there. keyApplication is the
 // application of a full key on the command line, or "". A store that fails is not an error here, because s.admin

@@ -9,21 +9,46 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
-// settingsState returns a string that changes whenever learn could produce a different result.
-func settingsState(groups []status.Group, scopeTopics []string) string {
-	state := fmt.Sprint(scopeTopics)
-	for _, g := range groups {
-		state += fmt.Sprint(g.Name, len(g.Unsaved) > 0)
-		for _, v := range g.Versions {
-			state += v.Digest()
-		}
+// renew returns a new session for the web UI, with the same flags and the same file. It has read the consumers' current
+// settings, and has opened the broker if that is possible.
+func (s *session) renew(ctx context.Context, allowsChanges bool) (*session, error) {
+	next := &session{sessionFlags: s.sessionFlags, given: s.given, unread: s.unread}
+	if err := next.connect(ctx, allowsChanges); err != nil {
+		_ = next.close() // Nothing was written.
+		return nil, err
 	}
-	return state
+	return next, nil
 }
 
-// renewed returns a session with the same flags and the same file, which has not learned or connected yet.
-func (s *session) renewed() *session {
-	return &session{sessionFlags: s.sessionFlags, given: s.given, unread: s.unread}
+func (s *session) connect(ctx context.Context, allowsChanges bool) error {
+	if err := s.learn(ctx, ""); err != nil {
+		return err
+	}
+	s.readOnly = s.known.UnknownGroup
+	if s.whyNoBroker() != nil || s.otherClient {
+		return nil
+	}
+	if allowsChanges { // A page that allows changes also offers replays.
+		s.readOnly = s.unconfirmed
+	}
+	return s.openBroker(ctx)
+}
+
+// isOutdated reports whether the consumers' settings or their shards have changed since the session read them. With
+// beforeChange, it also runs a check that needs new connections.
+func (s *session) isOutdated(ctx context.Context, beforeChange bool) (bool, error) {
+	groups, err := s.readGroups(ctx)
+	if err != nil {
+		return false, fmt.Errorf("cannot read the consumers' settings: %w", err)
+	}
+	topics, err := s.readScopeTopics(ctx, s.config.KeyApplication())
+	if err != nil {
+		return false, err
+	}
+	if settingsState(groups, topics) != settingsState(s.groups, s.scopeTopics) {
+		return true, nil
+	}
+	return s.shardsHaveChanged(ctx, beforeChange)
 }
 
 // shardsHaveChanged reports whether the given databases started or stopped matching the consumers' shards since the
@@ -40,4 +65,16 @@ func (s *session) shardsHaveChanged(ctx context.Context, beforeChange bool) (boo
 	_ = closeRecords() // It was only read.
 	areFine := contract.ShardDoubt(records) == nil
 	return areFine != wereFine, nil
+}
+
+// settingsState returns a string that changes whenever learn could produce a different result.
+func settingsState(groups []status.Group, scopeTopics []string) string {
+	state := fmt.Sprint(scopeTopics)
+	for _, g := range groups {
+		state += fmt.Sprint(g.Name, len(g.Unsaved) > 0)
+		for _, v := range g.Versions {
+			state += v.Digest()
+		}
+	}
+	return state
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -14,6 +15,19 @@ var (
 	errDuration = errors.New("must be a duration such as 10s, 5m, 6h or 2d")
 	errSince    = errors.New(`must be a duration such as 6h or 2d, or a time such as 09:30 or "2026-03-14 09:30"`)
 )
+
+// acceptDays lets each duration flag of c and its subcommands accept days.
+func acceptDays(c *cobra.Command) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "duration" {
+			f.Value = withDays{f.Value}
+			f.DefValue = f.Value.String()
+		}
+	})
+	for _, sub := range c.Commands() {
+		acceptDays(sub)
+	}
+}
 
 // withDays lets a duration flag accept days.
 type withDays struct{ pflag.Value }
