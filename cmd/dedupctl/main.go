@@ -117,6 +117,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 	_ "github.com/jackc/pgx/v5/stdlib" // Package open uses the PostgreSQL driver that the program has registered.
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/runner"
 )
 
@@ -126,7 +127,7 @@ func main() {
 		code, err := runner.RunAsInit()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "dedupctl: running as PID 1:", err)
-			code = exitFailed
+			code = cli.ExitFailed
 		}
 		os.Exit(code)
 	}

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+)
+
+var (
+	errDuration = errors.New("must be a duration such as 10s, 5m, 6h or 2d")
+	errSince    = errors.New(`must be a duration such as 6h or 2d, or a time such as 09:30 or "2026-03-14 09:30"`)
+)
+
+// acceptDays lets each duration flag of c and its subcommands accept days.
+func acceptDays(c *cobra.Command) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "duration" {
+			f.Value = withDays{f.Value}
+			f.DefValue = f.Value.String()
+		}
+	})
+	for _, sub := range c.Commands() {
+		acceptDays(sub)
+	}
+}
+
+// withDays lets a duration flag accept days.
+type withDays struct{ pflag.Value }
+
+func (v withDays) Set(text string) error {
+	d, err := settings.ParseDuration(text)
+	if err != nil {
+		return errDuration
+	}
+	return v.Value.Set(d.String())
+}
+
+// String returns "0" for zero, so that the help does not show it as a default.
+func (v withDays) String() string {
+	if text := v.Value.String(); text != "0s" {
+		return text
+	}
+	return "0"
+}
+
+// sinceValue is the value of --since: a time in the past, given as such or as a duration before now.
+type sinceValue struct {
+	text string
+	time *time.Time
+}
+
+// SinceFlag adds the flag --since. If byDefault is "", the target is left unchanged without the flag.
+func SinceFlag(f *pflag.FlagSet, target *time.Time, byDefault, usage string) {
+	v := &sinceValue{text: byDefault, time: target}
+	if byDefault != "" {
+		_ = v.Set(byDefault) // The defaults are valid.
+	}
+	f.Var(v, "since", usage+"; `WHEN` is a duration such as 2d, or a time such as 09:30")
+}
+
+func (v *sinceValue) Type() string   { return "when" }
+func (v *sinceValue) String() string { return v.text }
+
+func (v *sinceValue) Set(text string) error {
+	now := time.Now()
+	t, err := parseSince(text, now)
+	if err != nil {
+		return err
+	}
+	if !t.Before(now) {
+		return errors.New("must be a time in the past, or a positive duration")
+	}
+	v.text = text
+	*v.time = t
+	return nil
+}
+
+// parseSince returns the time that a value of --since specifies. A time without a zone is in the zone of now, and one
+// without a date lies in the last 24 hours. It also accepts the times that dedupctl prints.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if d, err := settings.ParseDuration(text); err == nil {
+		return now.Add(-d), nil
+	}
+	text = strings.NewReplacer(" UTC+", "+", " UTC-", "-", " UTC", "Z", "T", " ").Replace(text)
+	for _, clock := range []string{"15:04:05", "15:04"} {
+		for _, layout := range []string{time.DateOnly, time.DateOnly + " " + clock, time.DateOnly + " " + clock + "Z07:00"} {
+			if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+				return t, nil
+			}
+		}
+		today := now.Format(time.DateOnly) + " " + text
+		if t, err := time.ParseInLocation(time.DateOnly+" "+clock, today, now.Location()); err == nil {
+			if t.After(now) {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, nil
+		}
+	}
+	return time.Time{}, errSince
+}

@@ -1,0 +1,210 @@
+package oncall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/target"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// operator holds what the subcommands that read or change keys, such as get and replay, have in common: a session and
+// the methods that print their results.
+type operator struct {
+	*cli.Tool
+	operatorFlags
+	session *target.Session
+
+	changeLogs []*os.File // opened by admin
+
+	checker *ops.Checker // set by deadLetters
+	printed []string     // see printOnce
+}
+
+// operatorFlags are the flags that control where and how an operator writes.
+type operatorFlags struct {
+	format        string
+	verboseFlag   bool
+	changeLogFile string
+}
+
+const (
+	errNoKeyGiven    cli.UsageError = "KEY is required: pass a business ID such as an order number, or a key from the log"
+	errNoApplication cli.UsageError = "--group is required, because other groups may share the store"
+)
+
+// operation is the body of a subcommand that reads or changes keys, such as get or replay.
+type operation func(ctx context.Context, op *operator, args []string) error
+
+// HelpGroup is the ID of the cobra.Group under which the help lists the on-call commands.
+const HelpGroup = "operate"
+
+// command describes an on-call command.
+type command struct {
+	use, short string
+	run        operation
+
+	// readOnly is set if the command changes no record and sends no message. Any other command is rejected while the
+	// consumers' settings are missing or contradicted, so leaving the field out is safe.
+	readOnly bool
+
+	// checksSettings is set if the command starts despite such settings, because it reports them itself. If it also
+	// changes data, it must reject each change itself.
+	checksSettings bool
+
+	noVerbose bool // The command has no --verbose flag.
+}
+
+// newCommand returns a subcommand that discovers the consumers' settings, calls cmd.run, and closes the connections.
+func newCommand(t *cli.Tool, cmd command) (*cobra.Command, *operator) {
+	op := &operator{Tool: t, session: new(target.Session)}
+	c := cli.NewVerb(cmd.use, cmd.short, func(ctx context.Context, args []string) (err error) {
+		for _, id := range args {
+			op.Warn(checkPadding(id))
+		}
+		if err := op.load(); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, op.close()) }()
+		if err := op.session.Learn(ctx, applicationIn(args)); err != nil {
+			return err
+		}
+		if err := op.admit(cmd); err != nil {
+			return err
+		}
+		if cmd.readOnly {
+			return op.inspect(ctx, cmd.run, args)
+		}
+		return cmd.run(ctx, op, args)
+	})
+	c.GroupID = HelpGroup
+	c.PreRunE = rejectEmpty
+	op.session.AddFlags(c)
+	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object per line")
+	cli.OneOf(c, "output", "table", "json")
+	if !cmd.noVerbose {
+		c.Flags().BoolVar(&op.verboseFlag, "verbose", false, "also print details, and caveats that are unlikely to apply")
+	}
+	return c, op
+}
+
+// inspect runs a read-only command. If it fails, it exits with code 4, so that a script does not mistake a server that
+// is down for a finding such as "no record".
+func (op *operator) inspect(ctx context.Context, run operation, args []string) error {
+	err := run(ctx, op, args)
+	if err == nil && op.session.Known.MissingShards != nil { // The command has warned of them.
+		err = cli.Printed(cli.ErrIncomplete)
+	}
+	if cli.IsProblem(err) || errors.Is(err, cli.ErrIncomplete) || errors.Is(err, store.ErrInvalid) {
+		return err
+	}
+	return verdict("", err)
+}
+
+// load checks the flags, and reads the file and the environment.
+func (op *operator) load() error {
+	if op.format != "table" && op.format != "json" {
+		return cli.UsageError("-o must be table or json")
+	}
+	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
+	if err := op.session.Load(); err != nil {
+		return err
+	}
+	var variables []string
+	op.CommonArguments, variables = op.session.Arguments()
+	for _, name := range variables {
+		op.Warn(fmt.Errorf("a password on the command line is visible to other users: set %s instead "+
+			"(suggested commands omit the password)", name))
+	}
+	return nil
+}
+
+// admit returns an error if a command must not run, because the consumers' settings are missing or contradicted.
+func (op *operator) admit(cmd command) error {
+	switch {
+	case cmd.checksSettings:
+		return nil
+	case !cmd.readOnly && op.session.WhyNoChange() != nil:
+		return cli.UsageError("nothing was changed, because " + op.session.WhyNoChange().Error())
+	case op.session.Known.UnknownGroup != nil:
+		return verdict("", op.session.Known.UnknownGroup)
+	}
+	op.Warn(op.session.Known.Contradiction)
+	return nil
+}
+
+// admin returns the Admin of the session, with the change log that the flags ask for.
+func (op *operator) admin(ctx context.Context) (*ops.Admin, error) {
+	changeLog := cli.NewLogger(op.Stderr, op.session.Config.Log.Format, slog.LevelInfo)
+	if op.changeLogFile != "" {
+		f, err := openChangeLog(op.changeLogFile)
+		if err != nil {
+			return nil, fmt.Errorf("--change-log: %w", err)
+		}
+		op.changeLogs = append(op.changeLogs, f)
+		changeLog = cli.NewLogger(f, "json", slog.LevelInfo)
+	}
+	return op.session.Admin(ctx, changeLog)
+}
+
+// deadLetters lists the open dead letters. It reads the dead-letter queue too, if it can reach the broker.
+func (op *operator) deadLetters(ctx context.Context, s ops.Selection) (*ops.Admin, ops.DeadLetters, error) {
+	errBroker := op.session.WhyNoBroker()
+	if errBroker == nil && !op.session.SelectsOwnKeys() {
+		errBroker = errors.New("--application does not match the group's application")
+	}
+	if errBroker == nil {
+		errBroker = op.session.OpenBroker(ctx)
+	}
+	a, err := op.admin(ctx)
+	if err != nil {
+		return nil, ops.DeadLetters{}, err
+	}
+	dead, err := a.DeadLetters(ctx, s)
+	op.checker = a.Checker(dead)
+	for _, group := range dead.OtherGroups {
+		op.Warn(fmt.Errorf("another group shares the application and also has open dead letters: to see them, use "+
+			"--group %s", printable.ShellWord(group)))
+	}
+	if errBroker != nil && !errors.Is(errBroker, target.ErrOtherClient) {
+		// The error is not wrapped, because a wrapped configuration error would change the exit code.
+		dead.Unseen = errors.Join(dead.Unseen, errors.New(errBroker.Error()))
+	}
+	return a, dead, err
+}
+
+func (op *operator) close() (err error) {
+	for _, f := range op.changeLogs {
+		err = errors.Join(err, f.Close())
+	}
+	return errors.Join(err, op.session.Close())
+}
+
+// applicationIn returns the application of an argument that is a full key, or "".
+func applicationIn(args []string) string {
+	if len(args) == 0 {
+		return ""
+	}
+	k, _ := store.ParseKey(args[0]) // Any other argument gives the zero key.
+	return k.Application
+}
+
+// rejectEmpty rejects flags with an empty value, so that an unset variable in a script cannot select all keys.
+func rejectEmpty(c *cobra.Command, _ []string) (err error) {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if f.Value.String() == "" {
+			err = cli.UsageError("--" + f.Name + " must not be empty: set a value, or omit the flag")
+		}
+	})
+	return err
+}

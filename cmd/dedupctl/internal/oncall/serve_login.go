@@ -1,0 +1,101 @@
+package oncall
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	loginPause    = time.Second      // after a wrong password
+	loginLogEvery = 10 * time.Second // wrong passwords are logged at most this often
+	loginCookie   = "dedupctl_login"
+)
+
+// login is an HTTP handler that requires the console's password. After a wrong password, all logins are rejected for a
+// second, so that parallel requests cannot guess faster. Visitors who have logged in before have a cookie that exempts
+// them from that pause; they still need the password.
+type login struct {
+	password string
+	token    string // the value of the cookie
+	log      *slog.Logger
+	next     http.Handler
+
+	mu          sync.Mutex // guards what follows
+	pausedUntil time.Time
+	loggedAt    time.Time
+	rejected    int // attempts since loggedAt
+}
+
+func newLogin(password string, log *slog.Logger, next http.Handler) *login {
+	return &login{password: password, token: rand.Text(), log: log, next: next}
+}
+
+func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	_, password, given := r.BasicAuth()
+	if !given {
+		askForPassword(w)
+		return
+	}
+	correct := sameSecret(password, l.password)
+	if cookie, err := r.Cookie(loginCookie); err == nil && sameSecret(cookie.Value, l.token) && correct {
+		l.next.ServeHTTP(w, r)
+		return
+	}
+	paused := l.attempt(correct, r.RemoteAddr)
+	switch {
+	case paused:
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, "Too many wrong passwords. Try again in a moment.", http.StatusTooManyRequests)
+	case correct:
+		http.SetCookie(w, &http.Cookie{
+			Name: loginCookie, Value: l.token, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		})
+		l.next.ServeHTTP(w, r)
+	default:
+		select {
+		case <-time.After(loginPause):
+		case <-r.Context().Done():
+		}
+		askForPassword(w)
+	}
+}
+
+// attempt records a login attempt and reports whether logins are paused. A wrong password starts a pause. The log
+// leaves out the user name, because people sometimes type their password there.
+func (l *login) attempt(correct bool, from string) (paused bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if now.Before(l.pausedUntil) {
+		l.rejected++
+		return true
+	}
+	if correct {
+		return false
+	}
+	l.pausedUntil = now.Add(loginPause)
+	l.rejected++
+	if now.Sub(l.loggedAt) >= loginLogEvery {
+		l.log.Warn("dedupctl: wrong password", "from", from, "refused", l.rejected)
+		l.loggedAt = now
+		l.rejected = 0
+	}
+	return false
+}
+
+func askForPassword(w http.ResponseWriter) {
+	w.Header().Set("WWW-Authenticate", `Basic realm="dedup", charset="UTF-8"`)
+	http.Error(w, "Enter your name and the password.", http.StatusUnauthorized)
+}
+
+// sameSecret compares two secrets in constant time, without revealing their lengths.
+func sameSecret(given, secret string) bool {
+	a := sha256.Sum256([]byte(given))
+	b := sha256.Sum256([]byte(secret))
+	return subtle.ConstantTimeCompare(a[:], b[:]) == 1
+}
