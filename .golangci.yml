@@ -129,6 +129,18 @@ linters:
           deny:
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect, desc: imports point downward}
             - {pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/config, desc: imports point downward}
+        oncall-does-not-import-consume:
+          list-mode: lax
+          files: ["${config-path}/cmd/dedupctl/internal/oncall/**"]
+          deny:
+            - pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/consume
+              desc: move what both need into cli, toolconfig or broker
+        consume-does-not-import-oncall:
+          list-mode: lax
+          files: ["${config-path}/cmd/dedupctl/internal/consume/**"]
+          deny:
+            - pkg: github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/oncall
+              desc: move what both need into cli, toolconfig or broker
         no-reflection-in-the-listener:
           list-mode: lax
           files: ["${config-path}/listener/*.go", "!$test"]

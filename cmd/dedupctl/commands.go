@@ -30,7 +30,8 @@ func newRoot(t *cli.Tool) *cobra.Command {
 		oncall.NewChangeCommand(t, ops.MarkDone, "Record a key as done without running it"),
 		oncall.NewChangeCommand(t, ops.Forget, "Remove a key's record"),
 		consume.NewConsumeCommand(t), consume.NewProduceCommand(t), consume.NewDevBrokerCommand(t),
-		cli.NewGroup("config", "Check a configuration without connecting", consume.NewValidateCommand(t), consume.NewTestKeyCommand(t)),
+		cli.NewGroup("config", "Check a configuration without connecting",
+			consume.NewValidateCommand(t), consume.NewTestKeyCommand(t)),
 		newVersionCommand(t))
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")

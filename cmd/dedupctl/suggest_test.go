@@ -16,7 +16,7 @@ import (
 // riskyCommand matches a command line that can make an order run twice.
 var riskyCommand = regexp.MustCompile(`dedupctl (forget |[a-z-]+ .*--(force|never-ran|lost)\b)`)
 
-// The arguments of tool.suggest are whole words, so a risky flag could reach it only as a literal of its own.
+// The arguments of Tool.Suggest are whole words, so a risky flag could reach it only as a literal of its own.
 func TestNoSuggestedCommandCanRepeatAnOrder(t *testing.T) {
 	riskyWord := regexp.MustCompile(`^--(force|never-ran|lost)(=.*)?$`)
 	visitSource(t, func(where token.Position, n ast.Node) {

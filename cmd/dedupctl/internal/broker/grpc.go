@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// NewGRPC is rocketMQBroker for a group that uses package grpclistener. The tool does not import that package, so it
+// NewGRPC is [NewRocketMQ] for a group that uses package grpclistener. The tool does not import that package, so it
 // computes the keys with the shared consumer.
 func NewGRPC(c config.Config, s store.Store) (inspect.Broker, error) {
 	s = orNoStore(s, c)

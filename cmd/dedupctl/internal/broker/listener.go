@@ -1,3 +1,5 @@
+// Package broker creates the clients that dedupctl uses to read from RocketMQ and Kafka, and the listeners that compute
+// the keys of their messages. These listeners never consume.
 package broker
 
 import (

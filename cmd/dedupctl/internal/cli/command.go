@@ -43,7 +43,7 @@ func NewVerb(use, short string, run func(context.Context, []string) error, requi
 	}}
 }
 
-// flagError turns a mistake in the flags into a usageError.
+// flagError turns a mistake in the flags into a UsageError.
 func flagError(c *cobra.Command, err error) error {
 	text := c.Name() + ": " + err.Error()
 	if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown && strings.Contains(c.Use, "ID") {

@@ -36,6 +36,7 @@ type printedError struct{ error }
 func (printedError) Error() string   { return "" }
 func (e printedError) Unwrap() error { return e.error }
 
+// IsProblem reports whether err contains a [ProblemError].
 func IsProblem(err error) bool {
 	return errors.As(err, new(ProblemError))
 }

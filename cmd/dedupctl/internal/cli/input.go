@@ -53,6 +53,7 @@ func (t *Tool) Ask(ctx context.Context, question string) bool {
 	}
 }
 
+// IsTerminal reports whether a reader or a writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -17,6 +17,7 @@ func (t *Tool) SetUpLog(o config.Log) {
 	open.LogTo(t.Log)
 }
 
+// NewLogger returns a logger that writes JSON if format is "json", and text otherwise.
 func NewLogger(w io.Writer, format string, level slog.Level) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {

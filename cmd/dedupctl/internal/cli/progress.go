@@ -18,6 +18,7 @@ type Progress struct {
 	drawn time.Time  // when the bar was last drawn; zero if it is not on the screen
 }
 
+// NewProgress returns a progress bar that draws to out.
 func NewProgress(out io.Writer) *Progress {
 	out = Unescaped(out)
 	return &Progress{out: out, terminal: IsTerminal(out)}
@@ -57,8 +58,10 @@ func (p *Progress) Counter(what string, total int) func() {
 	}
 }
 
+// Clear removes the bar from the screen.
 func (p *Progress) Clear() { fmt.Fprint(p) }
 
+// Write removes the bar, and prints text with its control characters escaped.
 func (p *Progress) Write(text []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

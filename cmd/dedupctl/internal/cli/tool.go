@@ -1,3 +1,5 @@
+// Package cli has what all commands of dedupctl share: the streams, prompts, exit codes, time flags and the HTTP
+// server. Start with [Tool].
 package cli
 
 import (

@@ -1,3 +1,5 @@
+// Package consume has the commands of dedupctl that run a consumer or try one out: consume, produce, dev-broker,
+// config validate and config test-key.
 package consume
 
 import (
@@ -41,6 +43,7 @@ type consumeCommand struct {
 	probes  atomic.Pointer[http.Handler] // nil until the listener is created
 }
 
+// NewConsumeCommand returns "dedupctl consume".
 func NewConsumeCommand(t *cli.Tool) *cobra.Command {
 	o := &consumeCommand{Tool: t}
 	c := cli.NewVerb("consume", "Run a command once for each business key", o.run, "config")
@@ -121,8 +124,8 @@ func graceFor(c config.Config, asked time.Duration) (time.Duration, error) {
 	for i, t := range c.Topics {
 		switch p := c.PolicyOf(t); {
 		case p.MaxConsumeTime <= p.Lease:
-			return 0, cli.UsageError(fmt.Sprintf("consume: topics[%d].max_consume_time (%v) must be longer than lease (%v), or a "+
-				"duplicate could run while the command is still shutting down", i, p.MaxConsumeTime, p.Lease))
+			return 0, cli.UsageError(fmt.Sprintf("consume: topics[%d].max_consume_time (%v) must be longer than "+
+				"lease (%v), or a duplicate could run while the command is still shutting down", i, p.MaxConsumeTime, p.Lease))
 		case grace > p.Lease:
 			return 0, cli.UsageError(fmt.Sprintf("consume: --kill-after (%v) must not exceed topics[%d].lease (%v), or a "+
 				"duplicate could run while the command is still shutting down", grace, i, p.Lease))

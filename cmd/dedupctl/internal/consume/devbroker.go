@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
+// NewDevBrokerCommand returns "dedupctl dev-broker".
 func NewDevBrokerCommand(t *cli.Tool) *cobra.Command {
 	var port int
 	c := cli.NewVerb("dev-broker", "Run a local stand-in for RocketMQ to try out the library",

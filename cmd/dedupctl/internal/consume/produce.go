@@ -31,6 +31,7 @@ type produceCommand struct {
 	count, resend   int
 }
 
+// NewProduceCommand returns "dedupctl produce".
 func NewProduceCommand(t *cli.Tool) *cobra.Command {
 	o := &produceCommand{Tool: t}
 	c := cli.NewVerb("produce", "Send test messages", o.run, "topic")

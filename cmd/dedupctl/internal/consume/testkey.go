@@ -24,6 +24,7 @@ type testKeyCommand struct {
 	file, bodyFile string
 }
 
+// NewTestKeyCommand returns "dedupctl config test-key".
 func NewTestKeyCommand(t *cli.Tool) *cobra.Command {
 	o := &testKeyCommand{Tool: t, testMessage: testMessage{properties: map[string]string{}}}
 	c := cli.NewVerb("test-key", "Print the key that a message would get", o.run, "config", "topic")

@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
+// NewValidateCommand returns "dedupctl config validate".
 func NewValidateCommand(t *cli.Tool) *cobra.Command {
 	return cli.NewVerb("validate FILE", "List everything that is wrong with a configuration",
 		func(_ context.Context, args []string) error { return runValidate(t, args) })

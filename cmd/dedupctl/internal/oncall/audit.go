@@ -43,6 +43,7 @@ type auditCommand struct {
 	anyLost bool // see ops.AuditedMessage.Lost
 }
 
+// NewAuditCommand returns "dedupctl audit".
 func NewAuditCommand(t *cli.Tool) *cobra.Command {
 	var o auditCommand
 	c, _ := newCommand(t, command{
@@ -77,7 +78,8 @@ func (o *auditCommand) validate(op *operator) error {
 	case op.session.Application != op.session.Config.KeyApplication():
 		return cli.UsageError("audit checks a single consumer group: pass --group instead of --application")
 	case o.Topic != "" && !slices.Contains(toolconfig.TopicNames(op.session.Config), o.Topic):
-		return cli.UsageError("--topic must be one of the group's topics: " + strings.Join(toolconfig.TopicNames(op.session.Config), ", "))
+		return cli.UsageError("--topic must be one of the group's topics: " +
+			strings.Join(toolconfig.TopicNames(op.session.Config), ", "))
 	}
 	return whyNoAudit(op, o.Topic)
 }

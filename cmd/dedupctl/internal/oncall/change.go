@@ -32,6 +32,8 @@ type changeCommand struct {
 	unseen error // why dead letters may be missing from the selection
 }
 
+// NewChangeCommand returns the command that applies an action, such as "dedupctl replay". short is its line in the
+// help.
 func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Command {
 	o := &changeCommand{Change: ops.Change{Action: action}}
 	c, op := newCommand(t, command{use: string(action) + " [ID|KEY]", short: short, run: o.run})
@@ -196,7 +198,8 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 	case o.Reason == "" && !o.DryRun:
 		return cli.UsageError("--reason is required for the change log")
 	case o.Action == ops.MarkDone && o.Retention == 0 && op.session.Unread != nil && !op.session.Learned:
-		return cli.UsageError("--retention is required, because the consumer's retention is unknown: see " + op.Suggest("doctor"))
+		return cli.UsageError("--retention is required, because the consumer's retention is unknown: see " +
+			op.Suggest("doctor"))
 	case o.EffectsLost && op.session.OverGRPC:
 		return fmt.Errorf("--lost requires an audit, but %w", ops.ErrNoAudit)
 	case o.EffectsLost && o.from == "":

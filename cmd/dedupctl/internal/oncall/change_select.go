@@ -33,7 +33,8 @@ func (o *changeCommand) selectTargets(
 	case o.Action == ops.Dismiss && len(args) > 0:
 		return nil, nil, cli.UsageError("dismiss accepts a message ID or a business ID, not a full key")
 	case o.Action == ops.Dismiss && o.keys == keySelector{}:
-		return nil, nil, cli.UsageError("MESSAGE-ID is required, or pass --status dead to select all: see " + op.Suggest("stuck"))
+		return nil, nil, cli.UsageError("MESSAGE-ID is required, or pass --status dead to select all: see " +
+			op.Suggest("stuck"))
 	case replays && o.MessageID != "" && o.keys.ID == "":
 		o.keys.ID = o.MessageID
 		return o.selectDeadLetters(ctx, op)
@@ -82,7 +83,8 @@ func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*o
 		}
 	}
 	if len(names) > 1 {
-		return nil, nil, cli.UsageError("several messages have this ID; pass one of these instead: " + strings.Join(names, ", "))
+		return nil, nil, cli.UsageError("several messages have this ID; pass one of these instead: " +
+			strings.Join(names, ", "))
 	}
 	return a, selected, nil
 }

@@ -26,6 +26,7 @@ type deadLetterCommand struct {
 	yes   bool
 }
 
+// NewDeadLetterCommand returns "dedupctl dead-letter".
 func NewDeadLetterCommand(t *cli.Tool) *cobra.Command {
 	o := new(deadLetterCommand)
 	c, op := newCommand(t, command{

@@ -20,6 +20,7 @@ import (
 // doctorCommand is "dedupctl doctor".
 type doctorCommand struct{ stuckFlags }
 
+// NewDoctorCommand returns "dedupctl doctor".
 func NewDoctorCommand(t *cli.Tool) *cobra.Command {
 	var o doctorCommand
 	c, _ := newCommand(t, command{

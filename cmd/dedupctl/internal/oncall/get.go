@@ -34,6 +34,7 @@ type getCommand struct {
 	searchLimits
 }
 
+// NewGetCommand returns "dedupctl get".
 func NewGetCommand(t *cli.Tool) *cobra.Command {
 	var g getCommand
 	c, _ := newCommand(t, command{

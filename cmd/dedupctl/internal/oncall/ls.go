@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
+// NewLsCommand returns "dedupctl ls".
 func NewLsCommand(t *cli.Tool) *cobra.Command {
 	var ks keySelector
 	run := func(ctx context.Context, op *operator, args []string) error {

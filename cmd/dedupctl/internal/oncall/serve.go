@@ -23,6 +23,7 @@ type serveCommand struct {
 	writes                bool
 }
 
+// NewServeCommand returns "dedupctl serve".
 func NewServeCommand(t *cli.Tool) *cobra.Command {
 	var p serveCommand
 	c, op := newCommand(t, command{
@@ -86,5 +87,6 @@ func (p *serveCommand) password() (string, error) {
 	if password := strings.TrimSpace(string(textfile.Decode(text))); len(password) >= minPassword {
 		return password, nil
 	}
-	return "", cli.UsageError(fmt.Sprintf("--password-file: the password must be at least %d characters long", minPassword))
+	return "", cli.UsageError(
+		fmt.Sprintf("--password-file: the password must be at least %d characters long", minPassword))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
+// NewStatsCommand returns "dedupctl stats".
 func NewStatsCommand(t *cli.Tool) *cobra.Command {
 	since := localtime.Today()
 	run := func(ctx context.Context, op *operator, _ []string) error {

@@ -30,6 +30,7 @@ type stuckFlags struct {
 // stuckCommand is "dedupctl stuck".
 type stuckCommand struct{ stuckFlags }
 
+// NewStuckCommand returns "dedupctl stuck".
 func NewStuckCommand(t *cli.Tool) *cobra.Command {
 	var o stuckCommand
 	c, _ := newCommand(t, command{

@@ -25,7 +25,7 @@ import (
 // learnTimeout limits one reading of the settings that consumers have saved.
 const learnTimeout = 20 * time.Second
 
-// learning holds the details of what learn has asked for and found.
+// learning holds the details of what Learn has asked for and found.
 type learning struct {
 	groups       []status.Group // those that the command can be about
 	query        consumers.Query
@@ -37,8 +37,8 @@ type learning struct {
 	unconfirmed error
 }
 
-// Learn opens the store and completes s.config with the settings that consumers have saved there. keyApplication is the
-// application of a full key on the command line, or "". A store that fails is not an error here, because s.admin
+// Learn opens the store and completes s.Config with the settings that consumers have saved there. keyApplication is the
+// application of a full key on the command line, or "". A store that fails is not an error here, because s.Admin
 // reports it.
 func (s *Session) Learn(ctx context.Context, keyApplication string) error {
 	s.Config = s.given
@@ -197,12 +197,12 @@ func (s *Session) learnStore(ctx context.Context) error {
 	if err == nil && !reflect.DeepEqual(c.Store, s.Config.Store) {
 		s.Config = c
 		s.closeStore()
-		_, _ = s.openStore(ctx) // s.admin reports the error.
+		_, _ = s.openStore(ctx) // s.Admin reports the error.
 	}
 	return err
 }
 
-// applySettings puts the settings of the selected group into s.config.
+// applySettings puts the settings of the selected group into s.Config.
 func (s *Session) applySettings(ctx context.Context, chosen status.Settings) (err error) {
 	s.Learned = true
 	s.OtherClient = chosen.Broker == ""

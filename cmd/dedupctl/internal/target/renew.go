@@ -67,7 +67,7 @@ func (s *Session) shardsHaveChanged(ctx context.Context, beforeChange bool) (boo
 	return areFine != wereFine, nil
 }
 
-// settingsState returns a string that changes whenever learn could produce a different result.
+// settingsState returns a string that changes whenever Learn could produce a different result.
 func settingsState(groups []status.Group, scopeTopics []string) string {
 	state := fmt.Sprint(scopeTopics)
 	for _, g := range groups {

@@ -1,3 +1,5 @@
+// Package target finds the consumer group that an on-call command is about, reads the settings that its consumers have
+// saved, and connects to its store and its broker. Start with [Session].
 package target
 
 import (
@@ -25,7 +27,7 @@ import (
 )
 
 // Session finds the consumer group that a command is about, and connects to its store and its broker. It never prints.
-// Call addFlags on the zero value, parse the flags, call load and then learn. Call close at the end.
+// Call AddFlags on the zero value, parse the flags, call Load and then Learn. Call Close at the end.
 type Session struct {
 	// Config comes from the flags, the environment and the file, and is completed with the consumers' saved settings.
 	Config config.Config
@@ -33,17 +35,17 @@ type Session struct {
 	// Unread has the errors that cause everything in the file but the store section to be ignored.
 	Unread config.Problems
 
-	// Application selects the keys: it is that of the flag or of the group, everyApplication or "". A command may change
-	// it before it calls admin.
+	// Application selects the keys: it is that of the flag or of the group, EveryApplication or "". A command may change
+	// it before it calls Admin.
 	Application string
 
 	Known       consumers.Known // how the consumers' saved settings compare with the given ones
-	Learned     bool            // config has the settings of the selected group
+	Learned     bool            // Config has the settings of the selected group
 	OtherClient bool            // that group uses package anylistener
 	OverGRPC    bool            // that group uses package grpclistener
 
-	Records store.Store    // nil if learn could not connect to it
-	Broker  inspect.Broker // nil until openBroker; a command may wrap it before it calls admin
+	Records store.Store    // nil if Learn could not connect to it
+	Broker  inspect.Broker // nil until OpenBroker; a command may wrap it before it calls Admin
 
 	sessionFlags
 	learning
@@ -92,6 +94,7 @@ func (s *Session) Load() (err error) {
 	return err
 }
 
+// Close closes the connections to the broker and the store.
 func (s *Session) Close() error {
 	if s.closeBroker != nil {
 		s.closeBroker()
@@ -102,7 +105,7 @@ func (s *Session) Close() error {
 	return s.closeRecords()
 }
 
-// Admin connects to the store and returns an Admin for it. The Admin can replay only if openBroker ran before.
+// Admin connects to the store and returns an Admin for it. The Admin can replay only if OpenBroker ran before.
 func (s *Session) Admin(ctx context.Context, changeLog *slog.Logger) (*ops.Admin, error) {
 	o := ops.Options{Broker: s.Broker, ChangeLog: changeLog, Expected: ops.ExpectedSettings(s.query.Expected)}
 	if s.Application != EveryApplication {
@@ -151,7 +154,7 @@ func (s *Session) closeStore() {
 	s.storeErr = nil
 }
 
-// OpenBroker sets s.broker, or returns why the tool cannot read the consumers' messages.
+// OpenBroker sets s.Broker, or returns why the tool cannot read the consumers' messages.
 func (s *Session) OpenBroker(ctx context.Context) error {
 	if s.Broker != nil {
 		return nil
@@ -159,7 +162,7 @@ func (s *Session) OpenBroker(ctx context.Context) error {
 	if err := s.WhyNoBroker(); err != nil {
 		return err
 	}
-	records, _ := s.openStore(ctx) // the broker works without it, and admin reports the error
+	records, _ := s.openStore(ctx) // the broker works without it, and Admin reports the error
 	if err := s.newBroker(records); err != nil || len(s.functions) == 0 {
 		return err
 	}
@@ -169,7 +172,7 @@ func (s *Session) OpenBroker(ctx context.Context) error {
 	return nil
 }
 
-// newBroker sets s.broker. The store may be nil.
+// newBroker sets s.Broker. The store may be nil.
 func (s *Session) newBroker(records store.Store) (err error) {
 	switch {
 	case s.Config.UsesKafka():
@@ -197,11 +200,11 @@ func (s *Session) listenerConfig() config.Config {
 	return c
 }
 
-const (
-	errNoBroker    cli.UsageError = "the broker address is required: " + toolconfig.AddBroker
-	ErrOtherClient cli.UsageError = "the consumers use another client through package anylistener, so dedupctl cannot " +
-		"access their retries and dead letters"
-)
+const errNoBroker cli.UsageError = "the broker address is required: " + toolconfig.AddBroker
+
+// ErrOtherClient is the reason why the tool has no broker for a group that uses package anylistener.
+const ErrOtherClient cli.UsageError = "the consumers use another client through package anylistener, so dedupctl " +
+	"cannot access their retries and dead letters"
 
 // WhyNoBroker returns why the tool cannot read the consumers' messages, or nil if it can.
 func (s *Session) WhyNoBroker() error {

@@ -19,8 +19,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
-// Flags specify which consumer group a command applies to, and where its store and its broker are. They
-// override the environment and the configuration file.
+// Flags specify which consumer group a command applies to, and where its store and its broker are. They override the
+// environment and the configuration file.
 type Flags struct {
 	File                           string
 	Group, Namespace               string
@@ -29,7 +29,7 @@ type Flags struct {
 	NameServers, Kafka             string
 }
 
-// connectionFlag describes one of the connectionFlags.
+// connectionFlag describes one of the Flags.
 type connectionFlag struct {
 	name  string
 	value *string
@@ -52,6 +52,7 @@ func (fl *Flags) all() []connectionFlag {
 	}
 }
 
+// Register adds all connection flags, and --config, to f.
 func (fl *Flags) Register(f *pflag.FlagSet) {
 	f.StringVarP(&fl.File, "config", "c", "", "configuration `FILE`, for settings with no flag, such as TLS or sentinels")
 	for _, flag := range fl.all() {
@@ -92,19 +93,19 @@ func (v joinedValue) Set(value string) error {
 	return nil
 }
 
-// Help ends the help of each command that has the connectionFlags.
+// Help ends the help of each command that has the [Flags].
 const Help = `Pass the group, store and broker as flags, or set them in the environment:
   DEDUP_STORE_REDIS_ADDRS, DEDUP_STORE_MYSQL_DSN, DEDUP_STORE_POSTGRES_DSN or DEDUP_STORE_SQLITE_FILE
   DEDUP_ROCKETMQ_NAME_SERVERS and DEDUP_ROCKETMQ_GROUP, or DEDUP_KAFKA_BROKERS and DEDUP_KAFKA_GROUP
 Set passwords in DEDUP_STORE_REDIS_PASSWORD, DEDUP_STORE_MYSQL_PASSWORD, PGPASSWORD, or
 DEDUP_ROCKETMQ_ACCESS_KEY and DEDUP_ROCKETMQ_SECRET_KEY.`
 
-const (
-	errNoStore cli.UsageError = "the store address is required: add --redis HOST:PORT, --mysql DSN, --postgres DSN or " +
-		"--sqlite FILE, and for messages --name-server HOST:PORT or --kafka HOST:PORT; --help lists the equivalent " +
-		"environment variables"
-	AddBroker = "add --name-server HOST:PORT or --kafka HOST:PORT"
-)
+// AddBroker is the advice for a command that needs the broker's address.
+const AddBroker = "add --name-server HOST:PORT or --kafka HOST:PORT"
+
+const errNoStore cli.UsageError = "the store address is required: add --redis HOST:PORT, --mysql DSN, " +
+	"--postgres DSN or --sqlite FILE, and for messages --name-server HOST:PORT or --kafka HOST:PORT; --help lists the " +
+	"equivalent environment variables"
 
 // Load returns the configuration that the file, the environment and the flags give together. If keys outside the
 // section store cannot be read, it also returns those mistakes, and uses only that section of the file.
@@ -139,6 +140,7 @@ func (fl *Flags) AsSource(problems config.Problems) config.Problems {
 	return problems
 }
 
+// ApplyToConsumer puts the group, the namespace and the broker's address into c.
 func (fl *Flags) ApplyToConsumer(c *config.Config) error {
 	if fl.NameServers != "" && fl.Kafka != "" {
 		return cli.UsageError("--name-server and --kafka are mutually exclusive")
@@ -163,6 +165,7 @@ func (fl *Flags) ApplyToConsumer(c *config.Config) error {
 	return nil
 }
 
+// SetGroup sets the group of one broker in c, and clears the other broker's.
 func SetGroup(c *config.Config, group string, onKafka bool) {
 	c.RocketMQ.Group = group
 	c.Kafka.Group = ""

@@ -1,3 +1,5 @@
+// Package toolconfig builds dedupctl's configuration from its connection flags, the environment and a file. Start with
+// [Flags]. It does not connect to any server.
 package toolconfig
 
 import (
@@ -50,6 +52,7 @@ func ProblemsOf(err error) config.Problems {
 	return problems
 }
 
+// TopicNames returns the names of the configured topics.
 func TopicNames(c config.Config) (names []string) {
 	for _, t := range c.Topics {
 		names = append(names, t.Name)
@@ -57,4 +60,5 @@ func TopicNames(c config.Config) (names []string) {
 	return names
 }
 
+// NamesBroker reports whether c has the address of a name server or of a Kafka broker.
 func NamesBroker(c config.Config) bool { return len(c.RocketMQ.NameServers)+len(c.Kafka.Brokers) > 0 }
