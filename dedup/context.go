@@ -2,15 +2,11 @@ package dedup
 
 import (
 	"context"
-	"errors"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // runContext is the context of a handler. It ends with the caller's context or when the claim ends, and it carries
@@ -118,43 +114,6 @@ func (c *runContext) failedRuns() any {
 	return c.runs[0].machine.FailedRuns
 }
 
-// call runs a function in its own goroutine and waits for it. A panic or runtime.Goexit is returned as an
-// error.
-func call(ctx context.Context, fn func(context.Context) error) error {
-	var end struct {
-		sync.WaitGroup
-		err error
-	}
-	end.Add(1)
-	go func() {
-		defer end.Done()
-		protect(func() error { return fn(ctx) }, func(err error) { end.err = err })
-	}()
-	end.Wait()
-	return end.err
-}
-
-// protect calls fn and passes its error to done. A panic or runtime.Goexit becomes an error too; after Goexit
-// the goroutine still ends.
-func protect(fn func() error, done func(error)) {
-	err := ErrGoexit // stays when fn neither returns nor panics
-	defer func() {
-		if v := recover(); v != nil {
-			err = panicError(v)
-		}
-		done(err)
-	}()
-	err = usercode.Call(fn)
-}
-
-// panicError describes a recovered value. A panic that was recovered before keeps its first stack.
-func panicError(v any) *PanicError {
-	if earlier, ok := v.(*PanicError); ok {
-		return earlier
-	}
-	return &PanicError{Value: v, Stack: debug.Stack()}
-}
-
 // enclosing returns the context of the innermost handler that ctx is derived from, or nil outside a handler.
 func enclosing(ctx context.Context) *runContext {
 	c, _ := ctx.Value(runKey{}).(*runContext)
@@ -200,42 +159,4 @@ func currentRun(ctx context.Context) *run {
 		return nil
 	}
 	return c.runs[0]
-}
-
-var errNoFencingToken = errors.New("dedup: FencingToken requires a single-message handler that holds a claim")
-
-// fencing caches the fencing token of a run.
-type fencing struct {
-	mu    sync.Mutex // held while the token is fetched from the store
-	token int64      // 0 until it is fetched
-}
-
-// FencingToken returns a number that increases each time a handler runs for the key. Send it with your writes and have
-// your database reject lower tokens, which come from an earlier run that was paused or disconnected. All calls in one
-// run return the same number. It is safe for concurrent use.
-//
-// If the claim is lost, FencingToken fails with [store.ErrNotOwner]. It also fails outside a single-key handler, in a
-// transaction, and in a run without a claim.
-func FencingToken(ctx context.Context) (int64, error) {
-	r := currentRun(ctx)
-	if r == nil || !r.hasClaim {
-		return 0, errNoFencingToken
-	}
-	f := &r.fencing
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.token != 0 {
-		return f.token, nil
-	}
-	call, done := r.guard.deadlines.Limit(ctx)
-	defer done()
-	token, err := r.guard.store.FencingToken(call, r.key, r.owner)
-	if err != nil {
-		return 0, err
-	}
-	if errors.Is(context.Cause(&r.ctx), ErrLeaseLost) {
-		return 0, store.ErrNotOwner // The store can disagree, if a delayed copy of the claim has been granted again.
-	}
-	f.token = token
-	return token, nil
 }

@@ -1,0 +1,14 @@
+package retry
+
+import "errors"
+
+// ErrStep matches any error returned by a step, using errors.Is.
+var ErrStep = errors.New("dedup: step failed")
+
+// ErrLateStart is wrapped in a handler's error when the caller's deadline expires and most of the available time was
+// spent waiting for the handler to start.
+var ErrLateStart = errors.New("dedup: the handler started shortly before its context deadline")
+
+// ErrGracePeriod is wrapped in the error of a delivery that ended while it was waiting to take over an expired claim.
+var ErrGracePeriod = errors.New("the previous owner's lease expired, but a takeover takes about five seconds after " +
+	"startup, idle time or an outage: use a longer deadline or run Guard.Watch")
