@@ -79,7 +79,7 @@ func (r *Reconciler) Run(ctx context.Context) error {
 				" frequent; in MySQL, run ALTER TABLE … ADD KEY by_status (status)",
 				slog.Duration("scan", r.scanTime), slog.Duration("pause", pause))
 		}
-		sleep.For(ctx, sleep.Jitter(pause))
+		sleep.For(ctx, sleep.JitterAround(pause))
 	}
 	return nil
 }

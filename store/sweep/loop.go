@@ -114,7 +114,7 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	result, err := l.step(ctx, size)
 	failures := l.record(ctx, result.Removed, err)
 	if failures > 0 {
-		return sleep.Jitter(retry.Backoff(failures-1, firstRetryDelay, syncEvery))
+		return sleep.JitterAround(retry.Backoff(failures-1, firstRetryDelay, syncEvery))
 	}
 	took := time.Since(start)
 	shortest := l.pass.shortestStep(result)

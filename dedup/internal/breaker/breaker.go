@@ -24,7 +24,7 @@ const maxConcurrent = 64
 var ErrTimeout = errors.New("breaker: timed out waiting to retry")
 
 // Pause returns a random pause between two retries, between MaxPause/2 and MaxPause.
-func Pause() time.Duration { return retry.Jitter(MaxPause, rand.Float64()) }
+func Pause() time.Duration { return retry.JitterBelow(MaxPause, rand.Float64()) }
 
 // Breaker lets waiting deliveries take turns retrying the store, in FIFO order. While the store is
 // down it allows one retry at a time, with a pause after each. Every success doubles the number of concurrent

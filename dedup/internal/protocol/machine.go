@@ -249,7 +249,7 @@ func (m *Machine) active() bool { return m.phase == verifying || m.phase == runn
 func (m *Machine) backoff(jitter float64) time.Duration {
 	pause := StorePause(m.retries)
 	m.retries++
-	return retry.Jitter(pause, jitter)
+	return retry.JitterBelow(pause, jitter)
 }
 
 // StorePause returns the pause after a failed store call. The first try is 0.

@@ -18,7 +18,7 @@ func Backoff(try int, first, limit time.Duration) time.Duration {
 	return first << try
 }
 
-// Jitter shortens a pause by up to half, so that callers do not retry in lockstep. random must be in [0,1).
-func Jitter(pause time.Duration, random float64) time.Duration {
+// JitterBelow shortens a pause by up to half, so that callers do not retry in lockstep. random must be in [0,1).
+func JitterBelow(pause time.Duration, random float64) time.Duration {
 	return pause/2 + time.Duration(random*float64(pause/2))
 }

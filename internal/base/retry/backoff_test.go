@@ -32,7 +32,7 @@ func TestAPauseDoublesUpToItsLimit(t *testing.T) {
 func TestJitterShortensAPauseByUpToHalf(t *testing.T) {
 	t.Parallel()
 	for random, want := range map[float64]time.Duration{0: 500, 0.5: 750, 0.9999: 999} {
-		if got := retry.Jitter(1000, random); got != want {
+		if got := retry.JitterBelow(1000, random); got != want {
 			t.Errorf("with %v: got %v, want %v", random, got, want)
 		}
 	}

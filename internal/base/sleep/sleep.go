@@ -21,5 +21,5 @@ func For(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Jitter returns a random duration between 0.5*d and 1.5*d, so that processes do not run in lockstep.
-func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
+// JitterAround returns a random duration between 0.5*d and 1.5*d, so that processes do not run in lockstep.
+func JitterAround(d time.Duration) time.Duration { return d/2 + rand.N(d) }

@@ -12,7 +12,7 @@ import (
 // Backoff sleeps before a retry. The delay is minDelay after try 0, doubles with each try up to
 // maxDelay, and is then shortened at random by up to half. It returns false if ctx ends first.
 func Backoff(ctx context.Context, try int, minDelay, maxDelay time.Duration) bool {
-	return sleep.For(ctx, retry.Jitter(retry.Backoff(try, minDelay, maxDelay), rand.Float64()))
+	return sleep.For(ctx, retry.JitterBelow(retry.Backoff(try, minDelay, maxDelay), rand.Float64()))
 }
 
 // Filter returns a new slice with the calls for which keep returns true, or nil if there are none.
