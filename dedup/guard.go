@@ -72,7 +72,7 @@ func New(s store.Store, o Options) (*Guard, error) {
 	draining := drainingCtx.Done()
 	g := &Guard{
 		store: s, options: o, clock: clock{time.Now()}, owners: &ownerIDs{node: store.NewOwner()},
-		logger: newLogger(o.Logger), deadLetters: deadLetters{s},
+		logger: &logger{out: o.Logger}, deadLetters: deadLetters{s},
 		deadlines: deadline.New(o.CallTimeout), breaker: breaker.New(draining), waiters: keywait.New(draining),
 		draining: drainingCtx, stopWaiting: stopWaiting,
 		earlyClaims: earlyClaims{draining: draining, byKey: map[store.Key]*earlyClaim{}},

@@ -4,26 +4,19 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
-	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/loglimit"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// limitInterval is the minimum time between two rate-limited log lines of the same kind. Without the limit, an
-// outage would write the same line for every delivery.
-const limitInterval = 10 * time.Second
-
 // logger writes the guard's log lines. It rate-limits those that repeat, and survives a log handler that panics.
 type logger struct {
-	out *slog.Logger
-
-	mu     sync.Mutex
-	recent map[lineKind]recentLine // guarded by mu
+	out     *slog.Logger
+	limiter loglimit.Limiter[lineKind]
 }
 
 // lineKind identifies a group of log lines that share one rate limit.
@@ -48,14 +41,6 @@ const (
 	txLocked
 )
 
-// recentLine says when a kind of log line was last written, and how many were suppressed since then.
-type recentLine struct {
-	written    time.Time
-	suppressed int
-}
-
-func newLogger(out *slog.Logger) *logger { return &logger{out: out, recent: map[lineKind]recentLine{}} }
-
 // log writes a line, without the secrets that its errors quote.
 func (l *logger) log(ctx context.Context, level slog.Level, text string, attrs ...slog.Attr) {
 	defer func() { _ = recover() }() // a panic of the log handler cannot be logged
@@ -67,22 +52,12 @@ func (l *logger) log(ctx context.Context, level slog.Level, text string, attrs .
 	l.out.LogAttrs(ctx, level, text, attrs...)
 }
 
-// logLimited writes a line unless one of the same kind was written within limitInterval. The next line that is
-// written says how many were suppressed.
+// logLimited writes a line unless one of the same kind was written recently. The next line that is written says how
+// many were suppressed.
 func (l *logger) logLimited(ctx context.Context, level slog.Level, kind lineKind, text string, attrs ...slog.Attr) {
-	l.mu.Lock()
-	last, seen := l.recent[kind]
-	if seen && time.Since(last.written) < limitInterval {
-		l.recent[kind] = recentLine{last.written, last.suppressed + 1}
-		l.mu.Unlock()
-		return
+	if attrs, allowed := l.limiter.Allow(kind, attrs...); allowed {
+		l.log(ctx, level, text, attrs...)
 	}
-	l.recent[kind] = recentLine{written: time.Now()}
-	l.mu.Unlock()
-	if last.suppressed > 0 {
-		attrs = append(attrs, slog.Int("suppressed", last.suppressed))
-	}
-	l.log(ctx, level, text, attrs...)
 }
 
 // logEndedTx logs that a handler or a step has ended its transaction. end is an error of package contract, or nil for

@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/loglimit"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 )
@@ -26,24 +25,14 @@ func LogTo(l *slog.Logger) {
 	_ = mysql.SetLogger(newClientLog(l)) // fails only for a nil logger
 }
 
-// repeatEvery is the shortest time between two log lines about the same failure. While a server is down, go-redis
-// logs several times a second.
-const repeatEvery = 10 * time.Second
-
-// clientLog writes the log lines of the Redis or MySQL client as warnings, and suppresses repeats.
+// clientLog writes the log lines of the Redis or MySQL client as warnings, and suppresses repeats. While a server is
+// down, go-redis logs several times a second.
 type clientLog struct {
-	log *slog.Logger
-
-	mu    sync.Mutex
-	kinds map[string]failure // guarded by mu
+	log     *slog.Logger
+	limiter loglimit.Limiter[string]
 }
 
-type failure struct {
-	shown      time.Time
-	suppressed int // lines left out since the last one was shown
-}
-
-func newClientLog(l *slog.Logger) *clientLog { return &clientLog{log: l, kinds: map[string]failure{}} }
+func newClientLog(l *slog.Logger) *clientLog { return &clientLog{log: l} }
 
 func (l *clientLog) Printf(ctx context.Context, format string, v ...any) {
 	l.warn(ctx, format, "redis client: "+connect.WithoutArguments(fmt.Sprintf(format, v...)))
@@ -56,18 +45,7 @@ func (l *clientLog) Print(v ...any) {
 
 // warn logs a line, unless a line of the same kind was logged within the last ten seconds.
 func (l *clientLog) warn(ctx context.Context, kind, text string) {
-	l.mu.Lock()
-	last := l.kinds[kind]
-	if time.Since(last.shown) < repeatEvery {
-		l.kinds[kind] = failure{last.shown, last.suppressed + 1}
-		l.mu.Unlock()
-		return
+	if attrs, allowed := l.limiter.Allow(kind); allowed {
+		l.log.LogAttrs(ctx, slog.LevelWarn, text, attrs...)
 	}
-	l.kinds[kind] = failure{shown: time.Now()}
-	l.mu.Unlock()
-	var attrs []any
-	if last.suppressed > 0 {
-		attrs = append(attrs, "suppressed", last.suppressed)
-	}
-	l.log.WarnContext(ctx, text, attrs...)
 }
