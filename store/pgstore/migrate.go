@@ -10,24 +10,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/sqlrows"
 )
 
-// Plan returns the statements that Migrate would run, or none if the tables are up to date. It does not execute them.
-// The statements have no trailing semicolon. If the DSN, the schema or a table must be fixed manually, the error is a
-// [*store.Problem].
-func (s *Store) Plan(ctx context.Context) ([]string, error) {
-	var statements []string
-	err := s.pool.do(ctx, func(ctx context.Context, conn *sql.Conn) (err error) {
-		if err := checkPgBouncer(ctx, s.pool.db, conn); err != nil {
-			return err
-		}
-		statements, err = s.table.plan(ctx, conn)
-		return err
-	})
-	if err != nil {
-		return nil, problemOrError("plan", err)
-	}
-	return statements, nil
-}
-
 // Migrate creates any missing tables and the index. Any number of instances may call it concurrently; one does the work
 // while the others wait, for as long as ctx allows. If nothing is missing, it takes no locks and needs no permission to
 // create tables.

@@ -143,12 +143,10 @@ func newPostgres(t *testing.T) server {
 	db := openDB(t, "pgx", testserver.PostgresDSN(address, "search_path="+name))
 	s, err := pgstore.New(db, pgstore.Options{})
 	must(t, err)
-	plan, err := s.Plan(t.Context())
-	must(t, err)
 	return sqlServer{
 		db: db, tables: []string{"dedup_record", "dedup_record_metadata"}, bytesFormat: `'\x%x'`,
 		newStore:    func() (store.Store, error) { return s, s.Migrate(t.Context()) },
-		definitions: func() []string { return plan },
+		definitions: func() []string { return splitStatements(s.Schema()) },
 	}
 }
 
@@ -207,10 +205,15 @@ func (s sqlServer) literal(value any) string {
 }
 
 func (s sqlServer) load(t *testing.T, dump string) {
-	for statement := range strings.SplitSeq(strings.TrimSuffix(absoluteTimes(dump, time.Now()), ";\n"), ";\n") {
+	for _, statement := range splitStatements(absoluteTimes(dump, time.Now())) {
 		_, err := s.db.Exec(statement)
 		must(t, err)
 	}
+}
+
+// splitStatements splits a script in which each statement ends with a semicolon and a newline.
+func splitStatements(script string) []string {
+	return strings.Split(strings.TrimSuffix(script, ";\n"), ";\n")
 }
 
 func openDB(t *testing.T, driver, dsn string) *sql.DB {

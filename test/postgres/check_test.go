@@ -32,13 +32,11 @@ func wantProblem(t *testing.T, err error, text string) *store.Problem {
 	return p
 }
 
+// wantReady migrates the store. Check then fails if Migrate has left any statement to run.
 func wantReady(t *testing.T, s *pgstore.Store) {
 	t.Helper()
 	if err := errors.Join(s.Migrate(t.Context()), s.Check(t.Context())); err != nil {
 		t.Error(err)
-	}
-	if plan, err := s.Plan(t.Context()); err != nil || len(plan) > 0 {
-		t.Errorf("got the plan %q, %v, want none", plan, err)
 	}
 }
 
@@ -175,7 +173,7 @@ func TestAMissingParameterForPgBouncerIsFoundEveryTime(t *testing.T) {
 		wantRejections := func() {
 			for range 100 {
 				wantProblem(t, s.Check(t.Context()), "connections share server sessions")
-				wantProblem(t, errorOf(s.Plan(t.Context())), "connections share server sessions")
+				wantProblem(t, s.Migrate(t.Context()), "connections share server sessions")
 			}
 		}
 		wantRejections()
