@@ -19,6 +19,18 @@
 // dead-letter queues; delayed messages; and transactions with check-back. Message IDs and properties match the real
 // broker's. Contract tests compare the two brokers using the Go and Java clients.
 //
+// # Faults
+//
+// These methods simulate failures, so that you can test how your consumer or producer handles them:
+//
+//   - [Broker.DuplicateDeliveries] stores some messages twice, as if the producer had resent them.
+//   - [Broker.DropReplies] and [Broker.DelayReplies] process a request, but lose or delay its response.
+//   - [Broker.RejectRequests] responds with an error. [Broker.RejectSendBack] does so for the messages that a consumer
+//     sends back.
+//   - [Broker.ClearFaults] ends all of the above.
+//   - [Broker.CutConnections] disconnects clients.
+//   - [Broker.ForgetOffsets] loses a group's committed offsets, so that its next consumer starts as in a new group.
+//
 // # Intentional differences
 //
 //   - Delays are 1000 times shorter than RocketMQ's, unless overridden in [Options].
