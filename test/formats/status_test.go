@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -26,6 +27,8 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRecorder(newMemory(t))
 			writeStatus(t, r)
+			writeShard(t, r)
+			writeTotal(t, r)
 			dump = strings.Join(slices.Sorted(maps.Values(r.lines)), "")
 		})
 		return dump
@@ -41,6 +44,8 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			readConsumers(t, s)
 			readFailures(t, s)
 			readQueues(t, s)
+			readShard(t, s)
+			readTotal(t, s)
 		})
 	})
 }
@@ -76,14 +81,17 @@ func (noClient) Shutdown() error { return nil }
 
 func writeStatus(t *testing.T, s store.Store) {
 	ctx := t.Context()
-	c := newConsumer(t, s, topics[0])
+	topic := topics[0]
+	topic.MissingKey = key.MissingRun
+	c := newConsumer(t, s, topic)
 	must(t, c.Attach(ctx, noClient{}))
 	c.deliver(order("done"), succeed)
 	c.deliver(order("done"), succeed)
-	for i, number := range []string{"dead", "dismissed", "replayed"} {
+	for i, number := range []string{"dead", "dismissed", "replayed", "resolved"} {
 		c.deliver(message("orders", number, 10, 10+i), reject)
 	}
 	c.deliver(message("orders", "retrying", 10, 2), fail)
+	c.deliver(message("orders", "resolved", 10, 3), succeed)
 	time.Sleep(10 * time.Second) // The consumer saves its entries.
 	must(t, c.Close())
 
@@ -103,8 +111,11 @@ func writeStatus(t *testing.T, s store.Store) {
 	change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "paid in cash", Force: true}
 	must(t, a.Apply(ctx, change, []admin.Entry{absent}, func(admin.Result) {}))
 
-	// A consumer saves the following entries only if it has a broker, so the test writes them directly.
+	// A consumer saves the following entries only if it has a broker or runs longer, so the test writes them directly.
 	w := status.NewWriter(s, group, owner)
+	_, err = w.Resolve(ctx)
+	must(t, err)
+	w.AddMetadata(orderKey("crashing"), status.MetaDead, "crashed", time.Hour)
 	w.SetBlocked([]status.BlockedMessage{{
 		Name: "m1", Number: 42, Topic: "orders", Queue: "broker-a/3", MessageID: "C0A8", Key: "A1",
 		Why: status.WhyFails, Error: "bank", Age: time.Minute, Pause: time.Second,
@@ -116,19 +127,63 @@ func writeStatus(t *testing.T, s store.Store) {
 	}.Metadata()))
 }
 
-func readConsumers(t *testing.T, s store.Store) {
-	ctx := t.Context()
-	groups, err := status.ReadGroups(ctx, s, status.GroupName{}, "")
+// oneShard presents a store as the only shard of a sharded store.
+type oneShard struct{ store.Store }
+
+func (s oneShard) Shards() []store.Store { return []store.Store{s.Store} }
+
+func writeShard(t *testing.T, s store.Store) {
+	w := status.NewWriter(oneShard{s}, group, owner)
+	w.SetSettings(readSettings(t, s), 24*time.Hour)
+	expect(t, "registered", w.RegisterWithShards(t.Context()), "true")
+}
+
+func readShard(t *testing.T, s store.Store) {
+	all, err := status.ReadRegistrations(t.Context(), s, status.GroupName{}, group)
+	if len(all) != 1 {
+		t.Fatalf("got %+v and %v, want one registration", all, err)
+	}
+	r := all[0]
+	expect(t, "shard", []any{r.Group.Name, r.Node == owner.Node(), r.Index, r.Count}, "[billing true 0 1]")
+}
+
+// writeTotal uses another application, because the total of an hour hides the reports of that hour.
+func writeTotal(t *testing.T, s store.Store) {
+	w := status.NewWriter(s, "shipping", owner)
+	w.Count(store.Key{Application: "shipping", Topic: "orders", ID: "A1"}, status.Counts{Ran: 7}, time.Hour)
+	must(t, w.SendReport(t.Context(), status.ProcessState{}))
+	time.Sleep(3 * time.Hour)
+	_, err := w.Resolve(t.Context())
+	must(t, err)
+}
+
+func readTotal(t *testing.T, s store.Store) {
+	reports, err := status.ReadReports(t.Context(), s, "shipping", time.Time{})
+	if len(reports) != 1 {
+		t.Fatalf("got %+v and %v, want one total", reports, err)
+	}
+	expect(t, "the total, which has no process", []any{reports[0].Node == "", reports[0].Topics["orders"].Ran}, "[true 7]")
+}
+
+func readSettings(t *testing.T, s store.Store) status.Settings {
+	groups, err := status.ReadGroups(t.Context(), s, status.GroupName{}, "")
 	if len(groups) != 1 || len(groups[0].Versions) != 1 {
 		t.Fatalf("got %+v and %v, want one group with one version of its settings", groups, err)
 	}
+	expect(t, "group", []any{groups[0].Name, err}, "[billing <nil>]")
+	return groups[0].Versions[0].Settings
+}
+
+func readConsumers(t *testing.T, s store.Store) {
+	ctx := t.Context()
 	// TestSettingsOfTheFirstVersionAreApplied in dedupctl checks how the tool interprets these values.
-	topic := groups[0].Versions[0].Settings.Topic("orders")
-	expect(t, "settings", []any{groups[0].Name, topic["key"], topic["fingerprint"], topic["max_attempts"], topic["retention"], err},
-		"[billing json:no json:amount 3 24h0m0s <nil>]")
+	topic := readSettings(t, s).Topic("orders")
+	expect(t, "settings", []any{topic["key"], topic["fingerprint"], topic["max_attempts"], topic["retention"]},
+		"[json:no json:amount 3 24h0m0s]")
 	expect(t, "a message without a key", topic["missing_key"], "run")
 
 	reports, err := status.ReadReports(ctx, s, "", time.Time{})
+	reports = slices.DeleteFunc(reports, func(r status.Report) bool { return r.Application == "shipping" })
 	if len(reports) != 1 {
 		t.Fatalf("got %+v and %v, want one report", reports, err)
 	}
@@ -137,8 +192,8 @@ func readConsumers(t *testing.T, s store.Store) {
 	nodes, err := status.ReadProcesses(ctx, s, group)
 	must(t, err)
 	p := nodes[r.Node]
-	expect(t, "report", []any{r.Application, p.Process, p.Ended, r.Minutes[0]}, "[billing host:1 true [1 1 0 1 3]]")
-	expect(t, "counts", []any{n.Ran, n.Skipped, n.Prevented, n.Failed, n.Dead}, "[1 1 1 1 3]")
+	expect(t, "report", []any{r.Application, p.Process, p.Ended, r.Minutes[0]}, "[billing host:1 true [2 1 0 1 4]]")
+	expect(t, "counts", []any{n.Ran, n.Skipped, n.Prevented, n.Failed, n.Dead}, "[2 1 1 1 4]")
 
 	scopes, err := status.ReadScopes(ctx, s, group)
 	if len(scopes) != 1 || scopes[0].Key("A1") != orderKey("A1") {
@@ -164,17 +219,24 @@ func readFailures(t *testing.T, s store.Store) {
 	expect(t, "dead", byOrder["dead"], `dead true, open "", replayed false`)
 	expect(t, "dismissed", byOrder["dismissed"], `dead true, dismissed "a test order", replayed false`)
 	expect(t, "replayed", byOrder["replayed"], `dead true, open "", replayed true`)
+	expect(t, "resolved", byOrder["resolved"], `dead true, resolved "", replayed false`)
 	expect(t, "retrying", byOrder["retrying"], `dead false, open "", replayed false`)
 
 	a := newAdmin(t, s)
 	deadLetters, err := a.DeadLetters(ctx, admin.Selection{})
 	expect(t, "open dead letters", []any{len(deadLetters.Open), err}, "[2 <nil>]")
+	open, err := status.NewWriter(s, group, owner).Resolve(ctx)
+	expect(t, "their saved count", []any{open, err}, "[2 <nil>]")
 
 	// The tool shows the entries about a key together with the key's record, so the test must first create that record.
 	claim(t, s, "dead", time.Hour)
 	must(t, contract.Single(s).DeadLetter(ctx, orderKey("dead"), owner, time.Hour))
 	e, err := a.Get(ctx, orderKey("dead"))
 	expect(t, "last error", []any{e.Error, e.ErrorText, err}, "[bank the bank is down <nil>]")
+	claim(t, s, "crashing", time.Hour)
+	must(t, contract.Single(s).DeadLetter(ctx, orderKey("crashing"), owner, time.Hour))
+	e, err = a.Get(ctx, orderKey("crashing"))
+	expect(t, "cause without an error", []any{e.Error, err}, "[crashed <nil>]")
 	e, err = a.Get(ctx, orderKey("by hand"))
 	expect(t, "operator", []any{e.Operator, err}, "[mark-done by ann: paid in cash <nil>]")
 }

@@ -1,5 +1,6 @@
-// Package formats tests that this version reads what every release has saved. Each folder in testdata has the data
-// of one release. Never change those files: a test that fails here shows that an upgrade would repeat or lose work.
+// Package formats tests that this version reads what earlier versions have saved. In testdata, format-1 has the data of
+// commit beb1ae27, the oldest that must stay readable, and every other folder has the data of one release. Never change
+// those files: a test that fails here shows that an upgrade would repeat or lose work.
 //
 // To add the folder of a new release, run this with Redis, MariaDB and PostgreSQL:
 //
@@ -45,15 +46,15 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// inEveryVersion passes the named file of each release to read. With -write, it first saves the result of produce as
+// inEveryVersion passes the named file of each folder to read. With -write, it first saves the result of produce as
 // the file of the new release.
 func inEveryVersion(t *testing.T, name string, produce func(*testing.T) string, read func(*testing.T, string)) {
 	if *write != "" {
 		must(t, os.WriteFile(filepath.Join("testdata", *write, name), []byte(produce(t)), 0o644))
 	}
-	folders, err := filepath.Glob(filepath.Join("testdata", "v*"))
+	folders, err := filepath.Glob(filepath.Join("testdata", "*"))
 	if len(folders) == 0 {
-		t.Fatalf("got no folder in testdata (%v), want one for each release", err)
+		t.Fatalf("got no folder in testdata (%v), want format-1 and one for each release", err)
 	}
 	for _, folder := range folders {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
