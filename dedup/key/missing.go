@@ -1,7 +1,6 @@
 package key
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -49,10 +48,6 @@ func ParseMissing(name string) (Missing, error) {
 		if strings.EqualFold(name, known) {
 			return Missing(m), nil
 		}
-	}
-	if name == "default" {
-		return 0, errors.New(`missing key "default": use "run" to process messages without a key, ` +
-			"or remove the setting to have them retried")
 	}
 	return 0, fmt.Errorf("missing key %q: must be retry, dead_letter or run", name)
 }

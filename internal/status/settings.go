@@ -164,15 +164,6 @@ type Version struct {
 // Digest returns the digest under which the version is saved.
 func (v Version) Digest() string { return v.digest }
 
-// renameOldValues updates values saved by earlier library versions to their current names.
-func (v Version) renameOldValues() {
-	for _, values := range v.Topics {
-		if values["missing_key"] == "default" {
-			values["missing_key"] = "run"
-		}
-	}
-}
-
 // Idle returns the time since a process last used the version.
 func (v Version) Idle() time.Duration { return v.age }
 
@@ -351,7 +342,6 @@ func withTopics(versions []Version, topics map[string]map[string]Values) (comple
 	for _, v := range versions {
 		v.Topics = topics[topicsGroup(v.digest)]
 		if v.Settings.Digest() == v.digest && v.plausible() {
-			v.renameOldValues()
 			complete = append(complete, v)
 		} else {
 			unsaved = append(unsaved, v.Processes...)
