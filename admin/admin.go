@@ -1,108 +1,65 @@
-// Package admin lets operators inspect and change deduplication records.
+// Package admin lets a service look up and change its deduplication records. Unlike dedupctl, it can use the service's
+// own key function and sharding function. Package console serves the web UI for an [Admin].
+//
+// Start with [New]. To change records, select entries with [Admin.Find], [Admin.Select] or [Admin.DeadLetters], show
+// them to the operator, then pass them to [Admin.Apply].
+//
+// Owners and errors are reported by listeners, so they are available only once a listener has started.
+//
+// Anyone who can write to the store or to a topic controls the strings that this package returns. Invisible characters
+// are escaped in owners and errors. Keys are returned raw, so print them with [store.Key.String].
 package admin
 
 import (
-	"context"
-	"iter"
-	"time"
+	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Admin reads and changes the records in one store.
+// Options configures an [Admin]. The zero value is ready to use.
+type Options struct {
+	Application string         // limits keys and counts to this application; "" for all
+	Broker      inspect.Broker // needed to read or replay messages, and for the audit
+	ChangeLog   *slog.Logger   // logs each change first, regardless of level; nil means slog.Default()
+
+	// Group is the consumer group, without its namespace. Set it if several groups share the Application. Other groups'
+	// dead letters are then not listed, and replaying one requires Change.Force.
+	Group string
+
+	// Topics limits searches and replays to these topics. If it is empty, the topic names are read from the store, where
+	// anyone with write access could forge them to expose another topic's messages.
+	Topics []string
+
+	// ReadOnly, if non-nil, disables changes. Apply and Unblock return this error, even for a dry run, and the web UI
+	// shows it to every visitor.
+	ReadOnly error
+}
+
+// Admin reads and changes the records in one store. It gets the topics and retentions from the settings that consumers
+// save there, and picks up changes after a deploy. It is safe for concurrent use.
 type Admin ops.Admin
-
-// The types that the methods of Admin need.
-type (
-	Action         = ops.Action
-	AuditOptions   = ops.AuditOptions
-	AuditReport    = ops.AuditReport
-	AuditedMessage = ops.AuditedMessage
-	Blocked        = ops.Blocked
-	BlockedQueue   = ops.BlockedQueue
-	Change         = ops.Change
-	DeadLetters    = ops.DeadLetters
-	Entry          = ops.Entry
-	MessageRef     = ops.MessageRef
-	Options        = ops.Options
-	Result         = ops.Result
-	Selection      = ops.Selection
-	Status         = ops.Status
-)
-
-// The actions and the statuses.
-const (
-	Forget   = ops.Forget
-	Release  = ops.Release
-	MarkDone = ops.MarkDone
-	Replay   = ops.Replay
-	Dismiss  = ops.Dismiss
-
-	Absent   = ops.Absent
-	Running  = ops.Running
-	Retrying = ops.Retrying
-	Done     = ops.Done
-	Dead     = ops.Dead
-	Corrupt  = ops.Corrupt
-)
-
-// The errors that a caller can check for.
-var (
-	ErrChanged      = ops.ErrChanged
-	ErrNotRun       = ops.ErrNotRun
-	ErrRunFailed    = ops.ErrRunFailed
-	ErrNoAudit      = ops.ErrNoAudit
-	ErrStillBlocked = ops.ErrStillBlocked
-)
 
 // New returns an Admin for s. It does no I/O.
 func New(s store.Store, o Options) (*Admin, error) {
-	a, err := ops.New(s, o)
+	a, err := ops.New(s, ops.Options{
+		Application: o.Application, Broker: o.Broker, ChangeLog: o.ChangeLog, Group: o.Group, Topics: o.Topics,
+		ReadOnly: o.ReadOnly,
+	})
 	return (*Admin)(a), err
 }
 
 func (a *Admin) ops() *ops.Admin { return (*ops.Admin)(a) }
 
-// Get returns the entry for k.
-func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) { return a.ops().Get(ctx, k) }
-
-// Find returns the entries with the given business key.
-func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
-	return a.ops().Find(ctx, topic, id)
-}
-
-// List yields the selected entries.
-func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
-	return a.ops().List(ctx, s)
-}
-
-// Select returns the selected entries.
-func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
-	return a.ops().Select(ctx, s)
-}
-
-// DeadLetters returns the selected dead letters.
-func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, error) {
-	return a.ops().DeadLetters(ctx, s)
-}
-
-// Audit reads the consumer's topics and determines the outcome of each message.
-func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) {
-	return a.ops().Audit(ctx, o)
-}
-
-// Apply applies c to the entries.
-func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult func(Result)) error {
-	return a.ops().Apply(ctx, c, entries, onResult)
-}
-
-// Blocked returns the blocked queues.
-func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
-	return a.ops().Blocked(ctx, topic, atLeast)
-}
-
-// Unblock moves the first message of a queue to the dead-letter queue.
-func (a *Admin) Unblock(ctx context.Context, c Change, q BlockedQueue) (Status, error) {
-	return a.ops().Unblock(ctx, c, q)
+// convertAll converts each element of a list. It returns nil for nil.
+func convertAll[From, To any](list []From, convert func(From) To) []To {
+	if list == nil {
+		return nil
+	}
+	converted := make([]To, len(list))
+	for i, element := range list {
+		converted[i] = convert(element)
+	}
+	return converted
 }

@@ -2,13 +2,11 @@ package console
 
 import (
 	"context"
-	"errors"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
-
-var errNotBlocked = errors.New("nothing was changed because this message is no longer listed as blocking its queue")
 
 // unblocking is what the confirmation page and the result page show when a visitor frees a blocked queue. An ordered
 // queue is blocked while its first message cannot finish. Freeing it moves that message to the dead-letter queue.
@@ -19,8 +17,8 @@ type unblocking struct {
 }
 
 // chooseQueue finds the blocked queue that the visitor's form specifies, and stores it in v.Unblocking. The form also
-// specifies the blocking message. If a different message is now blocking the queue, chooseQueue returns errNotBlocked,
-// so that only the message that the visitor saw can become a dead letter.
+// specifies the blocking message. If a different message is now blocking the queue, chooseQueue returns
+// catalog.NotBlocked, so that only the message that the visitor saw can become a dead letter.
 func (c *console) chooseQueue(ctx context.Context, v *view) error {
 	if err := v.rejection(); err != nil {
 		return err
@@ -35,7 +33,7 @@ func (c *console) chooseQueue(ctx context.Context, v *view) error {
 		return sameQueue && q.MessageID == v.Form.Get("id") && q.Key == v.Form.Get("key")
 	})
 	if i < 0 {
-		return errNotBlocked
+		return catalog.NotBlocked
 	}
 	v.Unblocking.Queue = all[i]
 	v.Unblocking.WithSteps = c.admin.MayHaveStepsIn(ctx, all[i])

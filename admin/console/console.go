@@ -9,7 +9,6 @@ import (
 	"context"
 	"embed"
 	"errors"
-	"fmt"
 	"html/template"
 	"io"
 	"net/http"
@@ -21,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -195,9 +195,9 @@ func (c *console) readRejection(ctx context.Context, v *view) {
 func (v *view) rejection() error {
 	switch {
 	case v.ReadOnly != nil:
-		return fmt.Errorf("%w: %w", errReadOnly, v.ReadOnly)
+		return catalog.Detail.With(catalog.ReadOnly, v.ReadOnly)
 	case v.Who == "":
-		return errReadOnly
+		return catalog.ReadOnly
 	}
 	return nil
 }
@@ -269,9 +269,9 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, store.ErrInvalid), errors.Is(err, errors.ErrUnsupported):
 		return http.StatusBadRequest
-	case errors.Is(err, errReadOnly):
+	case errors.Is(err, catalog.ReadOnly):
 		return http.StatusForbidden
-	case errors.Is(err, errStale), errors.Is(err, errNotBlocked):
+	case errors.Is(err, catalog.Stale), errors.Is(err, catalog.NotBlocked):
 		return http.StatusConflict
 	}
 	return http.StatusBadGateway

@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -462,7 +463,7 @@ func TestAKeyCountsAsChangedEvenIfItsQueueMayStillWait(t *testing.T) {
 		_, seen, _ := strings.Cut(body, `name="seen" value="`)
 		seen, _, _ = strings.Cut(seen, `"`)
 		_, body = s.ask(t.Context(), "POST", "/change", form+"&seen="+seen)
-		if !strings.Contains(body, "1 of 1 changed") || !strings.Contains(body, ops.ErrStillBlocked.Error()) {
+		if !strings.Contains(body, "1 of 1 changed") || !strings.Contains(body, catalog.StillBlocked.Error()) {
 			t.Errorf("got %s, want the change and a warning about the queue", body)
 		}
 	})

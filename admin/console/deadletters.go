@@ -2,12 +2,11 @@ package console
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // fillDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
@@ -35,7 +34,7 @@ func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []ops.Entry, err error) {
 	names := v.Form["message"]
 	if len(names) > maxShown {
-		return nil, fmt.Errorf("%w: %d messages are selected, but the limit is %d", store.ErrInvalid, len(names), maxShown)
+		return nil, catalog.Invalid(catalog.MessageCount.With(len(names), maxShown))
 	}
 	v.DeadLetters, err = c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(v.Form.Get("error"))})
 	dismisses := ops.Action(v.Form.Get("action")) == ops.Dismiss
@@ -44,7 +43,7 @@ func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []ops.Entry
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
 	if err == nil && len(chosen) == 0 {
-		return nil, errStale
+		return nil, catalog.Stale
 	}
 	return chosen, err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -39,7 +40,7 @@ func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
 // several returns the entries of the named keys, without duplicates.
 func (c *console) several(ctx context.Context, names []string) (entries []ops.Entry, _ error) {
 	if len(names) == 0 || len(names) > maxShown {
-		return nil, fmt.Errorf("%w: %d keys are selected; select between 1 and %d", store.ErrInvalid, len(names), maxShown)
+		return nil, catalog.Invalid(catalog.KeyCount.With(len(names), maxShown))
 	}
 	for _, name := range names {
 		found, err := c.one(ctx, name)
@@ -53,20 +54,14 @@ func (c *console) several(ctx context.Context, names []string) (entries []ops.En
 	return entries, nil
 }
 
-var (
-	errReadOnly = errors.New("you have read-only access")
-	errStale    = errors.New("these keys changed after the page was loaded, so nothing was done: reload the page")
-	errOneKey   = fmt.Errorf("%w: this action requires exactly one key", store.ErrInvalid)
-)
-
 // change is the data of the pages that confirm an action on keys, such as a replay, and show its result.
 type change struct {
 	Action         ops.Action
 	Count, Changed int
 	Skipped        int          // how many of Changed were not replayed, because they were already done
-	Warnings       []string     // each once
+	Warnings       []string     // each once, in the visitor's language
 	WithSteps      bool         // some of the keys may have saved steps
-	LookAlike      string       // see masking.Warning
+	LookAlike      catalog.Text // see masking.Warning
 	Rejected       int          // how many of Count are in a status that does not allow the action
 	Seen           string       // a digest of the records that the visitor confirms
 	Failed         []ops.Result // at most maxShown
@@ -89,7 +84,7 @@ func (c *console) choose(ctx context.Context, v *view) (entries []ops.Entry, err
 	oneKey := len(v.Form["key"]) == 1 && lastError == "" && !v.Form.Has("message")
 	switch {
 	case takesOneKey(action) && !oneKey:
-		return nil, errOneKey
+		return nil, catalog.Invalid(catalog.OneKey)
 	case v.Form.Has("message"):
 		entries, err = c.chosenDeadLetters(ctx, v)
 	case lastError != "":
@@ -139,7 +134,7 @@ func (c *console) change(ctx context.Context, v *view) error {
 		return err
 	}
 	if v.request.PostFormValue("seen") != v.Change.Seen {
-		return errStale
+		return catalog.Stale
 	}
 	wanted := ops.Change{
 		Action: v.Change.Action, Who: v.Who, Reason: v.Form.Get("reason"),
@@ -152,14 +147,14 @@ func (c *console) change(ctx context.Context, v *view) error {
 	stop := c.keepAlive(v)
 	defer stop()
 	v.Err = c.admin.Apply(v.request.Context(), wanted, entries, func(r ops.Result) {
-		if r.Err == nil || errors.Is(r.Err, ops.ErrStillBlocked) { // The key has changed even if its queue still waits.
+		if r.Err == nil || errors.Is(r.Err, catalog.StillBlocked) { // The key has changed even if its queue still waits.
 			v.Change.Changed++
 		}
 		if r.Skipped {
 			v.Change.Skipped++
 		}
-		if r.Warning != "" && !slices.Contains(v.Change.Warnings, r.Warning) {
-			v.Change.Warnings = append(v.Change.Warnings, r.Warning)
+		if warning := v.Language.wording().Text(r.Warning); warning != "" && !slices.Contains(v.Change.Warnings, warning) {
+			v.Change.Warnings = append(v.Change.Warnings, warning)
 		}
 		if r.Err != nil && len(v.Change.Failed) < maxShown {
 			v.Change.Failed = append(v.Change.Failed, r)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -28,8 +29,6 @@ type messages struct {
 
 	MoreRecords bool // the search was incomplete, so the business key may have more records
 }
-
-var errBusy = errors.New("too many searches are running: reload the page to try again")
 
 // lookUp serves a key's page. It sends the record first, so that a slow broker delays only the message list.
 func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
@@ -118,7 +117,7 @@ func (c *console) search(ctx context.Context, run func(context.Context) error) e
 		defer func() { <-c.searches }()
 		return run(ctx)
 	case <-ctx.Done():
-		return errBusy
+		return catalog.TooManySearches
 	}
 }
 

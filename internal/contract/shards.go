@@ -41,13 +41,6 @@ func ShardDoubt(s store.Store) error {
 	return nil
 }
 
-// AddShards is the advice for a dedupctl command that is missing some shards.
-const AddShards = "pass --mysql once for each database, and --table once for each table name"
-
-// MarkDoneOnShards is appended to advice about marking a key as done, if a [ShardSearcher] would reject that.
-const MarkDoneOnShards = "On shards, only the web UI or package admin inside your service can mark a key without a " +
-	"record as done; see docs/dedupctl.md#inside-your-service."
-
 // ShardsOf returns the shards behind s, or nil if it has none.
 func ShardsOf(s store.Store) []store.Store {
 	if sharded, ok := store.As[Sharded](s); ok {

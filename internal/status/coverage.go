@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Coverage describes since when a store has held all of an application's records. admin.Coverage documents its fields.
+// Coverage describes since when a store has held all of an application's records. ops.Coverage documents its fields.
 type Coverage struct {
 	Since time.Time
 	Loss  time.Time

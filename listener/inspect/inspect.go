@@ -140,10 +140,10 @@ type Message struct {
 	Retries int    // number of retries through the retry topic so far, or at the time it was dead-lettered
 	Dead    bool   // it is in the dead-letter queue, where it remains even after a replay
 	Body    []byte // decompressed; never log it
-	Size    int    // full body size in bytes; set by admin.Admin.Messages, which truncates Body
+	Size    int    // full body size in bytes; set by the tools' search, which truncates Body
 
 	Fingerprint store.Fingerprint // as consumers compute it; never show it, because an amount can be guessed from it
-	Conflict    bool              // its key's record has a different fingerprint; set by admin.Admin.Messages
+	Conflict    bool              // its key's record has a different fingerprint; set by the tools' search
 
 	// Send republishes the message to this consumer group only. It is nil for a retry or a dead letter if the
 	// broker can only redeliver the original.

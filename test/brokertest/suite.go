@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -287,7 +288,7 @@ func (f *Fixture) WantReset(c Consumer, t Topic, cause status.ResetCause, offset
 	}
 	f.AwaitLog("level=ERROR", f.Driver.Name(t), "queue=", "cause="+string(cause), fmt.Sprintf("offsets=%d ", offsets))
 	f.AwaitGauge(c, "offset_resets_total", 1)
-	f.wantFinding(doctor.Examine(f.Context(), (*ops.Admin)(f.admin()), f.Store, time.Minute), diag.Warning,
+	f.wantFinding(doctor.Examine(f.Context(), (*ops.Admin)(f.admin()), f.Store, time.Minute, catalog.Tool), diag.Warning,
 		f.Driver.Name(t), string(cause), fmt.Sprintf("by %d,", offsets))
 }
 

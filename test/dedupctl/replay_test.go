@@ -15,10 +15,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -271,9 +271,9 @@ func TestReplayResumesAfterFinishedSteps(t *testing.T) {
 				s.awaitOutput(t, "get K", `(?s) yes .* yes .*Conflict: `, `status: +dead`, "exit status 3 in step pay")
 				s.says(t, 0, get+" -o json", `"steps":[{"name":"lock","status":"finished"}]`)
 				s.says(t, 0, get+" --body", `lock (finished) {"text":"L-42\u001b"}`)
-				s.says(t, 2, "forget K --reason=r", "step lock (finished)\n"+admin.Forget.Effect()+" Finished steps run")
+				s.says(t, 2, "forget K --reason=r", "step lock (finished)\n"+ops.Forget.Effect().Error()+" Finished steps run")
 				s.says(t, 0, "forget K --dry-run", "step lock (finished)\n"+
-					"forget: 1 of 1 would be changed; 1 with steps, which will run again\n"+admin.Forget.Effect()+" Finished steps run")
+					"forget: 1 of 1 would be changed; 1 with steps, which will run again\n"+ops.Forget.Effect().Error()+" Finished steps run")
 				s.write(t, "fixed", "")
 				s.says(t, 1, "replay --status dead -y --reason=r", "1 of 2 done; 1 with steps, resumed") // not the conflict
 				s.says(t, 1, "replay K -y --reason=r", "already done")

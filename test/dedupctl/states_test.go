@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -149,7 +150,7 @@ func testColumn(t *testing.T, records store.Store, column int, inTx bool) {
 				t.Errorf("got %s and %v, want %s", got, err, want)
 			}
 			_, meanwhile, _ := strings.Cut(events, "/ ")
-			if meanwhile == "" || admin.Action(meanwhile).Effect() != "" { // A lock keeps other operators out by then.
+			if meanwhile == "" || ops.Action(meanwhile).Effect() != nil { // A lock keeps other operators out by then.
 				return
 			}
 			if changingCommands[column].name == "dismiss" && strings.HasPrefix(meanwhile, "resend") {

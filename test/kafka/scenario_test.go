@@ -346,8 +346,8 @@ func tombstonesAtSamePositions(f *brokertest.Fixture, d *driver) {
 	})
 }
 
-// reusePositions recreates a topic, and sends other records with the same offsets and timestamp as before. Each must run
-// once, even after a rewind.
+// reusePositions recreates a topic, and sends other records with the same offsets and timestamp as before. Each must
+// run once, even after a rewind.
 func reusePositions(f *brokertest.Fixture, d *driver, setContent func(r *kgo.Record, id string)) {
 	const count = 20
 	timestamp := time.Now()

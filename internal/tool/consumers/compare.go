@@ -2,13 +2,13 @@ package consumers
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
 // BrokerKey is the name under which the kind of broker is compared. It is not a configuration key.
@@ -33,25 +33,25 @@ type Difference struct {
 func (d Difference) essential() bool { return slices.Contains(essential, d.Key) }
 
 // Describe returns a sentence about the difference, given the names of the two sources.
-func (d Difference) Describe(first, second string) string {
-	setting := d.Key
+func (d Difference) Describe(first, second any) catalog.Text {
+	var setting any = d.Key
 	switch {
 	case d.Key == "name":
-		return fmt.Sprintf("the topic %s is in %s, but not in %s", d.Topic, first, second)
+		return catalog.TopicOnlyIn.With(d.Topic, first, second)
 	case d.Topic == status.AnyTopic:
-		setting += " of all topics"
+		setting = catalog.OfAllTopics.With(d.Key)
 	case d.Topic != "":
-		setting += " of topic " + d.Topic
+		setting = catalog.OfTopic.With(d.Key, d.Topic)
 	}
-	return fmt.Sprintf("%s is %s in %s, but %s in %s", setting, shown(d.Values[0]), first, shown(d.Values[1]), second)
+	return catalog.ValueDiffers.With(setting, shown(d.Values[0]), first, shown(d.Values[1]), second)
 }
 
-func shown(value string) string {
+func shown(value string) any {
 	switch value {
 	case "":
-		return "not set"
+		return catalog.NotSet
 	case status.Function:
-		return "a Go function"
+		return catalog.GoFunction
 	}
 	return value
 }
@@ -59,7 +59,7 @@ func shown(value string) string {
 // choose returns the settings that the tools use. During a rolling deploy there are several versions. It then
 // takes those that agree best with the expected settings, and joins their topics. It also returns a sentence for each
 // essential setting in which those versions differ. versions must not be empty.
-func choose(versions []status.Version, e Expected) (chosen status.Settings, undecided []string) {
+func choose(versions []status.Version, e Expected) (chosen status.Settings, undecided []catalog.Text) {
 	contradictions := func(v status.Version) int {
 		return len(slices.DeleteFunc(e.compare(v.Settings), func(d Difference) bool { return !d.essential() }))
 	}
@@ -84,7 +84,7 @@ func choose(versions []status.Version, e Expected) (chosen status.Settings, unde
 }
 
 // compareVersions returns a sentence for each essential setting in which two versions differ.
-func compareVersions(a, b status.Version) (sentences []string) {
+func compareVersions(a, b status.Version) (sentences []catalog.Text) {
 	differences := compare("", withBroker(a.Settings), withBroker(b.Settings))
 	for _, topic := range topicNames(a.Topics, b.Topics) {
 		differences = append(differences, compare(topic, a.Topic(topic), b.Topic(topic))...)

@@ -1,5 +1,5 @@
 // Package consumers determines what the tools know about a store's consumers: their topics, their retentions, and any
-// reasons why records must not be changed. Package admin and dedupctl both get this information from [Learn].
+// reasons why records must not be changed. Package ops and dedupctl both get this information from [Learn].
 //
 // Anyone who can write to the store can forge the settings that consumers have saved there, so nothing in this package
 // decides where a message is sent.
@@ -8,15 +8,14 @@ package consumers
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,12 +26,16 @@ type Query struct {
 	Expected    Expected
 }
 
-// Expected mirrors admin.ExpectedSettings.
+// Expected holds the settings that the consumers should have, named as in the configuration file. Only those that
+// determine a message's record, such as the key, can block changes. If the running consumers disagree with each other,
+// the tool uses the expected value.
 type Expected struct {
-	Source           string
-	Group, Namespace string
+	Source           any    // a file's name or [catalog.Flags]; nil unless dedupctl is the caller
+	Group, Namespace string // the consumer group that the settings apply to
 	Values           map[string]string
-	Topics           map[string]map[string]string
+
+	// Topics holds the per-topic settings. The "*" entry applies to all other topics.
+	Topics map[string]map[string]string
 }
 
 // Known is the result of [Learn].
@@ -129,8 +132,7 @@ func (q Query) selectable(g status.Group, versions []status.Version) []status.Ve
 // learnGroup chooses the settings of a group, and notes any reason not to use them.
 func (k *Known) learnGroup(g status.Group) {
 	if (len(g.Versions) == 0 || len(g.Unsaved) > 0) && len(k.expected.listed()) == 0 {
-		k.Undecided = fmt.Errorf("the settings of some consumers of %s are missing from the store, possibly because it was "+
-			"emptied: wait until they are saved again, or pass dedupctl a configuration file that lists the topics", g.Name)
+		k.Undecided = catalog.SettingsMissing.With(g.Name)
 	}
 	if len(g.Versions) == 0 {
 		return
@@ -138,75 +140,74 @@ func (k *Known) learnGroup(g status.Group) {
 	chosen, undecided := choose(g.Versions, k.expected)
 	k.Settings = &chosen
 	if len(undecided) > 0 {
-		k.Undecided = fmt.Errorf("the running consumers of %s have different settings: %s. Wait for the deploy to finish, "+
-			"or pass dedupctl a configuration file with the correct value", g.Name, strings.Join(undecided, "; "))
+		k.Undecided = catalog.SettingsDiffer.With(g.Name, catalog.And.Join(undecided...))
 	}
-	source := cmp.Or(k.expected.Source, "the expected settings")
-	var contradictions []string
+	source := k.expected.Source
+	var contradictions []catalog.Text
 	for _, d := range k.expected.compare(chosen) {
 		if d.essential() {
-			contradictions = append(contradictions, d.Describe(source, "the consumers"))
+			contradictions = append(contradictions, d.Describe(source, catalog.Consumers))
 		} else {
 			k.Differences = append(k.Differences, d)
 		}
 	}
 	if len(contradictions) > 0 {
-		k.Contradiction = fmt.Errorf("the consumers' settings conflict with %s: %s. Fix the setting, or omit it to use the "+
-			"value that the consumers saved", source, strings.Join(contradictions, "; "))
+		k.Contradiction = catalog.SettingsConflict.With(source, catalog.And.Join(contradictions...))
 	}
 }
 
 func unknownGroup(ctx context.Context, s store.Store, name, namespace string) error {
 	l := s.Traits().Layout
+	var group any = name
 	if namespace != "" {
-		name += " in the namespace " + namespace
+		group = catalog.InNamespace.With(name, namespace)
 	}
-	advice := "Check the group, the store's address, and --prefix or --table"
+	advice := catalog.CheckTable
 	if l.Database == "redis" {
-		advice = "Check the group, the store's address and --prefix; if this Redis is only a cache, add the database"
+		advice = catalog.CheckPrefix
 	}
-	return fmt.Errorf("no consumer of the group %s has used this store (%s). %s %s",
-		name, DescribeStore(l), DescribeAllGroups(ctx, s), advice)
+	return catalog.UnusedStore.With(group, DescribeStore(l), DescribeAllGroups(ctx, s), advice)
 }
 
-// DescribeStore describes where the records are stored, without including an address.
-func DescribeStore(l store.Layout) string {
+// DescribeStore returns an argument that describes where the records are stored, without including an address.
+func DescribeStore(l store.Layout) any {
 	switch {
 	case l.Table != "":
-		return l.Database + ", table " + l.Table
+		return catalog.WithTable.With(l.Database, l.Table)
 	case l.Prefix != "":
-		return l.Database + ", prefix " + l.Prefix
+		return catalog.WithPrefix.With(l.Database, l.Prefix)
 	}
 	return l.Database
 }
 
 // DescribeAllGroups is like DescribeGroups, but for all groups that have used a store.
-func DescribeAllGroups(ctx context.Context, s store.Monitor) string {
+func DescribeAllGroups(ctx context.Context, s store.Monitor) catalog.Text {
 	names, err := status.ReadGroupNames(ctx, s, "")
 	if err != nil {
-		return "The store's groups cannot be listed."
+		return catalog.GroupsUnlisted
 	}
 	return DescribeGroups(names...)
 }
 
-// DescribeGroups returns a sentence that lists groups as dedupctl flags.
-func DescribeGroups(groups ...status.GroupName) string {
+// DescribeGroups returns a sentence that lists groups.
+func DescribeGroups(groups ...status.GroupName) catalog.Text {
+	if len(groups) == 0 {
+		return catalog.NoGroups
+	}
 	const most = 20
-	var flags []string
+	var listed []catalog.Text
 	for _, g := range groups[:min(len(groups), most)] {
-		flag := "--group " + printable.ShellWord(g.Name)
-		if g.Namespace != "" {
-			flag += " --namespace " + printable.ShellWord(g.Namespace)
+		name := printable.ShellWord(g.Name)
+		if g.Namespace == "" {
+			listed = append(listed, catalog.Group.With(name))
+		} else {
+			listed = append(listed, catalog.GroupInNamespace.With(name, printable.ShellWord(g.Namespace)))
 		}
-		flags = append(flags, flag)
 	}
 	if len(groups) > most {
-		flags = append(flags, fmt.Sprint("and ", len(groups)-most, " more"))
+		listed = append(listed, catalog.MoreGroups.With(len(groups)-most))
 	}
-	if len(flags) == 0 {
-		return "No groups were found."
-	}
-	return "Known groups: " + strings.Join(flags, ", ") + "."
+	return catalog.KnownGroups.With(catalog.Comma.Join(listed...))
 }
 
 // missingShards returns an error if consumers spread their records over more databases than the tool's store has.
@@ -214,8 +215,7 @@ func missingShards(own store.Traits, versions []status.Version) error {
 	for _, v := range versions {
 		n, _ := strconv.Atoi(v.Values["store.mysql.shards"]) // Other stores save no number.
 		if n > max(own.Layout.Shards, 1) {
-			return fmt.Errorf("the consumers of %s keep their records in %d shards, and some are missing: %s, "+
-				"or pass their sharded store to admin.New", v.Group, n, contract.AddShards)
+			return catalog.MissingShards.With(v.Group, n)
 		}
 	}
 	return nil
@@ -230,11 +230,9 @@ func missingCache(own store.Traits, versions []status.Version) error {
 		switch prefix := v.Values["store.redis.prefix"]; {
 		case !HasRedisCache(v):
 		case !own.Cache.Shared():
-			return fmt.Errorf("the consumers of %s have a Redis cache in front of this database: "+
-				"add --redis with its address, or pass their layered store to admin.New", v.Group)
+			return catalog.MissingCache.With(v.Group)
 		case prefix != own.Layout.Prefix:
-			return fmt.Errorf("the consumers of %s have a Redis cache with the prefix %s, but others use %s: specify only "+
-				"this group, or wait for its deploy to finish", v.Group, prefix, own.Layout.Prefix)
+			return catalog.OtherCachePrefix.With(v.Group, prefix, own.Layout.Prefix)
 		}
 	}
 	return nil
@@ -250,8 +248,7 @@ func otherCache(ctx context.Context, s store.Store, versions []status.Version) e
 	defer cancel()
 	for _, v := range versions {
 		if other, _ := status.IsOtherCache(ctx, s, v.Application); other {
-			return fmt.Errorf("this Redis is not the cache used by the consumers of %s: check its address and database "+
-				"number. If the cache was just emptied or restarted, let a consumer run for 15 seconds", v.Group)
+			return catalog.OtherCache.With(v.Group)
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package doctor evaluates the consumer data from package admin for "dedupctl doctor". It lives outside cmd/dedupctl
+// Package doctor evaluates the consumer data from package ops for "dedupctl doctor". It lives outside cmd/dedupctl
 // because the broker test suite also checks its findings.
 package doctor
 
@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -22,13 +23,15 @@ import (
 
 // Examine compares the store's latency with the shortest lease, and checks the consumers' reports. records must be the
 // store that a uses. Examine changes nothing, and has no timeout other than ctx.
-func Examine(ctx context.Context, a *ops.Admin, records store.Store, lease time.Duration) []diag.Finding {
+func Examine(
+	ctx context.Context, a *ops.Admin, records store.Store, lease time.Duration, w catalog.Wording,
+) []diag.Finding {
 	all := []diag.Finding{latency(ctx, records, a.Application(), lease)}
 	s, err := a.Stats(ctx, localtime.Today())
 	if err != nil {
 		return append(all, diag.Unchecked("consumers", err))
 	}
-	all = slices.Concat(all, consumers(s, records.Traits()), missingSweeper(records, s),
+	all = slices.Concat(all, consumers(s, records.Traits(), w), missingSweeper(records, s),
 		resets(ctx, records, a.Application()))
 	return append(all, reporting(ctx, a, len(s.Consumers)))
 }
@@ -88,7 +91,7 @@ func latency(ctx context.Context, records store.Store, application string, lease
 }
 
 // consumers checks the gauges of the consumers, such as lost records and a full filter.
-func consumers(s ops.Stats, t store.Traits) []diag.Finding {
+func consumers(s ops.Stats, t store.Traits, w catalog.Wording) []diag.Finding {
 	all := []diag.Finding{lostRecords(s.Coverage, t)}
 	if s.Shadow {
 		all = append(all, diag.Found("mode", "consumers last ran in shadow mode").
@@ -112,6 +115,10 @@ func consumers(s ops.Stats, t store.Traits) []diag.Finding {
 			all = append(all, diag.Found(g.check, g.what, v).If(v > 0, diag.Warning, g.why, g.fix))
 		}
 	}
+	if age, ok := s.Gauges["reconcile_oldest_seconds"]; ok {
+		all = append(all, diag.Found("reconciler", "its oldest open claim is %.0f s old", age).
+			If(age > 0, diag.Warning, "that work may be missing", w.Command("stuck")))
+	}
 	return all
 }
 
@@ -130,8 +137,6 @@ var zeroGauges = []struct{ name, check, what, why, fix string }{
 		"check the consumers' logs for errors"},
 	{"sweep_failures", "sweeper", "failures in a row: %.0f", "expired records fill the disk",
 		"search the consumers' log for 'sweep:'"},
-	{"reconcile_oldest_seconds", "reconciler", "its oldest open claim is %.0f s old", "that work may be missing",
-		"dedupctl stuck"},
 }
 
 // filterFinding checks the filter of a layered store by its gauges.
@@ -194,8 +199,8 @@ func Lag(l ops.Lag) diag.Finding {
 	if l.OnlyNew {
 		topic += " (excluding those that are running or waiting for a retry)"
 	}
-	if l.Messages == 0 && l.Stalled != "" {
-		return diag.Found(check, "messages in %s are stalled", l.Topic).If(true, diag.Problem, l.Stalled, stalledFix)
+	if l.Messages == 0 && l.Stalled != nil {
+		return diag.Found(check, "messages in %s are stalled", l.Topic).If(true, diag.Problem, l.Stalled.Error(), stalledFix)
 	}
 	if l.Messages == 0 {
 		return diag.Passed(check, "no messages are waiting in %s", topic)
@@ -204,18 +209,18 @@ func Lag(l ops.Lag) diag.Finding {
 	if l.Oldest.IsZero() {
 		details = "of unknown age"
 	}
-	if l.Oldest.IsZero() && l.Stalled == "" {
+	if l.Oldest.IsZero() && l.Stalled == nil {
 		details += " (see docs/dedupctl.md#accounts-and-permissions)"
 	}
 	if l.NoOffset {
 		details += ", counting whole queues in which the group has no offset"
 	}
-	if l.Stalled != "" {
+	if l.Stalled != nil {
 		details += "; " + describeStalled(l.StalledQueues)
 	}
 	found := diag.Found(check, "%d waiting in %s, %s", l.Messages, topic, details)
-	if l.Stalled != "" {
-		return found.If(true, diag.Problem, l.Stalled, stalledFix)
+	if l.Stalled != nil {
+		return found.If(true, diag.Problem, l.Stalled.Error(), stalledFix)
 	}
 	if l.NoConsumer {
 		return found.If(true, diag.Problem, "no consumer is reading them, and the broker deletes old messages",

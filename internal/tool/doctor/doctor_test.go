@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -29,7 +30,7 @@ func TestMissingOrSlowSweeperIsReported(t *testing.T) {
 	}
 	for lag, want := range map[float64]bool{60: false, 1000: true} {
 		s := ops.Stats{Gauges: map[string]float64{"sweep_lag_seconds": lag}}
-		if got := consumers(s, store.Traits{}); slices.ContainsFunc(got, warns) != want {
+		if got := consumers(s, store.Traits{}, catalog.Tool); slices.ContainsFunc(got, warns) != want {
 			t.Errorf("got %+v for a lag of %v s, want a warning: %v", got, lag, want)
 		}
 	}
@@ -41,7 +42,7 @@ func TestAFilterThatIsFullOrNotInUseIsReported(t *testing.T) {
 		want        string
 	}{{100, 0.5, diag.Fine}, {100, 1, diag.Warning}, {0, 0, diag.Note}} {
 		s := ops.Stats{Gauges: map[string]float64{"filter_bytes": c.bytes, "filter_fill_ratio": c.fill}}
-		if got := consumers(s, store.Traits{}); got[len(got)-1].Level != c.want {
+		if got := consumers(s, store.Traits{}, catalog.Tool); got[len(got)-1].Level != c.want {
 			t.Errorf("got %+v, want %+v", got, c)
 		}
 	}

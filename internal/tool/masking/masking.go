@@ -6,21 +6,18 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
-// LookAlike is the text that [Warning] returns.
-const LookAlike = "A # in an error text hides a value, so two causes can look alike. Check the full texts in the " +
-	"consumer's log first."
-
-// Warning returns what to say before an action gives up several entries with a masked value, or else "".
-func Warning(action ops.Action, entries []ops.Entry) string {
+// Warning returns what to say before an action gives up several entries with a masked value, or else nil.
+func Warning(action ops.Action, entries []ops.Entry) catalog.Text {
 	givesUp := action == ops.Dismiss || action == ops.MarkDone
 	isMasked := func(e ops.Entry) bool { return strings.Contains(e.ErrorText, errortext.Placeholder) }
 	if givesUp && len(entries) > 1 && slices.ContainsFunc(entries, isMasked) {
-		return LookAlike
+		return catalog.LookAlike
 	}
-	return ""
+	return nil
 }
 
 // HasValue reports whether a text has a value that saved errors lack, as a text from the log may. Tools do not select

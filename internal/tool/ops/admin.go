@@ -1,10 +1,7 @@
-// Package ops lets operators inspect and change deduplication records. Use it to audit and replay messages in a
-// service whose key is computed by a Go function. Both dedupctl and package console are built on it.
+// Package ops has the operations of dedupctl, the web UI and package admin: it looks up and changes records, replays
+// and dismisses dead letters, and runs the audit. The names that admin shares with it are documented there.
 //
-// Start with [New]. To change records, select entries with [Admin.Get] or [Admin.Select], show them to the operator,
-// then pass them to [Admin.Apply].
-//
-// Owners, error classes and counts are reported by listeners, so they are available only once a listener has started.
+// Rejections and findings are values of package catalog, which words them for each of those three.
 //
 // Anyone who can write to the store or to a topic controls the strings that this package returns. Invisible characters
 // are escaped in owners, errors and settings. Keys and bodies are returned raw, so print them with [store.Key.String]
@@ -22,33 +19,24 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Options configures an [Admin]. The zero value is ready to use.
+// Options configures an [Admin]; see admin.Options.
 type Options struct {
-	Application string         // limits keys and counts to this application; "" for all
-	Broker      inspect.Broker // needed to read or replay messages, and for the audit
-	ChangeLog   *slog.Logger   // logs each change first, regardless of level; nil means slog.Default()
+	Application string
+	Broker      inspect.Broker
+	ChangeLog   *slog.Logger
+	Group       string
+	Topics      []string
 
-	// Group is the consumer group, without its namespace. Set it if several groups share the Application. Other groups'
-	// dead letters are then not listed, and replaying one requires Change.Force.
-	Group string
-
-	// Topics limits Messages and Replay to these topics. If it is empty, the topic names are read from the store, where
-	// anyone with write access could forge them to expose another topic's messages.
-	Topics []string
-
-	Expected ExpectedSettings // optional
-
-	// ReadOnly, if non-nil, disables changes. Apply and Unblock return this error, even for a dry run, and the web UI
-	// shows it to every visitor.
+	Expected consumers.Expected // optional
 	ReadOnly error
 }
 
-// Admin reads and changes the records in one store. It gets the topics and retentions from the settings that consumers
-// save there, and picks up changes after a deploy. It is safe for concurrent use.
+// Admin reads and changes the records in one store. It is safe for concurrent use.
 type Admin struct {
 	store   store.Store
 	options Options
@@ -95,8 +83,7 @@ func newAdmin(s store.Store, o Options) *Admin {
 // Application returns Options.Application.
 func (a *Admin) Application() string { return a.options.Application }
 
-// Get returns the entry for k. Its Status is Absent if the key has no record, has no pending retry, and is not reported
-// as running by any consumer. Get returns [store.ErrInvalid] if k does not belong to Options.Application.
+// Get returns the entry for k; see admin.Admin.Get.
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	e, err := a.get(ctx, k)
 	if err != nil || (e.Status != Absent && e.Status != Retrying) {

@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -125,7 +126,7 @@ func (s *shop) apply(c ops.Change, entries []ops.Entry) (all error) {
 	c.Reason = "fixed"
 	c.Wait = cmp.Or(c.Wait, -1)
 	err := s.Apply(s.Context(), c, entries, func(r ops.Result) {
-		if c.Wait >= 0 || !errors.Is(r.Err, ops.ErrNotRun) {
+		if c.Wait >= 0 || !errors.Is(r.Err, catalog.NotRun) {
 			all = errors.Join(all, r.Err)
 		}
 	})
@@ -276,7 +277,7 @@ func TestChangesInShadowModeSayThatARetryStillRuns(t *testing.T) {
 		s.guard.Deliver(s.Context(), dedup.Delivery{Key: key("1"), Policy: dedup.Policy{Mode: dedup.Shadow}}, returns(errBug))
 		s.deliver("1", 1, errBug)
 		s.wantChange(ops.Change{Action: ops.Replay}, ops.Retrying, "shadow mode")
-		if r := s.results(s.Context(), markDone)[0]; !strings.Contains(r.Warning, "shadow mode") {
+		if r := s.results(s.Context(), markDone)[0]; !strings.Contains(fmt.Sprint(r.Warning), "shadow mode") {
 			s.Errorf("got %+v, want a warning", r)
 		}
 	})
@@ -321,7 +322,7 @@ func TestOnlyOneOfTwoOperatorsReplaysAKey(t *testing.T) {
 		go func() { first <- s.apply(replay, done) }()
 		time.Sleep(50 * time.Millisecond) // the second reads before the first writes
 		second := s.apply(replay, done)
-		if err := <-first; err != nil || !errors.Is(second, ops.ErrChanged) || len(s.sent) != 1 {
+		if err := <-first; err != nil || !errors.Is(second, catalog.Changed) || len(s.sent) != 1 {
 			s.Errorf("got %v, %v and %d messages, want one replay and one rejection", err, second, len(s.sent))
 		}
 	})
@@ -417,7 +418,7 @@ func TestReplayNeverGuessesAmongTheMessagesOfAKey(t *testing.T) {
 			s.Error(err)
 		}
 		s.messages = s.messages[2:]
-		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, ops.ErrNoMessage) || !strings.Contains(err.Error(), "m3") {
+		if err := s.apply(replay, s.selected(everything)); !errors.Is(err, catalog.NoMessage) || !strings.Contains(err.Error(), "m3") {
 			s.Errorf("got %v, want an error about the other message", err)
 		}
 		err := s.apply(ops.Change{Action: ops.Replay, MessageID: "m3", NeverRan: true}, s.selected(everything))
@@ -465,14 +466,14 @@ func TestReplayWaitsForTheRunAndReportsItsOutcome(t *testing.T) {
 		text    string
 	}{
 		"it succeeds":       {runs(nil, time.Second), nil, ""},
-		"it fails":          {runs(errBug, 0), ops.ErrRunFailed, "retried"},
-		"it fails for good": {runs(dedup.Permanent(errBug), 0), ops.ErrRunFailed, "dead letter"},
-		"it takes longer":   {runs(nil, 2*time.Minute), ops.ErrNotRun, "running it"},
-		"nobody gets it":    {func(*shop) {}, ops.ErrNotRun, "sent, not yet run"},
+		"it fails":          {runs(errBug, 0), catalog.RunFailed, "retried"},
+		"it fails for good": {runs(dedup.Permanent(errBug), 0), catalog.RunFailed, "dead letter"},
+		"it takes longer":   {runs(nil, 2*time.Minute), catalog.NotRun, "running it"},
+		"nobody gets it":    {func(*shop) {}, catalog.NotRun, "sent, not yet run"},
 		"it is rolled back": {func(s *shop) {
 			saved := store.Metadata{Group: status.KeyGroup(key("1")), Name: status.MetaError, Text: "bug", Retention: time.Hour}
 			s.records.PutMetadata(s.Context(), []store.Metadata{saved})
-		}, ops.ErrRunFailed, "retried"},
+		}, catalog.RunFailed, "retried"},
 	} {
 		inShop(t, func(s *shop) {
 			s.deliver("1", 1, errBug)

@@ -4,64 +4,56 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrNoAudit is returned by [Admin.Audit] for a consumer group that cannot be audited.
-var ErrNoAudit = errors.New("the audit cannot check a group that consumes over gRPC, because its offsets do not show " +
-	"which messages are finished: compare the producer's orders with your own database")
-
-// AuditOptions specifies which messages [Admin.Audit] checks. Only Since is required.
+// AuditOptions specifies which messages [Admin.Audit] checks; see admin.AuditOptions.
 type AuditOptions struct {
-	Since time.Time // check the messages that the broker stored at or after this time
-	Topic string    // "" for all of the consumer's topics
-	Rate  int       // messages to read per second; 0 means no limit
+	Since time.Time
+	Topic string
+	Rate  int
 
-	Each func(AuditedMessage) // called once per message, in no particular order
+	Each func(AuditedMessage)
 }
 
-// AuditedMessage describes the outcome of one message. Its JSON form is a line of input for dedupctl replay --from.
+// AuditedMessage describes the outcome of one message; see admin.AuditedMessage.
 type AuditedMessage struct {
-	// Status is "done", "pending", "retrying", "dead", "dismissed", "filtered", "cannot_tell" or "unaccounted".
-	// [AuditReport] explains them.
 	Status string `json:"status"`
-	Reason string `json:"reason,omitempty"` // always set for "cannot_tell"
-
-	// Lost is true if the status is "cannot_tell" or "retrying", and record loss is the only known reason why the message
-	// has no done record. It is set only for a store with transactions; see [Change].EffectsLost.
-	Lost bool `json:"lost,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	Lost   bool   `json:"lost,omitempty"`
 
 	Topic     string    `json:"topic"`
 	Queue     string    `json:"queue"`
 	Offset    int64     `json:"offset"`
-	MessageID string    `json:"message_id"`    // set by the producer, so escape it before printing
-	Key       string    `json:"key,omitempty"` // as in the log; "" if it has none
+	MessageID string    `json:"message_id"`
+	Key       string    `json:"key,omitempty"`
 	Stored    time.Time `json:"stored"`
 }
 
-// AuditReport holds the number of messages with each status.
+// AuditReport holds the number of messages with each status; see admin.AuditReport.
 type AuditReport struct {
-	Done        int `json:"done"`        // the key is done, by this message or by a duplicate
-	Pending     int `json:"pending"`     // the group has not committed its offset yet
-	Retrying    int `json:"retrying"`    // it is running or waiting for a retry
-	Dead        int `json:"dead"`        // it is an open dead letter
-	Dismissed   int `json:"dismissed"`   // an operator dismissed it
-	Filtered    int `json:"filtered"`    // the consumers did not subscribe to its tag
-	CannotTell  int `json:"cannot_tell"` // it may or may not have run
-	Unaccounted int `json:"unaccounted"` // the group is past it, but there is no sign that it was delivered
+	Done        int `json:"done"`
+	Pending     int `json:"pending"`
+	Retrying    int `json:"retrying"`
+	Dead        int `json:"dead"`
+	Dismissed   int `json:"dismissed"`
+	Filtered    int `json:"filtered"`
+	CannotTell  int `json:"cannot_tell"`
+	Unaccounted int `json:"unaccounted"`
 
-	Reasons map[string]int  `json:"reasons,omitempty"` // CannotTell by reason
-	Unseen  []string        `json:"unseen,omitempty"`  // what was not read, and whether a gap may start earlier
-	Ranges  []inspect.Range `json:"-"`                 // the offsets selected for the audit
+	Reasons map[string]int  `json:"reasons,omitempty"`
+	Unseen  catalog.List    `json:"unseen,omitempty"`
+	Ranges  []inspect.Range `json:"-"` // the offsets selected for the audit
 }
 
 // The values of AuditedMessage.Status.
@@ -98,24 +90,17 @@ func (r *AuditReport) count(status, reason string) {
 	}
 }
 
-// Audit reads the consumer's topics and determines the outcome of each message. It requires Options.Application and
-// Options.Broker, and changes nothing in the store or on the broker. See docs/dedupctl.md#audit.
-//
-// Audit waits a minute before reporting a message as unaccounted, because consumers need time to save their failures.
-// An unaccounted message may have been handled without this library (after a rollback, say); see [Change].NeverRan.
-//
-// Anything that cannot be read from the broker is listed in the report's Unseen field. If Audit returns an error, for
-// example because the store is down, the report covers only the messages classified so far.
+// Audit reads the consumer's topics and determines the outcome of each message; see admin.Admin.Audit.
 func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) {
 	switch {
 	case a.options.Broker == nil:
 		return AuditReport{}, errNoBroker
 	case a.options.Application == "":
-		return AuditReport{}, fmt.Errorf("%w: Options.Application is required for an audit", store.ErrInvalid)
+		return AuditReport{}, catalog.Invalid(catalog.AuditNeedsApplication)
 	case o.Since.IsZero() || o.Since.After(time.Now()):
-		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Since must be a time in the past", store.ErrInvalid)
+		return AuditReport{}, catalog.Invalid(catalog.AuditNeedsSince)
 	case o.Rate < 0:
-		return AuditReport{}, fmt.Errorf("%w: AuditOptions.Rate must not be negative", store.ErrInvalid)
+		return AuditReport{}, catalog.Invalid(catalog.NegativeAuditRate)
 	}
 	au := auditor{
 		options: o, broker: a.options.Broker, database: a.caches.database(), reader: a.reader,
@@ -131,7 +116,7 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 		au.addTopic(ctx, k.Topic)
 	}
 	if slices.ContainsFunc(au.report.Ranges, func(r inspect.Range) bool { return r.Queue.CommitsOnReceipt }) {
-		return AuditReport{}, ErrNoAudit
+		return AuditReport{}, catalog.NoAudit
 	}
 	err = au.run(ctx)
 	au.reportLost(ctx)
@@ -248,7 +233,7 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 	for _, r := range au.report.Ranges {
 		q := r.Queue
 		if r.MayBeTrimmed(au.report.Ranges) && q.Oldest > au.topics[q.Topic].history.FirstOffsets[q.Name] {
-			au.noteUnseen(fmt.Errorf("the broker has deleted messages from %s, possibly within the audited period", q.Topic))
+			au.noteUnseen(catalog.MessagesDeleted.With(q.Topic))
 		}
 	}
 	resets, errResets := status.ReadResets(ctx, au.reader.store, au.reader.application)
@@ -260,7 +245,7 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 			}
 			t.incomplete = true
 			if r.Age < time.Since(au.options.Since) {
-				au.noteUnseen(fmt.Errorf("messages are gone from the broker: %v", r))
+				au.noteUnseen(catalog.MessagesGone.With(r))
 			}
 		}
 	}
@@ -269,7 +254,7 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 		for name := range r.Topics {
 			omitted := au.options.Topic == "" && au.topics[name] == nil && name != status.OtherTopics
 			if omitted && r.Age < time.Since(au.options.Since) {
-				au.noteUnseen(fmt.Errorf("topic %q was not audited: add it to your topics if the consumers still read it", name))
+				au.noteUnseen(catalog.TopicNotAudited.With(strconv.Quote(name)))
 			}
 		}
 	}
@@ -277,8 +262,9 @@ func (au *auditor) noteOmissions(ctx context.Context) error {
 }
 
 func (au *auditor) noteUnseen(err error) {
-	if err != nil && !slices.Contains(au.report.Unseen, err.Error()) {
-		au.report.Unseen = append(au.report.Unseen, err.Error())
+	isSame := func(other error) bool { return other.Error() == err.Error() }
+	if err != nil && !slices.ContainsFunc(au.report.Unseen, isSame) {
+		au.report.Unseen = append(au.report.Unseen, err)
 	}
 }
 
@@ -305,7 +291,7 @@ func (au *auditor) firstPass(ctx context.Context) (err error) {
 	var started []*auditLookUp
 	complete := au.readRanges(ctx, au.report.Ranges, func(m inspect.Message) bool {
 		if m.Key.ID != "" && !au.reader.covers(m.Key.Application) {
-			err = ErrOtherConsumer
+			err = catalog.OtherConsumer
 			return false
 		}
 		batch = append(batch, au.topics[m.Topic].observe(&m))
@@ -324,8 +310,7 @@ func (au *auditor) firstPass(ctx context.Context) (err error) {
 	}
 	for name, t := range au.topics {
 		if complete && err == nil && t.lacksMessages() {
-			au.noteUnseen(fmt.Errorf("compaction may have removed messages from %s in the audited period: "+
-				"if the topic is not compacted, grant DescribeConfigs on it", name))
+			au.noteUnseen(catalog.Compacted.With(name))
 		}
 	}
 	return err

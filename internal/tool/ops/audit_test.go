@@ -447,7 +447,7 @@ func TestAuditReportsWhatItCouldNotRead(t *testing.T) {
 			g := newAuditedGroup(t)
 			g.complete(g.send("A"), 1)
 			stage(g)
-			if got, _ := g.audit(); len(got.Unseen) != 1 || !strings.Contains(got.Unseen[0], want) {
+			if got, _ := g.audit(); len(got.Unseen) != 1 || !strings.Contains(got.Unseen[0].Error(), want) {
 				t.Errorf("got %q, want one sentence with %q", got.Unseen, want)
 			}
 		})

@@ -2,9 +2,9 @@ package ops
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
@@ -65,8 +65,7 @@ func (au *auditor) readSubscribed(ctx context.Context, ranges []inspect.Range) (
 func (au *auditor) noteEarlierGap(it *auditItem) {
 	q := it.queue
 	if it.beforeRange() || (q.from > q.Oldest && it.offset < q.firstDone) {
-		au.noteUnseen(fmt.Errorf("the unaccounted messages in %s may start before the audited period: rerun the audit with "+
-			"a longer --since", q.Topic))
+		au.noteUnseen(catalog.EarlierGap.With(q.Topic))
 	}
 }
 

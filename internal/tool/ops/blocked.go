@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,52 +12,43 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// ErrStillBlocked indicates that no consumer confirmed in time that the queue was unblocked. The change is not undone.
-var ErrStillBlocked = errors.New("no consumer has confirmed that the queue is unblocked")
-
-// Blocked lists the ordered queues in which the first message is holding up a later one.
+// Blocked lists the ordered queues in which the first message is holding up a later one; see admin.Blocked.
 type Blocked struct {
-	Queues []BlockedQueue `json:"queues"` // oldest first
-	More   int            `json:"more"`   // number omitted, for any topic or age; each process lists at most 256
-
-	// Alone holds the messages at the head of a queue with nothing waiting behind them. They are retrying or running like
-	// any other message and block nothing, but [Admin.Unblock] accepts them too.
-	Alone []BlockedQueue `json:"-"`
+	Queues []BlockedQueue `json:"queues"`
+	More   int            `json:"more"`
+	Alone  []BlockedQueue `json:"-"`
 }
 
 // All returns Queues followed by Alone.
 func (b Blocked) All() []BlockedQueue { return slices.Concat(b.Queues, b.Alone) }
 
-// BlockedQueue describes an ordered queue and its first message. When Kafka messages are ordered by key, a partition
-// has one BlockedQueue per waiting key. During a rebalance, two processes may report the same message.
+// BlockedQueue describes an ordered queue and its first message; see admin.BlockedQueue.
 type BlockedQueue struct {
 	Application string    `json:"application"`
 	Topic       string    `json:"topic"`
-	Queue       string    `json:"queue"` // such as "orders/broker-a/3"; package anylistener reports only the topic
+	Queue       string    `json:"queue"`
 	MessageID   string    `json:"message_id"`
 	Key         string    `json:"key,omitempty"`
-	Process     string    `json:"process"`           // host name and process id
-	Since       time.Time `json:"since"`             // when a later message started waiting, else when this one arrived
-	Why         string    `json:"why"`               // such as "its handler fails"
-	Error       string    `json:"error,omitempty"`   // the class of the latest error
-	NextTry     time.Time `json:"next_try,omitzero"` // zero unless the message is backing off
+	Process     string    `json:"process"`
+	Since       time.Time `json:"since"`
+	Why         string    `json:"why"`
+	Error       string    `json:"error,omitempty"`
+	NextTry     time.Time `json:"next_try,omitzero"`
 
-	ErrorText string `json:"error_text,omitempty"` // see Entry.ErrorText
-	Alone     bool   `json:"alone,omitempty"`      // it is in Blocked.Alone
+	ErrorText string `json:"error_text,omitempty"`
+	Alone     bool   `json:"alone,omitempty"`
 
 	request  status.Request
 	wasAlone bool          // Since is when a later message arrived
 	duration time.Duration // from Since to the report, or to the end of the pause
 }
 
-// Blocked returns the blocked queues of a topic, or of all topics if topic is "". The atLeast threshold is compared
-// with the time a queue has been blocked plus the time until its next retry. Only running consumers that use Run or
-// Attach report their queues. They do so one second after a failure, or once a handler has run for four seconds. The
-// topic and atLeast filters do not apply to Blocked.Alone.
+// Blocked returns the blocked queues of a topic, or of all topics if topic is ""; see admin.Admin.Blocked.
 func (a *Admin) Blocked(ctx context.Context, topic string, atLeast time.Duration) (Blocked, error) {
 	b, err := a.reader.reportedQueues(ctx)
 	if err != nil || len(b.Queues) == 0 {
@@ -144,12 +133,7 @@ func (rd reader) addNextTries(ctx context.Context, entries []Entry) error {
 	return err
 }
 
-// Unblock moves the first message of a queue from [Admin.Blocked] to the dead-letter queue, preserving its steps. It
-// uses c's Who, Reason, DryRun and Wait. A running handler is canceled, and the queue waits for it to return.
-//
-// Unblock returns once the queue advances. The status is Dead, or Done if the message succeeded in the meantime. If
-// Unblock returns [ErrStillBlocked], the request remains valid for an hour, even if another consumer takes over the
-// queue. The request never affects a replayed message.
+// Unblock moves the first message of a queue to the dead-letter queue; see admin.Admin.Unblock.
 func (a *Admin) Unblock(ctx context.Context, c Change, q BlockedQueue) (Status, error) {
 	if _, err := a.admit(ctx, c); err != nil {
 		return "", err
@@ -159,7 +143,7 @@ func (a *Admin) Unblock(ctx context.Context, c Change, q BlockedQueue) (Status, 
 		return "", err
 	}
 	if q.request.Name == "" || !a.reader.covers(q.Application) {
-		return "", fmt.Errorf("%w: the queue was not returned by this Admin's Blocked method", store.ErrInvalid)
+		return "", catalog.Invalid(catalog.OtherQueue)
 	}
 	log := a.options.ChangeLog.With("action", "dead-letter", "queue", q.Queue, "msgId", q.MessageID, "key", q.Key,
 		"who", c.Who, "reason", c.Reason)
@@ -176,7 +160,7 @@ func (a *Admin) requestDelivery(ctx context.Context, q BlockedQueue, wait time.D
 	defer cancel()
 	q.request.Nonce = rand.Text()
 	if err := a.store.PutMetadata(call, []store.Metadata{q.request.Metadata(q.Application)}); err != nil {
-		return "", fmt.Errorf("%w: %s: the request may not have been saved: %w", ErrStillBlocked, q.Queue, err)
+		return "", catalog.Detail.With(catalog.StillBlocked, catalog.RequestUnsaved.With(q.Queue, err))
 	}
 	waiting, stop := context.WithTimeout(ctx, cmp.Or(wait, settings.ReplayWait))
 	defer stop()
@@ -188,29 +172,29 @@ func (a *Admin) requestDelivery(ctx context.Context, q BlockedQueue, wait time.D
 			}
 		}
 	}
-	return "", fmt.Errorf("%w: %s, message %s: %s; the request remains valid for an hour",
-		ErrStillBlocked, q.Queue, q.MessageID, a.whyStillBlocked(ctx, q))
+	why := catalog.Quoted{Err: a.whyStillBlocked(ctx, q)}
+	return "", catalog.Detail.With(catalog.StillBlocked, catalog.RequestPending.With(q.Queue, q.MessageID, why))
 }
 
 // whyStillBlocked explains why a request has no outcome, and what to do about it.
-func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) string {
+func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) error {
 	b, err := a.reader.reportedQueues(ctx)
 	if err != nil {
-		return err.Error()
+		return err
 	}
 	// After a rebalance two processes may report the message. Take the first, which may still run its handler.
 	all := b.All()
 	i := slices.IndexFunc(all, func(q BlockedQueue) bool { return q.request.Name == asked.request.Name })
 	if i < 0 {
-		return "no running consumer reports the message anymore: either it finished or its queue has no consumer"
+		return catalog.NoLongerReported
 	}
 	switch q := all[i]; q.Why {
 	case status.WhyCanceled:
-		return q.Why + ": wait for it, or restart process " + q.Process
+		return catalog.WaitOrRestart.With(catalog.Word(q.Why), q.Process)
 	case status.WhyBusy:
-		return q.Why + ": wait for it; to see who holds the key: dedupctl get " + printable.ShellWord(q.Key)
+		return catalog.WaitForOwner.With(catalog.Word(q.Why), printable.ShellWord(q.Key))
 	default:
-		return q.Why + ": check the log of process " + q.Process
+		return catalog.CheckLog.With(catalog.Word(q.Why), q.Process)
 	}
 }
 
@@ -228,8 +212,8 @@ func (a *Admin) planUnblocking(ctx context.Context, changes []keyChange, nodes m
 			mayBeMeant := q.Key == "" && s.Entry.Status == Absent && q.Application == k.Application && q.Topic == k.Topic
 			staysBlocked := q.Why == status.WhyCannotRun || q.Why == status.WhyPublishing || s.Entry.Status == Running
 			if mayBeMeant || (q.Key == name && staysBlocked) {
-				s.Err = fmt.Errorf("%w; message %s stays in queue %s (%s); for the dead-letter command, see dedupctl stuck",
-					cmp.Or(s.Err, errors.New("marking it as done would not help")), q.MessageID, q.Queue, q.Why)
+				cause := cmp.Or[error](s.Err, catalog.MarkDoneUseless)
+				s.Err = catalog.StaysInQueue.With(cause, q.MessageID, q.Queue, catalog.Word(q.Why))
 				break
 			}
 		}
@@ -257,7 +241,7 @@ func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(
 	sleep.For(ctx, 2*status.BlockedInterval) // A message that has just failed is not reported yet.
 	b, err := a.reader.reportedQueues(ctx)
 	if err == nil && b.More > 0 {
-		err = errors.New("too many messages are blocked to list them all")
+		err = catalog.TooManyBlocked
 	}
 	byKey := map[string][]BlockedQueue{}
 	for _, q := range b.All() {
@@ -268,7 +252,7 @@ func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(
 	for _, s := range marked {
 		queues := byKey[s.Entry.Key.String()]
 		if len(queues) == 0 && err != nil {
-			s.Err = fmt.Errorf("%w: %w", ErrStillBlocked, err)
+			s.Err = catalog.Detail.With(catalog.StillBlocked, err)
 		}
 		waiting.Go(func() {
 			for _, q := range queues {

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// errNoConsumer is wrapped when no consumer would run the message of a Replay. Nothing has changed.
-var errNoConsumer = errors.New("no consumer would receive the message")
 
 // checkGroup sets an error on each key whose topic has no consumer in the group to receive a replayed message.
 func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyChange) {
@@ -28,13 +25,10 @@ func (mf messageFinder) checkGroup(ctx context.Context, c Change, changes []keyC
 			rejections[topic] = mf.broker.CheckGroup(ctx, topic, c.DryRun)
 		}
 		if rejections[topic] != nil {
-			s.Err = fmt.Errorf("%w: %w", errNoConsumer, rejections[topic])
+			s.Err = catalog.Detail.With(catalog.NoConsumer, rejections[topic])
 		}
 	}
 }
-
-// errNoMessage is wrapped when the message for a Replay was not found. Nothing has changed.
-var errNoMessage = errors.New("its message was not found")
 
 // findByKey searches the broker for the message to replay for each key, and sets an error on keys without one.
 // Several messages can share a key, such as an order and its correction. The newest is used only if neither the
@@ -62,13 +56,11 @@ func (mf messageFinder) findByKey(ctx context.Context, c Change, changes []*keyC
 	for _, s := range open {
 		switch {
 		case incomplete:
-			s.Err = fmt.Errorf("%w: %w", errNoMessage, err)
+			s.Err = catalog.Detail.With(catalog.NoMessage, err)
 		case s.message == nil:
-			s.Err = fmt.Errorf("%w among the latest %d messages in each queue: increase --depth or add --message-id",
-				errNoMessage, search.depth)
+			s.Err = catalog.NotAmongLatest.With(search.depth)
 		case c.MessageID != "" || s.Entry.Record.Owner.Message() != 0:
-			s.Err = fmt.Errorf("%w, but another message has this key: to send that one, add --message-id %s",
-				errNoMessage, printable.ShellWord(s.MessageID))
+			s.Err = catalog.OtherMessage.With(printable.ShellWord(s.MessageID))
 		}
 	}
 	if incomplete {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,23 +27,14 @@ const (
 	CachedInMemory    Cached = "memory"      // the key was forgotten, but running consumers may remember it
 )
 
-// NextDelivery is like [Status.NextDelivery], but for a cached key. It returns "" if c is empty.
-func (c Cached) NextDelivery() string {
-	return map[Cached]string{
-		CachedDone:        "will be skipped, because the key is still cached as done: forget or replay it with force",
-		CachedUnreachable: "may be skipped: the key is not done, but the cache is not responding",
-		CachedInMemory:    "may be skipped until the consumers are restarted or store.layered.retention has passed",
+// NextDelivery is like [Status.NextDelivery], but for a cached key. It returns nil if c is empty.
+func (c Cached) NextDelivery() *catalog.Code {
+	return map[Cached]*catalog.Code{
+		CachedDone:        catalog.SkippedByCache,
+		CachedUnreachable: catalog.MaybeSkippedByCache,
+		CachedInMemory:    catalog.MaybeSkippedByMemory,
 	}[c]
 }
-
-var (
-	errLacksLayer = errors.New("the consumers' Redis cache would still skip this key: " +
-		"run dedupctl with their store.layered and store.redis settings")
-	errInMemory = errors.New("the consumers cache done keys in memory and would skip this one: " +
-		"forget the key with force, restart the consumers, then replay it using the full key")
-	errStillCached = errors.New("the record was removed, but running consumers may still skip the key: " +
-		"restart them, or wait for store.layered.retention to pass")
-)
 
 // caches reads and clears the cache in front of a store, and keeps track of the caches that it cannot reach.
 type caches struct {
@@ -81,7 +72,7 @@ func (cs caches) evict(ctx context.Context, e Entry) error {
 	}
 	err := l.Evict(ctx, e.Key)
 	if failed, ok := backport.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
-		return fmt.Errorf("%w: %w", errCache, cmp.Or(errors.Unwrap(failed.Err), err))
+		return catalog.Detail.With(catalog.CacheDown, cmp.Or(errors.Unwrap(failed.Err), err))
 	}
 	return err
 }
@@ -130,11 +121,11 @@ func (f foreignCaches) rejection(action Action, e Entry) error {
 	case action != Forget && action != Replay:
 		return nil
 	case e.Cached == CachedInMemory && (action == Replay || e.Status == Absent):
-		return errStillCached
+		return catalog.StillCached
 	case e.Status == Done && f.shared:
-		return errLacksLayer
+		return catalog.LacksLayer
 	case e.Status == Done && action == Replay && len(f.memories) > 0:
-		return errInMemory
+		return catalog.InMemoryCache
 	}
 	return nil
 }
@@ -150,7 +141,7 @@ func (cs caches) saveMemoryCaches(ctx context.Context, k store.Key, f foreignCac
 		Group: status.KeyGroup(k), Name: status.MetaMemoryCaches, Text: text, Retention: f.retention + cacheTimeout,
 	}
 	if err := cs.store.PutMetadata(ctx, []store.Metadata{saved}); err != nil {
-		return fmt.Errorf("the key is unchanged: %w", err)
+		return catalog.Unchanged.With(err)
 	}
 	return nil
 }

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
@@ -61,7 +61,7 @@ func (ch *Checker) rejectsAll(ctx context.Context, c Change, cause error) bool {
 		return true
 	}
 	hasOtherTopic := func(e Entry) bool { return e.Key.Topic != c.selected[0].Key.Topic }
-	return errors.Is(cause, errNoConsumer) && !slices.ContainsFunc(c.selected, hasOtherTopic)
+	return errors.Is(cause, catalog.NoConsumer) && !slices.ContainsFunc(c.selected, hasOtherTopic)
 }
 
 func (ch *Checker) checkOne(ctx context.Context, c Change, e Entry) (r Result) {
@@ -72,11 +72,11 @@ func (ch *Checker) checkOne(ctx context.Context, c Change, e Entry) (r Result) {
 	}
 	err := ch.admin.Apply(ctx, c, []Entry{e}, func(result Result) { r = result })
 	r.Err = cmp.Or(err, r.Err)
-	if !errors.Is(r.Err, errNoMessage) {
+	if !errors.Is(r.Err, catalog.NoMessage) {
 		return r
 	}
 	if err := ch.listed.CheckGroup(ctx, e.Key.Topic, true); err != nil {
-		return Result{Entry: e, Err: fmt.Errorf("%w: %w", errNoConsumer, err)}
+		return Result{Entry: e, Err: catalog.Detail.With(catalog.NoConsumer, err)}
 	}
 	return Result{Entry: e}
 }
@@ -99,7 +99,7 @@ func (b *listedMessages) Read(_ context.Context, ranges []inspect.Range, visit f
 	for _, r := range ranges {
 		for _, l := range b.deadLetters.byID {
 			m := l.queued
-			m.Send = func(context.Context) error { return errUnsent } // A dry run does not call it.
+			m.Send = func(context.Context) error { return catalog.Unsent } // A dry run does not call it.
 			inQueue := m.Dead && m.Topic == r.Queue.Topic && m.Queue == r.Queue.Name
 			if inQueue && r.From <= m.Offset && m.Offset < r.To && !visit(m) {
 				return nil

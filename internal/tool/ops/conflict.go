@@ -3,10 +3,10 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -24,9 +24,7 @@ func conflicts(m *inspect.Message, r store.Record) bool {
 // conflictError rejects the replay of a conflicting message. The replay would replace the record of another message,
 // or continue its steps, and the operator may not know that.
 func conflictError(messageID string) error {
-	return fmt.Errorf("message %s has a different fingerprint from the message that already ran: if it is wrong, "+
-		"dismiss it; if it is correct, undo the earlier work, send a message with a new business key, and dismiss this "+
-		"one; to replay another message, use --message-id", printable.Line(messageID))
+	return catalog.Conflict.With(printable.Line(messageID), catalog.ReplayAnother)
 }
 
 // markConflicts sets Conflict in each message whose fingerprint differs from the one in its key's record.
@@ -38,7 +36,7 @@ func (a *Admin) markConflicts(ctx context.Context, messages []inspect.Message) e
 		}
 		r, err := a.reader.record(ctx, m.Key)
 		if err != nil {
-			return fmt.Errorf("the fingerprints could not be compared: %w", err)
+			return catalog.Detail.With(catalog.NotCompared, err)
 		}
 		m.Conflict = conflicts(m, r)
 	}

@@ -3,27 +3,14 @@ package ops
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// ExpectedSettings holds the settings that the consumers should have, named as in the configuration file. Only those
-// that determine a message's record, such as the key, can block changes: an Admin rejects all changes if the consumers
-// use a different value. If the running consumers disagree with each other, the Admin uses the expected value.
-type ExpectedSettings struct {
-	Source           string // where the settings came from, for error messages
-	Group, Namespace string // the consumer group that they apply to
-	Values           map[string]string
-
-	// Topics holds the per-topic settings. The "*" entry applies to all other topics.
-	Topics map[string]map[string]string
-}
 
 // ReadOnly returns the reason why Apply and Unblock currently reject all changes, or nil. Changes are rejected if
 // Options.ReadOnly is set, if the running consumers disagree about their keys, or if the Admin's store is missing their
@@ -88,7 +75,7 @@ func (a *Admin) learn(ctx context.Context) (*consumers.Known, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := consumers.Query{Application: o.Application, Group: o.Group, Expected: consumers.Expected(o.Expected)}
+	q := consumers.Query{Application: o.Application, Group: o.Group, Expected: o.Expected}
 	known := consumers.Learn(ctx, a.store, groups, q)
 	a.learned.Store(&learned{known, time.Now()})
 	return known, nil
@@ -110,19 +97,15 @@ func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
 	return known, known.Rejection()
 }
 
-// ErrNotConsumed indicates that a key has no record and does not match any consumer's application, topic and tag.
-var ErrNotConsumed = errors.New("the key has no record, and its application, topic or tag does not match the " +
-	"consumer's: check its spelling")
-
 // checkAbsent returns why a key without a record must not be changed, or nil.
 func (a *Admin) checkAbsent(c Change, k store.Key) error {
-	mayBeWrongStore := c.known.Unused != nil && a.options.Expected.Source != "" // A service passes its own store.
+	mayBeWrongStore := c.known.Unused != nil && a.options.Expected.Source != nil // A service passes its own store.
 	switch {
 	case !c.known.Consumes(k, a.options.Topics):
-		return ErrNotConsumed
+		return catalog.NotConsumed
 	case c.Action == MarkDone && mayBeWrongStore && !c.Force:
 		// In the wrong store the record would stop nothing, and an order that was handled manually would run again.
-		return fmt.Errorf("%w; if the store is new or was emptied, %w", c.known.Unused, errNeedsForce)
+		return catalog.MayBeWrongStore.With(c.known.Unused, catalog.NeedsForce)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -27,8 +28,8 @@ func TestReplayUsesShortestRetentionSinceMessageWasSent(t *testing.T) {
 		want     error
 	}{
 		"the canary stopped before the message": {0, nil},
-		"the canary has stopped since":          {2, ops.ErrNeedsForce},
-		"the canary is running":                 {3, ops.ErrNeedsForce},
+		"the canary has stopped since":          {2, catalog.NeedsForce},
+		"the canary is running":                 {3, catalog.NeedsForce},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -60,7 +61,7 @@ func TestAKeyWithoutARecordNeedsTheTagOfSomeVersion(t *testing.T) {
 		time.Sleep(time.Hour)
 		f.run(status.Values{"tags": "old"})
 		f.run(status.Values{"tags": "new || newer"})
-		for tag, want := range map[string]error{"stopped": nil, "old": nil, "newer": nil, "typo": ops.ErrNotConsumed} {
+		for tag, want := range map[string]error{"stopped": nil, "old": nil, "newer": nil, "typo": catalog.NotConsumed} {
 			e := f.get(inspect.Message{Key: store.Key{Application: "g", Topic: "t", Tag: tag, ID: "A"}})
 			if err := f.apply(ops.MarkDone, false, e); !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", tag, err, want)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -74,9 +75,9 @@ func (l *deadLetter) asRetrying(e Entry) Entry {
 	e.Operator = l.retried.Operator
 	e.OperatorAt = l.retried.OperatorAt
 	e.setSince(cmp.Or(e.replay.at, l.Replayed, l.LastFailed))
-	e.Message.Note = "a dead letter that is being retried"
+	e.Message.Note = catalog.NoteRetried
 	if l.retried.Status == Running {
-		e.Message.Note = "a dead letter that is running again"
+		e.Message.Note = catalog.NoteRunning
 	}
 	return e
 }
@@ -92,13 +93,13 @@ func (l *deadLetter) entry(queueRead bool) Entry {
 	k.ID = cmp.Or(k.ID, l.queued.Key.ID) // The key setting may have been corrected since.
 	switch {
 	case queueRead && !l.queued.Dead:
-		m.Note = "not in the dead-letter queue"
+		m.Note = catalog.NoteNotQueued
 	case k.ID == "":
-		m.Note = "has no readable key"
+		m.Note = catalog.NoteNoKey
 	case l.Conflict && l.Key.ID != "":
-		m.Note = "may differ from another message with its key"
+		m.Note = catalog.NoteConflict
 	case !l.recorded:
-		m.Note = "not listed by a consumer, so it may have run"
+		m.Note = catalog.NoteUnlisted
 	}
 	return Entry{
 		Key: k, Status: Dead, Message: m, Since: localtime.Of(l.Died), Age: max(time.Since(l.Died), 0),

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -27,8 +27,6 @@ type deadLetterReader struct {
 // queueTimeout limits the reading of the dead-letter queue.
 const queueTimeout = 30 * time.Second
 
-var errQueueNotRead = errors.New("the dead-letter queue was not read")
-
 func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 	if lr.listed != nil {
 		return *lr.listed, nil
@@ -43,8 +41,7 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 	set.retrying = map[store.Key]time.Time{}
 	set.superseded = map[recordRef]*deadLetter{}
 	if list.MissingDead > 0 {
-		set.errStore = fmt.Errorf("the store's dead-letter list is incomplete (missing up to %d): unlisted messages are "+
-			"shown only if the broker still has them", list.MissingDead)
+		set.errStore = catalog.DeadLettersUnlisted.With(list.MissingDead)
 	}
 	entries, earlier := useListedNumbers(queued, list.Entries)
 	queued = useListedIDs(queued, entries)
@@ -153,7 +150,7 @@ func (lr deadLetterReader) leavesOut(l *deadLetter) bool {
 // several messages with one ID, each but the last is under its full ID.
 func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]inspect.Message, error) {
 	if lr.broker == nil {
-		return nil, errQueueNotRead
+		return nil, catalog.QueueNotRead
 	}
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
@@ -168,12 +165,12 @@ func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]
 	ranges, older := splitLatest(ranges, depth)
 	var errLeftOut error
 	if len(older) > 0 {
-		errLeftOut = fmt.Errorf("only the latest %d messages in each queue were read", depth)
+		errLeftOut = catalog.OnlyLatest.With(depth)
 	}
 	found := map[status.FailureID]inspect.Message{}
 	errRead := lr.broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		if !lr.reader.covers(m.Key.Application) {
-			errLeftOut = errors.New("the broker is configured for another application")
+			errLeftOut = catalog.OtherBroker
 			return false
 		}
 		m.Body = nil
@@ -190,7 +187,7 @@ func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]
 		return true
 	})
 	if err := errors.Join(errQueues, errRead, errLeftOut, lr.checkOneApplication(ctx)); err != nil {
-		return found, fmt.Errorf("%w in full: %w", errQueueNotRead, err)
+		return found, catalog.QueuePartlyRead.With(err)
 	}
 	return found, nil
 }
@@ -206,7 +203,7 @@ func (lr deadLetterReader) checkOneApplication(ctx context.Context) error {
 		applications[p.Application] = true
 	}
 	if len(applications) > 1 {
-		return errors.New("each application has its own dead-letter queue, so select one application's configuration")
+		return catalog.SeveralApplications
 	}
 	return err
 }

@@ -7,49 +7,35 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
-// MessageRef identifies the message that an [Entry] represents. To replay a specific message, set ID, the position
-// fields and Entry.Key.
+// MessageRef identifies the message that an [Entry] represents; see admin.MessageRef.
 type MessageRef struct {
-	ID string `json:"id"` // see inspect.Message.ID; not necessarily unique
-
-	// The position of a copy of the message, as in inspect.Message. Queue is "" if it is unknown.
-	Topic  string `json:"topic,omitempty"`
-	Queue  string `json:"queue,omitempty"`
-	Offset int64  `json:"offset"`
-
-	// Admin.DeadLetters sets these fields.
-	Name string `json:"name,omitempty"` // unique, unlike ID
-	Note string `json:"note,omitempty"` // why a plain replay may not work
+	ID     string        `json:"id"`
+	Topic  string        `json:"topic,omitempty"`
+	Queue  string        `json:"queue,omitempty"`
+	Offset int64         `json:"offset"`
+	Name   string        `json:"name,omitempty"`
+	Note   *catalog.Code `json:"note,omitempty"`
 
 	deadLetter   status.FailureID
 	fullID       status.FailureID // of the dead letter
 	withoutSteps bool             // the consumer saw that the key had no steps when the message became a dead letter
 }
 
-// DeadLetters lists the open dead letters. A dead letter is open until its key is done or an operator dismisses it.
+// DeadLetters lists the open dead letters; see admin.DeadLetters.
 type DeadLetters struct {
-	// Open holds one entry per message, oldest first. Each has the status Dead, a Message and no Record. Key.ID
-	// is "" if the message has no readable key.
-	Open []Entry
-
-	// Retrying is like Open, but holds the messages that were replayed and have not been dead-lettered again. They can
-	// still run, and have the status Retrying. Selection.Status does not apply to them.
-	Retrying []Entry
-
-	// Dismissed holds the dead letters that an operator dismissed, with the operator's note in Operator. It is populated
-	// only if the selection has an ID.
+	Open      []Entry
+	Retrying  []Entry
 	Dismissed []Entry
 
 	// ReplayTogether is true if messages that must run in order are in different Groups, so that replaying one
 	// group after another could change their order.
 	ReplayTogether bool
+	OtherGroups    []string
 
-	// OtherGroups is a sorted list of the groups whose open dead letters were omitted because of Options.Group.
-	OtherGroups []string
-
-	Unseen error // why the list may be incomplete; nil only if every possible source was read
+	Unseen error
 
 	all deadLetterSet
 }
@@ -76,9 +62,7 @@ func (d DeadLetters) splitsOrder() bool {
 	return false
 }
 
-// DeadLetters returns the selected dead letters from both the store's list and the broker's dead-letter queue.
-// Selection.ID may be a business key, or the ID or Name of a message. DeadLetters changes nothing, and returns an error
-// only if s is invalid or the store fails. Pass the entries to [Admin.Apply].
+// DeadLetters returns the selected dead letters; see admin.Admin.DeadLetters.
 func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, error) {
 	if err := s.Validate(); err != nil {
 		return DeadLetters{}, err
@@ -120,11 +104,11 @@ func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, erro
 	for _, e := range d.Retrying {
 		switch {
 		case e.replay.copy.waits:
-			e.Message.Note = "a dead letter that was sent again, and has not run yet"
+			e.Message.Note = catalog.NoteWaits
 		case !e.replay.copy.stored.IsZero():
-			e.Message.Note = "a dead letter that was sent again, and may have run without leaving a record"
+			e.Message.Note = catalog.NoteMayHaveRun
 		case !e.ReplaySent().IsZero():
-			e.Message.Note = "a dead letter that was sent again"
+			e.Message.Note = catalog.NoteSent
 		}
 	}
 	slices.Sort(d.OtherGroups)

@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -124,11 +125,11 @@ func TestDeadLetterStaysOpenAndNeedsForceIfHistoryIsUnknown(t *testing.T) {
 	}{
 		"in the store and the queue":  {true, &status.Failure{}, "", nil},
 		"only in the store":           {false, &status.Failure{}, "not in the dead-letter queue", nil},
-		"only in the queue":           {true, nil, "may have run", ops.ErrNeedsForce},
-		"a conflict without a record": {true, &status.Failure{Conflict: true, Fingerprint: 7}, "may differ", ops.ErrNeedsForce},
-		"its key has changed":         {true, &status.Failure{Key: store.Key{Application: "g", Topic: "t", ID: "B"}}, "", ops.ErrNeedsForce},
-		"its steps are gone":          {true, &status.Failure{Steps: true}, "", ops.ErrNeedsForce},
-		"it may have had steps":       {true, &status.Failure{StepsUnknown: true}, "", ops.ErrNeedsForce},
+		"only in the queue":           {true, nil, "may have run", catalog.NeedsForce},
+		"a conflict without a record": {true, &status.Failure{Conflict: true, Fingerprint: 7}, "may differ", catalog.NeedsForce},
+		"its key has changed":         {true, &status.Failure{Key: store.Key{Application: "g", Topic: "t", ID: "B"}}, "", catalog.NeedsForce},
+		"its steps are gone":          {true, &status.Failure{Steps: true}, "", catalog.NeedsForce},
+		"it may have had steps":       {true, &status.Failure{StepsUnknown: true}, "", catalog.NeedsForce},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -138,7 +139,7 @@ func TestDeadLetterStaysOpenAndNeedsForceIfHistoryIsUnknown(t *testing.T) {
 				f.broker.Messages = append(f.broker.Messages, m) // a second copy
 				time.Sleep(72 * time.Hour)
 				d := f.list()
-				if len(d.Open) != 1 || d.Unseen != nil || !strings.Contains(d.Open[0].Message.Note, c.note) {
+				if len(d.Open) != 1 || d.Unseen != nil || !strings.Contains(fmt.Sprint(d.Open[0].Message.Note), c.note) {
 					t.Fatalf("got %+v, want one with the note %q", d, c.note)
 				}
 				checked := f.admin.Checker(d).Check(t.Context(), ops.Change{Action: ops.Replay}, d.Open...)
@@ -168,8 +169,8 @@ func TestCheckerRejectsOnlyIfCertainForEveryEntry(t *testing.T) {
 		}
 		d := f.list()
 		replay := ops.Change{Action: ops.Replay}
-		if r := f.admin.Checker(d).Check(t.Context(), replay, d.Open[:5]...); !errors.Is(r.Err, ops.ErrNeedsForce) {
-			t.Errorf("got %v for the dead letters whose steps are gone, want %v", r.Err, ops.ErrNeedsForce)
+		if r := f.admin.Checker(d).Check(t.Context(), replay, d.Open[:5]...); !errors.Is(r.Err, catalog.NeedsForce) {
+			t.Errorf("got %v for the dead letters whose steps are gone, want %v", r.Err, catalog.NeedsForce)
 		}
 		if r := f.admin.Checker(d).Check(t.Context(), replay, d.Open...); r.Err != nil {
 			t.Errorf("got %v, although the last dead letter can run", r.Err)
@@ -264,7 +265,7 @@ func TestMessageSelectedByOffsetRunsOnce(t *testing.T) {
 			id    string
 			after time.Duration
 			want  error
-		}{{"another", 0, ops.ErrNoMessage}, {m.ID, 0, nil}, {m.ID, 0, nil}, {m.ID, 25 * time.Hour, ops.ErrNeedsForce}} {
+		}{{"another", 0, catalog.NoMessage}, {m.ID, 0, nil}, {m.ID, 0, nil}, {m.ID, 25 * time.Hour, catalog.NeedsForce}} {
 			time.Sleep(c.after)
 			e := ops.Entry{Key: m.Key, Message: &ops.MessageRef{ID: c.id, Topic: "t", Queue: "0"}}
 			if err := f.apply(ops.Replay, false, e); !errors.Is(err, c.want) {
@@ -303,7 +304,7 @@ func TestOrderedDeadLettersAreNotReplayedInParts(t *testing.T) {
 			}
 		}
 		f.broker.Messages = f.broker.Messages[1:]
-		if err := f.apply(ops.Replay, false, f.list().Open...); !errors.Is(err, ops.ErrNoMessage) || len(f.sent) > 0 {
+		if err := f.apply(ops.Replay, false, f.list().Open...); !errors.Is(err, catalog.NoMessage) || len(f.sent) > 0 {
 			t.Errorf("got %v and the runs %v, want none without the first message", err, f.sent)
 		}
 	})
@@ -365,7 +366,7 @@ func TestAReplayThatMayRepeatWorkNeedsForce(t *testing.T) {
 				e := c.stage(f)
 				err := f.apply(ops.Replay, false, e)
 				if c.want != "" {
-					if !errors.Is(err, ops.ErrNeedsForce) || !strings.Contains(err.Error(), c.want) || len(f.sent) > 0 {
+					if !errors.Is(err, catalog.NeedsForce) || !strings.Contains(err.Error(), c.want) || len(f.sent) > 0 {
 						t.Fatalf("got %v and the runs %v, want none and %q", err, f.sent, c.want)
 					}
 					err = f.apply(ops.Replay, true, e)
@@ -384,7 +385,7 @@ func TestAKeyDoesNotOvertakeOneWhoseMessageIsMissing(t *testing.T) {
 		first := f.get(f.add("created", inspect.Message{Dead: true, Ordered: true}, &status.Failure{}))
 		second := f.get(f.add("closed", inspect.Message{Dead: true, Ordered: true}, &status.Failure{}))
 		f.broker.Messages = f.broker.Messages[1:]
-		if err := f.apply(ops.Replay, false, first, second); !errors.Is(err, ops.ErrNoMessage) || len(f.sent) > 0 {
+		if err := f.apply(ops.Replay, false, first, second); !errors.Is(err, catalog.NoMessage) || len(f.sent) > 0 {
 			t.Errorf("got %v and the runs %v, want none", err, f.sent)
 		}
 	})
@@ -408,7 +409,7 @@ func TestDeadLetterStaysOpenIfConflictOvertakesReplay(t *testing.T) {
 		f.broker.Messages[0].Send = func(ctx context.Context) error {
 			return contract.Single(f.store).CompleteWith(ctx, m.Key, store.NewOwner(), time.Hour, 2)
 		}
-		if err := f.apply(ops.Replay, false, f.list().Open...); !errors.Is(err, ops.ErrRunFailed) || len(f.list().Open) != 1 {
+		if err := f.apply(ops.Replay, false, f.list().Open...); !errors.Is(err, catalog.RunFailed) || len(f.list().Open) != 1 {
 			t.Errorf("got %v and %+v, want a failed run and the dead letter", err, f.list())
 		}
 	})

@@ -11,12 +11,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-var errMayStillRun = errors.New("it may still run, because its replay or a duplicate is running or being retried: " +
-	"use mark-done to stop every message with its key, or wait until it is a dead letter again; " +
-	"if it is blocking a queue, dead-letter it first: see dedupctl stuck")
 
 // dismissAll closes the dead letters of the entries, one after another where they share a key.
 func (a *Admin) dismissAll(ctx context.Context, c Change, entries []Entry, finish func(Result)) error {
@@ -28,7 +25,7 @@ func (a *Admin) dismissAll(ctx context.Context, c Change, entries []Entry, finis
 	for i, e := range entries {
 		s := &changes[i]
 		if e.Message == nil || deadLetters.byID[e.Message.deadLetter] == nil {
-			s.Err = errNotOpen
+			s.Err = catalog.NotOpen
 			continue
 		}
 		s.deadLetter = deadLetters.byID[e.Message.deadLetter]
@@ -66,13 +63,13 @@ func (w writer) checkDismissal(ctx context.Context, s *keyChange) error {
 	since := asked.Add(-settings.MaxRetryAfter) // The broker delays no delivery for longer.
 	switch {
 	case l.State == status.Resolved:
-		return errAlreadyDone
+		return catalog.AlreadyDone
 	case l.State != status.Open:
-		return errNotOpen
+		return catalog.NotOpen
 	case e.Status == Done:
 		return nil
 	case sameWork && (e.Status == Running || s.allDead.isRetried(e, since)), l.isReplayed(e, since):
-		return errMayStillRun
+		return catalog.MayStillRun
 	}
 	return nil
 }
@@ -120,9 +117,9 @@ func checkNoTransaction(ctx context.Context, database store.Store, k store.Key) 
 	case err != nil:
 		return err
 	case v.State == store.Busy:
-		return errMayStillRun
+		return catalog.MayStillRun
 	case v.State == store.Done:
-		return ErrChanged
+		return catalog.Changed
 	}
 	return nil
 }

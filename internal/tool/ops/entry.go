@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -36,53 +37,45 @@ var statuses = []Status{Absent, Running, Retrying, Done, Dead, Corrupt}
 func Statuses() []Status { return slices.Clone(statuses[1:]) }
 
 // NextDelivery describes what happens to the next delivery of a key in this status, such as "will run".
-func (s Status) NextDelivery() string {
+func (s Status) NextDelivery() *catalog.Code {
 	switch s {
 	case Running:
-		return "will wait for the current run to finish"
+		return catalog.WillWait
 	case Done:
-		return "will be skipped"
+		return catalog.WillBeSkipped
 	case Dead:
-		return "will not happen automatically, because the message is a dead letter: replay it or send it again"
+		return catalog.StaysDead
 	case Dismissed:
-		return "will not happen automatically, because the dead letter was dismissed; a new message with this key will run"
+		return catalog.StaysDismissed
 	case Corrupt:
-		return "will not run until you forget the record"
+		return catalog.StaysCorrupt
 	}
-	return "will run"
+	return catalog.WillRun
 }
 
-// Entry describes the state of one key.
+// Entry describes the state of one key; see admin.Entry.
 type Entry struct {
-	Key    store.Key
-	Status Status
-	Record store.Record // zero if Absent, or if Retrying after a failed transaction
-	Cached Cached       // lists report only CachedInMemory
-	Shadow bool         // consumers last handled the topic in shadow mode
+	Key        store.Key
+	Status     Status
+	Record     store.Record
+	Cached     Cached
+	Shadow     bool
+	Message    *MessageRef
+	Age        time.Duration
+	Since      time.Time
+	LeaseEnds  time.Time
+	NextTry    time.Time
+	Expires    time.Time
+	OperatorAt time.Time
 
-	// Message is set if the entry represents a single message rather than a key, as in the result of Admin.DeadLetters.
-	Message *MessageRef
-
-	// Age is how long the key has had its status. For running keys, this is known only for the ten oldest in each process;
-	// for the rest, Age is the time since the lease was renewed and Since is zero. For a retrying key, Age is measured
-	// from the first failure if known, and otherwise from the last.
-	Age time.Duration
-
-	// These times are derived from the store's durations using the local clock. They are zero if unknown.
-	Since      time.Time // the time from which Age is measured
-	LeaseEnds  time.Time // when a running key's lease expires, unless it is renewed
-	NextTry    time.Time // for a message backing off in an ordered queue; not set in lists
-	Expires    time.Time // when the record expires
-	OperatorAt time.Time // see Operator
-
-	Owner     string // host name and process id of the consumer that wrote the record; "" if unknown
-	OwnerGone bool   // that consumer has stopped, or has been silent for 20 seconds
-	Error     string // class of the last error; if none is known, "unknown" for a dead key and "" for others
-	ErrorText string // text of the last error, with # for masked values; "" if the consumer sets NoErrorText
-	Operator  string // the last change by an operator, with the reason
+	Owner     string
+	OwnerGone bool
+	Error     string
+	ErrorText string
+	Operator  string
 
 	// Shards lists each shard and its status if the key has records on several shards. It is not set in lists.
-	Shards string
+	Shards catalog.Text
 
 	written     time.Time // when the record got its status; unlike Since, it is not rounded
 	replay      sentReplay
@@ -178,16 +171,16 @@ func fromNow(d time.Duration) time.Time {
 }
 
 // NextDelivery describes what happens to the next delivery of this key; see [Status.NextDelivery].
-func (e Entry) NextDelivery() string {
+func (e Entry) NextDelivery() *catalog.Code {
 	switch {
-	case e.Shards != "":
-		return "depends on the sharding function, because the key has records on several shards"
+	case e.Shards != nil:
+		return catalog.DependsOnShard
 	case e.dismissed:
 		return Dismissed.NextDelivery()
 	case e.Shadow && e.Status != Dead:
-		return "will run as long as consumers are in shadow mode"
+		return catalog.RunsInShadow
 	case e.Status == Done && e.Record.Fingerprint != 0:
-		return "will be skipped, or is a conflict if its fingerprint differs"
+		return catalog.SkippedOrConflict
 	}
 	return cmp.Or(e.Cached.NextDelivery(), e.Status.NextDelivery())
 }
@@ -195,27 +188,27 @@ func (e Entry) NextDelivery() string {
 // MarshalJSON encodes the entry in dedupctl's output format, with durations in seconds and times in RFC 3339.
 func (e Entry) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
-		Key          string  `json:"key"`
-		Status       Status  `json:"status"`
-		Age          float64 `json:"age_seconds"`
-		Attempts     int     `json:"attempts,omitempty"`
-		Owner        string  `json:"owner,omitempty"`
-		OwnerGone    bool    `json:"owner_gone,omitempty"`
-		Error        string  `json:"error,omitempty"`
-		ErrorText    string  `json:"error_text,omitempty"`
-		Operator     string  `json:"operator,omitempty"`
-		LeaseLeft    float64 `json:"lease_left_seconds,omitempty"`
-		ExpiresIn    float64 `json:"expires_in_seconds,omitempty"`
-		NextDelivery string  `json:"next_delivery"`
-		Steps        []Step  `json:"steps,omitempty"`
+		Key          string        `json:"key"`
+		Status       Status        `json:"status"`
+		Age          float64       `json:"age_seconds"`
+		Attempts     int           `json:"attempts,omitempty"`
+		Owner        string        `json:"owner,omitempty"`
+		OwnerGone    bool          `json:"owner_gone,omitempty"`
+		Error        string        `json:"error,omitempty"`
+		ErrorText    string        `json:"error_text,omitempty"`
+		Operator     string        `json:"operator,omitempty"`
+		LeaseLeft    float64       `json:"lease_left_seconds,omitempty"`
+		ExpiresIn    float64       `json:"expires_in_seconds,omitempty"`
+		NextDelivery *catalog.Code `json:"next_delivery"`
+		Steps        []Step        `json:"steps,omitempty"`
 
-		Since       time.Time `json:"since,omitzero"`
-		LeaseEnds   time.Time `json:"lease_ends,omitzero"`
-		NextTry     time.Time `json:"next_try,omitzero"`
-		Expires     time.Time `json:"expires,omitzero"`
-		OperatorAt  time.Time `json:"operator_at,omitzero"`
-		ReplaySent  time.Time `json:"replay_sent,omitzero"`
-		ReplayState string    `json:"replay_state,omitempty"`
+		Since       time.Time     `json:"since,omitzero"`
+		LeaseEnds   time.Time     `json:"lease_ends,omitzero"`
+		NextTry     time.Time     `json:"next_try,omitzero"`
+		Expires     time.Time     `json:"expires,omitzero"`
+		OperatorAt  time.Time     `json:"operator_at,omitzero"`
+		ReplaySent  time.Time     `json:"replay_sent,omitzero"`
+		ReplayState *catalog.Code `json:"replay_state,omitempty"`
 
 		Message *MessageRef `json:"message,omitempty"`
 	}{

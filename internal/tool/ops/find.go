@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -18,14 +18,8 @@ const (
 	maxSampledPages = 100          // pages, which may be empty if they held only other applications' keys
 )
 
-// Find returns the entries with the given business key, sorted by key; topic may be "". It looks the key up with
-// each topic and tag that consumers have reported, so its cost does not grow with the store. The result also includes
-// keys without a record that are retrying or may still be cached as done. If any key is found, keys that have only an
-// open dead letter are included too. Use [Admin.Coverage] to check whether an empty result is conclusive.
-//
-// If the consumers do not report their tags, Find collects tags from the first 2,000 records, so the result may be
-// incomplete. Find then returns the entries it found with an error that wraps [inspect.ErrIncomplete]. If it found
-// none, the error wraps [errors.ErrUnsupported] instead; try [Admin.FindByMessages].
+// Find returns the entries with the given business key; see admin.Admin.Find. Use [Admin.Coverage] to check whether an
+// empty result is conclusive. If the error wraps [errors.ErrUnsupported], try [Admin.FindByMessages].
 func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	scopes, err := a.scopes(ctx, a.Application(), topic)
 	if err != nil {
@@ -58,21 +52,21 @@ func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	unlistable := errors.Is(err, errors.ErrUnsupported)
 	switch {
 	case unlistable && slices.ContainsFunc(found, func(e Entry) bool { return e.Key.Tag != "" }):
-		return found, fmt.Errorf("%w: the ID may have more records, so specify the full key: %w", inspect.ErrIncomplete, err)
+		return found, catalog.Detail.Join(inspect.ErrIncomplete, catalog.MoreRecordsUnlisted, err)
 	case unlistable && (reported || len(found) > 0):
 		return found, nil
 	case err != nil:
 		return nil, err
 	}
 	found, err = a.getKnown(ctx, append(keys, sampled...), open)
-	const why = "the consumers have not reported all their tags, so specify the full key"
 	switch {
 	case err != nil || reported:
 		return found, err
 	case !slices.ContainsFunc(found, hasRecord) && (!whole || a.OmitsDone(ctx, Selection{})):
-		return nil, fmt.Errorf("%s: %w", why, errors.ErrUnsupported)
+		return nil, catalog.Detail.With(catalog.TagsUnreported, errors.ErrUnsupported)
 	case !whole:
-		return found, fmt.Errorf("the ID may have more records; %s: %w", why, inspect.ErrIncomplete)
+		more := catalog.And.With(catalog.MoreRecords, catalog.TagsUnreported)
+		return found, catalog.Detail.With(more, inspect.ErrIncomplete)
 	}
 	return found, nil
 }

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
@@ -24,9 +24,9 @@ type Lag struct {
 	// OnlyNew means that Messages excludes messages that are running or waiting for a retry, as is the case over gRPC.
 	OnlyNew bool `json:"only_new,omitempty"`
 
-	// Stalled is the reason why the topic is stalled, such as [StalledHandlers], or "" if it is not stalled.
-	Stalled       string   `json:"stalled,omitempty"`
-	StalledQueues []string `json:"stalled_queues,omitempty"` // empty if the queues are not known
+	// Stalled is the reason why the topic is stalled, such as [catalog.StalledHandlers], or nil if it is not stalled.
+	Stalled       *catalog.Code `json:"stalled,omitempty"`
+	StalledQueues []string      `json:"stalled_queues,omitempty"` // empty if the queues are not known
 
 	Slow bool `json:"slow,omitempty"` // old messages have not started yet, but the consumers are finishing others
 
@@ -45,7 +45,7 @@ func (a *Admin) Lag(ctx context.Context, stalledAfter time.Duration) ([]Lag, err
 	}
 	all, unseen := a.measureLag(ctx)
 	if err := finder.find(ctx, all); err != nil {
-		unseen = errors.Join(unseen, fmt.Errorf("cannot determine whether the backlog is stalled: %w", err))
+		unseen = errors.Join(unseen, catalog.Detail.With(catalog.StallUnknown, err))
 	}
 	return all, unseen
 }
@@ -58,7 +58,7 @@ func (a *Admin) measureLag(ctx context.Context) (all []Lag, unseen error) {
 	defer cancel()
 	topics, err := a.finder.ownTopics(ctx, a.Application())
 	if err != nil || len(topics) == 0 {
-		return nil, cmp.Or(err, errNoTopics)
+		return nil, cmp.Or[error](err, catalog.NoTopics)
 	}
 	noConsumers := true
 	for _, topic := range append(slices.Clip(topics), inspect.RetryTopic) {
@@ -99,13 +99,12 @@ func (l *Lag) measure(ctx context.Context, b inspect.Broker) error {
 		from := max(q.Committed, q.Oldest)
 		switch {
 		case q.CommittedErr != nil:
-			return fmt.Errorf("cannot read the group's offsets: %w", q.CommittedErr)
+			return catalog.Detail.With(catalog.OffsetsUnread, q.CommittedErr)
 		case q.Committed > q.End:
-			err = cmp.Or(err, fmt.Errorf("%w: the group's offset is past the end of queue %s of %s",
-				inspect.ErrIncomplete, q.Name, l.Topic))
+			err = cmp.Or[error](err, catalog.Detail.With(inspect.ErrIncomplete, catalog.OffsetPastEnd.With(q.Name, l.Topic)))
 		case from < q.End && q.Closed:
 			l.Messages += q.End - from
-			l.Stalled = StalledClosed
+			l.Stalled = catalog.StalledClosed
 			l.StalledQueues = append(l.StalledQueues, q.Name)
 		case from < q.End:
 			l.NoOffset = l.NoOffset || q.Committed < 0

@@ -12,29 +12,27 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Selection specifies which keys to list. All fields that are set must match.
+// Selection specifies which keys to list; see admin.Selection.
 type Selection struct {
 	Status    Status
 	Topic     string
-	ID        string        // the business key, with any tag
-	OlderThan time.Duration // see Entry.Age
+	ID        string
+	OlderThan time.Duration
 	NewerThan time.Duration
-
-	// Error is the class of the last error, or its class and text as in [Group].Error. A * matches any text, and a
-	// # matches one value, such as an order number. Done keys never match.
-	Error string
+	Error     string
 }
 
 // Validate returns an error if a field is out of range. The error wraps [store.ErrInvalid].
 func (s Selection) Validate() error {
 	switch {
 	case s.Status != "" && slices.Index(statuses, s.Status) < 1:
-		return fmt.Errorf("%w: the status is %.20q, but must be one of %v", store.ErrInvalid, s.Status, statuses[1:])
+		return catalog.Invalid(catalog.UnknownStatus.With(fmt.Sprintf("%.20q", s.Status), statuses[1:]))
 	case s.OlderThan < 0 || s.NewerThan < 0:
-		return fmt.Errorf("%w: the age must not be negative", store.ErrInvalid)
+		return catalog.Invalid(catalog.NegativeAge)
 	}
 	return nil
 }
@@ -49,9 +47,7 @@ func (s Selection) matches(e *Entry) bool {
 
 const pageSize = 1000
 
-// List yields the selected entries in no particular order, stopping at the first error. It holds up to a thousand
-// entries in memory. With Redis, it may yield an entry twice, and scans all key names regardless of the selection.
-// Error and Operator are not set in done entries; see also [Admin.OmitsDone].
+// List yields the selected entries; see admin.Admin.List and [Admin.OmitsDone].
 func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if err := a.reader.walk(ctx, s, func(e Entry) bool { return yield(e, nil) }); err != nil {
@@ -138,9 +134,7 @@ func isInternal(k store.Key) bool {
 
 const maxSelected = 100_000
 
-// Select returns the selected entries, deduplicated and sorted by key. If there are more than 100,000, it returns the
-// first 100,000 it finds and sets more to true. Like [Admin.ListWith], it omits the keys of other groups' dead letters
-// and, when selecting by status, keys whose dead letters were dismissed.
+// Select returns the selected entries, deduplicated and sorted by key; see admin.Admin.Select.
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	byName := map[string]Entry{}
 	err := a.reader.walk(ctx, s, func(e Entry) bool {

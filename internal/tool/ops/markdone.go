@@ -6,11 +6,9 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-const noFingerprint = "A key was marked as done without a fingerprint, because its failed messages differ or cannot " +
-	"be read, or the fingerprint setting has changed. Any message with that key is skipped, and is not a conflict."
 
 // settingsLag is how much longer than it has reported a consumer may have used its settings.
 const settingsLag = time.Minute
@@ -35,20 +33,20 @@ func (rd reader) failedMessages(ctx context.Context) failedMessages {
 
 // doneFingerprint returns the fingerprint with which a key is marked as done. It returns 0 if a duplicate of a failed
 // message could conflict with it, and then a warning for the operator.
-func (c Change) doneFingerprint(e Entry) (_ store.Fingerprint, warning string) {
+func (c Change) doneFingerprint(e Entry) (_ store.Fingerprint, warning catalog.Text) {
 	if f := fingerprintOf(e.Record); f != 0 {
-		return f, ""
+		return f, nil
 	}
 	if c.failed.err != nil {
-		return 0, noFingerprint
+		return 0, catalog.NoFingerprint
 	}
 	messages := c.failed.byKey[e.Key.Bounded()]
 	if !slices.ContainsFunc(messages, func(m status.Failure) bool { return m.Fingerprint != 0 }) {
-		return 0, ""
+		return 0, nil
 	}
 	last := e.Record.Owner.Message()
 	if last != 0 && !slices.ContainsFunc(messages, func(m status.Failure) bool { return m.Number == last }) {
-		return 0, noFingerprint // The latest message is not listed, for example because it has crashed its consumer.
+		return 0, catalog.NoFingerprint // The latest message is not listed, for example because it has crashed its consumer.
 	}
 	dismissed := func(m status.Failure) bool { return m.State == status.Dismissed }
 	if open := slices.DeleteFunc(slices.Clone(messages), dismissed); len(open) > 0 {
@@ -57,7 +55,7 @@ func (c Change) doneFingerprint(e Entry) (_ store.Fingerprint, warning string) {
 	latest := slices.MaxFunc(messages, func(a, b status.Failure) int { return a.LastFailed.Compare(b.LastFailed) })
 	differ := slices.ContainsFunc(messages, func(m status.Failure) bool { return m.Fingerprint != latest.Fingerprint })
 	if differ || c.known.ChangedFingerprint(e.Key, latest.LastFailed.Add(-settingsLag)) {
-		return 0, noFingerprint
+		return 0, catalog.NoFingerprint
 	}
-	return latest.Fingerprint, ""
+	return latest.Fingerprint, nil
 }

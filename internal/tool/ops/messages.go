@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -13,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -24,14 +24,7 @@ const (
 	maxBody     = 64 << 10
 )
 
-var errNoBroker = fmt.Errorf("admin: Options.Broker is required: %w", errors.ErrUnsupported)
-
-var errNoTopics = errors.New("no consumer of this application reports a topic: set admin.Options.Topics")
-
-// ErrOtherConsumer means that the broker was not searched, because the key's application or topic does not belong to
-// the consumer that Options.Broker is configured for.
-var ErrOtherConsumer = errors.New("the key's application or topic belongs to a different consumer: use that " +
-	"consumer's configuration")
+var errNoBroker = catalog.Detail.With(catalog.NoBroker, errors.ErrUnsupported)
 
 // HasBroker reports whether Options.Broker is set, which is required for Messages and Replay.
 func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
@@ -40,7 +33,7 @@ func (a *Admin) HasBroker() bool { return a.options.Broker != nil }
 // returns messages whose message ID is k.ID, even if they have no key. The other fields of k, if set, narrow the
 // search. It reads the latest depth messages in each queue (100,000 if depth is 0). This can take minutes, so set a
 // deadline on ctx. It searches only Options.Topics or, if that is empty, the topics that the consumers report. For any
-// other topic or application, it returns [ErrOtherConsumer].
+// other topic or application, it returns [catalog.OtherConsumer].
 //
 // A message and its retries, replays and dead letters are returned as one Message, without Send and with the first
 // 64 KiB of the body. On error, Messages returns what it found so far, and there may be more.
@@ -50,8 +43,7 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]inspect
 		err = errors.Join(err, errRecord)
 	}
 	if keyless > 0 {
-		err = errors.Join(err, fmt.Errorf("dead letters and retries with no readable key that may belong to this "+
-			"order: %d; for the open dead letters among them, see dedupctl stuck", keyless))
+		err = errors.Join(err, catalog.KeylessMessages.With(keyless))
 	}
 	return found, err
 }
@@ -62,9 +54,9 @@ func (a *Admin) Messages(ctx context.Context, k store.Key, depth int) ([]inspect
 func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (found []Entry, _ error) {
 	messages, _, incomplete := a.finder.search(ctx, k, depth) // a message without a key has no record
 	messages = slices.DeleteFunc(messages, func(m inspect.Message) bool { return !hasKey(m, k) })
-	const remedy = "the tags in this store cannot be listed, so specify the full key"
 	if len(messages) == 0 { // the broker may have deleted the message of a key that still has its record
-		return nil, errors.Join(fmt.Errorf("the tag is unknown; %s: %w", remedy, errors.ErrUnsupported), incomplete)
+		unknown := catalog.And.With(catalog.UnknownTag, catalog.TagsUnlisted)
+		return nil, errors.Join(catalog.Detail.With(unknown, errors.ErrUnsupported), incomplete)
 	}
 	reading, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // the search may have used up ctx
 	defer cancel()
@@ -78,10 +70,10 @@ func (a *Admin) FindByMessages(ctx context.Context, k store.Key, depth int) (fou
 		}
 	}
 	if incomplete != nil && !errors.Is(incomplete, inspect.ErrIncomplete) {
-		incomplete = fmt.Errorf("%w: %w", inspect.ErrIncomplete, incomplete)
+		incomplete = catalog.Detail.With(inspect.ErrIncomplete, incomplete)
 	}
 	if incomplete != nil {
-		return found, fmt.Errorf("the ID may have more records; %s: %w", remedy, incomplete)
+		return found, catalog.Detail.With(catalog.And.With(catalog.MoreRecords, catalog.TagsUnlisted), incomplete)
 	}
 	return found, nil
 }
@@ -141,16 +133,16 @@ func (mf messageFinder) search(
 		return true
 	})
 	if foreign {
-		return nil, 0, ErrOtherConsumer
+		return nil, 0, catalog.OtherConsumer
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("the search timed out (the broker may be down, slow or holding too many messages): %w", err)
+		err = catalog.Detail.With(catalog.SearchTimedOut, err)
 	}
 	if byMessageID {
 		clear(withoutKey) // They have other message IDs.
 	}
 	if full {
-		err = errors.Join(err, fmt.Errorf("more than %d messages have this key", maxMessages))
+		err = errors.Join(err, catalog.TooManyMessages.With(maxMessages))
 	}
 	slices.SortFunc(found, func(a, b inspect.Message) int {
 		return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.ID, b.ID))
@@ -180,9 +172,9 @@ func (mf messageFinder) keysInTopics(ctx context.Context, k store.Key) (keys []s
 	}
 	switch {
 	case len(topics) == 0:
-		return nil, errNoTopics
+		return nil, catalog.NoTopics
 	case len(keys) == 0 || !mf.reader.covers(k.Application):
-		return nil, ErrOtherConsumer
+		return nil, catalog.OtherConsumer
 	}
 	return keys, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -83,7 +84,7 @@ func TestTheBrokerIsToldWhatToSearch(t *testing.T) {
 			s.wantChange(ops.Change{Action: ops.Replay, Force: true, Depth: depth, MessageID: "m"}, ops.Done,
 				fmt.Sprintf("among the latest %d messages", wantDepth))
 			s.useBroker(b, "refunds")
-			s.wantChange(replay, ops.Done, ops.ErrOtherConsumer.Error())
+			s.wantChange(replay, ops.Done, catalog.OtherConsumer.Error())
 			want := []string{"refunds[1]", "%DLQ%", "refunds", "%RETRY%", "orders[m]", "%DLQ%", "orders"}
 			if !reflect.DeepEqual(b.searches, want) || len(b.checks) > 0 {
 				s.Errorf("got %+v and the checks %q, want only %+v", b.searches, b.checks, want)
@@ -154,7 +155,7 @@ func TestAReplayChoosesItsMessage(t *testing.T) {
 		"the record names one":           {recorded: 1, want: "m1", read: 3},
 		"the operator names another":     {recorded: 1, id: "m2", want: "m2", read: 1},
 		"nobody names one":               {want: "m4", read: 4},
-		"the named one is gone":          {id: "m9", want: "m4", wantErr: ops.ErrNoMessage, read: 4},
+		"the named one is gone":          {id: "m9", want: "m4", wantErr: catalog.NoMessage, read: 4},
 		"a partial search finds it":      {recorded: 1, errSearch: inspect.ErrIncomplete, want: "m1", read: 3},
 		"a partial search may miss some": {errSearch: inspect.ErrIncomplete, want: "m4", wantErr: inspect.ErrIncomplete, read: 4},
 	} {
@@ -186,7 +187,7 @@ func TestAReplayNeedsAWorkingSearchAndAConsumer(t *testing.T) {
 		b := &recordingBroker{messages: s.messages, errGroup: map[string]error{"orders": errDown}}
 		s.useBroker(b)
 		for _, r := range slices.Concat(s.results(s.Context(), dryReplay), s.results(s.Context(), replay)) {
-			if !errors.Is(r.Err, ops.ErrNoConsumer) || !errors.Is(r.Err, errDown) {
+			if !errors.Is(r.Err, catalog.NoConsumer) || !errors.Is(r.Err, errDown) {
 				s.Errorf("%v: got %v, want ErrNoConsumer with its cause", r.Entry.Key, r.Err)
 			}
 		}

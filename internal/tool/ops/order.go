@@ -3,13 +3,13 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -237,10 +237,9 @@ func (o orderKeeper) rejection(s *keyChange) error {
 }
 
 func errEarlier(name string, k store.Key) error {
-	err := fmt.Errorf("not sent, because the consumer preserves order and the earlier message %s is not done: "+
-		"replay, mark-done or dismiss that one first", name)
+	err := catalog.Overtakes.With(name)
 	if k.ID == "" {
 		return err
 	}
-	return fmt.Errorf("%w; for mark-done, use its key %v", err, k)
+	return catalog.And.With(err, catalog.EarlierKey.With(k))
 }

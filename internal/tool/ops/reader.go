@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -27,11 +27,10 @@ type reader struct {
 // record reads the record of a key. It returns the zero Record if there is none.
 func (rd reader) record(ctx context.Context, k store.Key) (store.Record, error) {
 	if !rd.covers(k.Application) {
-		return store.Record{}, fmt.Errorf("%w: key %v does not belong to application %s", store.ErrInvalid, k, rd.application)
+		return store.Record{}, catalog.Invalid(catalog.OtherApplication.With(k, rd.application))
 	}
 	if rd.cannotLocate(k) {
-		return store.Record{}, errors.New("this key was shortened to a digest, but Java-compatible records need the " +
-			"original: pass the topic and the full ID")
+		return store.Record{}, catalog.Digest
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

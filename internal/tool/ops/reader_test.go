@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -178,7 +179,7 @@ func TestAnAdminSeesOnlyItsApplication(t *testing.T) {
 		if _, err := s.Get(s.Context(), other); !errors.Is(err, store.ErrInvalid) {
 			s.Errorf("get: got %v, want an error", err)
 		}
-		if _, err := s.Messages(s.Context(), other, 0); !errors.Is(err, ops.ErrOtherConsumer) {
+		if _, err := s.Messages(s.Context(), other, 0); !errors.Is(err, catalog.OtherConsumer) {
 			s.Errorf("messages: got %v, want an error", err)
 		}
 		s.reach(ops.Done)

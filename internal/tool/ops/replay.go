@@ -4,23 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
-)
-
-var (
-	errNoKey = errors.New("its key or fingerprint cannot be computed, so it would not run: fix that setting in the " +
-		"consumers, or dismiss the message")
-	errNoOriginal = errors.New("a replay to this group needs the original message, which was not found in its topic: " +
-		"increase --depth or, if the broker has deleted it, have the producer send it again")
-	errNotOpen  = errors.New("it is not an open dead letter")
-	errOtherKey = errors.New("the message's key differs from the listed key: check the key setting and rerun the audit")
 )
 
 // replayAll sends the messages of the entries in rounds, and waits for the runs after each round. It sends until ctx is
@@ -54,7 +45,7 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 			checker.order.addFailed(round)
 			left -= len(round)
 			if noneRan && left > 0 && c.Wait >= 0 {
-				return errNoneRan
+				return catalog.NoneRan
 			}
 		}
 	}
@@ -71,7 +62,7 @@ func (mf messageFinder) findMessages(ctx context.Context, c Change, changes []ke
 		switch s := &changes[i]; {
 		case s.Err != nil, s.Skipped:
 		case len(mf.topics) > 0 && !slices.Contains(mf.topics, s.Entry.Key.Topic):
-			s.Err = fmt.Errorf("%w: %w", errNoConsumer, ErrOtherConsumer)
+			s.Err = catalog.Detail.With(catalog.NoConsumer, catalog.OtherConsumer)
 		case s.Entry.Message == nil:
 			byKey = append(byKey, s)
 		case s.Entry.Message.Queue != "":
@@ -104,7 +95,7 @@ func (mf messageFinder) findByPosition(ctx context.Context, changes []*keyChange
 		}
 		return true
 	})
-	return checkFound(changes, err, "at its offset")
+	return checkFound(changes, err, catalog.NotAtOffset)
 }
 
 // findByNumber searches the topics for the originals of dead letters that were not seen in the dead-letter queue.
@@ -131,7 +122,7 @@ func (mf messageFinder) findByNumber(ctx context.Context, c Change, changes []*k
 		}
 		return len(wanted) > 0
 	})
-	return checkFound(changes, err, "in the dead-letter queue or the topic")
+	return checkFound(changes, err, catalog.NotInQueues)
 }
 
 // findOriginals searches the topics for the originals of messages that the broker cannot send itself, and sets an error
@@ -164,7 +155,7 @@ func (mf messageFinder) findOriginals(ctx context.Context, c Change, changes []k
 	}
 	for _, missing := range wanted {
 		for _, s := range missing {
-			s.Err = errors.Join(errNoOriginal, err)
+			s.Err = errors.Join(catalog.NoOriginal, err)
 		}
 	}
 	return nil
@@ -172,22 +163,22 @@ func (mf messageFinder) findOriginals(ctx context.Context, c Change, changes []k
 
 // checkFound sets each change's key from its message, or an error if the message was not found or cannot run. It
 // returns errSearch if the whole search failed.
-func checkFound(changes []*keyChange, errSearch error, where string) error {
+func checkFound(changes []*keyChange, errSearch, notFound error) error {
 	if isFatal(errSearch) {
 		return errSearch
 	}
 	for _, s := range changes {
 		switch {
 		case s.message == nil && errSearch != nil:
-			s.Err = fmt.Errorf("%w: %w", errNoMessage, errSearch)
+			s.Err = catalog.Detail.With(catalog.NoMessage, errSearch)
 		case s.message == nil:
-			s.Err = fmt.Errorf("%w %s: have the producer send it again", errNoMessage, where)
+			s.Err = notFound
 		case errors.Is(s.message.Err, status.ErrNotListed):
 			s.Err = status.ErrNotListed
 		case s.message.Err != nil: // Its text is left out, because a key function may quote the body.
-			s.Err = errNoKey
+			s.Err = catalog.NoKey
 		case s.Entry.Message.deadLetter == "" && s.Entry.Key.String() != s.message.Key.String():
-			s.Err = errOtherKey
+			s.Err = catalog.OtherKey
 		default:
 			s.Entry.Key = s.message.Key
 		}

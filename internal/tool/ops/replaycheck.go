@@ -4,46 +4,32 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// errNeedsForce indicates that a Replay or a Forget could repeat work. See Change.Force.
-var errNeedsForce = errors.New("this requires --force")
+var errUnconfirmed = catalog.And.With(catalog.MayHaveRun, catalog.NeedsNeverRan)
 
-const mayHaveRun = "it may have run without leaving a record"
+// NeverRanWarning explains what to check before setting Change.NeverRan, and the risk of not checking.
+var NeverRanWarning = catalog.Sentences.With(catalog.NeverRanWarning, catalog.AddNeverRan)
 
-var errUnconfirmed = errors.New(mayHaveRun + "; this requires --never-ran")
-
-// These texts explain a rejection. They go in Result.Warning, so that an operator sees them once, not per key.
-const (
-	forceWarning = "Force reruns the whole handler with every step, including a StepOnce such as a payment. " +
-		"First check in your own database that none of the order's work was done; otherwise it will be done twice. " +
-		"If you are sure, add --force."
-
-	// NeverRanWarning explains what to check before setting Change.NeverRan, and the risk of not checking.
-	NeverRanWarning = "A consumer without this library, such as an older release of your service, leaves no record. " +
-		"First check each order in your own database; an order that already ran would run twice, so mark it as done " +
-		"instead. If the others never ran, add --never-ran."
-)
-
-// warningFor returns the explanation of a rejection that an operator can override, or "".
-func warningFor(err error) string {
+// warningFor returns the explanation of a rejection that an operator can override, or nil. It goes in Result.Warning,
+// so that an operator sees it once, not per key.
+func warningFor(err error) catalog.Text {
 	switch {
-	case errors.Is(err, errNeedsForce):
-		return forceWarning
+	case errors.Is(err, catalog.NeedsForce):
+		return catalog.Sentences.With(catalog.ForceWarning, catalog.AddForce)
 	case errors.Is(err, errUnconfirmed):
 		return NeverRanWarning
 	}
-	return ""
+	return nil
 }
 
 // replayChecker decides, just before they are sent, whether the messages of one Replay may run.
@@ -79,7 +65,7 @@ func (rc *replayChecker) checkAll(ctx context.Context, changes []keyChange) erro
 	var corrected []status.Failure
 	for i := range changes {
 		s := &changes[i]
-		mayBeWaiting := errors.Is(s.Err, errNoConsumer) && s.message != nil // An earlier replay may have sent it.
+		mayBeWaiting := errors.Is(s.Err, catalog.NoConsumer) && s.message != nil // An earlier replay may have sent it.
 		if mayBeWaiting && rc.admin.reader.canRead(s.Entry.Key) {
 			if _, err := rc.readPresent(ctx, s); err != nil {
 				return err
@@ -141,9 +127,9 @@ func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
 	now, err := rc.admin.reader.record(ctx, s.Entry.Key)
 	switch l := rc.deadLetters.byKey[s.Entry.Key.Bounded()].open; {
 	case now.Status != store.StatusDone:
-		s.Err = ErrChanged
+		s.Err = catalog.Changed
 	case l != nil:
-		s.Err = fmt.Errorf("%w; %w", errAlreadyDone, conflictError(l.messageID()))
+		s.Err = catalog.And.With(catalog.AlreadyDone, conflictError(l.messageID()))
 	}
 	s.Skipped = s.Err == nil
 	return err
@@ -173,7 +159,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) erro
 		s.Entry = now
 	}
 	switch {
-	case errors.Is(s.Err, ErrNotRun) && !rc.change.DryRun:
+	case errors.Is(s.Err, catalog.NotRun) && !rc.change.DryRun:
 		s.sent = s.SentBefore // This replay waits for the run.
 	case s.Err != nil:
 	case s.Entry.Message != nil:
@@ -187,7 +173,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) erro
 	unconfirmed := !rc.change.NeverRan && !s.untraced && rc.mayHaveRunElsewhere(s, now)
 	switch risks := rc.risks(s, now); {
 	case len(risks) > 0 && unconfirmed:
-		s.Err = needsForce(append(risks, mayHaveRun)...)
+		s.Err = needsForce(append(risks, catalog.MayHaveRun)...)
 	case len(risks) > 0:
 		s.Err = needsForce(risks...)
 	case unconfirmed:
@@ -226,35 +212,34 @@ func (rc *replayChecker) mayHaveRunElsewhere(s *keyChange, now Entry) bool {
 }
 
 // risks returns the reasons for which the replay of an unfinished key needs Change.Force.
-func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []string) {
-	if why := rc.whyMayRepeat(s, now); why != "" {
+func (rc *replayChecker) risks(s *keyChange, now Entry) (risks []catalog.Text) {
+	if why := rc.whyMayRepeat(s, now); why != nil {
 		risks = append(risks, why)
 	}
 	if s.untraced {
-		risks = append(risks, "an earlier replay already sent it, and a consumer without this library may have run it")
+		risks = append(risks, catalog.ReplayedBefore)
 	}
 	if s.deadLetter != nil && s.deadLetter.State == status.Dismissed {
-		risks = append(risks, "it was dismissed")
+		risks = append(risks, catalog.WasDismissed)
 	}
 	if s.deadLetter != nil && s.deadLetter.Superseded && !s.deadLetter.recorded {
-		risks = append(risks, "it may have been closed before a later record took its position")
+		risks = append(risks, catalog.Superseded)
 	}
 	if s.deadLetter != nil && s.deadLetter.otherGroup != "" {
-		risks = append(risks, "it is a dead letter from group "+s.deadLetter.otherGroup+", but would run in this group")
+		risks = append(risks, catalog.OtherGroup.With(s.deadLetter.otherGroup))
 	}
 	if topic := rc.deadLetters.realTopicOf(s.deadLetter); topic != "" {
-		risks = append(risks, "it may be the missing dead letter of topic "+printable.Line(topic)+
-			", with a forged RETRY_TOPIC")
+		risks = append(risks, catalog.ForgedTopic.With(printable.Line(topic)))
 	}
 	if now.Shadow && now.Status == Retrying {
-		risks = append(risks, "consumers are in shadow mode, so both the replay and a pending retry would run")
+		risks = append(risks, catalog.ShadowRunsTwice)
 	}
 	return risks
 }
 
 // needsForce returns an error that lists all risks, because Change.Force accepts them all.
-func needsForce(risks ...string) error {
-	return fmt.Errorf("%s; %w", strings.Join(risks, "; "), errNeedsForce)
+func needsForce(risks ...catalog.Text) error {
+	return catalog.And.With(catalog.And.Join(risks...), catalog.NeedsForce)
 }
 
 // checkNamed checks the replay of an entry with a Message against the current record of its key. It skips the message
@@ -267,22 +252,22 @@ func (s *keyChange) checkNamed(c Change) {
 	case s.Entry.Message.deadLetter == "" && !c.NeverRan && !c.DryRun:
 		s.Err = errUnconfirmed
 	case otherKey && !c.Force:
-		s.Err = needsForce("check the key setting, because it ran under a different key, " + s.deadLetter.Key.String())
+		s.Err = needsForce(catalog.RanUnderOtherKey.With(s.deadLetter.Key.String()))
 	case s.Entry.Status == Done && (differs || conflicts(s.message, r)):
 		s.Err = conflictError(s.message.ID)
 	case s.Entry.Status == Done:
 		s.Skipped = true
 	case s.deadLetter != nil && s.deadLetter.State != status.Open:
-		s.Err = errNotOpen
+		s.Err = catalog.NotOpen
 	case s.Entry.InTransaction():
-		s.Err = errInTransaction
+		s.Err = catalog.InTransaction
 	default:
 		s.Err = cmp.Or(rejection(Replay, s.Entry.Status), s.caches.rejection(Replay, s.Entry))
 	}
 }
 
-// whyMayRepeat explains why the record or the steps of an earlier run of a message may be gone, or returns "".
-func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
+// whyMayRepeat explains why the record or the steps of an earlier run of a message may be gone, or returns nil.
+func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) catalog.Text {
 	r := now.Record
 	l := s.deadLetter
 	ofKey := rc.deadLetters.byKey[now.Key.Bounded()]
@@ -298,23 +283,23 @@ func (rc *replayChecker) whyMayRepeat(s *keyChange, now Entry) string {
 	neverDone := l.tracks(s.message) && !coverage.Since.IsZero() && l.Fingerprint == 0
 	switch {
 	case now.Cached == CachedDone && !rc.change.EffectsLost: // The cache has outlived the lost record.
-		return "it is cached as done"
+		return catalog.CachedAsDone
 	case r.Steps != "":
 	case ofKey.hadSteps:
-		return "its saved steps are gone"
+		return catalog.StepsGone
 	case r.Status == store.StatusCorrupt:
-		return "its record is corrupt"
+		return catalog.RecordCorrupt
 	case r.Status != 0:
 	case s.message.Sent.Before(lost) && !rc.change.EffectsLost:
-		return "its record may have been lost, like all records from before " + localtime.Format(lost)
+		return catalog.RecordLost.With(localtime.Format(lost))
 	case ofKey.stepsUnknown:
-		return "its key has no record, and the store cannot tell whether it had steps"
+		return catalog.StepsUnknown
 	case l != nil && l.Conflict && l.Fingerprint != 0 && !now.forgotten():
-		return "it conflicts with a message that already ran and whose record is gone"
+		return catalog.ConflictRecordGone
 	case !neverDone && rc.mayHaveExpired(s.message):
-		return "it is older than the retention, so its key may have had a done record that expired"
+		return catalog.MayHaveExpired
 	}
-	return ""
+	return nil
 }
 
 // mayHaveExpired reports whether a message is older than the retention of a consumer that may have handled it.

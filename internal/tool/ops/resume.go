@@ -3,12 +3,12 @@ package ops
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -61,18 +61,18 @@ func (e Entry) ReplaySent() time.Time {
 	return localtime.Of(e.replay.at)
 }
 
-// ReplayState describes the progress of the replay reported by [Entry.ReplaySent], or returns "" if there is none. Call
-// [Admin.FollowReplays] first.
-func (e Entry) ReplayState() string {
+// ReplayState describes the progress of the replay reported by [Entry.ReplaySent], or returns nil if there is none.
+// Call [Admin.FollowReplays] first.
+func (e Entry) ReplayState() *catalog.Code {
 	switch {
 	case e.ReplaySent().IsZero():
-		return ""
+		return nil
 	case e.replay.copy.waits:
-		return "not yet run"
+		return catalog.RunPending
 	case e.replay.copy.stored.IsZero():
-		return "not yet run as far as the store knows"
+		return catalog.ReplayUnrecorded
 	}
-	return "consumed from the broker without leaving a record, so it may have run"
+	return catalog.ReplayConsumed
 }
 
 // FollowReplays checks whether the entries' replays are still waiting on the broker; see [Entry.ReplayState]. It does
@@ -153,32 +153,32 @@ func (s *keyChange) follow(c Change, now Entry, retry retryCopy) {
 	mayShowLater := now.Status != Absent || time.Since(now.replay.at) < callTimeout
 	switch {
 	case now.Status == Running, !received && retry.waits:
-		s.Err = ErrNotRun
+		s.Err = catalog.RunPending
 	case c.Force:
 		return
 	case !received && retry.stored.IsZero() && mayShowLater: // The broker may not show the message yet.
-		s.Err = ErrNotRun
+		s.Err = catalog.RunPending
 	case !received, retryOverdue:
 		s.untraced = true
 		return
 	default:
-		s.Err = errRetried
+		s.Err = catalog.RunRetried
 	}
 	s.SentBefore = now.replay.at
 	s.runs = now.Record.Runs
 }
 
-// sentBeforeError is a replay error that also says when an earlier replay sent the message.
-type sentBeforeError struct {
-	error
-	at time.Time
+// withSendTime turns the outcome of a run into the error of a Result, which says that the message was sent. before is
+// when an earlier replay sent it, or zero. Other errors are returned unchanged.
+func withSendTime(err error, before time.Time) error {
+	switch {
+	case !errors.Is(err, catalog.NotRun) && !errors.Is(err, catalog.RunFailed):
+		return err
+	case before.IsZero():
+		return catalog.Sent.With(err)
+	}
+	return catalog.SentAt.With(localtime.Format(before), err)
 }
-
-func (e sentBeforeError) Error() string {
-	return strings.Replace(e.error.Error(), "sent", "sent at "+localtime.Format(e.at), 1)
-}
-
-func (e sentBeforeError) Unwrap() error { return e.error }
 
 // retryCopy describes the latest copy of a message in the retry topic. It is zero if there is none.
 type retryCopy struct {
@@ -237,7 +237,7 @@ func (w writer) awaitUnlock(ctx context.Context, k store.Key) {
 		if err == nil {
 			unlock()
 		}
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, catalog.Locked) {
 			break
 		}
 	}

@@ -211,11 +211,11 @@ func TestNeverRanDoesNotRepeatReplayConsumedWithoutRecord(t *testing.T) {
 func (f *deadLetterFixture) wantReplayState(m inspect.Message, want, note string) {
 	entries := []ops.Entry{f.get(m)}
 	f.admin.FollowReplays(f.Context(), entries)
-	if got := entries[0].ReplayState(); !strings.HasSuffix(got, want) {
+	if got := fmt.Sprint(entries[0].ReplayState()); !strings.HasSuffix(got, want) {
 		f.Errorf("got the state %q, want %q", got, want)
 	}
 	for _, e := range f.list().Retrying {
-		if !strings.HasSuffix(e.Message.Note, note) {
+		if !strings.HasSuffix(fmt.Sprint(e.Message.Note), note) {
 			f.Errorf("got the note %q, want %q", e.Message.Note, note)
 		}
 	}
@@ -294,7 +294,7 @@ func TestReplayedDeadLetterIsRetryingUntilItFailsAgain(t *testing.T) {
 		"its transaction has failed": {fail, true, "UTC, but its run failed and will be retried", 1},
 		"a consumer without the library has received it": {func(f *deadLetterFixture, _ inspect.Message) {
 			f.broker.Committed[inspect.RetryTopic] = 1
-		}, true, "requires --force", 1},
+		}, true, "requires Change.Force", 1},
 		"it has died again": {func(f *deadLetterFixture, m inspect.Message) {
 			f.settle(m, true)
 			fail(f, m)

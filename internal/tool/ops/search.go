@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -109,8 +109,8 @@ func (mf messageFinder) latest(ctx context.Context, q query) (ranges []inspect.R
 			ranges = append(ranges, inspect.Range{Queue: queue, From: from, To: queue.End})
 		}
 		if older && q.all {
-			leftOut = errors.Join(leftOut,
-				fmt.Errorf("%w: only the latest %d messages per queue of %s were read", inspect.ErrIncomplete, q.depth, topic))
+			read := catalog.OnlyLatestOfTopic.With(q.depth, topic)
+			leftOut = errors.Join(leftOut, catalog.Detail.With(inspect.ErrIncomplete, read))
 		}
 	}
 	return ranges, leftOut

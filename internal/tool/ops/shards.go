@@ -6,24 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // This file has the rules for a store that must search its shards for a key; see [contract.ShardSearcher].
 
-const insideService = "use the web UI or package admin inside your service, where the key's shard is known; see " +
-	"docs/dedupctl.md#inside-your-service"
-
-var errUnknownShard = errors.New("it has no record, so its shard is unknown: to mark it as done, " + insideService)
-
 // withShardAdvice completes the warning for a rejection that suggests MarkDone, if this writer would reject that too.
 func (w writer) withShardAdvice(r Result) Result {
-	advisesMarkDone := errors.Is(r.Err, errMayStillRun) || errors.Is(r.Err, errUnconfirmed)
+	advisesMarkDone := errors.Is(r.Err, catalog.MayStillRun) || errors.Is(r.Err, errUnconfirmed)
 	if advisesMarkDone && r.Entry.Record.Status == 0 && w.lacksShard() {
-		r.Warning = strings.TrimSpace(r.Warning + " " + contract.MarkDoneOnShards)
+		r.Warning = catalog.Sentences.Join(r.Warning, catalog.MarkDoneOnShards)
 	}
 	return r
 }
@@ -48,16 +43,16 @@ func (rd reader) searchShards(ctx context.Context, k store.Key) ([]contract.Shar
 	return found, err
 }
 
-// describeShards lists the shards and the statuses of several records of one key. It returns "" for a single record.
-func describeShards(found []contract.ShardRecord) string {
+// describeShards lists the shards and the statuses of several records of one key, or returns nil for a single one.
+func describeShards(found []contract.ShardRecord) catalog.Text {
 	if len(found) < 2 {
-		return ""
+		return nil
 	}
-	var parts []string
+	var parts []catalog.Text
 	for _, r := range found {
-		parts = append(parts, fmt.Sprintf("%s on %s", entryOf(r.Key, r.Record, nil).Status, r.Name))
+		parts = append(parts, catalog.OnShard.With(catalog.Word(entryOf(r.Key, r.Record, nil).Status), r.Name))
 	}
-	return strings.Join(parts, ", and ")
+	return catalog.AndOnShard.Join(parts...)
 }
 
 // onShardOf returns a writer that changes only the shard which has the record of k now, even if that record is then
@@ -65,14 +60,13 @@ func describeShards(found []contract.ShardRecord) string {
 func (w writer) onShardOf(ctx context.Context, action Action, k store.Key) (writer, error) {
 	switch found, err := w.reader.searchShards(ctx, k); {
 	case err != nil:
-		return w, fmt.Errorf("the key is unchanged, because %w", err)
+		return w, catalog.UnchangedBecause.With(err)
 	case len(found) > 1:
-		return w, fmt.Errorf("it has records on several shards: it is %s. Check whether the sharding function has "+
-			"changed, then %s", describeShards(found), insideService)
+		return w, catalog.SeveralShards.With(describeShards(found), catalog.InsideService)
 	case len(found) == 1:
 		w.shard = found[0].Shard
 	case action == MarkDone && w.lacksShard():
-		return w, errUnknownShard
+		return w, catalog.UnknownShard.With(catalog.InsideService)
 	}
 	return w, nil
 }

@@ -3,25 +3,15 @@ package ops
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-)
-
-// The values of Lag.Stalled.
-const (
-	StalledSilent   = "the consumers have stopped reporting: they are frozen, down or unable to reach the store"
-	StalledStore    = "the consumers are waiting for the store"
-	StalledHandlers = "handlers are hanging, for example on a lock"
-	StalledBehind   = "the messages are waiting behind one that is running or retrying"
-	StalledClosed   = "the messages are in queues that consumers cannot read"
-	StalledUnknown  = "no consumer is picking up these messages"
 )
 
 const (
@@ -66,7 +56,7 @@ func (f *stallFinder) find(ctx context.Context, lags []Lag) (unknown error) {
 	var old []*backlog
 	for i := range lags {
 		l := &lags[i]
-		if l.Stalled != "" || l.NoConsumer {
+		if l.Stalled != nil || l.NoConsumer {
 			continue
 		}
 		judged = append(judged, l)
@@ -108,7 +98,7 @@ func (f *stallFinder) findWithoutBroker(ctx context.Context) (stalled []Lag, _ e
 	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		if f.allHang(topic, false) {
-			stalled = append(stalled, Lag{Topic: topic, Stalled: StalledHandlers})
+			stalled = append(stalled, Lag{Topic: topic, Stalled: catalog.StalledHandlers})
 		}
 	}
 	return stalled, nil
@@ -294,10 +284,9 @@ func (f *stallFinder) judge(l *Lag, busy bool) (unknown error) {
 		case !b.stalled():
 			l.Slow = l.Slow || (b.waits && b.err == nil)
 		case b.err != nil:
-			unknown = fmt.Errorf("an offset in %s is not advancing, and its message cannot be read: %w", l.Topic, b.err)
+			unknown = catalog.StalledUnread.With(l.Topic, b.err)
 		case busy && !b.started:
-			unknown = fmt.Errorf("no message in queue %s of %s has started; the consumers are busy with other queues",
-				b.queue.Name, l.Topic)
+			unknown = catalog.QueueNotStarted.With(b.queue.Name, l.Topic)
 		default:
 			l.StalledQueues = append(l.StalledQueues, b.queue.Name)
 			behindStarted = behindStarted || b.started
@@ -306,15 +295,15 @@ func (f *stallFinder) judge(l *Lag, busy bool) (unknown error) {
 	stalled := len(l.StalledQueues) > 0
 	switch {
 	case stalled && f.silent:
-		l.Stalled = StalledSilent
+		l.Stalled = catalog.StalledSilent
 	case stalled && f.waitForStore():
-		l.Stalled = StalledStore
+		l.Stalled = catalog.StalledStore
 	case stalled && f.hanging(l.Topic, true) > 0, f.allHang(l.Topic, waits):
-		l.Stalled = StalledHandlers
+		l.Stalled = catalog.StalledHandlers
 	case behindStarted:
-		l.Stalled = StalledBehind
+		l.Stalled = catalog.StalledBehind
 	case stalled:
-		l.Stalled = StalledUnknown
+		l.Stalled = catalog.StalledUnknown
 	}
 	return unknown
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -84,62 +85,62 @@ func (s *backlogShop) lagLater() ([]ops.Lag, error) {
 func TestABacklogThatDoesNotMoveIsStalled(t *testing.T) {
 	for name, c := range map[string]struct {
 		stage func(*backlogShop)
-		want  string
+		want  *catalog.Code
 	}{
-		"nothing starts": {func(s *backlogShop) { s.send("orders", 40) }, ops.StalledUnknown},
+		"nothing starts": {func(s *backlogShop) { s.send("orders", 40) }, catalog.StalledUnknown},
 		"a fresh backlog": {func(s *backlogShop) {
 			for i := range s.send("orders", 40) {
 				s.broker.Messages[i].Stored = time.Now().Add(2 * time.Minute)
 			}
-		}, ""},
+		}, nil},
 		"old messages, and the first has just started": {func(s *backlogShop) {
 			messages := s.send("orders", 40)
 			time.AfterFunc(170*time.Second, func() { s.run(messages, time.Minute, nil) })
-		}, ""},
-		"the only handler hangs": {func(s *backlogShop) { s.run(s.send("orders", 40), time.Hour, nil) }, ops.StalledHandlers},
-		"one long run":           {func(s *backlogShop) { s.run(s.send("orders", 1), time.Hour, nil) }, ""},
+		}, nil},
+		"the only handler hangs": {func(s *backlogShop) { s.run(s.send("orders", 40), time.Hour, nil) }, catalog.StalledHandlers},
+		"one long run":           {func(s *backlogShop) { s.run(s.send("orders", 1), time.Hour, nil) }, nil},
 		"all handlers hang, and the offset has passed their messages": {func(s *backlogShop) {
 			s.run(s.send("orders", 1), time.Hour, nil)
 			s.run(s.send("orders", 1), time.Hour, nil)
 			s.broker.Committed = map[string]int64{"orders": 2}
-		}, ops.StalledHandlers},
+		}, catalog.StalledHandlers},
 		"all handlers run into lock timeouts": {func(s *backlogShop) {
 			s.timeOut(s.send("orders", 40)[:2])
-		}, ops.StalledHandlers},
-		"two orders keep timing out, and nothing waits": {func(s *backlogShop) { s.timeOut(s.send("orders", 2)) }, ""},
+		}, catalog.StalledHandlers},
+		"two orders keep timing out, and nothing waits": {func(s *backlogShop) { s.timeOut(s.send("orders", 2)) }, nil},
 		"nothing starts in a queue with unreadable keys, while another one keeps up": {func(s *backlogShop) {
 			for i := range s.send("orders", 40) {
 				s.broker.Messages[i].Err = status.ErrNotListed
 			}
 			s.run(s.finishedElsewhere(), 10*time.Second, nil)
-		}, ops.StalledUnknown},
-		"slow handlers": {func(s *backlogShop) { s.run(s.send("orders", 40), 50*time.Second, nil) }, ""},
+		}, catalog.StalledUnknown},
+		"slow handlers": {func(s *backlogShop) { s.run(s.send("orders", 40), 50*time.Second, nil) }, nil},
 		"one message fails, and the later ones are done": {func(s *backlogShop) {
 			s.run(s.send("orders", 1), 0, errDown)
 			s.run(s.send("orders", 100), 0, nil)
-		}, ""},
+		}, nil},
 		"one message fails, and a long backlog behind it moves": {func(s *backlogShop) {
 			s.run(s.send("orders", 1), 0, errDown)
 			s.run(s.send("orders", 1000), time.Second, nil)
-		}, ""},
+		}, nil},
 		"one message fails, and the consumer stops far behind it": {func(s *backlogShop) {
 			s.run(s.send("orders", 1), 0, errDown)
 			s.run(s.send("orders", 100)[:50], 0, nil)
-		}, ops.StalledBehind},
-		"all messages wait for their retries": {func(s *backlogShop) { s.run(s.send("orders", 40), 0, errDown) }, ""},
+		}, catalog.StalledBehind},
+		"all messages wait for their retries": {func(s *backlogShop) { s.run(s.send("orders", 40), 0, errDown) }, nil},
 		"other tags": {func(s *backlogShop) {
 			s.send("orders", 40)
 			paid := status.AuditSettings{Selector: status.Selector{Tags: []string{"paid"}}}
 			s.check(status.SaveHistory(s.Context(), s.records, "billing", map[string]status.AuditSettings{"orders": paid}))
-		}, ""},
+		}, nil},
 		"a queue hangs while another one moves": {func(s *backlogShop) {
 			s.run(s.send("orders", 40), time.Hour, nil)
 			s.run(s.send("refunds", 40), 20*time.Second, nil)
-		}, ops.StalledHandlers},
+		}, catalog.StalledHandlers},
 	} {
 		inBacklogShop(t, name, func(s *backlogShop) {
 			c.stage(s)
-			if lags, err := s.lagLater(); err != nil || lags[0].Stalled != c.want || lags[1].Stalled != "" {
+			if lags, err := s.lagLater(); err != nil || lags[0].Stalled != c.want || lags[1].Stalled != nil {
 				s.Errorf("got %+v, %v; want the cause %q in the first topic only", lags, err, c.want)
 			}
 		})
@@ -151,7 +152,7 @@ func TestBacklogIsReportedAsMovingOnlyIfObserved(t *testing.T) {
 		s.send("orders", 40)
 		s.run(s.send("refunds", 40), 20*time.Second, nil)
 		lags, err := s.lagLater()
-		if lags[0].Stalled != "" || lags[0].Slow || !strings.Contains(fmt.Sprint(err), "queue 0 of orders") {
+		if lags[0].Stalled != nil || lags[0].Slow || !strings.Contains(fmt.Sprint(err), "queue 0 of orders") {
 			s.Errorf("got %+v, %v; want only an error that names the queue", lags, err)
 		}
 	})
@@ -164,7 +165,7 @@ func TestRetriesThatNoConsumerStartsAreStalled(t *testing.T) {
 		for i := range failed {
 			failed[i].Topic = inspect.RetryTopic
 		}
-		if lags, err := s.lagLater(); err != nil || lags[2].Stalled != ops.StalledUnknown {
+		if lags, err := s.lagLater(); err != nil || lags[2].Stalled != catalog.StalledUnknown {
 			s.Errorf("got %+v, %v; want that the retry topic is stalled", lags, err)
 		}
 	})
@@ -223,12 +224,12 @@ func TestConsumersThatHaveStoppedReportingAreFound(t *testing.T) {
 func TestSilentConsumersStallOnlyAnUnchangedBacklog(t *testing.T) {
 	for name, c := range map[string]struct {
 		broker laggingBroker
-		want   string
+		want   *catalog.Code
 	}{
-		"nothing waits":         {laggingBroker{}, ""},
-		"the offset moves":      {laggingBroker{queue: inspect.Queue{End: 50}, step: 1}, ""},
-		"the offset is stalled": {laggingBroker{queue: inspect.Queue{End: 50}}, ops.StalledSilent},
-		"over gRPC":             {laggingBroker{queue: inspect.Queue{CommitsOnReceipt: true}, errGroup: errDown}, ""},
+		"nothing waits":         {laggingBroker{}, nil},
+		"the offset moves":      {laggingBroker{queue: inspect.Queue{End: 50}, step: 1}, nil},
+		"the offset is stalled": {laggingBroker{queue: inspect.Queue{End: 50}}, catalog.StalledSilent},
+		"over gRPC":             {laggingBroker{queue: inspect.Queue{CommitsOnReceipt: true}, errGroup: errDown}, nil},
 	} {
 		inQuietShop(t, name, func(s *shop) {
 			s.useBroker(&c.broker, "orders")

@@ -61,7 +61,7 @@ func TestConflictIsShownAndSurvivesAllChangesExceptForget(t *testing.T) {
 	}{
 		"replay of the conflict":            {nil, ops.Change{Action: ops.Replay, Force: true, MessageID: "m2"}, "new business key"},
 		"its dry run":                       {nil, ops.Change{Action: ops.Replay, Force: true, MessageID: "m2", DryRun: true}, "new business key"},
-		"replay of a conflict with steps":   {dedup.Permanent(errBug), ops.Change{Action: ops.Replay, Force: true, MessageID: "m2"}, "--message-id"},
+		"replay of a conflict with steps":   {dedup.Permanent(errBug), ops.Change{Action: ops.Replay, Force: true, MessageID: "m2"}, "Change.MessageID"},
 		"replay of the dead letter":         {dedup.Permanent(errBug), replay, "restored to dead"},
 		"a replay that is taken back":       {nil, ops.Change{Action: ops.Replay, Force: true, MessageID: "m1"}, "restored to done"},
 		"mark-done of a key that has steps": {errBug, ops.Change{Action: ops.MarkDone}, "<nil>"},

@@ -5,14 +5,16 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
 // Survey summarizes the keys that are running or retrying.
 type Survey struct {
-	Started  time.Time `json:"began"`
-	Unseen   []string  `json:"unseen,omitempty"` // the reasons why keys may be missing
-	Running  Group     `json:"running"`
-	Retrying Group     `json:"retrying"`
+	Started  time.Time    `json:"began"`
+	Unseen   catalog.List `json:"unseen,omitempty"` // the reasons why keys may be missing
+	Running  Group        `json:"running"`
+	Retrying Group        `json:"retrying"`
 
 	// RetryErrors counts the retrying keys by error. It holds the ten largest groups, each with its oldest entry.
 	RetryErrors []Group `json:"retry_errors,omitempty"`
@@ -48,7 +50,7 @@ func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duratio
 			s, err = a.reader.survey(ctx, selection, dead)
 		}
 	}
-	if i := slices.Index(s.Unseen, noReports); i >= 0 && a.IsStopped(ctx) { // A stopped group runs nothing.
+	if i := slices.Index(s.Unseen, error(catalog.NoReports)); i >= 0 && a.IsStopped(ctx) { // A stopped group runs nothing.
 		s.Unseen = slices.Delete(s.Unseen, i, i+1)
 	}
 	return s, err

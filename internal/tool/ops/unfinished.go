@@ -3,13 +3,14 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -26,8 +27,6 @@ type surveyor struct {
 	failed    []Entry                              // all retrying messages that consumers have listed
 }
 
-const noReports = "no consumer has reported its running and retrying keys in the last day: use dedupctl ls"
-
 // survey returns the running and retrying keys that a selection's Topic and OlderThan select.
 func (rd reader) survey(
 	ctx context.Context, selection Selection, dead map[status.FailureID]inspect.Message,
@@ -39,7 +38,7 @@ func (rd reader) survey(
 		return Survey{}, err
 	}
 	if len(s.nodes) == 0 {
-		s.Unseen = append(s.Unseen, noReports)
+		s.Unseen = append(s.Unseen, catalog.NoReports)
 	}
 	for _, node := range slices.Sorted(maps.Keys(s.nodes)) {
 		if err := s.addRuns(ctx, s.nodes[node]); err != nil {
@@ -99,8 +98,7 @@ func (s *surveyor) addRuns(ctx context.Context, n *status.Process) error {
 	case s.selection == Selection{}:
 		s.Running.Count += unlisted
 	case allOld:
-		s.Unseen = append(s.Unseen, fmt.Sprintf("%s has more running keys (%d) with no reported start time: "+
-			"use dedupctl ls --status running", n.Process, unlisted))
+		s.Unseen = append(s.Unseen, catalog.RunningUnlisted.With(n.Process, unlisted))
 	}
 	return nil
 }
@@ -124,8 +122,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 		}
 	}
 	if list.MissingRetrying > 0 {
-		s.Unseen = append(s.Unseen, "more messages failed than the consumers could list: "+
-			"use dedupctl ls --status retrying")
+		s.Unseen = append(s.Unseen, catalog.RetryingUnlisted)
 	}
 	messages, err = s.addAlone(ctx, messages, deadLetters)
 	if err != nil {
@@ -224,9 +221,9 @@ func (s *surveyor) noteKeyless(messages []status.Failure) {
 		return
 	}
 	last := slices.MaxFunc(keyless, func(a, b status.Failure) int { return a.LastFailed.Compare(b.LastFailed) })
-	s.Unseen = append(s.Unseen, fmt.Sprintf("messages without a key may still be retrying (%d; the last failure was %q "+
-		"in topic %q, %v ago): check the key setting; once it is correct, dedupctl audit shows whether they have run",
-		len(keyless), last.Error, last.Key.Topic, max(time.Since(last.LastFailed), 0).Round(time.Second)))
+	ago := max(time.Since(last.LastFailed), 0).Round(time.Second)
+	s.Unseen = append(s.Unseen,
+		catalog.KeylessRetrying.With(len(keyless), strconv.Quote(last.Error), strconv.Quote(last.Key.Topic), ago))
 }
 
 func (s *surveyor) wants(k store.Key) bool {

@@ -4,23 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// The error in a Replay's [Result] wraps one of these if the message was sent but the key is not done.
-var (
-	ErrNotRun    = errors.New("sent, not yet run")
-	ErrRunFailed = errors.New("sent, but its run failed")
-)
-
-var errNoneRan = errors.New("none of the messages has run yet, so no more were sent: see dedupctl stuck")
 
 // pollInterval is how often a replay polls the store to see whether its messages have run.
 const pollInterval = 250 * time.Millisecond
@@ -48,7 +40,7 @@ func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChan
 	}
 	for _, s := range sent {
 		if c.Wait >= 0 && w.failedSince(ctx, s) {
-			s.Err = errRetried
+			s.Err = catalog.RunRetried
 			ended = true
 		}
 		finish(s.Result)
@@ -56,29 +48,26 @@ func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChan
 	return ended
 }
 
-var errRetried = fmt.Errorf("%w and will be retried", ErrRunFailed)
-
 // pollRun reads the record of a replayed key, sets s.Err from it, and reports whether the handler has finished.
 func (w replayWaiter) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 	r, err := w.reader.record(ctx, s.Entry.Key)
 	switch status := entryOf(s.Entry.Key, r, nil).Status; {
 	case err != nil:
-		//nolint:errorlint // A failed read is not the result of the run.
-		s.Err = fmt.Errorf("%w as far as can be determined: %v", ErrNotRun, err)
+		s.Err = catalog.RunUnknown.With(catalog.Quoted{Err: err}) // A failed read is not the result of the run.
 	case status == Done && conflicts(s.message, r):
-		s.Err = fmt.Errorf("%w, because a message with a different fingerprint ran first", ErrRunFailed)
+		s.Err = catalog.RunConflict
 	case status == Done:
 		s.Err = nil
 	case status == Dead:
-		s.Err = fmt.Errorf("%w, and it is now a dead letter", ErrRunFailed)
+		s.Err = catalog.RunDead
 	case status == Running:
-		s.Err = fmt.Errorf("%w to completion: a consumer is running it", ErrNotRun)
+		s.Err = catalog.RunUnfinished
 	case r.Status == store.StatusRetrying && r.Runs > s.runs:
-		s.Err = errRetried
+		s.Err = catalog.RunRetried
 	default:
-		s.Err = ErrNotRun
+		s.Err = catalog.RunPending
 	}
-	return !errors.Is(s.Err, ErrNotRun)
+	return !errors.Is(s.Err, catalog.NotRun)
 }
 
 // failedSince reports whether a consumer has saved a handler error in the key's metadata since the replay. A failed
@@ -86,7 +75,7 @@ func (w replayWaiter) pollRun(ctx context.Context, s *keyChange) (ended bool) {
 func (w replayWaiter) failedSince(ctx context.Context, s *keyChange) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if s.Err != ErrNotRun { //nolint:errorlint // If it is wrapped, the key is running or the store is down.
+	if !errors.Is(s.Err, catalog.RunPending) { // Otherwise the key is running or the store is down.
 		return false
 	}
 	since := time.Since(s.sent)

@@ -12,19 +12,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-)
-
-// ErrChanged indicates that a key was skipped because its record changed after it was selected.
-var ErrChanged = errors.New("the record changed in the meantime: check it again")
-
-var errLocked = fmt.Errorf("%w in %v, because another command is changing it or was killed", ErrChanged, lease)
-
-// These errors stop the whole change, because the remaining keys would fail in the same way.
-var (
-	errUnsent   = errors.New("its message may not have been sent")
-	errCache    = errors.New("the cache in front of the store is not responding")
-	errUnlogged = errors.New("the key is unchanged, because the change log cannot be written")
 )
 
 // writer performs an operator's action on one key.
@@ -40,7 +29,7 @@ type writer struct {
 // one that was killed. Only that wait is canceled by ctx.
 func (w writer) writeWhenFree(ctx context.Context, c Change, s *keyChange) error {
 	err := w.write(context.WithoutCancel(ctx), c, s)
-	if c.Action != Replay || !errors.Is(err, errLocked) {
+	if c.Action != Replay || !errors.Is(err, catalog.Locked) {
 		return err
 	}
 	w.awaitUnlock(ctx, s.Entry.Key)
@@ -71,7 +60,7 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	}
 	if (c.Action == Forget || c.Action == Replay) && e.Status != Dead {
 		if _, err := w.caches.ask(ctx, e.Key); err != nil {
-			return fmt.Errorf("the key is unchanged, because %w; repeat the command once the cache recovers: %w", errCache, err)
+			return catalog.WaitForCache.With(catalog.CacheDown, err)
 		}
 	}
 	if err := w.logAndAct(ctx, c, s); err != nil || c.Action == Dismiss {
@@ -92,11 +81,11 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	}
 	switch {
 	case c.Action == Replay:
-		return ErrNotRun // waitForRuns replaces this result
+		return catalog.RunPending // waitForRuns replaces this result
 	case c.Action == Forget && s.inMemoryCache():
-		return errStillCached
+		return catalog.StillCached
 	case c.Action == MarkDone && e.Shadow:
-		s.Warning = "Consumers are in shadow mode, so retries and duplicates of a done key still run."
+		s.Warning = catalog.ShadowStillRuns
 	}
 	return nil
 }
@@ -128,7 +117,7 @@ func (w writer) logAndAct(ctx context.Context, c Change, s *keyChange) error {
 // logChange writes a line to the change log, whatever the level of the logger.
 func logChange(ctx context.Context, log *slog.Logger) error {
 	if err := log.Handler().Handle(ctx, slog.NewRecord(time.Now(), slog.LevelWarn, "dedup: change", 0)); err != nil {
-		return fmt.Errorf("%w: %w", errUnlogged, err)
+		return catalog.Detail.With(catalog.Unlogged, err)
 	}
 	return nil
 }
@@ -145,7 +134,7 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 	case err != nil:
 		return err
 	case now.Status != s.Entry.Record.Status || now.Owner != s.Entry.Record.Owner:
-		return ErrChanged
+		return catalog.Changed
 	}
 	s.Entry.Record.Steps = now.Steps
 	s.Entry.Record.Fingerprint = now.Fingerprint
@@ -153,22 +142,21 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 		return conflictError(s.message.ID)
 	}
 	if c.Action == Replay && now.Steps != "" && rejectsAllClaims(now) {
-		return errors.New("the key's record is corrupt or has no message ID, so a replay would lose its steps: " +
-			"finish the work manually and use mark-done, or forget the key to run all steps again")
+		return catalog.WouldLoseSteps
 	}
 	if s.deadLetter == nil || s.deadLetter.State != status.Open {
 		return nil
 	}
 	l, err := s.deadLetter.reread(ctx, w.store)
 	if l.State == status.Dismissed {
-		return errNotOpen
+		return catalog.NotOpen
 	}
 	return err
 }
 
-// skipIfDone changes the result of a replay from ErrChanged to Skipped if a retry or a duplicate was quicker.
+// skipIfDone changes the result of a replay from catalog.Changed to Skipped if a retry or a duplicate was quicker.
 func (w writer) skipIfDone(ctx context.Context, s *keyChange) {
-	now, _ := w.reader.record(ctx, s.Entry.Key) // After an error, the result stays ErrChanged.
+	now, _ := w.reader.record(ctx, s.Entry.Key) // After an error, the result stays catalog.Changed.
 	if s.Entry.Status != Done && now.Status == store.StatusDone && !conflicts(s.message, now) {
 		s.Err = nil
 		s.Skipped = true
@@ -191,7 +179,7 @@ func (w writer) lock(ctx context.Context, k store.Key) (unlock func(), _ error) 
 	c := store.Claim{Key: name, Owner: store.NewOwner(), Lease: lease, AttemptRetention: time.Second}
 	v, err := one.Claim(ctx, c)
 	if err == nil && v.State != store.Claimed {
-		err = errLocked
+		err = catalog.Locked.With(lease)
 	}
 	return func() { _ = one.Release(ctx, c.Key, c.Owner, false) }, err // if the release fails, the lock expires
 }
@@ -203,7 +191,7 @@ func (w writer) act(ctx context.Context, c Change, s *keyChange) error {
 	switch c.Action {
 	case Release:
 		if owner.IsZero() {
-			return errors.New("a Java consumer holds the key: wait until its claim expires")
+			return catalog.HeldByJava
 		}
 		return one.Release(ctx, k, owner, true) // counts as a run, so a Verifier is called before the next
 	case MarkDone:
@@ -243,7 +231,7 @@ func (w writer) remove(ctx context.Context, e Entry) error {
 	switch {
 	case e.Status == Absent, w.lacksShard():
 		if now, err := w.reader.record(ctx, e.Key); err != nil || now.Status != 0 {
-			return cmp.Or(err, ErrChanged)
+			return cmp.Or[error](err, catalog.Changed)
 		}
 		return store.ErrNoRecord
 	case rejectsAllClaims(e.Record):
@@ -255,8 +243,8 @@ func (w writer) remove(ctx context.Context, e Entry) error {
 	})
 }
 
-// whileClaimed claims a key for a message, and calls settle to end that claim. It returns ErrChanged if a consumer has
-// started or finished the key since the entry was read.
+// whileClaimed claims a key for a message, and calls settle to end that claim. It returns catalog.Changed if a consumer
+// has started or finished the key since the entry was read.
 func (w writer) whileClaimed(ctx context.Context, e Entry, message uint64, settle func(store.Owner) error) error {
 	owner := keepTxMark(e, store.NewOwner().For(message))
 	if _, err := w.claim(ctx, e, owner); err != nil {
@@ -264,7 +252,7 @@ func (w writer) whileClaimed(ctx context.Context, e Entry, message uint64, settl
 	}
 	switch err := settle(owner); {
 	case errors.Is(err, store.ErrNotOwner):
-		return ErrChanged
+		return catalog.Changed
 	case err != nil:
 		_ = contract.Single(w.database()).Release(ctx, e.Key, owner, false) // If this fails too, the lease expires.
 		return w.restore(ctx, e, err)
@@ -308,7 +296,7 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 		return err
 	}
 	switch err := w.reopen(ctx, s); {
-	case errors.Is(err, ErrChanged):
+	case errors.Is(err, catalog.Changed):
 		return err
 	case err != nil:
 		return w.restore(ctx, s.Entry, err)
@@ -323,11 +311,11 @@ func (w writer) replay(ctx context.Context, s *keyChange) error {
 	}
 	start := time.Now()
 	if err := s.message.Send(ctx); err != nil {
-		return w.restore(ctx, s.Entry, fmt.Errorf("%w: %w", errUnsent, err))
+		return w.restore(ctx, s.Entry, catalog.Detail.With(catalog.Unsent, err))
 	}
 	s.sent = start
 	if s.Entry.Status != Retrying && s.Entry.Status != Dead {
-		s.Warning = sameStepKey
+		s.Warning = catalog.SameStepKey
 	}
 	return nil
 }
@@ -347,17 +335,15 @@ func (w writer) restore(ctx context.Context, e Entry, cause error) error {
 	case Dead:
 		_, err = w.claimAndRelease(ctx, e, store.NewOwner().For(owner.Message()).AsDead())
 	default:
-		return fmt.Errorf("%w; repeat the command with the full key", cause)
+		return catalog.Repeat.With(cause)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; the key may no longer be %s: look it up, then repeat the command with the full key: %w",
-			cause, e.Status, err)
+		return catalog.NotRestored.With(cause, catalog.Word(e.Status), err)
 	}
-	if errors.Is(cause, errUnsent) {
-		return fmt.Errorf("%w; the key was restored to %s: repeat the command, unless the message did run",
-			cause, e.Status)
+	if errors.Is(cause, catalog.Unsent) {
+		return catalog.RestoredUnsent.With(cause, catalog.Word(e.Status))
 	}
-	return fmt.Errorf("%w; the key was restored to %s: repeat the command", cause, e.Status)
+	return catalog.Restored.With(cause, catalog.Word(e.Status))
 }
 
 // resetRuns deletes the run counter and the dead-letter record of a message. Otherwise the replayed message would
@@ -387,13 +373,13 @@ func (w writer) reopen(ctx context.Context, s *keyChange) (err error) {
 	}
 	switch {
 	case errors.Is(err, store.ErrInFlight), errors.Is(err, store.ErrNoRecord):
-		return ErrChanged
+		return catalog.Changed
 	case err != nil:
 		return err
 	}
 	s.runs, err = w.claimAndRelease(ctx, e, s.owner)
-	if errors.Is(err, ErrChanged) && e.Status == Done {
-		return fmt.Errorf("%w: its done record was removed, and a duplicate is running it now", err)
+	if errors.Is(err, catalog.Changed) && e.Status == Done {
+		return catalog.DuplicateRuns
 	}
 	return err
 }
@@ -410,8 +396,8 @@ func (w writer) claimAndRelease(ctx context.Context, e Entry, t store.Owner) (ru
 	return runs, contract.Single(w.database()).Release(ctx, e.Key, t, false)
 }
 
-// claim claims the key of an entry for the owner t. It returns how many runs of the key have failed, or ErrChanged if
-// the store rejects the claim.
+// claim claims the key of an entry for the owner t. It returns how many runs of the key have failed, or catalog.Changed
+// if the store rejects the claim.
 func (w writer) claim(ctx context.Context, e Entry, t store.Owner) (runs int, _ error) {
 	one := contract.Single(w.database())
 	retention := max(settings.ChangeRetention, e.Record.ExpiresIn)
@@ -420,7 +406,7 @@ func (w writer) claim(ctx context.Context, e Entry, t store.Owner) (runs int, _ 
 	case err != nil:
 		return 0, err
 	case v.State != store.Claimed:
-		return 0, ErrChanged
+		return 0, catalog.Changed
 	}
 	return v.Runs, nil
 }

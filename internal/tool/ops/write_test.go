@@ -15,6 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -86,7 +88,7 @@ func TestKeyIsRestoredAfterBrokerTimeout(t *testing.T) {
 			before := s.entry().Record
 			s.messages[0].Send = func(ctx context.Context) error {
 				time.Sleep(19 * time.Second)
-				if err := s.apply(forget, []ops.Entry{s.entry()}); !errors.Is(err, ops.ErrChanged) {
+				if err := s.apply(forget, []ops.Entry{s.entry()}); !errors.Is(err, catalog.Changed) {
 					s.Errorf("got %v for a second operator, want a key that is still locked", err)
 				}
 				<-ctx.Done()
@@ -112,7 +114,7 @@ func TestAReplayYieldsToAConsumerThatClaimsTheKeyFirst(t *testing.T) {
 				return nil
 			}})
 			err := s.apply(replay, s.selected(everything))
-			if got := s.entry().Status; !errors.Is(err, ops.ErrChanged) || got != ops.Running || len(s.sent) > 0 {
+			if got := s.entry().Status; !errors.Is(err, catalog.Changed) || got != ops.Running || len(s.sent) > 0 {
 				s.Fatalf("%s: got %v, %s and messages %v, want the consumer to keep the key", status, err, got, s.sent)
 			}
 			if strings.Contains(err.Error(), "done record was removed") != (status == ops.Done) {
@@ -135,7 +137,7 @@ func TestANewOwnerOrANewStatusAloneStopsAChange(t *testing.T) {
 			time.Sleep(time.Hour + time.Second)
 			selected := s.selected(everything)
 			meanwhile(s)
-			if err := s.apply(forget, selected); !errors.Is(err, ops.ErrChanged) {
+			if err := s.apply(forget, selected); !errors.Is(err, catalog.Changed) {
 				s.Errorf("got %v, want ErrChanged", err)
 			}
 		})
@@ -146,7 +148,7 @@ func TestAReleaseCountsAsARunAndMarkDoneKeepsTheMessage(t *testing.T) {
 	for retention, want := range map[time.Duration]time.Duration{0: 3 * day, time.Hour: time.Hour} {
 		inShop(t, func(s *shop) {
 			s.Admin, _ = ops.New(s.records, ops.Options{
-				Expected: ops.ExpectedSettings{Topics: map[string]map[string]string{"orders": {"retention": "72h"}}},
+				Expected: consumers.Expected{Topics: map[string]map[string]string{"orders": {"retention": "72h"}}},
 			})
 			s.claim()
 			s.wantChange(ops.Change{Action: ops.Release}, ops.Retrying, "")
@@ -222,7 +224,7 @@ func TestMarkDoneTakesTheFingerprintOfTheFailedMessage(t *testing.T) {
 				var r ops.Result
 				change := ops.Change{Action: ops.MarkDone, Who: "ann", Reason: "paid", Force: true}
 				s.check(s.Apply(s.Context(), change, []ops.Entry{s.entry()}, func(result ops.Result) { r = result }))
-				if got := s.entry().Record.Fingerprint; r.Err != nil || got != c.want || (r.Warning != "") != c.warns {
+				if got := s.entry().Record.Fingerprint; r.Err != nil || got != c.want || (r.Warning != nil) != c.warns {
 					s.Errorf("got the fingerprint %d, %v and the warning %q, want %d", got, r.Err, r.Warning, c.want)
 				}
 				if got := deliver(s, 8, 10, nil); got.Outcome != dedup.Skipped || got.Conflict {
@@ -288,7 +290,7 @@ func TestAReplayLeavesTheKeyRetryingAndWarnsIfItWasDone(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.reach(status)
 			r := s.results(s.Context(), ops.Change{Action: ops.Replay, Wait: -1, Force: true})[0]
-			if !r.Changed || r.MessageID != "m1" || r.Err != ops.ErrNotRun || (r.Warning != "") != (status == ops.Done) {
+			if !r.Changed || r.MessageID != "m1" || !errors.Is(r.Err, catalog.RunPending) || (r.Warning != nil) != (status == ops.Done) {
 				s.Errorf("%s: got %+v, want m1 to be sent, with a warning only for a done key", status, r)
 			}
 			got := s.entry().Record
@@ -324,15 +326,15 @@ func TestReplayWaitsNoLongerThanNeeded(t *testing.T) {
 		want           error
 	}{
 		"the run succeeds":        {runs(nil), 0, day, 250 * ms, nil},
-		"the run fails":           {runs(errBug), 0, day, 250 * ms, ops.ErrRunFailed},
-		"the default wait ends":   {nothing, 0, day, 45 * time.Second, ops.ErrNotRun},
-		"a short wait ends":       {nothing, 300 * ms, day, 300 * ms, ops.ErrNotRun},
+		"the run fails":           {runs(errBug), 0, day, 250 * ms, catalog.RunFailed},
+		"the default wait ends":   {nothing, 0, day, 45 * time.Second, catalog.NotRun},
+		"a short wait ends":       {nothing, 300 * ms, day, 300 * ms, catalog.NotRun},
 		"the last poll sees it":   {runs(nil), 200 * ms, day, 200 * ms, nil},
-		"the operator gives up":   {nothing, 0, 400 * ms, 400 * ms, ops.ErrNotRun},
-		"the run is rolled back":  {rollsBack, 0, day, 45 * time.Second, ops.ErrRunFailed},
-		"its retry is running":    {runsAgain, time.Second, day, time.Second, ops.ErrNotRun},
-		"its retry crashes":       {crashes, time.Second, day, time.Second, ops.ErrRunFailed},
-		"other metadata is saved": {isChanged, time.Second, day, time.Second, ops.ErrNotRun},
+		"the operator gives up":   {nothing, 0, 400 * ms, 400 * ms, catalog.NotRun},
+		"the run is rolled back":  {rollsBack, 0, day, 45 * time.Second, catalog.RunFailed},
+		"its retry is running":    {runsAgain, time.Second, day, time.Second, catalog.NotRun},
+		"its retry crashes":       {crashes, time.Second, day, time.Second, catalog.RunFailed},
+		"other metadata is saved": {isChanged, time.Second, day, time.Second, catalog.NotRun},
 	} {
 		inQuietShop(t, name, func(s *shop) {
 			s.reach(ops.Retrying)

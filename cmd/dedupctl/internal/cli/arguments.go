@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 )
 
 // twoDashes rewrites long flags with one dash, such as -config, to two dashes. Cobra would otherwise read -config as
@@ -32,9 +34,13 @@ func twoDashes(root *cobra.Command, args []string) []string {
 var secretArgument = regexp.MustCompile(
 	`(://).+(@)|(:).+(@(?:tcp|unix)\()|(?i:(password|secret_key|dsn)([=:])).+|^(-p)[^=:]+$`)
 
-// secretsOf returns a replacer that hides the passwords of the command line in error messages.
-func secretsOf(args []string) *strings.Replacer {
+// secretsOf returns a replacer that hides the passwords of the command line in error messages. It leaves the flags of
+// suggested commands alone, because they have no password, and need the user's name in order to work.
+func (t *Tool) secretsOf(args []string) *strings.Replacer {
 	var pairs []string
+	if flags := printable.ShellCommand(t.CommonArguments...); flags != "" {
+		pairs = append(pairs, flags, flags)
+	}
 	for _, arg := range args {
 		for _, found := range secretArgument.FindAllString(arg, -1) {
 			hidden := secretArgument.ReplaceAllString(found, "$1$3$5$6$7…$2$4")

@@ -51,13 +51,13 @@ func (t *Tool) report(err error, secrets *strings.Replacer) int {
 	if err == nil {
 		return exitDone
 	}
-	text := "dedupctl: " + t.CompleteCommands(secrets.Replace(strings.TrimSpace(err.Error())))
+	text := "dedupctl: " + secrets.Replace(strings.TrimSpace(t.Text(err)))
 	var usage UsageError
 	var problems config.Problems
 	switch {
 	case strings.TrimSpace(err.Error()) == "": // see Printed
 	case errors.As(err, &usage):
-		fmt.Fprintln(t.Stderr, "dedupctl: "+t.CompleteCommands(secrets.Replace(usage.Error())))
+		fmt.Fprintln(t.Stderr, "dedupctl: "+secrets.Replace(usage.Error()))
 		return exitUsage
 	case errors.Is(err, store.ErrInvalid) && t.Log == nil:
 		fmt.Fprintln(t.Stderr, strings.ReplaceAll(text, store.ErrInvalid.Error()+": ", ""))

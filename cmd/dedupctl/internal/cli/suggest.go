@@ -1,11 +1,11 @@
 package cli
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
 // Suggest returns a command line that works when it is pasted. It reaches the same servers and consumer group as this
@@ -22,24 +22,10 @@ func (t *Tool) SuggestFor(verb, id string, flags ...string) string {
 	return t.Suggest(verb, slices.Concat([]string{id}, flags)...)
 }
 
-// onCallCommand matches the start of a command that needs the connection flags.
-var onCallCommand = regexp.MustCompile(
-	`dedupctl (get|ls|stuck|stats|doctor|audit|replay|dismiss|release|dead-letter|mark-done|forget)\b`)
-
-// CompleteCommands adds the connection flags to the commands that a text of another package suggests.
-func (t *Tool) CompleteCommands(text string) string {
-	var out strings.Builder
-	for {
-		found := onCallCommand.FindStringSubmatchIndex(text)
-		if found == nil {
-			return out.String() + text
-		}
-		command := t.Suggest(text[found[2]:found[3]])
-		out.WriteString(text[:found[0]] + command)
-		rest, isComplete := strings.CutPrefix(text[found[0]:], command)
-		if !isComplete {
-			rest = text[found[1]:]
-		}
-		text = rest
-	}
+// Wording words rejections and findings with the tool's flags, and with commands that work when they are pasted.
+func (t *Tool) Wording() catalog.Wording {
+	return catalog.ToolWith(func(verb string) string { return t.Suggest(verb) })
 }
+
+// Text returns an error's text for the operator. Use it instead of err.Error, which words codes for a Go caller.
+func (t *Tool) Text(err error) string { return t.Wording().Text(err) }

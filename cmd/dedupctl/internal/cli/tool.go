@@ -41,15 +41,16 @@ func (t *Tool) SetUpCommands(root *cobra.Command) {
 func (t *Tool) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	args = twoDashes(root, args)
 	root.SetArgs(args)
-	return t.report(root.ExecuteContext(ctx), secretsOf(args))
+	err := root.ExecuteContext(ctx)
+	return t.report(err, t.secretsOf(args))
 }
 
 // Warn prints err as a warning, unless it is nil.
 func (t *Tool) Warn(err error) {
 	if err != nil {
-		fmt.Fprintln(t.Stderr, "dedupctl: warning:", t.CompleteCommands(err.Error()))
+		fmt.Fprintln(t.Stderr, "dedupctl: warning:", t.Text(err))
 	}
 }
 
 // Note prints a limitation that needs no action.
-func (t *Tool) Note(limit error) { fmt.Fprintln(t.Stderr, "dedupctl: note:", limit) }
+func (t *Tool) Note(limit error) { fmt.Fprintln(t.Stderr, "dedupctl: note:", t.Text(limit)) }

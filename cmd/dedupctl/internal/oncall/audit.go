@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/toolconfig"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -70,7 +71,7 @@ func (o *auditCommand) validate(op *operator) error {
 	case slices.ContainsFunc(o.list, func(status string) bool { return !slices.Contains(auditStatuses, status) }):
 		return cli.UsageError("--list must be one or more of " + strings.Join(auditStatuses, ", "))
 	case op.session.OverGRPC:
-		return ops.ErrNoAudit
+		return catalog.NoAudit
 	case op.session.Known.Doubt() != nil:
 		return op.session.Known.Doubt()
 	case op.session.WhyNoBroker() != nil:
@@ -139,10 +140,10 @@ func (o *auditCommand) run(ctx context.Context, op *operator, _ []string) error 
 	found, err := a.Audit(settings.WithAuditRecheck(ctx, o.recheck), o.AuditOptions)
 	bar.Clear()
 	if err != nil {
-		found.Unseen = append(found.Unseen, "the audit stopped early: "+err.Error())
+		found.Unseen = append(found.Unseen, fmt.Errorf("the audit stopped early: %w", err))
 	}
 	if op.session.Known.Unused != nil && found.Done == 0 { // A done record proves that this is the correct store.
-		found.Unseen = append(found.Unseen, op.session.Known.Unused.Error())
+		found.Unseen = append(found.Unseen, op.session.Known.Unused)
 	}
 	errSummary := o.printSummary(op, found, first)
 	if found.Unaccounted > 0 {
@@ -299,7 +300,7 @@ func auditUnseen(found ops.AuditReport) (unseen error) {
 	if found.CannotTell > 0 {
 		unseen = fmt.Errorf("cannot determine the status of %d", found.CannotTell)
 	}
-	for _, text := range found.Unseen {
+	for _, text := range catalog.Tool.Texts(found.Unseen) { // The causes must not decide the exit code.
 		unseen = errors.Join(unseen, errors.New(text))
 	}
 	return unseen

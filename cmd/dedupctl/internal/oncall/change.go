@@ -17,6 +17,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -37,7 +38,7 @@ type changeCommand struct {
 func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Command {
 	o := &changeCommand{Change: ops.Change{Action: action}}
 	c, op := newCommand(t, command{use: string(action) + " [ID|KEY]", short: short, run: o.run})
-	effect := action.Effect() + " " + action.EffectOnSteps()
+	effect := t.Text(action.Effect()) + " " + t.Text(action.EffectOnSteps())
 	if o.takesOneKey() {
 		c.Use = string(action) + " ID|KEY"
 		c.Long = short + ". Pass one business ID or one full KEY.\n" + effect
@@ -114,8 +115,8 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 	if a != nil {
 		op.warnOfCoverage(ctx, a, entries, o.keys.Topic)
 	}
-	if warning := masking.Warning(o.Action, entries); warning != "" && err == nil {
-		fmt.Fprintln(op.Stderr, "dedupctl: warning:", warning)
+	if err == nil {
+		op.Warn(masking.Warning(o.Action, entries))
 	}
 	switch {
 	case err != nil:
@@ -125,14 +126,14 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 	case o.meansOneKey() && len(entries) > 1:
 		return errSeveralKeys(entries)
 	case o.from == "" && entries[0].Status == ops.Absent && !op.session.Consumes(entries[0].Key):
-		return cli.UsageError("nothing was changed, because " + ops.ErrNotConsumed.Error())
+		return cli.UsageError("nothing was changed, because " + op.Text(catalog.NotConsumed))
 	case o.Action == ops.MarkDone && entries[0].Status == ops.Absent && op.session.Known.Unused != nil && !o.Force:
 		return cli.UsageError(fmt.Sprintf("nothing was changed, because %v. If the store is new or was emptied, add --force",
-			op.session.Known.Unused))
+			op.Text(op.session.Known.Unused)))
 	case !o.DryRun && !o.yes && !o.confirmed(ctx, op, a, entries):
 		return cli.UsageError("nothing was changed: confirm with y in a terminal, or pass --yes")
 	case o.DryRun:
-		fmt.Fprintln(op.Stderr, o.effect(ctx, a, entries))
+		fmt.Fprintln(op.Stderr, op.Text(o.effect(ctx, a, entries)))
 	}
 	if len(entries) > examplesShown && !o.DryRun && op.moveChangeLog() {
 		if a, err = op.admin(ctx); err != nil {
@@ -157,8 +158,8 @@ func (o *changeCommand) apply(
 	var warnings []string
 	err := a.Apply(ctx, o.Change, entries, func(r ops.Result) {
 		sum.count(r)
-		if r.Warning != "" && !slices.Contains(warnings, r.Warning) {
-			warnings = append(warnings, r.Warning)
+		if warning := op.Text(r.Warning); warning != "" && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
 		}
 		switch {
 		case r.Err == nil && !r.Skipped && !o.DryRun && op.format != "json": // The change log has its line.
@@ -166,7 +167,7 @@ func (o *changeCommand) apply(
 			bar.Clear()
 			o.printResult(op, r)
 		case r.Err != nil:
-			groups.add(r.Entry, op.CompleteCommands(r.Err.Error()))
+			groups.add(r.Entry, op.Text(r.Err))
 		case !r.Skipped:
 			groups.add(r.Entry, "would be changed")
 		}
@@ -201,7 +202,7 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 		return cli.UsageError("--retention is required, because the consumer's retention is unknown: see " +
 			op.Suggest("doctor"))
 	case o.EffectsLost && op.session.OverGRPC:
-		return fmt.Errorf("--lost requires an audit, but %w", ops.ErrNoAudit)
+		return fmt.Errorf("--lost requires an audit, but %w", catalog.NoAudit)
 	case o.EffectsLost && o.from == "":
 		return cli.UsageError("--lost requires --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
@@ -217,14 +218,14 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 
 func (o *changeCommand) confirmed(ctx context.Context, op *operator, a *ops.Admin, entries []ops.Entry) bool {
 	printSome(op.Stderr, entries[:min(len(entries), examplesPerGroup)], len(entries))
-	fmt.Fprintln(op.Stderr, o.effect(ctx, a, entries))
+	fmt.Fprintln(op.Stderr, op.Text(o.effect(ctx, a, entries)))
 	return op.Ask(ctx, fmt.Sprint(o.Action, " ", len(entries)))
 }
 
 // effect describes what the action does to the entries. It mentions steps only if they have any.
-func (o *changeCommand) effect(ctx context.Context, a *ops.Admin, entries []ops.Entry) string {
+func (o *changeCommand) effect(ctx context.Context, a *ops.Admin, entries []ops.Entry) catalog.Text {
 	if a.MayHaveSteps(ctx, entries) {
-		return o.Action.Effect() + " " + o.Action.EffectOnSteps()
+		return catalog.Sentences.With(o.Action.Effect(), o.Action.EffectOnSteps())
 	}
 	return o.Action.Effect()
 }
@@ -249,15 +250,15 @@ func (o *changeCommand) printResult(op *operator, r ops.Result) {
 	case r.Skipped:
 		line.Run = "already done"
 		remark = "(already done, so not sent)"
-	case errors.Is(r.Err, ops.ErrNotRun):
+	case errors.Is(r.Err, catalog.NotRun):
 		line.Run = "not yet"
-	case errors.Is(r.Err, ops.ErrRunFailed):
+	case errors.Is(r.Err, catalog.RunFailed):
 		line.Run = "failed"
 	case o.Action == ops.Replay && (r.Changed || !r.SentBefore.IsZero()):
 		line.Run = "done"
 	}
 	if r.Err != nil {
-		line.Error = op.CompleteCommands(r.Err.Error())
+		line.Error = op.Text(r.Err)
 		remark = line.Error
 	}
 	_ = op.print(line, func(w io.Writer) { // keep going even if the output is closed
@@ -284,11 +285,11 @@ func (n *outcomes) count(r ops.Result) {
 	case r.Err == nil:
 		n.fine++
 		n.withSteps += min(len(r.Entry.Steps()), 1)
-	case errors.Is(r.Err, ops.ErrRunFailed):
+	case errors.Is(r.Err, catalog.RunFailed):
 		n.failed++
-	case errors.Is(r.Err, ops.ErrNotRun):
+	case errors.Is(r.Err, catalog.NotRun):
 		n.notRun++
-	case errors.Is(r.Err, ops.ErrStillBlocked):
+	case errors.Is(r.Err, catalog.StillBlocked):
 		n.stillBlocked++
 	case r.Changed:
 		n.stillCached++
@@ -316,7 +317,7 @@ func (o *changeCommand) summarize(op *operator, n outcomes, err error) error {
 	}[o.Action])
 	add(n.skipped, "of them not sent, because the key is already done")
 	add(n.failed, "failed")
-	add(n.notRun, ops.ErrNotRun.Error())
+	add(n.notRun, op.Text(catalog.NotRun))
 	add(n.sentBefore, "already sent by an earlier replay and not resent")
 	add(n.stillBlocked, "done, but the queue may still be blocked")
 	add(n.stillCached, "removed, but consumers may still skip it: restart them")

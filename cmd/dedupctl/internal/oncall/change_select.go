@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -127,13 +127,13 @@ func (o *changeCommand) selectFromFile(
 	case len(entries) == 0:
 		return nil, nil, errors.New("--from contains no unaccounted messages")
 	case !o.NeverRan && !o.EffectsLost && !o.DryRun:
-		text := "nothing was sent. " + ops.NeverRanWarning
+		text := "nothing was sent. " + op.Text(ops.NeverRanWarning)
 		if op.session.SearchesShards() {
-			text += " " + contract.MarkDoneOnShards
+			text += " " + op.Text(catalog.MarkDoneOnShards)
 		}
 		return nil, nil, cli.UsageError(text)
 	case !o.NeverRan && !o.EffectsLost:
-		op.Warn(cli.UsageError("the replay itself would be rejected. " + ops.NeverRanWarning))
+		op.Warn(cli.UsageError("the replay itself would be rejected. " + op.Text(ops.NeverRanWarning)))
 	}
 	a, err := op.admin(ctx)
 	return a, entries, err

@@ -63,7 +63,7 @@ func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string
 	if err != nil {
 		return err
 	}
-	q, err := o.find(ctx, a, args[0])
+	q, err := o.find(ctx, op, a, args[0])
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string
 }
 
 // find returns the one queue whose first message has this ID.
-func (o *deadLetterCommand) find(ctx context.Context, a *ops.Admin, id string) (ops.BlockedQueue, error) {
+func (o *deadLetterCommand) find(ctx context.Context, op *operator, a *ops.Admin, id string) (ops.BlockedQueue, error) {
 	b, err := a.Blocked(ctx, "", 0)
 	if err != nil {
 		return ops.BlockedQueue{}, err
@@ -100,7 +100,7 @@ func (o *deadLetterCommand) find(ctx context.Context, a *ops.Admin, id string) (
 	})
 	if len(found) == 0 {
 		return ops.BlockedQueue{}, errors.New("nothing was changed: no running consumer reports this message at the head " +
-			"of an ordered queue; see dedupctl stuck")
+			"of an ordered queue; see " + op.Suggest("stuck"))
 	}
 	first := found[0]
 	for _, q := range found {

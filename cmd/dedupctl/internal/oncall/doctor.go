@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 )
 
@@ -72,7 +73,7 @@ func printDiagnosis(op *operator, all []diag.Finding) error {
 	}
 	op.say("%s (%s).", text, strings.Join(counts, ", "))
 	for _, f := range shown {
-		if err := op.print(f, func(w io.Writer) { op.printFinding(w, f) }); err != nil {
+		if err := op.print(f, func(w io.Writer) { printFinding(w, f) }); err != nil {
 			return err
 		}
 	}
@@ -80,6 +81,14 @@ func printDiagnosis(op *operator, all []diag.Finding) error {
 		return nil
 	}
 	return cli.Printed(result)
+}
+
+// findingWording returns the wording of doctor's findings. With -o json, their commands have no connection flags.
+func (op *operator) findingWording() catalog.Wording {
+	if op.format == "json" {
+		return catalog.Tool
+	}
+	return op.Wording()
 }
 
 func checkStore(ctx context.Context, op *operator) []diag.Finding {
@@ -90,7 +99,7 @@ func checkStore(ctx context.Context, op *operator) []diag.Finding {
 		return append(all, diag.Unchecked("consumers", err))
 	}
 	return slices.Concat(all, storeadmin.ExamineMemory(ctx, op.session.Config.Store),
-		doctor.Examine(ctx, a, op.session.Records, op.session.Config.ShortestLease()))
+		doctor.Examine(ctx, a, op.session.Records, op.session.Config.ShortestLease(), op.findingWording()))
 }
 
 func checkBroker(ctx context.Context, op *operator) []diag.Finding {
@@ -125,7 +134,7 @@ func (o *doctorCommand) checkStuck(ctx context.Context, op *operator) (all []dia
 		}
 	}
 	if unseen != nil {
-		all = append(all, diag.Found(check, "some messages may be missing: %v", unseen).
+		all = append(all, diag.Found(check, "some messages may be missing: %s", op.findingWording().Text(unseen)).
 			If(true, diag.Unknown, "their orders would go unnoticed",
 				"correct the other findings; otherwise see the permissions in docs/rocketmq.md or docs/kafka.md"))
 	}

@@ -26,7 +26,7 @@ func printSome(w io.Writer, entries []ops.Entry, of int) {
 		if !e.NextTry.IsZero() {
 			fmt.Fprint(w, "  next try at ", localtime.Format(e.NextTry))
 		}
-		if e.Message != nil && e.Message.Note != "" {
+		if e.Message != nil && e.Message.Note != nil {
 			fmt.Fprintf(w, "  (%s)", e.Message.Note)
 		}
 		fmt.Fprintln(w)
@@ -99,8 +99,8 @@ func printBlockedQueue(w io.Writer, q ops.BlockedQueue) {
 	}
 }
 
-func (op *operator) printFinding(w io.Writer, f diag.Finding) {
-	oneLine := func(text string) string { return op.CompleteCommands(strings.ReplaceAll(text, "\n", "; ")) }
+func printFinding(w io.Writer, f diag.Finding) {
+	oneLine := func(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
 	f.What = oneLine(f.What) // It may quote a server or another client.
 	f.Why = oneLine(f.Why)
 	f.Fix = oneLine(f.Fix)

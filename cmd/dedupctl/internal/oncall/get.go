@@ -261,7 +261,7 @@ func describe(w io.Writer, e ops.Entry) {
 	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(e.InTransaction(), "transaction", "open, according to its consumer; the record appears when it commits")
-	line(e.ReplayState() != "", "replay", "sent at %s, %s", localtime.Format(e.ReplaySent()), e.ReplayState())
+	line(e.ReplayState() != nil, "replay", "sent at %s, %s", localtime.Format(e.ReplaySent()), e.ReplayState())
 	line(r.LeaseLeft > 0, "lease", "ends %s (in %v)", localtime.Format(e.LeaseEnds), rounded(r.LeaseLeft))
 	if e.Status == ops.Done && isConflict(e) {
 		line(true, "conflict", "another message with this key had a different fingerprint")
@@ -276,7 +276,7 @@ func describe(w io.Writer, e ops.Entry) {
 	line(e.Operator != "", "operator", "%s (%s)", e.Operator, localtime.Format(e.OperatorAt))
 	line(r.ExpiresIn > 0, "expires", "%s (in %v)", localtime.Format(e.Expires), rounded(r.ExpiresIn))
 	line(!e.NextTry.IsZero(), "next try", "%s", localtime.Format(e.NextTry))
-	line(e.Shards != "", "shards", "%s", e.Shards)
+	line(e.Shards != nil, "shards", "%s", e.Shards)
 	line(true, "next delivery", "%s", e.NextDelivery())
 }
 

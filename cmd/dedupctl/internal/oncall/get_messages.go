@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -55,18 +56,18 @@ func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key
 		return list
 	}
 	if err := op.session.WhyNoBroker(); err != nil {
-		list.notSearched = err.Error()
+		list.notSearched = op.Text(err)
 	} else {
 		found, err := g.search(ctx, op, k)
-		if errors.Is(err, ops.ErrOtherConsumer) {
-			list.notSearched = err.Error()
+		if errors.Is(err, catalog.OtherConsumer) {
+			list.notSearched = op.Text(err)
 			return list
 		}
 		list.searched = true
 		list.found = found
 		list.Complete = err == nil
 		if err != nil {
-			list.Error = op.CompleteCommands(err.Error())
+			list.Error = op.Text(err)
 		}
 	}
 	for _, m := range list.found {

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/target"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -137,7 +138,7 @@ func (op *operator) admit(cmd command) error {
 	case cmd.checksSettings:
 		return nil
 	case !cmd.readOnly && op.session.WhyNoChange() != nil:
-		return cli.UsageError("nothing was changed, because " + op.session.WhyNoChange().Error())
+		return cli.UsageError("nothing was changed, because " + op.Text(op.session.WhyNoChange()))
 	case op.session.Known.UnknownGroup != nil:
 		return verdict("", op.session.Known.UnknownGroup)
 	}
@@ -180,7 +181,7 @@ func (op *operator) deadLetters(ctx context.Context, s ops.Selection) (*ops.Admi
 	}
 	if errBroker != nil && !errors.Is(errBroker, target.ErrOtherClient) {
 		// The error is not wrapped, because a wrapped configuration error would change the exit code.
-		dead.Unseen = errors.Join(dead.Unseen, errors.New(errBroker.Error()))
+		dead.Unseen = errors.Join(dead.Unseen, errors.New(catalog.Tool.Text(errBroker)))
 	}
 	return a, dead, err
 }

@@ -27,9 +27,9 @@ func (op *operator) offer(
 		printStep(w, when, command)
 		return
 	}
-	fmt.Fprintf(w, "  %s would be rejected: %s\n", action, op.CompleteCommands(r.Err.Error()))
-	if r.Warning != "" {
-		op.printOnce(w, r.Warning)
+	fmt.Fprintf(w, "  %s would be rejected: %s\n", action, op.Text(r.Err))
+	if r.Warning != nil {
+		op.printOnce(w, op.Text(r.Warning))
 	}
 }
 
@@ -37,7 +37,7 @@ func (op *operator) offer(
 func (op *operator) mayChange(w io.Writer) bool {
 	err := op.session.Known.Rejection()
 	if err != nil {
-		op.printOnce(w, "nothing can be changed yet, because "+err.Error())
+		op.printOnce(w, "nothing can be changed yet, because "+op.Text(err))
 	}
 	return err == nil
 }
@@ -92,7 +92,7 @@ func (op *operator) printHowToRun(ctx context.Context, w io.Writer, e ops.Entry,
 		op.offer(ctx, w, "to run it when the cause is fixed",
 			op.Suggest("replay", slices.Concat([]string{"--message-id", id}, withReason)...), ops.Replay, e)
 	case canRun(e) && !op.session.OtherClient && op.session.Learned:
-		fmt.Fprintln(w, "  it cannot be replayed yet:", op.session.WhyNoReplay())
+		fmt.Fprintln(w, "  it cannot be replayed yet:", op.Text(op.session.WhyNoReplay()))
 	case canRun(e):
 		fmt.Fprintln(w, "  to run it when the cause is fixed, move the message back into its queue, or publish it again")
 	case op.session.WhyNoBroker() != nil: // The commands below read the message from the broker.

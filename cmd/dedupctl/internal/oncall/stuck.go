@@ -96,7 +96,7 @@ func (r *stuckReport) problems() string {
 	unconsumed := stuckCount{what: "waiting without a consumer"}
 	stalled := stuckCount{what: "topics with a stalled backlog"}
 	for _, l := range r.Lag {
-		if l.Stalled != "" {
+		if l.Stalled != nil {
 			stalled.n++
 		} else if l.NoConsumer {
 			unconsumed.n += int(l.Messages)
@@ -127,10 +127,7 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuck
 	if err != nil {
 		return nil, nil, err
 	}
-	r.errList = unlistedQueues(r.Blocked)
-	for _, reason := range r.Unseen {
-		r.errList = errors.Join(r.errList, errors.New(reason))
-	}
+	r.errList = errors.Join(unlistedQueues(r.Blocked), errors.Join(r.Unseen...))
 	r.errLag = o.readLag(ctx, op, a, r)
 	return a, r, nil
 }
@@ -149,7 +146,7 @@ func (o *stuckFlags) readLag(ctx context.Context, op *operator, a *ops.Admin, r 
 			continue
 		}
 		r.lags = append(r.lags, l)
-		if l.Messages > 0 || l.Stalled != "" {
+		if l.Messages > 0 || l.Stalled != nil {
 			r.Lag = append(r.Lag, l)
 		}
 	}
@@ -169,12 +166,12 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 	err = op.print(r, func(w io.Writer) {
 		o.printVerdict(w, op, r)
 		if len(r.Silent) > 0 {
-			op.printFinding(w, doctor.Silent(r.Silent))
+			printFinding(w, doctor.Silent(r.Silent))
 		}
 		printBlocked(w, op, r.Blocked)
 		for _, l := range r.Lag {
 			if f := doctor.Lag(l); f.Level != diag.Fine || op.verbose() {
-				op.printFinding(w, f)
+				printFinding(w, f)
 			}
 		}
 		printSurvey(ctx, w, op, r.Survey, len(r.Blocked.Queues) > 0)

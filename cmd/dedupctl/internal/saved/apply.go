@@ -2,7 +2,6 @@ package saved
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
@@ -123,6 +123,5 @@ func UnconfirmedTopics(given, learned config.Config) error {
 	if len(variables) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the replay topic names in the store could be forged: if your consumers "+
-		"use these settings, set %s", strings.Join(variables, " "))
+	return catalog.TopicsUnconfirmed.With(strings.Join(variables, " "))
 }

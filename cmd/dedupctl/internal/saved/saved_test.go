@@ -232,7 +232,7 @@ func TestExpressionThatOnlyAnOlderConsumerAcceptsIsShownAsAFunction(t *testing.T
 	check(t, err)
 }
 
-// These are the settings in test/formats/testdata/v0.1.0, whose names and values every later version must understand.
+// These are the settings in test/formats/testdata/format-1, whose names and values every later version must understand.
 func TestSettingsOfTheFirstVersionAreApplied(t *testing.T) {
 	var s status.Settings
 	check(t, json.Unmarshal([]byte(`{"group":"billing","application":"billing","broker":"rocketmq",

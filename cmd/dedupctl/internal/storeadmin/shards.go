@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/mysqldsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -121,7 +121,7 @@ func (c *candidate) readRegistrations(ctx context.Context, wanted Wanted) {
 	all, err := status.ReadRegistrations(ctx, c.store, wanted.Group, wanted.Applications...)
 	c.wanted = all
 	if err != nil {
-		c.err = fmt.Errorf("%v cannot be read: %w", c, err)
+		c.err = catalog.TableUnread.With(c, catalog.Quoted{Err: err})
 	}
 }
 
@@ -212,7 +212,7 @@ func errNoFirstShard(candidates []*candidate) error {
 			"addresses, and if you do not use shards, pass only one --mysql and --table"}
 	default:
 		count := candidates[other].wanted[0].Count
-		reasons = []string{fmt.Sprintf("the records are stored in %d shards; %s", count, contract.AddShards)}
+		reasons = []string{fmt.Sprintf("the records are stored in %d shards; %s", count, catalog.AddShards)}
 	}
 	return fmt.Errorf("%w: %s", ErrNoFirstShard, strings.Join(reasons, "; "))
 }
@@ -234,20 +234,18 @@ func withoutGaps(candidates []*candidate) []*candidate {
 }
 
 // misfits returns a sentence for each candidate that cannot be read, is not a shard, is outdated or is repeated.
-func misfits(candidates []*candidate) (texts []string) {
+func misfits(candidates []*candidate) (texts []catalog.Text) {
 	taken := map[int]*candidate{}
 	for _, c := range candidates {
 		switch other := taken[c.index]; {
 		case c.err != nil:
-			texts = append(texts, c.err.Error())
+			texts = append(texts, c.err)
 		case c.index < 0:
-			texts = append(texts, fmt.Sprintf("%v is not a shard of these consumers: omit it, or if it was emptied or "+
-				"restored, let a consumer run for a minute", c))
+			texts = append(texts, catalog.NotAShard.With(c))
 		case c.outdated:
-			texts = append(texts, fmt.Sprintf("%v is out of date, because the consumers stopped writing to it: pass only the "+
-				"address that they use now or, if this is that address, let a consumer run for a minute", c))
+			texts = append(texts, catalog.ShardOutdated.With(c))
 		case other != nil:
-			texts = append(texts, fmt.Sprintf("shard %d is specified twice, as %v and as %v: omit one", c.index, other, c))
+			texts = append(texts, catalog.ShardTwice.With(c.index, other, c))
 		default:
 			taken[c.index] = c
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
@@ -61,21 +62,18 @@ func newShardSet(candidates []*candidate) (*shardSet, error) {
 }
 
 // describeDoubt returns one error for the numbers of the missing shards and for the misfits, or nil without any.
-func describeDoubt(count int, missing []int, misfits []string) error {
+func describeDoubt(count int, missing []int, misfits []catalog.Text) error {
+	var lacking error
 	if len(missing) > 0 {
-		text := fmt.Sprintf("the consumers keep their records in %d shards, and shard %d is missing", count, missing[0])
-		if len(missing) > 1 {
-			text += fmt.Sprintf(", along with %d more", len(missing)-1)
-		}
-		if len(misfits) < len(missing) { // Otherwise each missing shard may be one of the misfits.
-			text += ": " + contract.AddShards
-		}
-		misfits = slices.Insert(misfits, 0, text)
+		lacking = catalog.ShardMissing.With(count, missing[0])
 	}
-	if len(misfits) == 0 {
-		return nil
+	if len(missing) > 1 {
+		lacking = catalog.MoreShardsMissing.With(lacking, len(missing)-1)
 	}
-	return errors.New(strings.Join(misfits, "; "))
+	if len(misfits) < len(missing) { // Otherwise each missing shard may be one of the misfits.
+		lacking = catalog.Detail.With(lacking, catalog.AddShards)
+	}
+	return catalog.And.Join(lacking, catalog.And.Join(misfits...))
 }
 
 // possibleShards returns the sections of the shards, and of the candidates that could not be read.

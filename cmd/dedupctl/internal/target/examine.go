@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
@@ -22,7 +23,7 @@ func (s *Session) checkSettings() (all []diag.Finding) {
 	const check = "settings"
 	add := func(err error, level, why, fix string) {
 		if err != nil {
-			all = append(all, diag.Found(check, "%v", err).If(true, level, why, fix))
+			all = append(all, diag.Found(check, "%s", catalog.Tool.Text(err)).If(true, level, why, fix))
 		}
 	}
 	const rejected = "commands that change records are rejected"
@@ -35,7 +36,7 @@ func (s *Session) checkSettings() (all []diag.Finding) {
 		if d.Key == consumers.RetentionKey {
 			effect = "mark-done uses the longer value, and the replay checks use the shorter one"
 		}
-		add(errors.New(d.Describe(s.query.Expected.Source, "the consumers")), diag.Warning, effect,
+		add(d.Describe(s.query.Expected.Source, catalog.Consumers), diag.Warning, effect,
 			"restart the consumers if they should use the new value; otherwise remove it")
 	}
 	switch err := s.WhyNoBroker(); {

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
@@ -73,7 +74,10 @@ func (s *Session) queryFor(found []status.Group, application string) consumers.Q
 	if s.Unread == nil {
 		q.Expected = saved.Expected(s.given)
 	}
-	q.Expected.Source = cmp.Or(s.connection.File, "your flags or environment variables")
+	q.Expected.Source = catalog.Flags
+	if s.connection.File != "" {
+		q.Expected.Source = s.connection.File
+	}
 	q.Expected.Group = s.given.Group()
 	q.Expected.Namespace = s.given.RocketMQ.Namespace
 	if len(found) == 1 {
@@ -114,7 +118,7 @@ func (s *Session) findGroups(ctx context.Context, application string) []status.G
 		}
 	}
 	if err != nil && s.storeErr == nil {
-		s.storeErr = fmt.Errorf("cannot read the consumers' settings from %s: %w", s.describeStore(), err)
+		s.storeErr = fmt.Errorf("cannot read the consumers' settings from %v: %w", s.describeStore(), err)
 	}
 	if err != nil && s.Config.Store.Redis.Sentinel.MasterName == "" && sentinelRejection.MatchString(err.Error()) {
 		s.storeErr = fmt.Errorf("%w; if this is a sentinel's address, set DEDUP_STORE_REDIS_SENTINEL_MASTER_NAME to the "+
@@ -175,16 +179,15 @@ func (s *Session) checkSupplied(ctx context.Context, found []status.Group) error
 	switch {
 	case len(found) == 1 || supplied || s.Known.UnknownGroup != nil:
 	case s.Known.Unused != nil && (s.given.Group() != "" || s.connection.File == ""):
-		s.Known.UnknownGroup = fmt.Errorf("%w. If the store was emptied, start a consumer, or pass a configuration file "+
-			"that lists the topics", s.Known.Unused)
+		s.Known.UnknownGroup = catalog.MayBeEmptied.With(s.Known.Unused)
 	case toolconfig.NamesBroker(s.given):
-		return cli.UsageError("--group is required. " + consumers.DescribeAllGroups(ctx, s.Records))
+		return cli.UsageError("--group is required. " + catalog.Tool.Text(consumers.DescribeAllGroups(ctx, s.Records)))
 	}
 	return nil
 }
 
 // describeStore says where the records are looked for, without an address.
-func (s *Session) describeStore() string {
+func (s *Session) describeStore() any {
 	if s.Records == nil {
 		return s.Config.Store.Type
 	}
@@ -221,8 +224,7 @@ func (s *Session) checkNamed(g status.Group, application string) error {
 	if s.given.Group() != "" || strings.TrimPrefix(g.Namespace+"%"+g.Name, "%") == application {
 		return nil
 	}
-	return fmt.Errorf("--group is required for a replay, because the group name in the store could be "+
-		"forged. %s", consumers.DescribeGroups(g.GroupName))
+	return catalog.GroupUnconfirmed.With(consumers.DescribeGroups(g.GroupName))
 }
 
 // readScopeTopics returns the sorted topics of the messages that the consumers received. If a consumer's client hides

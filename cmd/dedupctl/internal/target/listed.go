@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,8 +20,7 @@ const (
 	maxRecorded     = 100_000         // how many messages it remembers from records
 )
 
-var errOnlyListed = fmt.Errorf("%w: the key is computed by a Go function in your service, so dedupctl can only find "+
-	"failed messages and messages named in a record", inspect.ErrIncomplete)
+var errOnlyListed = catalog.Detail.With(inspect.ErrIncomplete, catalog.OnlyListed)
 
 // listedBroker is the broker for topics whose key or fingerprint is a Go function that only the service has. It takes
 // each message's key and fingerprint from the consumers' lists and records. It is safe for concurrent use.

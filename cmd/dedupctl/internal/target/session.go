@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -107,7 +108,7 @@ func (s *Session) Close() error {
 
 // Admin connects to the store and returns an Admin for it. The Admin can replay only if OpenBroker ran before.
 func (s *Session) Admin(ctx context.Context, changeLog *slog.Logger) (*ops.Admin, error) {
-	o := ops.Options{Broker: s.Broker, ChangeLog: changeLog, Expected: ops.ExpectedSettings(s.query.Expected)}
+	o := ops.Options{Broker: s.Broker, ChangeLog: changeLog, Expected: s.query.Expected}
 	if s.Application != EveryApplication {
 		o.Application = s.Application
 	}
@@ -271,7 +272,7 @@ func (s *Session) WhyNoReplay() error {
 	case errors.Is(err, errNoBroker) && !s.Learned:
 		return errNoBroker + ". If the consumers use another client, " + instead
 	case err == nil && s.unconfirmed != nil:
-		return cli.UsageError(s.unconfirmed.Error())
+		return cli.UsageError(catalog.Tool.Text(s.unconfirmed))
 	}
 	return err
 }

@@ -1,14 +1,12 @@
 package console
 
 import (
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -74,43 +72,10 @@ func nameOf(e ast.Expr) string {
 	return ""
 }
 
-// textsOfAdmin returns the string literals of package admin, and of further directories, by the name of their file.
-func textsOfAdmin(t *testing.T, further ...string) map[string][]string {
-	texts := map[string][]string{}
-	visitNodes(t, append(further, "admin", "listener/inspect"), func(file string, n ast.Node) {
-		if _, whole := n.(*ast.File); whole {
-			texts[file] = append(texts[file], textsIn(n)...)
-		}
-	})
-	return texts
-}
-
-func TestEveryTranslatedPhraseIsInPackageAdmin(t *testing.T) {
-	t.Parallel()
-	var source string
-	for _, texts := range textsOfAdmin(t, "internal/contract", "internal/tool/consumers", "cmd/dedupctl/internal") {
-		source += strings.Join(texts, "\n") + "\n"
-	}
-	for pair := range slices.Chunk(slices.Concat(rewordings(english), errorPhrases, readOnlyPhrases), 2) {
-		if !strings.Contains(source, pair[0]) {
-			t.Errorf("no error has the phrase %q", pair[0])
-		}
-	}
-}
-
-func TestCommandsOnThePageWorkWhenPasted(t *testing.T) {
+// A command from the page would not work when pasted, because visitors must not see the addresses of the servers.
+func TestNoPageNamesACommand(t *testing.T) {
 	t.Parallel()
 	command := regexp.MustCompile(`dedupctl |(use|add|raise|increase) --`)
-	for file, texts := range textsOfAdmin(t) {
-		if strings.HasPrefix(file, "audit") || file == "unfinished.go" { // The page shows none of their texts.
-			continue
-		}
-		for _, text := range texts {
-			if command.MatchString(english.word(errors.New(text))) {
-				t.Errorf("%s: add the advice in %q to toolPhrases", file, text)
-			}
-		}
-	}
 	names, _ := fs.Glob(files, "pages/*") // The pattern is valid.
 	for _, name := range names {
 		if page, _ := files.ReadFile(name); command.Match(page) {
@@ -120,12 +85,12 @@ func TestCommandsOnThePageWorkWhenPasted(t *testing.T) {
 }
 
 // The test reads the library's source, so that it fails for a text that is added there.
-func TestEveryClassReasonNoteAndStatusIsTranslated(t *testing.T) {
+func TestEveryClassReasonAndStatusIsTranslated(t *testing.T) {
 	t.Parallel()
 	found := map[string][]string{} // by kind
 	constants := map[string]string{}
 	var classArguments []ast.Expr
-	visitNodes(t, []string{"admin", "dedup", "internal/consumer", "internal/status", "listener"}, func(_ string, n ast.Node) {
+	visitNodes(t, []string{"dedup", "internal/consumer", "internal/status", "internal/tool/ops", "listener"}, func(_ string, n ast.Node) {
 		switch n := n.(type) {
 		case *ast.ValueSpec:
 			name := n.Names[0].Name
@@ -145,13 +110,9 @@ func TestEveryClassReasonNoteAndStatusIsTranslated(t *testing.T) {
 			if nameOf(n.Fun) == "WithClass" {
 				classArguments = append(classArguments, n.Args[0])
 			}
-		case *ast.AssignStmt:
-			if nameOf(n.Lhs[0]) == "Note" {
-				found["note"] = append(found["note"], textsIn(n)...)
-			}
 		case *ast.FuncDecl:
 			switch name := n.Name.Name; {
-			case name == "NextDelivery", name == "Steps":
+			case name == "Steps":
 				found[name] = append(found[name], textsIn(n)...)
 			case name == "ClassOf", strings.HasSuffix(name, "Class"):
 				found["class result"] = append(found["class result"], returnedTexts(n)...)
@@ -162,7 +123,7 @@ func TestEveryClassReasonNoteAndStatusIsTranslated(t *testing.T) {
 		found["class argument"] = append(found["class argument"], textOf(argument)+constants[nameOf(argument)])
 	}
 	for _, kind := range []string{
-		"class constant", "class result", "class argument", "reason", "note", "status", "NextDelivery", "Steps",
+		"class constant", "class result", "class argument", "reason", "status", "Steps",
 	} {
 		if len(found[kind]) < 3 {
 			t.Errorf("got only %q for the kind %q: adapt this test to the source", found[kind], kind)

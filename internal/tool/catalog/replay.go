@@ -1,0 +1,211 @@
+package catalog
+
+// The message of a replay cannot be sent.
+var (
+	NoConsumer     = &Code{en: "no consumer would receive the message", zh: "没有消费者会执行它"}
+	NoMessage      = &Code{en: "its message was not found", zh: "没有找到消息"}
+	NotAmongLatest = &Code{
+		en: "its message was not found among the latest $1 messages in each queue: increase Change.Depth or set " +
+			"Change.MessageID",
+		tool: "its message was not found among the latest $1 messages in each queue: increase --depth or add --message-id",
+		ui: "its message was not found among the latest $1 messages in each queue: the command-line tool can search " +
+			"further",
+		zh:    "没有找到消息，每个队列只查找了最近 $1 条：命令行工具可以查找更早的消息",
+		wraps: NoMessage,
+	}
+	OtherMessage = &Code{
+		en:    "its message was not found, but another message has this key: to send that one, set Change.MessageID to $1",
+		tool:  "its message was not found, but another message has this key: to send that one, add --message-id $1",
+		ui:    "its message was not found, but another message has this key, and the command-line tool can send it: $1",
+		zh:    "没有找到消息，只找到同一幂等键的另一条消息，可以用命令行工具发送：$1",
+		wraps: NoMessage,
+	}
+	NotAtOffset = &Code{
+		en:    "its message was not found at its offset: have the producer send it again",
+		zh:    "没有找到消息（已按位点查找），请让生产者重发",
+		wraps: NoMessage,
+	}
+	NotInQueues = &Code{
+		en:    "its message was not found in the dead-letter queue or the topic: have the producer send it again",
+		zh:    "没有找到消息（已查找死信队列和 Topic），请让生产者重发",
+		wraps: NoMessage,
+	}
+	NoOriginal = &Code{
+		en: "a replay to this group needs the original message, which was not found in its topic: increase Change.Depth " +
+			"or, if the broker has deleted it, have the producer send it again",
+		tool: "a replay to this group needs the original message, which was not found in its topic: increase --depth or, " +
+			"if the broker has deleted it, have the producer send it again",
+		ui: "a replay to this group needs the original message, which was not found in its topic: the command-line tool " +
+			"can search further; if the broker has deleted it, have the producer send it again",
+		zh: "向这个消费者组重放需要原消息，但 Topic 里没有找到：命令行工具可以查找更早的消息；" +
+			"如果 Broker 已删除它，请让生产者重发",
+	}
+	NoKey = &Code{
+		en: "its key or fingerprint cannot be computed, so it would not run: fix that setting in the consumers, or " +
+			"dismiss the message",
+		zh: "算不出业务键或指纹，消息无法执行：请修正消费者的配置，或忽略这条消息",
+	}
+	OtherKey = &Code{
+		en: "the message's key differs from the listed key: check the key setting and rerun the audit",
+		zh: "消息的幂等键与列表中的不同：请检查业务键配置，再重新对账",
+	}
+	Conflict = &Code{
+		en: "message $1 has a different fingerprint from the message that already ran: if it is wrong, dismiss it; if " +
+			"it is correct, undo the earlier work, send a message with a new business key, and dismiss this one; $2",
+		zh: "消息 $1 的指纹与已执行的消息不同：如果它有误，请忽略它；如果以它为准，请先撤销之前的业务操作，" +
+			"用新的业务键重发，再忽略这一条；$2",
+	}
+	ReplayAnother = &Code{
+		en:   "to replay another message, set Change.MessageID",
+		tool: "to replay another message, use --message-id",
+		ui:   "only the command-line tool can replay another message",
+		zh:   "要重放其他消息，只能使用命令行工具",
+	}
+	WouldLoseSteps = &Code{
+		en: "the key's record is corrupt or has no message ID, so a replay would lose its steps: finish the work " +
+			"manually and use mark-done, or forget the key to run all steps again",
+		zh: "记录已损坏或没有消息 ID，重新执行会丢失步骤记录：请人工完成剩余的工作并标记为已完成，或者删除记录，" +
+			"让所有步骤重新执行",
+	}
+	Overtakes = &Code{
+		en: "not sent, because the consumer preserves order and the earlier message $1 is not done: replay, mark-done " +
+			"or dismiss that one first",
+		ui: "not sent, because the consumer preserves order and the earlier message $1 is not done: first run that one " +
+			"again, mark it as done or dismiss it",
+		zh: "未发送：该消费者按顺序消费，更早的消息 $1 还没有完成，请先把它重新执行、标记为已完成或忽略",
+	}
+	EarlierKey = &Code{en: "its key is $1", tool: "for mark-done, use its key $1", zh: "它的幂等键是 $1"}
+	Unsent     = &Code{en: "its message may not have been sent", zh: "消息可能没有发送成功"}
+)
+
+// A change could repeat work, so the operator must confirm it.
+var (
+	NeedsForce = &Code{
+		en:   "this requires Change.Force",
+		tool: "this requires --force",
+		ui:   "this requires “Force”",
+		zh:   "需要选择“强制执行”",
+	}
+	NeedsNeverRan = &Code{
+		en:   "this requires Change.NeverRan",
+		tool: "this requires --never-ran",
+		ui:   "this requires “Never ran”",
+		zh:   "需要选择“从未执行”",
+	}
+	ForceWarning = &Code{
+		en: "Force reruns the whole handler with every step, including a StepOnce such as a payment. First check in " +
+			"your own database that none of the order's work was done; otherwise it will be done twice.",
+		zh: "强制执行会重做处理函数的全部步骤，包括扣款这类 StepOnce。请先到业务库核实订单完全没有执行过，" +
+			"否则会重复执行。",
+	}
+	AddForce = &Code{
+		en:   "If you are sure, set Change.Force.",
+		tool: "If you are sure, add --force.",
+		ui:   "If you are sure, choose “Force”.",
+		zh:   "确认无误后，请选择“强制执行”。",
+	}
+	NeverRanWarning = &Code{
+		en: "A consumer without this library, such as an older release of your service, leaves no record. First check " +
+			"each order in your own database; an order that already ran would run twice, so mark it as done instead.",
+		zh: "未接入本库的消费者（例如服务的旧版本）不会留下记录。请先到业务库逐个核实：执行过的订单会被重复执行，" +
+			"请改为标记为已完成。",
+	}
+	AddNeverRan = &Code{
+		en:   "If the others never ran, set Change.NeverRan.",
+		tool: "If the others never ran, add --never-ran.",
+		ui:   "If the others never ran, choose “Never ran”.",
+		zh:   "确认其余的都没有执行过，再选择“从未执行”。",
+	}
+)
+
+// These are the risks that the operator confirms.
+var (
+	MayHaveRun     = &Code{en: "it may have run without leaving a record", zh: "它可能执行过，只是没有留下记录"}
+	ReplayedBefore = &Code{
+		en: "an earlier replay already sent it, and a consumer without this library may have run it",
+		zh: "之前的重放已经发送过它，未使用本库的消费者可能已经执行过",
+	}
+	WasDismissed = &Code{en: "it was dismissed", zh: "它已被忽略"}
+	Superseded   = &Code{
+		en: "it may have been closed before a later record took its position",
+		zh: "在后来的消息占用它的位置之前，它可能已被关闭",
+	}
+	OtherGroup = &Code{
+		en: "it is a dead letter from group $1, but would run in this group",
+		zh: "它是消费者组 $1 的死信，却会在本组执行",
+	}
+	ForgedTopic = &Code{
+		en: "it may be the missing dead letter of topic $1, with a forged RETRY_TOPIC",
+		zh: "它可能是 Topic $1 缺失的那条死信，RETRY_TOPIC 是伪造的",
+	}
+	ShadowRunsTwice = &Code{
+		en: "consumers are in shadow mode, so both the replay and a pending retry would run",
+		zh: "消费者处于影子模式，重放的消息和等待中的重试都会执行",
+	}
+	RanUnderOtherKey = &Code{
+		en: "check the key setting, because it ran under a different key, $1",
+		zh: "请检查业务键配置，消费者当时用的是另一个幂等键 $1",
+	}
+	CachedAsDone  = &Code{en: "it is cached as done", zh: "缓存显示它已经完成"}
+	StepsGone     = &Code{en: "its saved steps are gone", zh: "步骤记录已丢失"}
+	RecordCorrupt = &Code{en: "its record is corrupt", zh: "记录已损坏"}
+	RecordLost    = &Code{
+		en: "its record may have been lost, like all records from before $1",
+		zh: "记录可能已丢失，丢失时间不晚于 $1",
+	}
+	StepsUnknown = &Code{
+		en: "its key has no record, and the store cannot tell whether it had steps",
+		zh: "幂等键没有记录，无法确定是否执行过步骤",
+	}
+	ConflictRecordGone = &Code{
+		en: "it conflicts with a message that already ran and whose record is gone",
+		zh: "它与一条已执行的消息冲突，而那条消息的记录已不存在",
+	}
+	MayHaveExpired = &Code{
+		en: "it is older than the retention, so its key may have had a done record that expired",
+		zh: "消息已超过保留期，幂等键可能完成过，只是记录已过期",
+	}
+)
+
+// A message was sent, but its key is not done.
+var (
+	NotRun    = &Code{en: "sent, not yet run", zh: "已发送，尚未执行"}
+	RunFailed = &Code{en: "sent, but its run failed", zh: "已发送，但执行失败"}
+	NoneRan   = &Code{
+		en:   "none of the messages has run yet, so no more were sent",
+		tool: "none of the messages has run yet, so no more were sent: see ${dedupctl stuck}",
+		zh:   "已发送的消息都还没有执行，因此没有继续发送",
+	}
+	Sent   = &Code{en: "sent, $1", zh: "已发送，$1"}
+	SentAt = &Code{en: "sent at $1, $2", zh: "发送于 $1，$2"}
+)
+
+// These outcomes of a run complete Sent or SentAt.
+var (
+	RunPending = &Code{en: "not yet run", zh: "尚未执行", wraps: NotRun}
+	RunUnknown = &Code{
+		en:    "not yet run as far as can be determined: $1",
+		zh:    "无法确定是否已执行：$1",
+		wraps: NotRun,
+	}
+	RunUnfinished = &Code{
+		en:    "not yet run to completion: a consumer is running it",
+		zh:    "尚未执行完毕，正在消费中",
+		wraps: NotRun,
+	}
+	RunRetried = &Code{
+		en:    "but its run failed and will be retried",
+		zh:    "但执行失败，稍后会重试",
+		wraps: RunFailed,
+	}
+	RunDead = &Code{
+		en:    "but its run failed, and it is now a dead letter",
+		zh:    "但执行失败，已成为死信",
+		wraps: RunFailed,
+	}
+	RunConflict = &Code{
+		en:    "but its run failed, because a message with a different fingerprint ran first",
+		zh:    "但执行失败：指纹不同的另一条消息先执行了",
+		wraps: RunFailed,
+	}
+)
