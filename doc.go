@@ -57,7 +57,7 @@
 //	metrics/prommetrics *       metrics for Prometheus; for OpenTelemetry, metrics/otelmetrics *
 //	store/layeredstore          puts Redis and a Bloom filter in front of a database
 //	store/reconcile             queries your service about keys left unfinished by a crash
-//	cmd/dedupctl *              shows and replays orders; package admin does the same from Go
+//	cmd/dedupctl *              shows and replays orders; package admin finds and changes them from Go
 //
 // CHANGELOG.md says what is stable, under "Compatibility".
 package rocketmqdedup
