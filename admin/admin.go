@@ -37,16 +37,20 @@ type Options struct {
 	ReadOnly error
 }
 
+func (o Options) internal() ops.Options {
+	return ops.Options{
+		Application: o.Application, Broker: o.Broker, ChangeLog: o.ChangeLog, Group: o.Group, Topics: o.Topics,
+		ReadOnly: o.ReadOnly,
+	}
+}
+
 // Admin reads and changes the records in one store. It gets the topics and retentions from the settings that consumers
 // save there, and picks up changes after a deploy. It is safe for concurrent use.
 type Admin ops.Admin
 
 // New returns an Admin for s. It does no I/O.
 func New(s store.Store, o Options) (*Admin, error) {
-	a, err := ops.New(s, ops.Options{
-		Application: o.Application, Broker: o.Broker, ChangeLog: o.ChangeLog, Group: o.Group, Topics: o.Topics,
-		ReadOnly: o.ReadOnly,
-	})
+	a, err := ops.New(s, o.internal())
 	return (*Admin)(a), err
 }
 

@@ -9,10 +9,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
+
+// anything implements the interfaces that a field can have.
+type anything struct {
+	error
+	inspect.Broker
+}
 
 // fill gives each exported field below v a value that differs from its neighbors'. It sets only one boolean: the one
 // with the number chosen.
@@ -21,6 +30,9 @@ func fill(v reflect.Value, next *int, chosen int) {
 	switch v.Interface().(type) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Unix(int64(*next), 0)))
+		return
+	case *slog.Logger:
+		v.Set(reflect.ValueOf(slog.Default()))
 		return
 	case *catalog.Code:
 		v.Set(reflect.ValueOf(catalog.NoteNoKey))
@@ -34,7 +46,7 @@ func fill(v reflect.Value, next *int, chosen int) {
 	case reflect.String:
 		v.SetString(fmt.Sprint(*next))
 	case reflect.Interface:
-		v.Set(reflect.ValueOf(fmt.Errorf("%d", *next)))
+		v.Set(reflect.ValueOf(anything{error: fmt.Errorf("%d", *next)}))
 	case reflect.Func:
 		v.Set(reflect.MakeFunc(v.Type(), func([]reflect.Value) []reflect.Value { return nil }))
 	case reflect.Map:
@@ -88,6 +100,7 @@ func testConversion[From, To any](t *testing.T, convert func(From) To) {
 
 func TestEveryFieldIsPassedOn(t *testing.T) {
 	t.Parallel()
+	testConversion(t, Options.internal)
 	testConversion(t, Selection.internal)
 	testConversion(t, Change.internal)
 	testConversion(t, AuditOptions.internal)
@@ -96,6 +109,38 @@ func TestEveryFieldIsPassedOn(t *testing.T) {
 	testConversion(t, deadLettersOf)
 	testConversion(t, blockedOf)
 	testConversion(t, auditReportOf)
+}
+
+func TestTheConstantsAreThoseOfTheOperations(t *testing.T) {
+	t.Parallel()
+	got := fmt.Sprint([]any{Absent, Running, Retrying, Done, Dead, Corrupt, Dismissed, Replay, Release, MarkDone, Forget, Dismiss})
+	want := fmt.Sprint([]any{
+		ops.Absent, ops.Running, ops.Retrying, ops.Done, ops.Dead, ops.Corrupt, ops.Dismissed,
+		ops.Replay, ops.Release, ops.MarkDone, ops.Forget, ops.Dismiss,
+	})
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestAnEntryComesBackWithItsDetails(t *testing.T) {
+	t.Parallel()
+	records, _ := memstore.New(memstore.Options{}) // New rejects a nil store.
+	k := store.Key{Application: "billing", Topic: "orders", ID: "order-1"}
+	errSave := status.SaveDeadLetters(t.Context(), records, status.Failure{Key: k, Number: 1, Died: time.Now()})
+	a, err := New(records, Options{Application: "billing"})
+	if err := errors.Join(errSave, err); err != nil {
+		t.Fatal(err)
+	}
+	d, err := a.ops().DeadLetters(t.Context(), ops.Selection{})
+	if err != nil || len(d.Open) != 1 {
+		t.Fatalf("got %+v, %v; want one dead letter", d, err)
+	}
+	want := d.Open[0].WithResults()
+	want.Message.Note = catalog.NoteSent
+	if got := entryOf(want).internal(); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }
 
 func TestARejectionNamesAFieldAndNoFlag(t *testing.T) {

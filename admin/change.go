@@ -13,11 +13,11 @@ type Action string
 
 // The actions match the commands of dedupctl.
 const (
-	Replay   = Action(ops.Replay)   // send the key's message to the consumer group again
-	Release  = Action(ops.Release)  // take a running key from its consumer; the two runs may overlap
-	MarkDone = Action(ops.MarkDone) // skip the key's messages, even if the work never happened
-	Forget   = Action(ops.Forget)   // remove the record, so that the next delivery runs
-	Dismiss  = Action(ops.Dismiss)  // close an entry of Admin.DeadLetters without running it
+	Replay   Action = "replay"    // send the key's message to the consumer group again
+	Release  Action = "release"   // take a running key from its consumer; the two runs may overlap
+	MarkDone Action = "mark-done" // skip the key's messages, even if the work never happened
+	Forget   Action = "forget"    // remove the record, so that the next delivery runs
+	Dismiss  Action = "dismiss"   // close an entry of Admin.DeadLetters without running it
 )
 
 // Change describes an action to apply and the reason for it. Action, Who and Reason are required.

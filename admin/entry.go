@@ -3,6 +3,7 @@ package admin
 import (
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -12,14 +13,17 @@ type Status string
 
 // The statuses of a key.
 const (
-	Absent    = Status(ops.Absent)    // there is no record
-	Running   = Status(ops.Running)   // a consumer holds its claim
-	Retrying  = Status(ops.Retrying)  // its run failed or was interrupted
-	Done      = Status(ops.Done)      // its duplicates are skipped
-	Dead      = Status(ops.Dead)      // its message is a dead letter
-	Corrupt   = Status(ops.Corrupt)   // the record cannot be read
-	Dismissed = Status(ops.Dismissed) // only in DeadLetters.Dismissed; elsewhere such a key is Dead
+	Absent    Status = "absent"    // there is no record
+	Running   Status = "running"   // a consumer holds its claim
+	Retrying  Status = "retrying"  // its run failed or was interrupted
+	Done      Status = "done"      // its duplicates are skipped
+	Dead      Status = "dead"      // its message is a dead letter
+	Corrupt   Status = "corrupt"   // the record cannot be read
+	Dismissed Status = "dismissed" // only in DeadLetters.Dismissed; elsewhere such a key is Dead
 )
+
+// NextDelivery describes what happens to the next delivery of a key in this status, such as "will run".
+func (s Status) NextDelivery() string { return ops.Status(s).NextDelivery().Error() }
 
 // Entry describes the state of one key.
 type Entry struct {
@@ -54,7 +58,7 @@ type Entry struct {
 	ErrorText string // text of the last error, with # for masked values; "" if the consumer sets NoErrorText
 	Operator  string // the last change by an operator, with the reason
 
-	origin *ops.Entry // has what Apply needs beyond these fields; nil if the caller created the entry
+	details ops.EntryDetails
 }
 
 // MarshalJSON encodes the entry in dedupctl's output format, with durations in seconds and times in RFC 3339.
@@ -74,7 +78,8 @@ type MessageRef struct {
 	Name string `json:"name,omitempty"` // unique, unlike ID
 	Note string `json:"note,omitempty"` // why a plain replay may not work
 
-	origin *ops.MessageRef // like Entry.origin
+	note    *catalog.Code
+	details ops.MessageDetails
 }
 
 func entryOf(e ops.Entry) Entry {
@@ -83,39 +88,28 @@ func entryOf(e ops.Entry) Entry {
 		Message: messageRefOf(e.Message), Age: e.Age,
 		Since: e.Since, LeaseEnds: e.LeaseEnds, NextTry: e.NextTry, Expires: e.Expires, OperatorAt: e.OperatorAt,
 		Owner: e.Owner, OwnerGone: e.OwnerGone, Error: e.Error, ErrorText: e.ErrorText, Operator: e.Operator,
-		origin: &e,
+		details: e.EntryDetails,
 	}
 }
 
-func (e Entry) internal() (to ops.Entry) {
-	if e.origin != nil {
-		to = *e.origin
+func (e Entry) internal() ops.Entry {
+	return ops.Entry{
+		Key: e.Key, Status: ops.Status(e.Status), Record: e.Record, Shadow: e.Shadow, Cached: ops.Cached(e.Cached),
+		Message: e.Message.internal(), Age: e.Age,
+		Since: e.Since, LeaseEnds: e.LeaseEnds, NextTry: e.NextTry, Expires: e.Expires, OperatorAt: e.OperatorAt,
+		Owner: e.Owner, OwnerGone: e.OwnerGone, Error: e.Error, ErrorText: e.ErrorText, Operator: e.Operator,
+		EntryDetails: e.details,
 	}
-	to.Key = e.Key
-	to.Status = ops.Status(e.Status)
-	to.Record = e.Record
-	to.Shadow = e.Shadow
-	to.Cached = ops.Cached(e.Cached)
-	to.Message = e.Message.internal()
-	to.Age = e.Age
-	to.Since = e.Since
-	to.LeaseEnds = e.LeaseEnds
-	to.NextTry = e.NextTry
-	to.Expires = e.Expires
-	to.OperatorAt = e.OperatorAt
-	to.Owner = e.Owner
-	to.OwnerGone = e.OwnerGone
-	to.Error = e.Error
-	to.ErrorText = e.ErrorText
-	to.Operator = e.Operator
-	return to
 }
 
 func messageRefOf(m *ops.MessageRef) *MessageRef {
 	if m == nil {
 		return nil
 	}
-	ref := &MessageRef{ID: m.ID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset, Name: m.Name, origin: m}
+	ref := &MessageRef{
+		ID: m.ID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset, Name: m.Name,
+		note: m.Note, details: m.MessageDetails,
+	}
 	if m.Note != nil {
 		ref.Note = m.Note.Error()
 	}
@@ -126,14 +120,8 @@ func (m *MessageRef) internal() *ops.MessageRef {
 	if m == nil {
 		return nil
 	}
-	var to ops.MessageRef
-	if m.origin != nil {
-		to = *m.origin
+	return &ops.MessageRef{
+		ID: m.ID, Topic: m.Topic, Queue: m.Queue, Offset: m.Offset, Name: m.Name,
+		Note: m.note, MessageDetails: m.details,
 	}
-	to.ID = m.ID
-	to.Topic = m.Topic
-	to.Queue = m.Queue
-	to.Offset = m.Offset
-	to.Name = m.Name
-	return &to
 }

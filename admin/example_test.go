@@ -13,6 +13,22 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
+func Example() {
+	ctx := context.Background()
+	records, _ := memstore.New(memstore.Options{})
+	a, _ := admin.New(records, admin.Options{})
+
+	e, _ := a.Get(ctx, key("A42"))
+	fmt.Println("The next delivery", e.Status.NextDelivery())
+	change := admin.Change{Action: admin.MarkDone, Who: "ann", Reason: "charged by hand"}
+	_ = a.Apply(ctx, change, []admin.Entry{e}, func(admin.Result) {})
+	e, _ = a.Get(ctx, key("A42"))
+	fmt.Println("The next delivery", e.Status.NextDelivery())
+	// Output:
+	// The next delivery will run
+	// The next delivery will be skipped
+}
+
 func ExampleAdmin_Find() {
 	a, err := admin.New(storeWithOrders(), admin.Options{Application: "billing"})
 	check(err)
@@ -36,6 +52,8 @@ func ExampleAdmin_List() {
 	// Output: order-2 is retrying
 }
 
+func key(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
+
 // storeWithOrders stands in for your consumers' store. In it, order-1 has succeeded and order-2 has failed.
 func storeWithOrders() store.Store {
 	records, err := memstore.New(memstore.Options{})
@@ -43,8 +61,7 @@ func storeWithOrders() store.Store {
 	guard, err := dedup.New(records, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 	check(err)
 	for id, result := range map[string]error{"order-1": nil, "order-2": errors.New("the bank is down")} {
-		k := store.Key{Application: "billing", Topic: "orders", ID: id}
-		guard.Do(context.Background(), k, dedup.Policy{}, func(context.Context) error { return result })
+		guard.Do(context.Background(), key(id), dedup.Policy{}, func(context.Context) error { return result })
 	}
 	return records
 }

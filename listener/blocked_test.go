@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// Unwrap lets Watch and package admin find the metadata of the store.
+// Unwrap lets Watch and package ops find the metadata of the store.
 func (s *orderedStore) Unwrap() store.Store { return s.Store }
 
 // failsAtB makes the message "b" pause for an hour after its first run.

@@ -1,6 +1,6 @@
 // Package inspect defines the interface that tools use to read a consumer group's queues and messages from a broker,
-// along with each message's key. Start with [Broker]. The packages rmqadmin and kafkalistener implement it, and package
-// admin uses it for replays and audits.
+// along with each message's key. Start with [Broker]. The packages rmqadmin and kafkalistener implement it, and the
+// tools use it for replays and audits.
 package inspect
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
-// groupBroker lets package admin inspect and replay the records of one Kafka consumer group. It is safe for concurrent
+// groupBroker lets the tools inspect and replay the records of one Kafka consumer group. It is safe for concurrent
 // use.
 type groupBroker struct {
 	listener *Listener

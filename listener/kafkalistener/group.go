@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 )
 
 // subscribeTimeout is how long a member may take to notice a new retry topic and subscribe to it.
@@ -52,7 +52,7 @@ func (b *groupBroker) checkMembers(ctx context.Context, topic string) (waiting b
 	case err != nil:
 		return false, nil
 	case group.members == 0:
-		return false, fmt.Errorf("group %s has no members: start a consumer", name)
+		return false, contract.GroupError{Reason: contract.NoMembers, Group: name}
 	case group.state != "Stable": // subscriptions are not shown during a rebalance
 		return true, nil
 	}
@@ -65,10 +65,9 @@ func (b *groupBroker) checkMembers(ctx context.Context, topic string) (waiting b
 		}
 	}
 	if !waiting {
-		return false, fmt.Errorf("no member of %s subscribes to %s: start a consumer that does", name, topic)
+		return false, contract.GroupError{Reason: contract.NotSubscribed, Group: name, Topic: topic}
 	}
-	return true, fmt.Errorf("no member of %s reads %s: check kafka.retry_topic; if the consumers use another client, "+
-		"publish the record again", name, retry)
+	return true, contract.GroupError{Reason: contract.RetryTopicUnread, Group: name, Topic: retry}
 }
 
 // Members implements [inspect.Broker].

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// groupBroker gives package admin access to the messages and members of one consumer group. It is safe for concurrent
+// groupBroker gives the tools access to the messages and members of one consumer group. It is safe for concurrent
 // use and keeps no connection open.
 type groupBroker struct {
 	listener listener.Listener // nil if the group consumes over gRPC

@@ -2,7 +2,6 @@ package rmqadmin
 
 import (
 	"context"
-	"fmt"
 	"hash/crc32"
 	"math"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -72,7 +72,7 @@ func (b *groupBroker) checkHeartbeats(ctx context.Context, topic string) error {
 	reads := func(v status.Version) bool { return len(v.Processes) > 0 && v.Topic(topic) != nil }
 	for _, g := range groups {
 		if len(g.Unsaved) == 0 && !slices.ContainsFunc(g.Versions, reads) {
-			return fmt.Errorf("no running consumer in %s subscribes to %s: start one", g.Name, topic)
+			return contract.GroupError{Reason: contract.NoHeartbeat, Group: g.Name, Topic: topic}
 		}
 	}
 	return nil

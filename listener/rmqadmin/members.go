@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -41,17 +42,16 @@ func (b *groupBroker) checkMembers(ctx context.Context, master, topic string) er
 	}
 	body, err := b.servers.Call(ctx, master, remoting.GetConnections, map[string]string{"consumerGroup": group})
 	if rmq.HasCode(err, remoting.NotOnline) {
-		return fmt.Errorf("the group %s has no members: start a consumer", group)
+		return contract.GroupError{Reason: contract.NoMembers, Group: group}
 	}
 	if err != nil || json.Unmarshal(body, &members) != nil {
 		return nil
 	}
 	if members.ConsumeType == "CONSUME_ACTIVELY" {
-		return fmt.Errorf("%w: the members of %s are pull consumers, which do not read its retry topic: "+
-			"resend the message instead", errors.ErrUnsupported, group)
+		return fmt.Errorf("%w: %w", errors.ErrUnsupported, contract.GroupError{Reason: contract.PullConsumers, Group: group})
 	}
 	if _, subscribed := members.SubscriptionTable[topic]; !subscribed && len(members.SubscriptionTable) > 0 {
-		return fmt.Errorf("no member of %s subscribes to %s: start a consumer that does", group, topic)
+		return contract.GroupError{Reason: contract.NotSubscribed, Group: group, Topic: topic}
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func TestKeyFunctionDeadLettersAreReplayedUnderListedKeys(t *testing.T) {
 			"--body", `{"no":"{key}"}`)
 		operators[1].awaitsDeadLetters(3)
 		for _, o := range operators {
-			o.says("audit", 4, "must run inside your service", `a\.Audit\(`)
+			o.says("audit", 4, "must run inside your service", `admin\.New\(records, admin\.Options`, `a\.Audit\(ctx, admin\.`)
 			o.says("get order-A-2 --body", 0, "dead", `\{"no":"A-2"\}`)
 			if out := o.says("stuck", 1, "order-A-3", "dedupctl replay"); strings.Contains(out, "dedupctl audit") {
 				t.Error("stuck suggests an audit, which cannot work")

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
@@ -27,6 +28,7 @@ func (p problems) Error() string { return strings.Join(p, "\n") }
 func TestEachReaderGetsItsOwnWords(t *testing.T) {
 	t.Parallel()
 	tool := catalog.ToolWith(func(verb string) string { return "dedupctl " + verb + " --group billing" })
+	const noMembers = "the group $2 has no members: start a consumer"
 	const foreign = "it is already done; see dedupctl stuck, $1 and ${dedupctl ls}"
 	for _, c := range []struct {
 		name                           string
@@ -54,6 +56,10 @@ func TestEachReaderGetsItsOwnWords(t *testing.T) {
 		{
 			"a server's error and a user's text stay as they are", catalog.Detail.With(foreign, errors.New(foreign)),
 			foreign + ": " + foreign, foreign + ": " + foreign, foreign + ": " + foreign, foreign + "：" + foreign,
+		},
+		{
+			"a listener's rejection", contract.GroupError{Reason: contract.NoMembers, Group: "$2"},
+			noMembers, noMembers, noMembers, "消费者组 $2 没有在线的消费者：请启动一个",
 		},
 		{"no error", catalog.And.Join(nil, nil), "", "", "", ""},
 	} {
@@ -178,13 +184,14 @@ func TestEveryCodeHasAllItsTexts(t *testing.T) {
 		for _, reader := range []string{"en", "tool", "ui", "zh"} {
 			text := f[reader]
 			plain := placeholder.ReplaceAllString(text, "")
-			check(text == "" || argumentsOf(text) == argumentsOf(english), "the same arguments in all texts")
+			check(text == "" || english == "?" || argumentsOf(text) == argumentsOf(english), "the same arguments in all texts")
 			check(!strings.Contains(plain, "$") && !command.MatchString(plain), "each command as in ${dedupctl ls}")
 			check(reader == "tool" || !command.MatchString(text), "commands only in the tool's text")
 			likeTool := reader == "zh" && (f["setup"] != "" || f["en"] == "")
 			check(reader == "tool" || likeTool || !flag.MatchString(text), "flags only in the tool's text")
 		}
 		check(!goName.MatchString(f["en"]) || (f["tool"] != "" && f["ui"] != ""), "Go names only for Go callers")
+		check(!goName.MatchString(f["ui"]+f["zh"]), "no Go names on a page")
 		return false
 	})
 	if count < 200 {

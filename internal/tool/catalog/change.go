@@ -99,7 +99,7 @@ var (
 			"store.redis settings",
 		ui: "the consumers' Redis cache would still skip this key: the web UI must use the same layered store as the " +
 			"consumers",
-		zh: "消费者的 Redis 缓存仍会把它去重：控制台需要使用与消费者相同的分层存储",
+		zh: "消费者的 Redis 缓存仍会把它去重：控制台需要使用与消费者相同的 layeredstore",
 	}
 	InMemoryCache = &Code{
 		en: "the consumers cache done keys in memory and would skip this one: forget the key with force, restart the " +
@@ -182,7 +182,7 @@ var (
 		tool: "$1: wait for it; to see who holds the key: ${dedupctl get} $2",
 		zh:   "$1：请等待；要查看持有者，请查询 $2",
 	}
-	CheckLog        = &Code{en: "$1: check the log of process $2", zh: "$1：请查看该进程的日志 $2"}
+	CheckLog        = &Code{en: "$1: check the log of process $2", zh: "$1：请查看进程 $2 的日志"}
 	MarkDoneUseless = &Code{en: "marking it as done would not help", zh: "标记为已完成也无法恢复队列"}
 	StaysInQueue    = &Code{
 		en:   "$1; message $2 stays in queue $3 ($4): dead-letter it with Unblock",

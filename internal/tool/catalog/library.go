@@ -27,7 +27,10 @@ var (
 
 // codeOf returns the code of one of the library's errors, and any other error unchanged.
 func codeOf(err error) error {
-	//nolint:errorlint // A wrapper has its own text.
+	if e, ok := err.(contract.GroupError); ok && codeWith(e.Reason) != nil { //nolint:errorlint // A wrapper has its own text.
+		return codeWith(e.Reason).With(e.Group, e.Topic)
+	}
+	//nolint:errorlint // As above.
 	switch err {
 	case store.ErrInvalid:
 		return invalid
@@ -43,8 +46,17 @@ func codeOf(err error) error {
 	return err
 }
 
-// saved has the values that consumers save, and the words for the statuses of keys and steps.
-var saved = []*Code{
+// values has the library's constants, and the words for the statuses of keys and steps.
+var values = []*Code{
+	{en: contract.NoMembers, zh: "消费者组 $1 没有在线的消费者：请启动一个"},
+	{en: contract.NotSubscribed, zh: "消费者组 $1 中没有消费者订阅 $2：请启动一个订阅它的消费者"},
+	{en: contract.NoHeartbeat, zh: "消费者组 $1 中没有正在运行的消费者订阅 $2：请启动一个"},
+	{en: contract.PullConsumers, zh: "消费者组 $1 使用拉取式消费者，不会读取重试 Topic：请改为重新发送消息"},
+	{
+		en: contract.RetryTopicUnread,
+		zh: "消费者组 $1 中没有消费者读取 $2：请检查 kafka.retry_topic；如果消费者使用其他客户端，请重新发送这条消息",
+	},
+
 	{en: status.WhyRunning, zh: "处理函数仍在执行，或在等待被占用的幂等键"},
 	{en: status.WhyCanceled, zh: "已请求转入死信队列，但处理函数还没有返回"},
 	{en: status.WhyFails, zh: "处理函数执行失败"},
@@ -72,10 +84,18 @@ var saved = []*Code{
 // Word returns the argument that shows a status, or the reason why a queue is blocked. A value that it does not know,
 // as from a newer consumer, is shown as it is.
 func Word[T ~string](value T) any {
-	for _, c := range saved {
-		if c.en == string(value) {
+	if c := codeWith(string(value)); c != nil {
+		return c
+	}
+	return string(value)
+}
+
+// codeWith returns the code in values that has this English text, or nil.
+func codeWith(english string) *Code {
+	for _, c := range values {
+		if c.en == english {
 			return c
 		}
 	}
-	return string(value)
+	return nil
 }

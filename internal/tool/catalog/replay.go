@@ -2,7 +2,7 @@ package catalog
 
 // The message of a replay cannot be sent.
 var (
-	NoConsumer     = &Code{en: "no consumer would receive the message", zh: "没有消费者会执行它"}
+	NoConsumer     = &Code{en: "no consumer would receive the message", zh: "没有消费者会收到这条消息"}
 	NoMessage      = &Code{en: "its message was not found", zh: "没有找到消息"}
 	NotAmongLatest = &Code{
 		en: "its message was not found among the latest $1 messages in each queue: increase Change.Depth or set " +
@@ -123,7 +123,7 @@ var (
 	MayHaveRun     = &Code{en: "it may have run without leaving a record", zh: "它可能执行过，只是没有留下记录"}
 	ReplayedBefore = &Code{
 		en: "an earlier replay already sent it, and a consumer without this library may have run it",
-		zh: "之前的重放已经发送过它，未使用本库的消费者可能已经执行过",
+		zh: "之前的重放已经发送过它，未接入本库的消费者可能已经执行过",
 	}
 	WasDismissed = &Code{en: "it was dismissed", zh: "它已被忽略"}
 	Superseded   = &Code{
@@ -151,7 +151,7 @@ var (
 	RecordCorrupt = &Code{en: "its record is corrupt", zh: "记录已损坏"}
 	RecordLost    = &Code{
 		en: "its record may have been lost, like all records from before $1",
-		zh: "记录可能已丢失，丢失时间不晚于 $1",
+		zh: "记录可能已丢失，$1 之前的记录都是如此",
 	}
 	StepsUnknown = &Code{
 		en: "its key has no record, and the store cannot tell whether it had steps",
@@ -163,7 +163,7 @@ var (
 	}
 	MayHaveExpired = &Code{
 		en: "it is older than the retention, so its key may have had a done record that expired",
-		zh: "消息已超过保留期，幂等键可能完成过，只是记录已过期",
+		zh: "消息已超过保留时间，幂等键可能完成过，只是记录已过期",
 	}
 )
 

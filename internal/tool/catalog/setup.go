@@ -15,7 +15,7 @@ var (
 		en: "the running consumers of $1 have different settings: $2. Wait for the deploy to finish",
 		tool: "the running consumers of $1 have different settings: $2. Wait for the deploy to finish, or pass dedupctl a " +
 			"configuration file with the correct value",
-		zh:    "运行中的消费者 $1 配置不一致：$2。请等待发布结束，或者给 dedupctl 一个写明正确取值的配置文件",
+		zh:    "消费者组 $1 中正在运行的消费者配置不一致：$2。请等待发布结束，或者给 dedupctl 一个写明正确取值的配置文件",
 		setup: true,
 	}
 	SettingsConflict = &Code{
@@ -89,19 +89,19 @@ var (
 		en: "the consumers of $1 have a Redis cache in front of this database: pass their layered store to admin.New",
 		tool: "the consumers of $1 have a Redis cache in front of this database: add --redis with its address, or pass " +
 			"their layered store to admin.New",
-		zh: "消费者 $1 在这个数据库前面还有 Redis 缓存：请用 --redis 给出它的地址，" +
-			"或者把分层存储传给 admin.New",
+		zh: "消费者组 $1 在这个数据库前面还有 Redis 缓存：请用 --redis 给出它的地址，" +
+			"或者把消费者使用的 layeredstore 传给 admin.New",
 		setup: true,
 	}
 	OtherCachePrefix = &Code{
 		en: "the consumers of $1 have a Redis cache with the prefix $2, but others use $3: specify only this group, or " +
 			"wait for its deploy to finish",
-		zh: "消费者 $1 的 Redis 缓存使用前缀 $2，其他消费者却使用 $3：请只指定这个组，或者等它发布结束",
+		zh: "消费者组 $1 的 Redis 缓存使用前缀 $2，其他消费者却使用 $3：请只指定这个组，或者等它发布结束",
 	}
 	OtherCache = &Code{
 		en: "this Redis is not the cache used by the consumers of $1: check its address and database number. If the " +
 			"cache was just emptied or restarted, let a consumer run for 15 seconds",
-		zh: "这个 Redis 不是消费者 $1 使用的缓存：请检查地址和库号。如果缓存刚被清空或重启过，" +
+		zh: "这个 Redis 不是消费者组 $1 使用的缓存：请检查地址和库号。如果缓存刚被清空或重启过，" +
 			"请让消费者运行 15 秒",
 	}
 )
@@ -113,7 +113,7 @@ var (
 			"admin.New",
 		tool: "the consumers of $1 keep their records in $2 shards, and some are missing: pass --mysql once for each " +
 			"database, and --table once for each table name, or pass their sharded store to admin.New",
-		zh: "消费者 $1 的记录分布在 $2 个分库里，其中有些缺失：请为每个库写一次 --mysql，" +
+		zh: "消费者组 $1 的记录分布在 $2 个分库里，其中有些缺失：请为每个库写一次 --mysql，" +
 			"为每个表名写一次 --table，或者把分库存储传给 admin.New",
 		setup: true,
 	}

@@ -32,22 +32,6 @@ import (
 
 func key(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }
 
-func Example() {
-	ctx := context.Background()
-	records, _ := memstore.New(memstore.Options{})
-	a, _ := ops.New(records, ops.Options{})
-
-	e, _ := a.Get(ctx, key("A42"))
-	fmt.Println("The next delivery", e.Status.NextDelivery())
-	change := ops.Change{Action: ops.MarkDone, Who: "ann", Reason: "charged by hand"}
-	_ = a.Apply(ctx, change, []ops.Entry{e}, func(ops.Result) {})
-	e, _ = a.Get(ctx, key("A42"))
-	fmt.Println("The next delivery", e.Status.NextDelivery())
-	// Output:
-	// The next delivery will run
-	// The next delivery will be skipped
-}
-
 // shop is a consumer that watches, a broker that remembers its messages, and an Admin, under fake time.
 type shop struct {
 	*testing.T

@@ -85,9 +85,10 @@ func (l *deadLetter) asRetrying(e Entry) Entry {
 // entry returns the dead letter as it is listed. queueRead means that the whole dead-letter queue was read.
 func (l *deadLetter) entry(queueRead bool) Entry {
 	m := &MessageRef{
-		ID: l.messageID(), Name: l.name(), deadLetter: l.ID(), fullID: l.FullID(),
-		Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
-		withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
+		ID: l.messageID(), Name: l.name(), Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
+		MessageDetails: MessageDetails{
+			deadLetter: l.ID(), fullID: l.FullID(), withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
+		},
 	}
 	k := l.Key
 	k.ID = cmp.Or(k.ID, l.queued.Key.ID) // The key setting may have been corrected since.

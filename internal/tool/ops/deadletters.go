@@ -19,6 +19,11 @@ type MessageRef struct {
 	Name   string        `json:"name,omitempty"`
 	Note   *catalog.Code `json:"note,omitempty"`
 
+	MessageDetails
+}
+
+// MessageDetails is like [EntryDetails], but for a [MessageRef].
+type MessageDetails struct {
 	deadLetter   status.FailureID
 	fullID       status.FailureID // of the dead letter
 	withoutSteps bool             // the consumer saw that the key had no steps when the message became a dead letter

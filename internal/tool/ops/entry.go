@@ -74,6 +74,11 @@ type Entry struct {
 	ErrorText string
 	Operator  string
 
+	EntryDetails
+}
+
+// EntryDetails is the part of an [Entry] that package admin does not show, but passes back to [Admin.Apply].
+type EntryDetails struct {
 	// Shards lists each shard and its status if the key has records on several shards. It is not set in lists.
 	Shards catalog.Text
 

@@ -138,7 +138,7 @@ func TestANewOwnerOrANewStatusAloneStopsAChange(t *testing.T) {
 			selected := s.selected(everything)
 			meanwhile(s)
 			if err := s.apply(forget, selected); !errors.Is(err, catalog.Changed) {
-				s.Errorf("got %v, want ErrChanged", err)
+				s.Errorf("got %v, want catalog.Changed", err)
 			}
 		})
 	}

@@ -22,7 +22,7 @@ func NewKafkaClient(c config.Config) (*kgo.Client, error) {
 	return kgo.NewClient(append(o, kgo.RecordDeliveryTimeout(30*time.Second))...)
 }
 
-// NewKafka returns the brokers of c for package admin, and a function that closes its client. The store may be nil.
+// NewKafka returns the brokers of c for package ops, and a function that closes its client. The store may be nil.
 func NewKafka(c config.Config, records store.Store) (_ inspect.Broker, closeClient func(), _ error) {
 	if records == nil {
 		records, _ = memstore.New(memstore.Options{}) // The listener only computes keys. These options cannot fail.

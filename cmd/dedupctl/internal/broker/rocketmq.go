@@ -28,7 +28,7 @@ func RocketMQDelivery(c config.Config, m *primitive.MessageExt) (dedup.Delivery,
 	return core.DeliveryOf(l, m)
 }
 
-// NewRocketMQ returns c's brokers for package admin, without connecting. If s is not nil, it also uses the store to
+// NewRocketMQ returns c's brokers for package ops, without connecting. If s is not nil, it also uses the store to
 // find masters that the name servers no longer list.
 func NewRocketMQ(c config.Config, s store.Store) (inspect.Broker, error) {
 	l, err := keysOnly(c, s)

@@ -14,7 +14,7 @@ func (t *Tool) Suggest(verb string, arguments ...string) string {
 	return printable.ShellCommand(slices.Concat([]string{"dedupctl", verb}, t.CommonArguments, arguments)...)
 }
 
-// SuggestFor is suggest for a command whose argument is a key or an ID, which may start with a dash.
+// SuggestFor is like [Tool.Suggest], but for a command whose argument is a key or an ID. That may start with a dash.
 func (t *Tool) SuggestFor(verb, id string, flags ...string) string {
 	if strings.HasPrefix(id, "-") {
 		return t.Suggest(verb, slices.Concat(flags, []string{"--", id})...)

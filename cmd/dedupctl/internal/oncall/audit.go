@@ -41,7 +41,7 @@ type auditCommand struct {
 	recheck time.Duration
 	list    []string
 
-	anyLost bool // see ops.AuditedMessage.Lost
+	anyLost bool // see admin.AuditedMessage.Lost
 }
 
 // NewAuditCommand returns "dedupctl audit".
@@ -97,8 +97,8 @@ func whyNoAudit(op *operator, topic string) error {
 	}
 	text := fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function,
 or an expression that dedupctl cannot evaluate. Using the service's store and its listener l:
-  a, err := ops.New(records, ops.Options{Application: %q, Broker: %s})
-  report, err := a.Audit(ctx, ops.AuditOptions{Since: time.Now().Add(-time.Hour)})
+  a, err := admin.New(records, admin.Options{Application: %q, Broker: %s})
+  report, err := a.Audit(ctx, admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
 See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.Application, broker)
 	for _, name := range toolconfig.TopicNames(op.session.Config) {
 		if topic == "" && !slices.Contains(names, name) {

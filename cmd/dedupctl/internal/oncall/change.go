@@ -99,7 +99,7 @@ func errSeveralKeys(entries []ops.Entry) error {
 
 func (o *changeCommand) run(ctx context.Context, op *operator, args []string) error {
 	o.Who = operatorName()
-	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
+	o.Wait = cmp.Or(o.Wait, -1) // to package ops, 0 means the default
 	op.Warn(checkPadding(o.MessageID))
 	args, err := o.keys.takeID(op, args)
 	if err != nil {

@@ -54,7 +54,7 @@ func (o *deadLetterCommand) run(ctx context.Context, op *operator, args []string
 		return errNoApplication
 	}
 	o.Who = operatorName()
-	o.Wait = cmp.Or(o.Wait, -1) // to package admin, 0 means the default
+	o.Wait = cmp.Or(o.Wait, -1) // to package ops, 0 means the default
 	o.Action = ops.Release      // Unblock ignores the action, but Validate needs one.
 	if err := o.Validate(); err != nil {
 		return err

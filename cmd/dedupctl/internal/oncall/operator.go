@@ -1,5 +1,5 @@
 // Package oncall has the commands of dedupctl that read or change the records and dead letters of a consumer group,
-// such as get, stuck, replay and serve. Each command has a file with its name, and is built by newCommand.
+// such as get, stuck, replay and serve. Each is built by newCommand.
 package oncall
 
 import (

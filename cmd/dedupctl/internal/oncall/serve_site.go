@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
 // settingsInterval is how often the web UI checks whether the consumers' settings have changed.
@@ -62,7 +63,7 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads {
 		if err := s.refresh(r.Context(), true); err != nil {
-			http.Error(w, "Nothing was changed: "+err.Error(), http.StatusServiceUnavailable)
+			http.Error(w, "Nothing was changed: "+catalog.Tool.Text(err), http.StatusServiceUnavailable)
 			return
 		}
 	}

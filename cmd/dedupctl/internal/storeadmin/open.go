@@ -168,7 +168,7 @@ func (b behindMemory) Forget(ctx context.Context, k store.Key) error {
 		"key for %v: restart them to clear their caches", b.retention)
 }
 
-// Traits describes the consumers' in-memory cache to package admin.
+// Traits describes the consumers' in-memory cache to package ops.
 func (b behindMemory) Traits() store.Traits {
 	t := b.Index.Traits()
 	t.Cache = store.Cache{Retention: b.retention, Memory: "consumers"}

@@ -51,7 +51,7 @@ type Session struct {
 	sessionFlags
 	learning
 	given        config.Config // from the flags, the environment and the file
-	readOnly     error         // why the web UI is read-only, apart from package admin's own reasons
+	readOnly     error         // why the web UI is read-only, apart from package ops's own reasons
 	storeErr     error         // why the store cannot be used
 	closeRecords func() error
 	closeBroker  func() // nil if the broker keeps no connection
