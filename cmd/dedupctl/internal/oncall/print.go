@@ -21,8 +21,14 @@ func (op *operator) print(v any, table func(io.Writer)) error {
 // verbose reports whether to print all details and doubts. JSON is for scripts, so it always has them.
 func (op *operator) verbose() bool { return op.verboseFlag || op.format == "json" }
 
-// say prints a human-readable line. With -o json it goes to standard error, so that the output stays JSON.
+// say prints a human-readable line. With -o json it goes to standard error, so that the output stays JSON. Errors
+// among the arguments get the tool's wording.
 func (op *operator) say(format string, args ...any) {
+	for i, arg := range args {
+		if err, ok := arg.(error); ok {
+			args[i] = op.Text(err)
+		}
+	}
 	out := op.Stdout
 	if op.format == "json" {
 		out = op.Stderr
