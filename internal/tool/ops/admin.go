@@ -9,6 +9,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,45 +111,59 @@ func (a *Admin) getAll(ctx context.Context, keys []store.Key) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.getAllWith(ctx, nodes, keys...)
-}
-
-// getAllWith is getAll for a caller that has read the processes.
-func (a *Admin) getAllWith(
-	ctx context.Context, nodes map[string]*status.Process, keys ...store.Key,
-) (entries []Entry, _ error) {
-	shadow := shadowTopics(nodes)
-	var unseen error
-	for _, k := range keys {
-		asked := time.Now()
-		r, err := a.reader.record(ctx, k)
-		if errors.Is(err, contract.ErrShardUnseen) && contract.ShardDoubt(a.store) != nil {
-			unseen = err
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		e := entryOf(k, r, nodes)
-		if hasRecord(e) {
-			found, _ := a.reader.searchShards(ctx, k) // A change searches again, and reports the error.
-			e.Shards = describeShards(found)
-		}
-		e.written = asked.Add(-r.Age())
-		if a.store.Traits().HasTransactions {
-			e.addTransaction(nodes)
-		}
-		e.Shadow = shadow[topicOf(k)]
-		if e.Status != Done && e.Status != Dead {
-			e.Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
-		}
-		entries = append(entries, e)
-	}
+	entries, unseen, err := a.getAllWith(ctx, nodes, keys)
 	if unseen != nil && !slices.ContainsFunc(entries, hasRecord) {
 		return nil, unseen
 	}
-	if err := a.reader.addNextTries(ctx, entries); err != nil {
-		return nil, err
+	return entries, err
+}
+
+// getAllWith is getAll for a caller that has read the processes. If it leaves out a key because a shard is missing,
+// unseen says so.
+func (a *Admin) getAllWith(
+	ctx context.Context, nodes map[string]*status.Process, keys []store.Key,
+) (entries []Entry, unseen, _ error) {
+	shadow := shadowTopics(nodes)
+	entries = make([]Entry, len(keys))
+	missing := make([]error, len(keys))
+	err := readEach(len(keys), func(i int) (err error) {
+		entries[i], err = a.readEntry(ctx, nodes, keys[i])
+		entries[i].Shadow = shadow[topicOf(keys[i])]
+		if errors.Is(err, contract.ErrShardUnseen) && contract.ShardDoubt(a.store) != nil {
+			missing[i] = err
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
 	}
-	return entries, a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
+	unseen = cmp.Or(missing...)
+	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.Status == "" })
+	if err := a.reader.addNextTries(ctx, entries); err != nil {
+		return nil, unseen, err
+	}
+	return entries, unseen, a.reader.annotate(ctx, entries, nodes, func(*Entry) bool { return true })
+}
+
+// readEntry returns the entry of k without its metadata, or the zero Entry and an error.
+func (a *Admin) readEntry(ctx context.Context, nodes map[string]*status.Process, k store.Key) (Entry, error) {
+	asked := time.Now()
+	r, err := a.reader.record(ctx, k)
+	if err != nil {
+		return Entry{}, err
+	}
+	e := entryOf(k, r, nodes)
+	if hasRecord(e) {
+		found, _ := a.reader.searchShards(ctx, k) // A change searches again, and reports the error.
+		e.Shards = describeShards(found)
+	}
+	e.written = asked.Add(-r.Age())
+	if a.store.Traits().HasTransactions {
+		e.addTransaction(nodes)
+	}
+	if e.Status != Done && e.Status != Dead {
+		e.Cached, _ = a.caches.ask(ctx, k) // an error shows as CachedUnreachable
+	}
+	return e, nil
 }

@@ -6,14 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
-
-// auditReaders is how many records an audit reads concurrently.
-const auditReaders = 8
 
 // traces is the evidence that undecided messages were delivered. It comes from the inventory, the retry topic, the
 // dead-letter queue and the consumers' reports.
@@ -261,20 +257,14 @@ func (au *auditor) readKeys(ctx context.Context, batch []*auditItem) ([]keyTrace
 
 func (au *auditor) readRecords(ctx context.Context, batch []*auditItem) ([]keyTrace, error) {
 	keys := make([]keyTrace, len(batch))
-	errs := make([]error, auditReaders)
-	var readers backport.WaitGroup
-	for r := range auditReaders {
-		readers.Go(func() {
-			for i := r; i < len(batch) && errs[r] == nil; i += auditReaders {
-				if !batch[i].unreadable {
-					keys[i].record, errs[r] = au.reader.record(ctx, batch[i].key)
-					keys[i].record.Steps = ""
-				}
-			}
-		})
-	}
-	readers.Wait()
-	return keys, cmp.Or(errs...)
+	err := readEach(len(batch), func(i int) (err error) {
+		if !batch[i].unreadable {
+			keys[i].record, err = au.reader.record(ctx, batch[i].key)
+			keys[i].record.Steps = ""
+		}
+		return err
+	})
+	return keys, err
 }
 
 // checkEarlierDuplicates decides the messages whose key may have run for an earlier message. Skipping a duplicate does

@@ -70,11 +70,23 @@ type Change struct {
 	EffectsLost bool
 	Progress    func()
 
+	OnPhase func(p Phase, keysLeft int) // optional; a replay calls it during the steps that Progress does not count
+
 	known       *consumers.Known // set by Apply
 	failed      failedMessages   // set by Apply for a MarkDone
 	selected    []Entry          // set by a Checker, which passes only one of them to Apply
 	repeatsDone bool             // set by replayAll
 }
+
+// Phase describes a step of a replay that can take long.
+type Phase string
+
+// Possible values of Phase.
+const (
+	Finding  Phase = "finding the messages"
+	Checking Phase = "checking the keys"
+	Waiting  Phase = "waiting for the runs"
+)
 
 // Validate returns an error if a field is missing or out of range. The error wraps [store.ErrInvalid].
 func (c Change) Validate() error {
@@ -160,6 +172,9 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	c.NeverRan = c.NeverRan || c.EffectsLost
 	if c.Progress == nil {
 		c.Progress = func() {}
+	}
+	if c.OnPhase == nil {
+		c.OnPhase = func(Phase, int) {}
 	}
 	c.Retention = cmp.Or(c.Retention, max(settings.ChangeRetention, known.LongestRetention("")))
 	waiting := ctx // a failure must not end the wait for messages that were already sent
@@ -274,24 +289,55 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 // applyAll applies an operator's change to the keys, at its rate, until ctx is done. It returns the keys whose messages
 // were resent, so that the caller can wait for their handlers, and reports the other keys to a callback.
 func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, finish func(Result)) (sent []*keyChange) {
+	if c.DryRun {
+		a.dryRun(ctx, c, changes, finish)
+	} else {
+		a.writeAll(ctx, c, changes, finish)
+	}
+	a.endPauses(ctx, changes, finish)
+	for i := range changes {
+		if !changes[i].sent.IsZero() {
+			sent = append(sent, &changes[i])
+		}
+	}
+	return sent
+}
+
+// dryRun makes the checks that precede a write, and reports the keys in their order. It reads no more keys at a time
+// than it has readers, because only a reported store error stops the change.
+func (a *Admin) dryRun(ctx context.Context, c Change, changes []keyChange, finish func(Result)) {
+	for batch := range slices.Chunk(changes, maxReaders) {
+		_ = readEach(len(batch), func(i int) error { // It returns no error.
+			s := &batch[i]
+			mayConflict := s.message != nil && s.message.Fingerprint != 0
+			needsRecord := s.Entry.Status != Done || mayConflict // a done key has no steps
+			if s.Err == nil && !s.Skipped {
+				_, s.Err = a.writer.onShardOf(ctx, c.Action, s.Entry.Key)
+			}
+			if s.Err == nil && needsRecord {
+				s.Err = a.writer.reread(ctx, c, s)
+			}
+			return nil
+		})
+		for _, s := range batch {
+			if ctx.Err() != nil {
+				return
+			}
+			c.Progress()
+			finish(s.Result)
+		}
+	}
+}
+
+// writeAll changes the keys concurrently.
+func (a *Admin) writeAll(ctx context.Context, c Change, changes []keyChange, finish func(Result)) {
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
 	slots := make(chan struct{}, maxParallel)
 	var workers backport.WaitGroup
 	for i := range changes {
 		s := &changes[i]
-		mayConflict := s.message != nil && s.message.Fingerprint != 0
-		needsRecord := s.Entry.Status != Done || mayConflict // a done key has no steps
-		if s.Err == nil && c.DryRun && !s.Skipped && ctx.Err() == nil {
-			_, s.Err = a.writer.onShardOf(ctx, c.Action, s.Entry.Key)
-		}
-		if s.Err == nil && c.DryRun && needsRecord {
-			if ctx.Err() != nil {
-				break
-			}
-			s.Err = a.writer.reread(ctx, c, s)
-		}
-		if s.Err != nil || s.Skipped || c.DryRun {
+		if s.Err != nil || s.Skipped {
 			c.Progress()
 			if s.sent.IsZero() {
 				finish(s.Result)
@@ -316,11 +362,4 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 		})
 	}
 	workers.Wait()
-	a.endPauses(ctx, changes, finish)
-	for i := range changes {
-		if !changes[i].sent.IsZero() {
-			sent = append(sent, &changes[i])
-		}
-	}
-	return sent
 }

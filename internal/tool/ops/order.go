@@ -80,6 +80,7 @@ func (mf messageFinder) sortForReplay(ctx context.Context, c Change, entries []E
 	}
 	var all []keyChange
 	for part := range slices.Chunk(entries, pageSize) {
+		c.OnPhase(Finding, len(entries)-len(all))
 		changes := changesOf(part)
 		if err := mf.findMessages(ctx, c, changes); err != nil {
 			return nil, err

@@ -26,6 +26,7 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 	checker := replayChecker{admin: a, change: c, selected: slices.Concat(entries, c.selected)}
 	left := len(entries)
 	for part := range slices.Chunk(entries, pageSize) {
+		c.OnPhase(Finding, left)
 		changes, err := a.plan(ctx, c, part)
 		if err != nil {
 			return err

@@ -43,6 +43,7 @@ type replayChecker struct {
 	order       orderKeeper
 	coverage    map[status.Scope]Coverage
 	retries     *retryCopies
+	retriesAt   time.Time // when retries was read
 	nodes       map[string]*status.Process
 	nodesAt     time.Time // when nodes was read
 }
@@ -62,33 +63,58 @@ func (rc *replayChecker) prepareOrder(ctx context.Context, changes []keyChange) 
 
 // checkAll skips or rejects changes. It lists the remaining dead letters under their current keys.
 func (rc *replayChecker) checkAll(ctx context.Context, changes []keyChange) error {
-	var corrected []status.Failure
-	for i := range changes {
-		s := &changes[i]
-		mayBeWaiting := errors.Is(s.Err, catalog.NoConsumer) && s.message != nil // An earlier replay may have sent it.
-		if mayBeWaiting && rc.admin.reader.canRead(s.Entry.Key) {
-			if _, err := rc.readPresent(ctx, s); err != nil {
-				return err
-			}
-		}
-		if s.Err != nil {
-			continue
-		}
-		check := rc.checkUnfinished
-		if s.Entry.Status == Done && s.Entry.Message == nil {
-			check = rc.checkDone
-		}
-		if err := check(ctx, s); err != nil {
+	left := len(changes)
+	for batch := range slices.Chunk(changes, batchSize) {
+		rc.change.OnPhase(Checking, left)
+		if err := rc.checkBatch(ctx, batch); err != nil {
 			return err
 		}
-		if !s.Skipped && s.SentBefore.IsZero() { // This rejection comes first, because no flag overrides it.
-			s.Err = cmp.Or(rc.order.rejection(s), s.Err)
-		}
+		left -= len(batch)
+	}
+	var corrected []status.Failure
+	for _, s := range changes {
 		if s.Err == nil && !s.Skipped && !rc.change.DryRun && s.deadLetter != nil && !s.deadLetter.tracks(s.message) {
 			corrected = append(corrected, s.deadLetter.withKeyOf(s.message))
 		}
 	}
 	return status.SaveDeadLetters(ctx, rc.admin.store, corrected...)
+}
+
+// checkBatch checks changes whose keys it reads together. It returns only store errors.
+func (rc *replayChecker) checkBatch(ctx context.Context, batch []keyChange) error {
+	var skipped, repeated, unfinished, mayBeWaiting []*keyChange
+	for i := range batch {
+		switch s := &batch[i]; {
+		case errors.Is(s.Err, catalog.NoConsumer) && s.message != nil && rc.admin.reader.canRead(s.Entry.Key):
+			mayBeWaiting = append(mayBeWaiting, s) // An earlier replay may have sent it.
+		case s.Err != nil:
+		case s.Skipped:
+			skipped = append(skipped, s)
+		case s.Entry.Status == Done && s.Entry.Message == nil:
+			repeated = append(repeated, s)
+		default:
+			unfinished = append(unfinished, s)
+		}
+	}
+	if err := rc.load(ctx, slices.Concat(skipped, unfinished, mayBeWaiting)); err != nil {
+		return err
+	}
+	if err := readEach(len(skipped), func(i int) error { return rc.checkDone(ctx, skipped[i]) }); err != nil {
+		return err
+	}
+	now, err := rc.resume(ctx, slices.Concat(unfinished, mayBeWaiting))
+	if err != nil {
+		return err
+	}
+	for i, s := range unfinished {
+		rc.checkUnfinished(s, now[i])
+	}
+	for _, s := range slices.Concat(repeated, unfinished) {
+		if !s.Skipped && s.SentBefore.IsZero() { // This rejection comes first, because no flag overrides it.
+			s.Err = cmp.Or(rc.order.rejection(s), s.Err)
+		}
+	}
+	return nil
 }
 
 // loadDeadLetters reads the dead letters once.
@@ -104,26 +130,26 @@ func (rc *replayChecker) loadDeadLetters(ctx context.Context) (err error) {
 	return nil
 }
 
-// load reads the dead letters and the coverage of a key's topic, each once.
-func (rc *replayChecker) load(ctx context.Context, k store.Key) (err error) {
-	if err := rc.loadDeadLetters(ctx); err != nil {
-		return err
+// load reads the dead letters and the coverage of the changes' topics, each once.
+func (rc *replayChecker) load(ctx context.Context, changes []*keyChange) (err error) {
+	for _, s := range changes {
+		if err := rc.loadDeadLetters(ctx); err != nil {
+			return err
+		}
+		k := s.Entry.Key
+		if _, known := rc.coverage[topicOf(k)]; known {
+			continue
+		}
+		if rc.coverage[topicOf(k)], err = rc.admin.Coverage(ctx, k.Application, k.Topic); err != nil {
+			return err
+		}
 	}
-	if _, known := rc.coverage[topicOf(k)]; !known {
-		rc.coverage[topicOf(k)], err = rc.admin.Coverage(ctx, k.Application, k.Topic)
-	}
-	return err
+	return nil
 }
 
 // checkDone checks a done key that is to be skipped. It rejects the key if it has a conflict among the dead letters,
 // because the operator probably means that message. It returns only store errors.
 func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
-	if !s.Skipped {
-		return nil
-	}
-	if err := rc.load(ctx, s.Entry.Key); err != nil {
-		return err
-	}
 	now, err := rc.admin.reader.record(ctx, s.Entry.Key)
 	switch l := rc.deadLetters.byKey[s.Entry.Key.Bounded()].open; {
 	case now.Status != store.StatusDone:
@@ -135,25 +161,34 @@ func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
 	return err
 }
 
-// readPresent reads the dead letter of a change again, and returns the current entry of its key from resume.
-func (rc *replayChecker) readPresent(ctx context.Context, s *keyChange) (_ Entry, err error) {
-	if err := rc.load(ctx, s.Entry.Key); err != nil {
-		return Entry{}, err
+// readPresent reads the dead letters of the changes again, and then returns the current entries of their keys.
+func (rc *replayChecker) readPresent(ctx context.Context, changes []*keyChange) ([]Entry, error) {
+	if len(changes) == 0 {
+		return nil, nil
 	}
-	if l := rc.deadLetters.of(s.message); l != nil {
-		if s.deadLetter, err = l.reread(ctx, rc.admin.store); err != nil {
-			return Entry{}, err
+	var deadLetters []*deadLetter
+	for _, s := range changes {
+		if l := rc.deadLetters.of(s.message); l != nil {
+			own := *l
+			s.deadLetter = &own
+			deadLetters = append(deadLetters, &own)
 		}
 	}
-	return rc.resume(ctx, s)
+	states := make([]status.Failure, len(deadLetters))
+	for i, l := range deadLetters {
+		states[i] = l.Failure
+	}
+	if err := status.FillStates(ctx, rc.admin.store, states); err != nil {
+		return nil, err
+	}
+	for i, l := range deadLetters {
+		l.Failure = states[i]
+	}
+	return rc.getAll(ctx, changes)
 }
 
-// checkUnfinished checks a named message, or a key that was not done when selected. It returns only store errors.
-func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) error {
-	now, err := rc.readPresent(ctx, s)
-	if err != nil {
-		return err
-	}
+// checkUnfinished checks a named message, or a key that was not done when selected, against the key's current entry.
+func (rc *replayChecker) checkUnfinished(s *keyChange, now Entry) {
 	if s.Entry.Message != nil {
 		now.Message = s.Entry.Message
 		s.Entry = now
@@ -168,7 +203,7 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) erro
 		s.Skipped = now.Status == Done && !conflicts(s.message, now.Record)
 	}
 	if s.Err != nil || s.Skipped || rc.change.Force {
-		return nil
+		return
 	}
 	unconfirmed := !rc.change.NeverRan && !s.untraced && rc.mayHaveRunElsewhere(s, now)
 	switch risks := rc.risks(s, now); {
@@ -179,22 +214,35 @@ func (rc *replayChecker) checkUnfinished(ctx context.Context, s *keyChange) erro
 	case unconfirmed:
 		s.Err = errUnconfirmed
 	}
-	return nil
 }
 
-// get is Admin.get, but reads the processes only once a second, which is as often as they report.
-func (rc *replayChecker) get(ctx context.Context, k store.Key) (_ Entry, err error) {
+// getAll returns the current entry of each change's key. It reads the processes only once a second, which is as often
+// as they report.
+func (rc *replayChecker) getAll(ctx context.Context, changes []*keyChange) (_ []Entry, err error) {
 	if time.Since(rc.nodesAt) >= time.Second {
 		if rc.nodes, err = rc.admin.reader.processes(ctx); err != nil {
-			return Entry{}, err
+			return nil, err
 		}
 		rc.nodesAt = time.Now()
 	}
-	entries, err := rc.admin.getAllWith(ctx, rc.nodes, k)
-	if err != nil {
-		return Entry{}, err
+	var keys []store.Key
+	indexes := map[store.Key]int{} // Rejected changes may share a key, but getAllWith needs different ones.
+	for _, s := range changes {
+		if _, seen := indexes[s.Entry.Key.Bounded()]; !seen {
+			indexes[s.Entry.Key.Bounded()] = len(keys)
+			keys = append(keys, s.Entry.Key)
+		}
 	}
-	return entries[0], nil
+	entries, unseen, err := rc.admin.getAllWith(ctx, rc.nodes, keys)
+	if err := cmp.Or(unseen, err); err != nil {
+		return nil, err
+	}
+	now := make([]Entry, len(changes))
+	for i, s := range changes {
+		now[i] = entries[indexes[s.Entry.Key.Bounded()]]
+		now[i].Key = s.Entry.Key
+	}
+	return now, nil
 }
 
 // mayHaveRunElsewhere reports whether the key had a delivery whose outcome the store does not know. A consumer without

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -97,25 +98,55 @@ func (a *Admin) FollowReplays(ctx context.Context, entries []Entry) {
 	}
 }
 
-// resume checks whether an earlier replay sent the message of s. If so, and the message is still in flight, resume sets
-// s.SentBefore and s.Err. It returns the key's current entry, and only store errors.
-func (rc *replayChecker) resume(ctx context.Context, s *keyChange) (now Entry, err error) {
-	now, err = rc.get(ctx, s.Entry.Key)
-	if err != nil || (!now.reopened() && !s.wasSent(now) && !s.deadLetter.replayInterrupted(now)) {
-		return now, err
+// resume checks for each change whether an earlier replay sent its message. If so, and the message is still in flight,
+// resume sets SentBefore and Err. It returns the current entries of the keys, and only store errors.
+func (rc *replayChecker) resume(ctx context.Context, changes []*keyChange) ([]Entry, error) {
+	entries, err := rc.readPresent(ctx, changes)
+	if err != nil {
+		return nil, err
 	}
-	if s.deadLetter.replayInterrupted(now) && !rc.change.DryRun {
-		rc.admin.writer.awaitUnlock(ctx, now.Key)
+	var replayed []*keyChange
+	var before []*Entry
+	for i, s := range changes {
+		if e := &entries[i]; e.reopened() || s.wasSent(*e) || s.deadLetter.replayInterrupted(*e) {
+			replayed = append(replayed, s)
+			before = append(before, e)
+		}
 	}
-	if rc.retries == nil {
+	if len(replayed) == 0 {
+		return entries, nil
+	}
+	_ = readEach(len(replayed), func(i int) error { // It returns no error.
+		if replayed[i].deadLetter.replayInterrupted(*before[i]) && !rc.change.DryRun {
+			rc.admin.writer.awaitUnlock(ctx, before[i].Key)
+		}
+		return nil
+	})
+	mayBeNewer := func(e *Entry) bool { return e.replayInterrupted() || e.replay.at.After(rc.retriesAt) }
+	if rc.retries == nil || slices.ContainsFunc(before, mayBeNewer) { // Another command may have sent it since.
+		rc.retriesAt = time.Now()
 		rc.retries = rc.admin.finder.readRetries(ctx)
 	}
-	// A consumer writes the record before it commits the offset, so the record must be read after the offset.
-	if now, err = rc.get(ctx, s.Entry.Key); err != nil {
-		return now, err
+	// A consumer writes the record before it commits the offset, so the records must be read after the offsets.
+	now, err := rc.readPresent(ctx, replayed)
+	if err != nil {
+		return nil, err
 	}
+	for i, s := range replayed {
+		if now[i].replayInterrupted() && now[i].Record.Owner != before[i].Record.Owner {
+			s.Err = catalog.Changed // Another command has taken the key meanwhile, and may be about to send it.
+		} else {
+			rc.trace(s, &now[i])
+		}
+		*before[i] = now[i]
+	}
+	return entries, nil
+}
+
+// trace looks for the message of an earlier replay in the retry topic, and notes in s and now how far that replay got.
+func (rc *replayChecker) trace(s *keyChange, now *Entry) {
 	since := now.replay.at.Add(-callTimeout)
-	interrupted := s.deadLetter.replayInterrupted(now)
+	interrupted := s.deadLetter.replayInterrupted(*now)
 	switch {
 	case now.reopened():
 		since = now.written
@@ -128,11 +159,10 @@ func (rc *replayChecker) resume(ctx context.Context, s *keyChange) (now Entry, e
 		s.unsent = rc.retries.complete
 	case interrupted:
 		now.replay = sentReplay{owner: now.Record.Owner, at: retry.stored}
-		s.follow(rc.change, now, retry)
-	case s.wasSent(now):
-		s.follow(rc.change, now, retry)
+		s.follow(rc.change, *now, retry)
+	case s.wasSent(*now):
+		s.follow(rc.change, *now, retry)
 	}
-	return now, nil
 }
 
 // wasSent reports whether the note of a key says that the message of s was replayed, and that replay has not ended.

@@ -6,15 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -178,6 +181,87 @@ func TestRerunFinishesReplayKilledAtAnyWrite(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestOverlappingReplaysSendEachMessageOnce(t *testing.T) {
+	for name, stage := range startingPoints {
+		for delay := range 30 {
+			synctest.Test(t, func(t *testing.T) {
+				f := newDeadLetterFixture(t)
+				f.watch(time.Time{})
+				var c ops.Change
+				for i := range 20 {
+					_, c = stage(f, fmt.Sprint(i))
+				}
+				time.Sleep(time.Minute)
+				entries := f.selectAll()
+				f.admin, _ = ops.New(&distantStore{Store: f.store}, ops.Options{
+					Application: "g", Topics: []string{"t"}, Broker: guardedBroker{&f.broker, &f.mu},
+					ChangeLog: slog.New(slog.DiscardHandler),
+				})
+				c.Rate = 1000
+				c.Wait = -1
+				var first sync.WaitGroup
+				first.Go(func() { f.replay(t.Context(), c, entries) })
+				time.Sleep(time.Duration(delay) * time.Millisecond)
+				f.replay(t.Context(), c, append(entries[10:], entries[10]))
+				first.Wait()
+				if len(f.sent) != 20 || len(slices.Compact(slices.Sorted(slices.Values(f.sent)))) != 20 {
+					t.Errorf("%s, %d ms apart: got the sends %v, want each message once", name, delay, f.sent)
+				}
+			})
+		}
+	}
+}
+
+// guardedBroker is a broker that can be read while messages are sent.
+type guardedBroker struct {
+	inspect.Broker
+	mu *sync.Mutex
+}
+
+func (b guardedBroker) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.Broker.Queues(ctx, topic)
+}
+
+func (b guardedBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.Broker.Read(ctx, ranges, visit)
+}
+
+func TestALongWaitFindsTheOutcomeOfEveryKey(t *testing.T) {
+	const keys = 350
+	for _, wait := range []time.Duration{time.Millisecond, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newDeadLetterFixture(t)
+			f.watch(time.Time{})
+			var last inspect.Message
+			for i := range keys {
+				last, _ = startingPoints["a dead letter"](f, fmt.Sprint(i))
+			}
+			time.Sleep(time.Minute)
+			var phases []ops.Phase
+			c := ops.Change{Wait: wait, OnPhase: func(p ops.Phase, left int) {
+				if p == ops.Waiting && !slices.Contains(phases, p) {
+					f.settle(last, true)
+				}
+				if p == ops.Waiting && left == keys && len(phases) > 20 {
+					t.Errorf("the last key has not been read after %d steps", len(phases))
+				}
+				phases = append(phases, p)
+			}}
+			got := f.replay(t.Context(), c, f.selectAll())
+			if strings.Count(got, catalog.RunDead.Error()) != 1 || strings.Count(got, "not yet run") != keys-1 {
+				t.Errorf("wait %v: got %s, want one dead letter", wait, got)
+			}
+			if want := []ops.Phase{ops.Finding, ops.Checking, ops.Waiting}; !slices.Equal(slices.Compact(phases), want) {
+				t.Errorf("got the phases %v, want %v", phases, want)
+			}
+		})
 	}
 }
 

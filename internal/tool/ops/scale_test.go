@@ -13,7 +13,9 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -164,4 +166,121 @@ func TestAReplayDoesNotReadTheProcessesForEachKey(t *testing.T) {
 			s.Errorf("got %d messages and %d reads, want %d and only a few", len(s.sent), reads, keys)
 		}
 	})
+}
+
+// distantStore is a store whose calls take a millisecond. It counts them.
+type distantStore struct {
+	store.Store
+	mu       sync.Mutex // guards what follows
+	calls    int
+	waits    int // how many calls were made one after another
+	lastWait time.Time
+	active   int
+	peak     int // of active
+}
+
+func (d *distantStore) call() {
+	d.mu.Lock()
+	d.calls++
+	if time.Since(d.lastWait) >= time.Millisecond {
+		d.waits++
+		d.lastWait = time.Now()
+	}
+	d.active++
+	d.peak = max(d.peak, d.active)
+	d.mu.Unlock()
+	time.Sleep(time.Millisecond)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.active--
+}
+
+func (d *distantStore) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	d.call()
+	return d.Store.Get(ctx, k)
+}
+
+func (d *distantStore) Forget(ctx context.Context, k store.Key) error {
+	d.call()
+	return d.Store.Forget(ctx, k)
+}
+
+func (d *distantStore) LookUp(ctx context.Context, queries []store.DoneQuery) {
+	d.call()
+	d.Store.LookUp(ctx, queries)
+}
+
+func (d *distantStore) Claim(ctx context.Context, claims []store.Claim) {
+	d.call()
+	d.Store.Claim(ctx, claims)
+}
+
+func (d *distantStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	d.call()
+	d.Store.Settle(ctx, settlements)
+}
+
+func (d *distantStore) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	d.call()
+	return d.Store.GetMetadata(ctx, groups)
+}
+
+func (d *distantStore) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	d.call()
+	return d.Store.PutMetadata(ctx, entries)
+}
+
+func TestChangesOfManyKeysMakeFewCallsInARow(t *testing.T) {
+	const keys = 300
+	for name, c := range map[string]struct {
+		change       ops.Change
+		slow, repeat bool    // the messages do not run; an earlier replay has sent them
+		calls, waits float64 // for each key
+	}{
+		"replay":               {change: ops.Change{Action: ops.Replay}, calls: 14.5, waits: 1},
+		"replay without a run": {change: ops.Change{Action: ops.Replay}, slow: true, calls: 17, waits: 1.3},
+		"repeated replay":      {change: ops.Change{Action: ops.Replay}, slow: true, repeat: true, calls: 6, waits: 1},
+		"dry run of replay":    {change: ops.Change{Action: ops.Replay, DryRun: true}, calls: 4.5, waits: 1},
+		"dry run of dismiss":   {change: ops.Change{Action: ops.Dismiss, DryRun: true}, calls: 3.5, waits: 0.5},
+		"dry run of mark-done": {change: ops.Change{Action: ops.MarkDone, DryRun: true}, calls: 1.5, waits: 0.5},
+		"dismiss":              {change: ops.Change{Action: ops.Dismiss}, calls: 6.5, waits: 0.5},
+		"mark-done":            {change: ops.Change{Action: ops.MarkDone}, calls: 6.5, waits: 0.5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newDeadLetterFixture(t)
+				f.watch(time.Time{})
+				add := map[bool]func(string, inspect.Message, *status.Failure) inspect.Message{false: f.add, true: f.addSlow}
+				for i := range keys {
+					f.settle(add[c.slow](fmt.Sprint(i), inspect.Message{Dead: true}, &status.Failure{}), true)
+				}
+				time.Sleep(time.Minute)
+				if c.repeat {
+					f.replay(t.Context(), ops.Change{Wait: -1}, f.list().All())
+				}
+				entries := f.list().All()
+				if c.change.Action == ops.MarkDone {
+					entries, _, _ = f.admin.Select(t.Context(), everything) // The results are counted.
+				}
+				d := &distantStore{Store: f.store}
+				f.use(d)
+				c.change.Who = "ann"
+				c.change.Reason = "test"
+				c.change.Rate = 1e6
+				c.change.Wait = time.Second
+				fine := 0
+				f.check(f.admin.Apply(t.Context(), c.change, entries, func(r ops.Result) {
+					if (r.Err == nil && !c.slow) || (errors.Is(r.Err, catalog.RunPending) && c.slow) {
+						fine++
+					}
+				}))
+				calls := float64(d.calls) / keys
+				waits := float64(d.waits) / keys
+				if fine != keys || len(f.sent) > keys || calls > c.calls || waits > c.waits || d.peak > 32 {
+					t.Errorf("got %d good results, %d sends, %.1f calls for each key, %.1f of them in a row, and %d at a time; "+
+						"want %d, and at most %v, %v and 32", fine, len(f.sent), calls, waits, d.peak, keys, c.calls, c.waits)
+				}
+			})
+		})
+	}
 }

@@ -2,7 +2,7 @@ package ops
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
@@ -48,14 +48,19 @@ const stepsTimeout = 5 * time.Second
 func (a *Admin) MayHaveSteps(ctx context.Context, entries []Entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, stepsTimeout)
 	defer cancel()
-	return slices.ContainsFunc(entries, func(e Entry) bool {
+	errFound := errors.New("the key has steps")
+	return readEach(len(entries), func(i int) error {
+		e := &entries[i]
 		withoutSteps := e.Status == Done || (e.Status == Dead && e.Message != nil && e.Message.withoutSteps)
 		if withoutSteps || !a.reader.canRead(e.Key) {
-			return false
+			return nil
 		}
 		r, err := a.reader.record(ctx, e.Key)
-		return err != nil || r.Steps != ""
-	})
+		if r.Steps != "" {
+			return errFound
+		}
+		return err
+	}) != nil
 }
 
 // MayHaveStepsIn is like [Admin.MayHaveSteps], but for the message that blocks a queue.
