@@ -92,12 +92,16 @@ func (lr deadLetterReader) findRetried(ctx context.Context, set deadLetterSet) e
 	}
 	for part := range slices.Chunk(deadLetters, pageSize) {
 		entries := make([]Entry, len(part))
-		for i, l := range part {
-			r, err := lr.reader.record(ctx, l.Key)
-			if err != nil && !errors.Is(err, store.ErrInvalid) { // A key that the store rejects has no record.
-				return err
+		err := readEach(len(part), func(i int) error {
+			r, err := lr.reader.record(ctx, part[i].Key)
+			entries[i] = entryOf(part[i].Key, r, nil)
+			if errors.Is(err, store.ErrInvalid) { // A key that the store rejects has no record.
+				return nil
 			}
-			entries[i] = entryOf(l.Key, r, nil)
+			return err
+		})
+		if err != nil {
+			return err
 		}
 		if err := lr.reader.annotate(ctx, entries, nil, func(*Entry) bool { return true }); err != nil {
 			return err

@@ -137,21 +137,26 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 
 // withoutRecord returns the entries of the named keys that are selected and retrying, and have no record.
 func (rd reader) withoutRecord(ctx context.Context, all retries, names []string, s Selection) ([]Entry, error) {
-	var entries []Entry
-	for _, name := range names {
-		k := all[name].Key
+	entries := make([]Entry, len(names))
+	err := readEach(len(names), func(i int) error {
+		k := all[names[i]].Key
 		if !rd.canRead(k) {
-			continue
+			return nil
 		}
 		switch r, err := rd.record(ctx, k); {
 		case errors.Is(err, store.ErrInvalid): // No command can change a key that the store rejects.
 		case err != nil:
-			return nil, err
+			return err
 		case r.Status == 0:
-			entries = append(entries, Entry{Key: k, Status: Absent})
+			entries[i] = Entry{Key: k, Status: Absent}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	err := rd.annotate(ctx, entries, nil, func(*Entry) bool { return true })
+	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.Status != Absent })
+	err = rd.annotate(ctx, entries, nil, func(*Entry) bool { return true })
 	for i := range entries {
 		all.addTo(&entries[i])
 	}
