@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 // Progress draws a progress bar in the last line of a terminal, and nothing if the output is not a terminal. Lines
@@ -14,8 +18,10 @@ type Progress struct {
 	out      io.Writer
 	terminal bool
 
-	mu    sync.Mutex // guards out and what follows
-	drawn time.Time  // when the bar was last drawn; zero if it is not on the screen
+	mu      sync.Mutex // guards out and what follows
+	drawn   time.Time  // when the bar was last drawn; zero if it is not on the screen
+	written time.Time  // when a text was last printed
+	status  string     // see SetStatus
 }
 
 // NewProgress returns a progress bar that draws to out.
@@ -49,12 +55,56 @@ func (p *Progress) Counter(what string, total int) func() {
 		defer mu.Unlock()
 		n++
 		p.Show(n, total)
+		p.SetStatus("%s: at %d of %d", what, n, total)
 		tenths := 10 * n / total
 		if !p.terminal && tenths > printedTenths && time.Since(printed) >= 2*time.Second {
 			printedTenths = tenths
 			printed = time.Now()
 			fmt.Fprintf(p, "%s: at %d of %d\n", what, n, total)
 		}
+	}
+}
+
+// SetStatus says what the command is doing. Only [Progress.Watch] shows it.
+func (p *Progress) SetStatus(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.status = fmt.Sprintf(format, args...)
+}
+
+// quietTime is how long Watch lets a command print nothing, if the output is not a terminal.
+const quietTime = 5 * time.Second
+
+// Watch shows the status and the elapsed time whenever the bar stands still, until stop is called. If the output is not
+// a terminal, it prints them as a line after a few seconds without output, but only if inLines is true.
+func (p *Progress) Watch(inLines bool) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	start := time.Now()
+	var watcher backport.WaitGroup
+	watcher.Go(func() {
+		for sleep.For(ctx, time.Second) {
+			p.showStatus(time.Since(start), inLines)
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+		p.Clear()
+	}
+}
+
+func (p *Progress) showStatus(elapsed time.Duration, inLines bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	text := fmt.Sprintf("%s (%v)", p.status, elapsed.Round(time.Second))
+	switch {
+	case p.status == "":
+	case p.terminal && time.Since(p.drawn) >= time.Second/2:
+		p.drawn = time.Now()
+		fmt.Fprint(p.out, eraseLine, text)
+	case !p.terminal && inLines && min(elapsed, time.Since(p.written)) >= quietTime:
+		p.written = time.Now()
+		fmt.Fprintln(p.out, text)
 	}
 }
 
@@ -68,6 +118,9 @@ func (p *Progress) Write(text []byte) (int, error) {
 	if !p.drawn.IsZero() {
 		p.drawn = time.Time{}
 		fmt.Fprint(p.out, eraseLine)
+	}
+	if len(text) > 0 {
+		p.written = time.Now()
 	}
 	return safeWriter{p.out}.Write(text)
 }

@@ -111,7 +111,12 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 	o.keys.warnOfMasking(op)
 	bar := cli.NewProgress(op.Stderr)
 	op.Stderr = bar
+	if o.from == "" { // An audit that writes to the pipe draws a bar of its own.
+		bar.SetStatus("%s: selecting the keys", o.Action)
+	}
+	stopWatch := bar.Watch(false)
 	a, entries, err := o.selectTargets(ctx, op, args)
+	stopWatch()
 	if a != nil {
 		op.warnOfCoverage(ctx, a, entries, o.keys.Topic)
 	}
@@ -153,6 +158,9 @@ func (o *changeCommand) apply(
 	if many {
 		o.Progress = bar.Counter(string(o.Action), len(entries))
 	}
+	o.OnPhase = func(p ops.Phase, left int) { bar.SetStatus("%s: %s, %d left", o.Action, p, left) }
+	bar.SetStatus("%s: at 0 of %d", o.Action, len(entries))
+	stopWatch := bar.Watch(many)
 	sum := outcomes{total: len(entries)}
 	var groups resultGroups
 	var warnings []string
@@ -172,7 +180,7 @@ func (o *changeCommand) apply(
 			groups.add(r.Entry, "would be changed")
 		}
 	})
-	bar.Clear()
+	stopWatch()
 	groups.print(op.Stdout)
 	for _, warning := range warnings {
 		fmt.Fprintln(op.Stderr, "dedupctl: warning:", warning)
