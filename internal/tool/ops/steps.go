@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
@@ -48,18 +47,16 @@ const stepsTimeout = 5 * time.Second
 func (a *Admin) MayHaveSteps(ctx context.Context, entries []Entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, stepsTimeout)
 	defer cancel()
-	errFound := errors.New("the key has steps")
 	return readEach(len(entries), func(i int) error {
 		e := &entries[i]
 		withoutSteps := e.Status == Done || (e.Status == Dead && e.Message != nil && e.Message.withoutSteps)
 		if withoutSteps || !a.reader.canRead(e.Key) {
 			return nil
 		}
-		r, err := a.reader.record(ctx, e.Key)
-		if r.Steps != "" {
-			return errFound
+		if r, err := a.reader.record(ctx, e.Key); err != nil || r.Steps != "" {
+			cancel() // The answer is known.
 		}
-		return err
+		return ctx.Err()
 	}) != nil
 }
 
