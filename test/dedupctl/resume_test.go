@@ -3,11 +3,22 @@
 package dedupctl
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
 
 func TestInterruptedReplayIsRetryingAndRerunFinishesIt(t *testing.T) {
@@ -49,6 +60,72 @@ func TestInterruptedReplayIsRetryingAndRerunFinishesIt(t *testing.T) {
 		if got := strings.Fields(w.read("charges")); len(got) != 6 || len(slices.Compact(slices.Sorted(slices.Values(got)))) != 6 {
 			t.Errorf("got the charges %v, want each order once", got)
 		}
+	})
+}
+
+// stageDeadLetters starts a consumer, lets it dead-letter n orders, and then fixes its handler. It returns a function
+// that reports how many orders have run since, and how many runs that took.
+func (d *deployment) stageDeadLetters(n int) (count func() (orders, runs int)) {
+	var fixed atomic.Bool
+	var failures atomic.Int64
+	var mu sync.Mutex // guards ran
+	var ran []string
+	d.edit("key: keys", "key: 'json:no'", "kafka: {", "kafka: {order: none, ")
+	d.kafkaOrder = kafkalistener.OrderNone
+	d.work = func(ctx context.Context) error {
+		if !fixed.Load() {
+			failures.Add(1)
+			return dedup.Permanent(errors.New("bug"))
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		running, _ := dedup.FromContext(ctx) // A handler always has one.
+		ran = append(ran, running.Key.ID)
+		return nil
+	}
+	d.start()
+	d.send("K", fmt.Sprint("--count=", n))
+	for failed := int64(0); failed < int64(n); failed = failures.Load() {
+		wait.Until(d.t, "another order fails", func() bool { return failures.Load() > failed })
+	}
+	wait.Until(d.t, "all dead letters are listed and queued", func() bool {
+		out := d.operator().run("replay --status dead --dry-run")
+		return strings.Contains(out, fmt.Sprintf("%d of %d would be changed", n, n))
+	})
+	fixed.Store(true)
+	return func() (orders, runs int) {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(slices.Compact(slices.Sorted(slices.Values(ran)))), len(ran)
+	}
+}
+
+func TestALargeReplayThatIsInterruptedRunsEachOrderOnce(t *testing.T) {
+	t.Parallel()
+	n := tier.Pick(120, 120, 5000)
+	signals := []syscall.Signal{syscall.SIGINT}
+	if tier.Current() == tier.Long { // The locks of a killed command last 30 seconds.
+		signals = append(signals, syscall.SIGKILL)
+	}
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		d := newDeployment(t, s)
+		d.useMySQL()
+		count := d.stageDeadLetters(n)
+		replay := "replay --status dead -y --reason=fixed --wait 2m --change-log " + filepath.Join(s.dir, "changes")
+		changes := func() int { return strings.Count(s.read("changes"), "fixed") }
+		for i, signal := range signals {
+			p := call(t, nil, strings.Fields(fmt.Sprint(replay, " --rate ", min(n/20, 100), " -c ", s.file))...)
+			wait.Until(t, "a part is sent", func() bool { return changes() >= (i+1)*n/4 })
+			p.signal(t, signal)
+			<-p.ended
+			t.Logf("%v after %d changes:\n%s", signal, changes(), &p.stderr)
+		}
+		d.withFile(t).says(replay, 0)
+		d.withFile(t).says("replay --status dead --dry-run", 1, "no matching open dead letter")
+		if orders, runs := count(); orders != n || runs != n {
+			t.Errorf("got %d runs of %d orders, want one run of each of %d", runs, orders, n)
+		}
+		t.Logf("%d changes, %d finished deliveries", changes(), d.finished.Load())
 	})
 }
 
