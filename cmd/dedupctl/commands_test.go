@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 )
@@ -62,4 +65,33 @@ func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
 			t.Errorf("--%s %s: got %q, %v, want %q", c.flag, c.value, got, err, c.want)
 		}
 	}
+}
+
+func TestNoFlagDropsAValue(t *testing.T) {
+	keepsAll := []string{"list", "step", "mysql", "table"}
+	samples := map[string][2]string{"bool": {"true", "false"}, "duration": {"1h", "2h"}, "when": {"1h", "2h"}, "func": {"a=1", "a=2"}}
+	var check func(c *cobra.Command)
+	check = func(c *cobra.Command) {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			values := cmp.Or(samples[f.Value.Type()], [2]string{"71", "72"})
+			first := "--" + f.Name + "=" + values[0]
+			line := append(strings.Fields(c.CommandPath())[1:], first, first)
+			if err := parseExample(t, line); err != nil {
+				t.Errorf("%q: %v", line, err)
+			}
+			if slices.Contains(keepsAll, f.Name) {
+				return
+			}
+			line = append(line, "--"+f.Name+"="+values[1], "--help") // If the flags are accepted, nothing runs.
+			var stderr strings.Builder
+			code := run(t.Context(), line, nil, io.Discard, &stderr, nil)
+			if got := stderr.String(); code != 2 || !strings.Contains(got, "pass it once") || strings.Contains(got, values[1]) {
+				t.Errorf("%q: got %d and %q, want 2 and a remedy without the value", line, code, got)
+			}
+		})
+		for _, sub := range c.Commands() {
+			check(sub)
+		}
+	}
+	check(newRoot(new(cli.Tool)))
 }

@@ -244,9 +244,9 @@ var setups = []setup{
 		name: "a producer repeats one order", on: onlyKafka,
 		stage: func(d *deployment) {
 			d.start()
-			d.send("A", `--body={"no":"A"}`)
+			d.produce(d.t, "A", `--body={"no":"A"}`)
 			d.awaitDeliveries(1) // A copy that meets the running order may be deferred, which the alert does not count.
-			d.send("A", "--count=8", `--body={"no":"A"}`)
+			d.produce(d.t, "A", "--count=8", `--body={"no":"A"}`)
 			d.awaitDeliveries(9)
 		},
 		want: firstchecks.Want{Alerts: []string{"DedupDuplicateStorm"}}, // It fires only after 15 minutes.

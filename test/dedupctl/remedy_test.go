@@ -22,9 +22,12 @@ import (
 func (w *world) paste(line, after, more, want string) {
 	w.t.Helper()
 	suggested := w.await(line, after+`.*?(dedupctl .*)`)[1]
+	if !strings.Contains(more, "--reason") {
+		suggested = strings.Replace(suggested, "--reason WHY", "--reason test", 1)
+	}
 	p := prepare(nil)
 	p.Path = "/bin/sh"
-	p.Args = []string{"sh", "-c", strings.Replace(suggested, "--reason WHY", "--reason test", 1) + " " + more}
+	p.Args = []string{"sh", "-c", suggested + " " + more}
 	_, account := w.addresses(w.t)
 	p.Env = append(append(os.Environ(), account...), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
 	p.Dir = w.dir

@@ -160,7 +160,13 @@ func (s fixture) withFile(t *testing.T) onCall { return onCall{t: t, flags: []st
 // run returns the output of a command, with its exit code in the last line. The line's own flags come last.
 func (o onCall) run(line string) string {
 	words := strings.Fields(line)
-	p := prepare(slices.Concat(words[:1], o.flags, words[1:]))
+	flags := slices.Clone(o.flags)
+	for _, word := range words { // A flag in the line replaces ours, because the tool rejects two values.
+		if i := slices.Index(flags, word); i >= 0 && strings.HasPrefix(word, "--") {
+			flags = slices.Delete(flags, i, i+2)
+		}
+	}
+	p := prepare(slices.Concat(words[:1], flags, words[1:]))
 	p.Env = append(p.Environ(), o.env...)
 	p.Stderr = &p.stdout
 	_ = p.Run() // The exit code is read from the state.

@@ -45,6 +45,9 @@ func NewVerb(use, short string, run func(context.Context, []string) error, requi
 
 // flagError turns a mistake in the flags into a UsageError.
 func flagError(c *cobra.Command, err error) error {
+	if usage, ok := errors.AsType[UsageError](err); ok {
+		err = usage // The parser would quote the value, which may hold a password.
+	}
 	text := c.Name() + ": " + err.Error()
 	if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown && strings.Contains(c.Use, "ID") {
 		text += "; if the ID starts with a dash, put it last, after --"

@@ -9,9 +9,22 @@ import (
 )
 
 // Suggest returns a command line that works when it is pasted. It reaches the same servers and consumer group as this
-// run. Each argument is one word, and is quoted if a shell needs that.
+// run. Each argument is one word, and is quoted if a shell needs that. A flag among the arguments replaces the same
+// flag of this run.
 func (t *Tool) Suggest(verb string, arguments ...string) string {
-	return printable.ShellCommand(slices.Concat([]string{"dedupctl", verb}, t.CommonArguments, arguments)...)
+	words := []string{"dedupctl", verb}
+	for pair := range slices.Chunk(t.CommonArguments, 2) {
+		if !hasFlag(arguments, pair[0]) {
+			words = append(words, pair...)
+		}
+	}
+	return printable.ShellCommand(append(words, arguments...)...)
+}
+
+// hasFlag reports whether the arguments contain a flag, as opposed to a value or an ID that looks like it.
+func hasFlag(arguments []string, flag string) bool {
+	i := slices.Index(arguments, flag)
+	return i == 0 || (i > 0 && !strings.HasPrefix(arguments[i-1], "-"))
 }
 
 // SuggestFor is like [Tool.Suggest], but for a command whose argument is a key or an ID. That may start with a dash.

@@ -27,3 +27,11 @@ func TestTheCommandInAnErrorKeepsTheUserButNotThePassword(t *testing.T) {
 		}
 	}
 }
+
+func TestASuggestedCommandRepeatsNoFlag(t *testing.T) {
+	tool := Tool{CommonArguments: []string{"--group", "g", "--application", "*"}}
+	const want = "dedupctl dismiss --group g m1 --application a --topic --group"
+	if got := tool.SuggestFor("dismiss", "m1", "--application", "a", "--topic", "--group"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -16,16 +15,11 @@ var (
 	errSince    = errors.New(`must be a duration such as 6h or 2d, or a time such as 09:30 or "2026-03-14 09:30"`)
 )
 
-// acceptDays lets each duration flag of c and its subcommands accept days.
-func acceptDays(c *cobra.Command) {
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Value.Type() == "duration" {
-			f.Value = withDays{f.Value}
-			f.DefValue = f.Value.String()
-		}
-	})
-	for _, sub := range c.Commands() {
-		acceptDays(sub)
+// acceptDays lets a duration flag accept days.
+func acceptDays(f *pflag.Flag) {
+	if f.Value.Type() == "duration" {
+		f.Value = withDays{f.Value}
+		f.DefValue = f.Value.String()
 	}
 }
 

@@ -18,7 +18,7 @@ type Tool struct {
 	Env            []string
 	Log            *slog.Logger // nil until a configuration says how to log
 
-	CommonArguments []string // the flags that a suggested command needs to reach the same group and servers
+	CommonArguments []string // pairs of a flag and its value, with which a command reaches the same group and servers
 }
 
 // New returns a tool that escapes terminal control characters in its output.
@@ -26,15 +26,23 @@ func New(stdin io.Reader, stdout, stderr io.Writer, env []string) *Tool {
 	return &Tool{Stdin: stdin, Stdout: Escaped(stdout), Stderr: Escaped(stderr), Env: env}
 }
 
-// SetUpCommands connects root and its subcommands to the tool's streams, and lets their duration flags accept days, as
-// in "2d". Call it after all commands and flags are added.
+// SetUpCommands connects root and its subcommands to the tool's streams, lets their duration flags accept days, as in
+// "2d", and keeps a repeated flag from dropping a value. Call it after all commands and flags are added.
 func (t *Tool) SetUpCommands(root *cobra.Command) {
 	root.SilenceErrors = true
 	root.SilenceUsage = true
 	root.SetOut(Unescaped(t.Stdout)) // The scripts for shell completion are printed there.
 	root.SetErr(t.Stderr)
 	root.SetFlagErrorFunc(flagError)
-	acceptDays(root)
+	setUpFlags(root)
+}
+
+func setUpFlags(c *cobra.Command) {
+	c.Flags().VisitAll(acceptDays)
+	c.Flags().VisitAll(rejectRepeats)
+	for _, sub := range c.Commands() {
+		setUpFlags(sub)
+	}
 }
 
 // Execute runs the command that args select, prints its error, and returns the exit code.

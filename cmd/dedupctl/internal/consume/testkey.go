@@ -39,6 +39,9 @@ func NewTestKeyCommand(t *cli.Tool) *cobra.Command {
 		if !ok || name == "" {
 			return errors.New("must be NAME=VALUE")
 		}
+		if earlier, repeated := o.properties[name]; repeated && earlier != value {
+			return cli.UsageError("--property " + name + " was given different values: pass it once")
+		}
 		o.properties[name] = value
 		return nil
 	})

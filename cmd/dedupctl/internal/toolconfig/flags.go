@@ -85,6 +85,10 @@ type joinedValue struct {
 func (v joinedValue) String() string { return *v.text }
 func (joinedValue) Type() string     { return "string" }
 
+var _ cli.Repeatable = joinedValue{}
+
+func (joinedValue) Repeatable() {}
+
 func (v joinedValue) Set(value string) error {
 	if *v.text != "" {
 		*v.text += v.separator
