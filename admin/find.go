@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -26,9 +27,19 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 // If the consumers do not report their tags, Find collects tags from the first 2,000 records, so the result may be
 // incomplete. Find then returns the entries it found with an error that wraps inspect.ErrIncomplete. If it found none,
 // the error wraps [errors.ErrUnsupported] instead; pass the full key to [Admin.Get].
+//
+// The id is the whole business key, such as "v2:A42" for the key setting "v2:{json:no}". If nothing has the id and the
+// consumers' key settings cannot produce it, the error names those settings and wraps [store.ErrInvalid].
 func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	found, err := a.ops().Find(ctx, topic, id)
-	return convertAll(found, entryOf), err
+	if err != nil || len(found) > 0 {
+		return convertAll(found, entryOf), err
+	}
+	mismatch, err := a.ops().CheckID(ctx, store.Key{Topic: topic, ID: id})
+	if mismatch.Reason != nil {
+		return nil, catalog.Invalid(mismatch.Reason)
+	}
+	return nil, err
 }
 
 // Selection specifies which keys to list. All fields that are set must match.

@@ -298,3 +298,81 @@ func TestHealthyConsumerGetsShortOutput(t *testing.T) {
 		s.awaitOutput(t, "audit --since 1d", `\AMessages since .*: all are accounted for\.\ndone: +1\n\z`)
 	})
 }
+
+func TestAnIDThatTheKeySettingCannotProduceIsNeverSaidToRun(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		const setting = "'v2:{json:no}' in topic"
+		key := s.topic + ":" + s.topic + "::"
+		s.consume(t, "true")
+		s.produce(t, "K", "--body", `{"no":"A1"}`)
+		s.produce(t, "K", "--body", `{}`)
+		s.awaitKeys(t, "--status done", 2)
+		for _, line := range []string{"get A1", "get A1 --topic " + s.topic, "get " + key + "A1", "ls A1"} {
+			s.says(t, 4, line, setting)
+		}
+		for _, verb := range []string{"mark-done --force", "forget --force", "release", "replay --force"} {
+			s.says(t, 2, verb+" -y --reason r "+key+"A2", setting)
+			s.says(t, 2, verb+" -y --reason r A2", setting)
+		}
+		s.says(t, 1, "dismiss -y --reason r A2", setting)
+		messageID := regexp.MustCompile(`DEAD LETTER +KEY\n(\S+)`).FindStringSubmatch(s.ctl(t, 0, "get", "v2:A1"))[1]
+		s.says(t, 2, "mark-done -y --reason r "+key+"v2:A2", key+"v2%3AA2")
+		s.says(t, 0, "mark-done -y --reason r "+key+"v2%3AA2", "1 of 1 changed")
+		s.says(t, 0, "get "+messageID, "this is a message ID")
+
+		defaultKey := regexp.MustCompile(key + `\d\S+|` + key + `[A-F]\S+`).FindString(s.ctl(t, 0, "ls"))
+		s.says(t, 0, "forget -y --reason r --force "+defaultKey, "1 of 1 changed")
+		s.says(t, 0, "mark-done -y --reason r "+defaultKey, "1 of 1 changed")
+	}, "key: keys", "key: 'v2:{json:no}', missing_key: run")
+}
+
+func TestAKeyWithoutItsTagNeedsForce(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	key := s.topic + ":" + s.topic
+	s.consume(t, "true")
+	s.produce(t, "A1", "--tag", "paid")
+	s.awaitKeys(t, "--status done", 1)
+	s.says(t, 4, "get "+key+"::A1", key+":paid:A1")
+	s.says(t, 2, "mark-done -y --reason r "+key+"::A2", "if the message has no tag, this requires --force")
+	s.says(t, 0, "mark-done -y --reason r "+key+":paid:A2", "1 of 1 changed")
+	s.says(t, 0, "mark-done -y --reason r --force "+key+"::A2", "1 of 1 changed")
+}
+
+func TestAnIDWithThreeColonsIsNotMistakenForAKey(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, "key: keys", "key: json:no")
+	key := s.topic + ":" + s.topic + "::"
+	s.consume(t, `test "$DEDUP_KEY" != urn:shop:order:7 || exit 65`)
+	ids := []string{"urn:shop:order:1001", "2027-01-05T09:00:00+08:00", "a b:c:d:e", key + "A2"}
+	for _, id := range append([]string{"urn:shop:order:7", "A1", key + "A1"}, ids...) {
+		s.produce(t, "K", "--body", `{"no":"`+id+`"}`)
+	}
+	s.awaitKeys(t, "--status done", 6)
+	s.awaitKeys(t, "--status dead", 1)
+	onlyStore := []string{"--redis", testserver.Shared(t, "DEDUP_TEST_REDIS"), "--prefix", s.prefix}
+	for _, id := range ids {
+		for _, flags := range [][]string{{"-c", s.file}, onlyStore} {
+			stdout, stderr := once(t, 0, append([]string{"get", id, "--timeout", "0"}, flags...)...)
+			matches(t, stdout+stderr, "status: +done", "matched a business ID")
+		}
+		matches(t, s.ctl(t, 0, "ls", id), "%3A.* done")
+		matches(t, s.ctl(t, 1, "mark-done", id, "-y", "--reason", "r", "--force"), "already done")
+	}
+	s.says(t, 1, "mark-done urn:shop:order:8 -y --reason r --force", "treated as a business ID")
+	s.says(t, 0, "replay urn:shop:order:7 --dry-run", "1 of 1 would be changed")
+	s.says(t, 0, "dismiss urn:shop:order:7 -y --reason r", "1 of 1 changed")
+	s.says(t, 0, "get "+key+"urn:shop:order:1001", "will be skipped")
+	s.says(t, 2, "get "+key+"urn:shop:order:8", key+"urn%3Ashop%3Aorder%3A8")
+	s.says(t, 2, "get "+key+"%", "invalid URL escape")
+	s.says(t, 0, "get "+key+"A1", "both a full key and the business ID")
+	s.says(t, 2, "forget "+key+"A1 -y --reason r --force", "ambiguous")
+	s.awaitKeys(t, "--status done", 6)
+
+	other := newFixture(t, `prefix: "OWN:"`, `prefix: "`+s.prefix+`"`)
+	other.consume(t, "true")
+	other.produce(t, "B1", "--tag", "paid")
+	other.awaitKeys(t, "--status done", 1)
+	s.says(t, 0, "get "+other.topic+":"+other.topic+":paid:B1", "will be skipped")
+}

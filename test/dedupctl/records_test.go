@@ -266,7 +266,6 @@ func TestRecordsThatCannotBeReached(t *testing.T) {
 		{"redis: {addrs: ['127.0.0.1:1']}", "g:t::1", 1, "store.redis: "},
 		{"type: mysql, mysql: {address: '127.0.0.1:1', database: d, username: u}", "g:t::1", 1, "store.mysql: "},
 		{"redis: {addr: x}", "g:t::1", 2, "store.redis.addr: "},
-		{"type: memory", "g:t::%", 2, "three colons"},
 		{"type: memory", "", 2, "KEY is required"},
 	} {
 		for _, verb := range []string{"get", "forget --force --dry-run"} {

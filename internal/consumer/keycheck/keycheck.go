@@ -125,7 +125,7 @@ func (c *Checker) topic(name string) *topicKey {
 	if !ok {
 		k, _ = c.topics.LoadOrStore(name, &topicKey{
 			Setting: c.setting(name), topic: name, lock: make(chan struct{}, 1),
-			metadataGroup: fmt.Sprintf("key setting %q %q", c.application, name),
+			metadataGroup: groupOf(c.application, name),
 		})
 	}
 	return k.(*topicKey)

@@ -63,6 +63,29 @@ func (s Setting) compatibleWith(other string, all []Setting) bool {
 		slices.Contains(s.SameAs, other) || same(s.Name, other) || same(other, s.Name)
 }
 
+// groupOf returns the metadata group that has the key settings of a topic.
+func groupOf(application, topic string) string {
+	return fmt.Sprintf("key setting %q %q", application, topic)
+}
+
+// ReadSameAs returns the key expressions that consumers have declared equivalent to a topic's current one. It ignores
+// the declarations of settings with a different version prefix.
+func ReadSameAs(ctx context.Context, from store.Monitor, application, topic, expression string) ([]string, error) {
+	entries, err := from.GetMetadata(ctx, []string{groupOf(application, topic)})
+	var older []string
+	for _, n := range entries {
+		var s Setting
+		_ = json.Unmarshal([]byte(n.Text), &s) // A damaged entry declares nothing.
+		if keyVersion.FindString(s.Name) != keyVersion.FindString(expression) {
+			continue
+		}
+		for _, name := range s.SameAs {
+			older = append(older, strings.TrimSuffix(name, withoutTag))
+		}
+	}
+	return older, err
+}
+
 // versionAdvice returns the part of an error message that suggests an unused version prefix for business keys.
 func (s Setting) versionAdvice(all []Setting) string {
 	version := "v2:"

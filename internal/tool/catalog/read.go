@@ -21,6 +21,49 @@ var (
 	}
 )
 
+// A typed ID or key may not be the one that was meant.
+var (
+	KeyOfTopic   = &Code{en: "'$1' in topic $2", zh: "Topic $2 的“$1”"}
+	ImpossibleID = &Code{
+		en: "the key setting ($1) cannot produce this ID, so the order has a different key: use the whole ID that the " +
+			"setting builds, or copy the key from the log",
+		zh: "幂等键配置（$1）不会生成这个 ID，所以订单的幂等键不是它：请使用按该配置生成的完整 ID，或从日志里复制幂等键",
+	}
+	ImpossibleInSome = &Code{
+		en: "this says nothing about the orders of topics whose key setting cannot produce this ID: $1",
+		zh: "以下幂等键配置不会生成这个 ID，所以这个结果不适用于这些 Topic 的订单：$1",
+	}
+	MissingTag = &Code{
+		en: "the key has no tag, but all known records of its topic have one: add the message's tag, as in $1",
+		zh: "这个幂等键没有 Tag，而该 Topic 已知的记录都有 Tag：请补上消息的 Tag，例如 $1",
+	}
+	UnlessUntagged = &Code{en: "$1; if the message has no tag, $2", zh: "$1；如果消息确实没有 Tag，$2"}
+	MatchedAsID    = &Code{
+		en: "the text matched a business ID, not a full key",
+		zh: "输入的内容匹配到的是业务键，而不是完整的幂等键",
+	}
+	TreatedAsID = &Code{
+		en: "the text was treated as a business ID, because no consumer in this store has the application $1",
+		zh: "输入的内容按业务键查询，因为这个存储里没有应用 $1 的消费者",
+	}
+	KeyAndID = &Code{
+		en: "the text matches both a full key and the business ID of $1",
+		zh: "输入的内容既是一个完整的幂等键，也是 $1 的业务键",
+	}
+	Unescaped = &Code{
+		en: "nothing matches the text; if it is a full key, escape its ID as the log does: $1",
+		zh: "没有匹配的记录；如果输入的是完整的幂等键，请像日志里那样转义业务键：$1",
+	}
+	OnlyAnID = &Code{
+		en: "the key has no record, but the same text is the business ID of $1: use that full key",
+		zh: "这个幂等键没有记录，但同样的内容是 $1 的业务键：请使用那个完整的幂等键",
+	}
+	RepeatedParameter = &Code{
+		en: "the parameter $1 has different values, but takes only one: remove the others from the address",
+		zh: "参数 $1 只能有一个值：请从地址里删掉多余的值",
+	}
+)
+
 // A business key may have more records.
 var (
 	MoreRecords         = &Code{en: "the ID may have more records", zh: "这个业务键可能还有其他记录"}

@@ -266,8 +266,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 			s.Skipped = true
 		case c.Action == Forget && (e.Status == Done || e.Cached == CachedDone) && !c.Force:
 			s.Err = needsForce(catalog.AlreadyDone)
-		case e.Status == Absent && a.checkAbsent(c, e.Key) != nil:
-			s.Err = a.checkAbsent(c, e.Key)
+		case e.Status == Absent:
+			s.Err = cmp.Or(a.checkAbsent(ctx, c, e), rejection(c.Action, e.Status), s.caches.rejection(c.Action, e))
 		default:
 			s.Err = cmp.Or(rejection(c.Action, e.Status), s.caches.rejection(c.Action, e))
 		}

@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // ReadOnly returns the reason why Apply and Unblock currently reject all changes, or nil. Changes are rejected if
@@ -95,17 +93,4 @@ func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
 		return nil, err
 	}
 	return known, known.Rejection()
-}
-
-// checkAbsent returns why a key without a record must not be changed, or nil.
-func (a *Admin) checkAbsent(c Change, k store.Key) error {
-	mayBeWrongStore := c.known.Unused != nil && a.options.Expected.Source != nil // A service passes its own store.
-	switch {
-	case !c.known.Consumes(k, a.options.Topics):
-		return catalog.NotConsumed
-	case c.Action == MarkDone && mayBeWrongStore && !c.Force:
-		// In the wrong store the record would stop nothing, and an order that was handled manually would run again.
-		return catalog.MayBeWrongStore.With(c.known.Unused, catalog.NeedsForce)
-	}
-	return nil
 }

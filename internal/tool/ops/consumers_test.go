@@ -4,10 +4,16 @@ package ops_test
 
 import (
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -16,9 +22,12 @@ import (
 )
 
 // run saves the settings and the report of a process that runs now, and reads the topic t.
-func (f *deadLetterFixture) run(topic status.Values) {
+func (f *deadLetterFixture) run(topic status.Values) { f.runOn("", topic) }
+
+func (f *deadLetterFixture) runOn(broker string, topic status.Values) {
 	w := status.NewWriter(f.store, "g", store.NewOwner())
-	w.SetSettings(status.Settings{Group: "g", Application: "g", Topics: map[string]status.Values{"t": topic}}, day)
+	topics := map[string]status.Values{"t": topic}
+	w.SetSettings(status.Settings{Group: "g", Application: "g", Broker: broker, Topics: topics}, day)
 	f.check(w.SendReport(f.Context(), status.ProcessState{}))
 }
 
@@ -68,4 +77,113 @@ func TestAKeyWithoutARecordNeedsTheTagOfSomeVersion(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAKeyWithoutARecordMustFitSomeCurrentKeySetting(t *testing.T) {
+	hash := strings.Repeat("0a", 32)
+	v2 := status.Values{"key": "v2:{json:no}"}
+	orDefault := status.Values{"key": "v2:{json:no}", "missing_key": "run"}
+	for name, c := range map[string]struct {
+		broker             string
+		stopped            status.Values
+		running            status.Values
+		sameAs             string
+		accepted, rejected []string
+	}{
+		"a prefix": {
+			running:  v2,
+			accepted: []string{"v2:A", "v2:\n\xff", "v2:" + strings.Repeat("A", 300)},
+			rejected: []string{"A", "v2:", "V2:A", "xv2:A", strings.Repeat("A", 300)},
+		},
+		"two fields": {
+			running: status.Values{"key": "{json:shop}/{json:no}"}, accepted: []string{"s/A", "s/A/B"},
+			rejected: []string{"A", "/A"},
+		},
+		"literal braces and a hash": {
+			running: status.Values{"key": "{{eu}}.{body}"}, accepted: []string{"{eu}." + hash},
+			rejected: []string{"{eu}x" + hash, "{eu}.A"},
+		},
+		"the body":          {running: status.Values{"key": "body"}, accepted: []string{hash}, rejected: []string{"A"}},
+		"one field":         {running: status.Values{"key": "{json:no}"}, accepted: []string{"A"}},
+		"a function":        {running: status.Values{"key": status.Function}, accepted: []string{"A"}},
+		"a later syntax":    {running: status.Values{"key": "v2:{xml:no}"}, accepted: []string{"A"}},
+		"a stopped version": {stopped: status.Values{"key": "keys"}, running: v2, rejected: []string{"A"}},
+		"an equivalent setting": {
+			running: v2, sameAs: "old-{keys} without tag", accepted: []string{"old-A"}, rejected: []string{"A"},
+		},
+		"RocketMQ's default key": {
+			broker: status.RocketMQ, running: orDefault, rejected: []string{"A", "urn:a:b"},
+			accepted: []string{hash[:32] + "::mf3k2", grpcmsg.DefaultKey("01AB", nil)},
+		},
+		"a tombstone": {
+			broker: status.Kafka, running: v2, accepted: []string{"0@7@mf3k2@0000abcd"}, rejected: []string{"A"},
+		},
+		"shadow mode":                  {running: status.Values{"key": "body", "mode": "shadow"}, accepted: []string{"A"}},
+		"another client's default key": {running: orDefault, accepted: []string{"A"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newDeadLetterFixture(t)
+				if c.stopped != nil {
+					f.run(c.stopped)
+					time.Sleep(time.Hour)
+				}
+				f.runOn(c.broker, c.running)
+				if c.sameAs != "" {
+					setting := keycheck.Setting{Name: c.running["key"], SameAs: []string{c.sameAs}}
+					checked := keycheck.New(f.store, "g", func(string) keycheck.Setting { return setting }, slog.Default())
+					_, err := contract.Single(checked.Store()).Claim(t.Context(), store.Claim{
+						Key: keyWithID("v2:B"), Owner: store.NewOwner(), Lease: time.Minute, AttemptRetention: time.Hour,
+					})
+					f.check(err)
+				}
+				for _, id := range c.rejected {
+					for _, action := range []ops.Action{ops.MarkDone, ops.Forget, ops.Release, ops.Replay} {
+						err := f.apply(action, true, f.get(inspect.Message{Key: keyWithID(id)}))
+						if err == nil || !strings.Contains(err.Error(), c.running["key"]) {
+							t.Errorf("%s %.9q: got %v, want the setting", action, id, err)
+						}
+					}
+					if _, err := (*admin.Admin)(f.admin).Find(t.Context(), "", id); !errors.Is(err, store.ErrInvalid) {
+						t.Errorf("Find %.9q: got %v, want ErrInvalid", id, err)
+					}
+				}
+				for _, id := range c.accepted {
+					k, _ := store.ParseKey(keyWithID(id).String()) // A long ID becomes a digest.
+					f.check(f.apply(ops.MarkDone, false, f.get(inspect.Message{Key: k})))
+				}
+			})
+		})
+	}
+}
+
+func keyWithID(id string) store.Key { return store.Key{Application: "g", Topic: "t", ID: id} }
+
+func TestADeadLetterOrAnotherVersionOutranksAKeySetting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		f.run(status.Values{"key": "v2:{keys}"})
+		f.check(f.apply(ops.MarkDone, false, f.get(f.add("A", inspect.Message{}, &status.Failure{}))))
+		f.run(status.Values{"key": "keys"})
+		time.Sleep(3 * time.Second)
+		if m, err := f.admin.CheckID(t.Context(), keyWithID("B")); err != nil || m != (ops.Mismatch{}) {
+			t.Errorf("during a deploy: got %v, %v, want no mismatch", m, err)
+		}
+	})
+}
+
+func TestAnIDThatOnlySomeTopicsCanHaveGetsANote(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	w := status.NewWriter(f.store, "g", store.NewOwner())
+	topics := map[string]status.Values{"t": {"key": "keys"}, "u": {"key": "body"}}
+	w.SetSettings(status.Settings{Group: "g", Application: "g", Topics: topics}, day)
+	f.check(w.SendReport(f.Context(), status.ProcessState{}))
+	for topic, want := range map[string]ops.Mismatch{
+		"": {Note: catalog.ImpossibleInSome}, "t": {}, "u": {Reason: catalog.ImpossibleID},
+	} {
+		got, err := f.admin.CheckID(t.Context(), store.Key{Topic: topic, ID: "A"})
+		if err != nil || !errors.Is(got.Note, want.Note) || !errors.Is(got.Reason, want.Reason) {
+			t.Errorf("topic %q: got %v, %v, want %v", topic, got, err, want)
+		}
+	}
 }

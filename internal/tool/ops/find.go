@@ -85,6 +85,15 @@ func (a *Admin) AddForgotten(ctx context.Context, found []Entry, topic, id strin
 	return slices.Concat(found, slices.DeleteFunc(entries, func(e Entry) bool { return e.Operator == "" })), err
 }
 
+// ListedDeadLetters is like [Admin.DeadLetters], but reads only the store, so that a slow broker cannot delay it.
+func (a *Admin) ListedDeadLetters(ctx context.Context, s Selection) (DeadLetters, error) {
+	o := a.options
+	o.Broker = nil
+	storeOnly := newAdmin(a.store, o)
+	storeOnly.learned = a.learned
+	return storeOnly.DeadLetters(ctx, s)
+}
+
 // EntriesOf returns one entry for each distinct key in messages. Use it when an operator looks up a message ID.
 func (a *Admin) EntriesOf(ctx context.Context, messages []inspect.Message) (entries []Entry, _ error) {
 	for _, m := range messages {

@@ -37,7 +37,9 @@ type changeCommand struct {
 // help.
 func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Command {
 	o := &changeCommand{Change: ops.Change{Action: action}}
-	c, op := newCommand(t, command{use: string(action) + " [ID|KEY]", short: short, run: o.run})
+	c, op := newCommand(t, command{
+		use: string(action) + " [ID|KEY]", short: short, run: o.run, keys: &o.keys, onlyIDs: action == ops.Dismiss,
+	})
 	effect := t.Text(action.Effect()) + " " + t.Text(action.EffectOnSteps())
 	if o.takesOneKey() {
 		c.Use = string(action) + " ID|KEY"
@@ -57,7 +59,8 @@ func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Comma
 	case ops.MarkDone:
 		f.DurationVar(&o.Retention, "retention", 0,
 			"how long the key stays done (default: the longest retention, at least 24h)")
-		f.BoolVar(&o.Force, "force", false, "mark a key that has no record even if no consumer has used this store")
+		f.BoolVar(&o.Force, "force", false, "mark a key that has no record even if no consumer has used this store,\n"+
+			"or if it has no tag while the topic's records have one")
 	case ops.Forget:
 		f.BoolVar(&o.Force, "force", false, "allow forgetting a done key, so that its duplicates run again")
 	case ops.Dismiss:
@@ -122,6 +125,7 @@ func (o *changeCommand) run(ctx context.Context, op *operator, args []string) er
 	}
 	if err == nil {
 		op.Warn(masking.Warning(o.Action, entries))
+		err = o.checkTyped(ctx, op, a, entries)
 	}
 	switch {
 	case err != nil:
@@ -213,6 +217,9 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 		return fmt.Errorf("--lost requires an audit, but %w", catalog.NoAudit)
 	case o.EffectsLost && o.from == "":
 		return cli.UsageError("--lost requires --from: see docs/runbook.md#a-database-failover-has-lost-orders")
+	case op.meaning.IsAmbiguous():
+		return cli.UsageError("nothing was changed, because the argument is ambiguous: for the business ID, pass its " +
+			"full key; for the key, pass only its ID, with --application and --topic")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
 		return errNoKeyGiven
 	case len(args) == 0 && o.keys != keySelector{} && op.session.Application == "":

@@ -54,6 +54,21 @@ func (o *changeCommand) selectTargets(
 	return withBroker, dead, errDead
 }
 
+// checkTyped returns an error if the argument has no record, and seems not to be the key of the order that was meant.
+func (o *changeCommand) checkTyped(ctx context.Context, op *operator, a *ops.Admin, entries []ops.Entry) error {
+	var reason, err error
+	switch {
+	case len(entries) == 0:
+		reason, err = checkUnmatchedID(ctx, a, o.keys.Selection)
+	case op.meaning.IsKey() && op.session.Consumes(op.meaning.Key):
+		reason, err = a.CheckChange(ctx, o.Change, entries[0])
+	}
+	if err != nil || reason == nil {
+		return err
+	}
+	return cli.UsageError("nothing was changed, because " + op.Text(reason))
+}
+
 var errNoDeadLetter = errors.New("no matching open dead letter was found")
 
 // selectDeadLetters returns the open dead letters that the flags select.
@@ -67,7 +82,11 @@ func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*o
 		selected = dead.Open
 	}
 	if len(selected) == 0 {
-		return nil, nil, errors.Join(fmt.Errorf("%w: see %s", errNoDeadLetter, op.Suggest("stuck")),
+		var hint error
+		if o.MessageID == "" && len(dead.Dismissed) == 0 {
+			hint, _ = checkUnmatchedID(ctx, a, o.keys.Selection) // The command fails anyway.
+		}
+		return nil, nil, errors.Join(fmt.Errorf("%w: see %s", errNoDeadLetter, op.Suggest("stuck")), hint,
 			verdict("", dead.Unseen))
 	}
 	if o.keys.ID == "" {

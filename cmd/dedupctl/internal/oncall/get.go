@@ -39,7 +39,7 @@ func NewGetCommand(t *cli.Tool) *cobra.Command {
 	var g getCommand
 	c, _ := newCommand(t, command{
 		use: "get ID|KEY|MESSAGE-ID", short: "Show what happened to an order: its record and its messages",
-		run: g.run, readOnly: true,
+		run: g.run, keys: &g.keys, readOnly: true,
 	})
 	g.keys.topicFlag(c)
 	f := c.Flags()
@@ -136,12 +136,23 @@ func (g *getCommand) showWithoutRecord(
 		return cli.UsageError("no record has the ID with its space or invisible character: unless that is part of the key, " +
 			"try again without it")
 	}
+	check := a.CheckID
+	if op.meaning.IsKey() {
+		check = a.CheckKey
+	}
+	mismatch, err := check(ctx, k)
+	if err != nil {
+		return err
+	}
 	var result error = errNoRecord
 	mayBeRunning := !list.Complete
 	if len(list.found) > 0 {
 		mayBeRunning = slices.ContainsFunc(list.found, func(m inspect.Message) bool { return !m.Dead })
 	}
 	switch {
+	case mismatch.Reason != nil:
+		op.say("no record, but the order may have run: %s", op.Text(mismatch.Reason))
+		return cmp.Or[error](g.printMessages(ctx, op, list), cli.Printed(cli.ErrIncomplete))
 	case doubt != nil:
 		result = cli.ErrIncomplete
 		op.say("no record, but the order may have run: %v", doubt)
@@ -151,6 +162,9 @@ func (g *getCommand) showWithoutRecord(
 		op.say("  otherwise a message with this key would run")
 	case !noted:
 		op.say("%v", errNoRecord)
+	}
+	if mismatch.Note != nil {
+		op.say("  %s", op.Text(mismatch.Note))
 	}
 	mayBeWaiting := len(list.found) > 0 && !slices.ContainsFunc(list.found, isDeadLetter)
 	if mayBeWaiting && op.session.CanAudit(list.found[0].Key.Topic) {

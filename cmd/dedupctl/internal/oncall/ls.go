@@ -31,7 +31,7 @@ func NewLsCommand(t *cli.Tool) *cobra.Command {
 	}
 	c, _ := newCommand(t, command{
 		use: "ls [ID]", short: "List keys by status, topic, error or age",
-		run: run, readOnly: true,
+		run: run, keys: &ks, onlyIDs: true, readOnly: true,
 	})
 	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message."
 	ks.selectionFlags(c)
@@ -54,7 +54,9 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 	if op.format == "table" {
 		fmt.Fprintf(w, listRow, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
 	}
+	empty := true
 	for e, err := range a.ListWith(ctx, selection, dead) {
+		empty = false
 		if err == nil {
 			err = printRow(w, op, e)
 		}
@@ -66,6 +68,10 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 		}
 	}
 	unseen := errors.Join(op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
+	if empty {
+		reason, err := checkUnmatchedID(ctx, a, selection)
+		unseen = errors.Join(unseen, reason, err)
+	}
 	switch {
 	case selection.Status == ops.Dead:
 		unseen = errors.Join(unseen, dead.Unseen)

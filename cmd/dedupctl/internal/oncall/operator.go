@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -29,6 +30,9 @@ type operator struct {
 	session *target.Session
 
 	changeLogs []*os.File // opened by admin
+
+	meaning    ops.Meaning // of the argument; set by learn
+	errMeaning error       // why the meaning is unknown
 
 	checker *ops.Checker // set by deadLetters
 	printed []string     // see printOnce
@@ -56,6 +60,8 @@ const HelpGroup = "operate"
 type command struct {
 	use, short string
 	run        operation
+	keys       *keySelector // nil unless the argument is a business ID or a full key
+	onlyIDs    bool         // The command rejects a full key.
 
 	// readOnly is set if the command changes no record and sends no message. Any other command is rejected while the
 	// consumers' settings are missing or contradicted, so leaving the field out is safe.
@@ -79,7 +85,7 @@ func newCommand(t *cli.Tool, cmd command) (*cobra.Command, *operator) {
 			return err
 		}
 		defer func() { err = errors.Join(err, op.close()) }()
-		if err := op.session.Learn(ctx, applicationIn(args)); err != nil {
+		if err := op.learn(ctx, cmd, args); err != nil {
 			return err
 		}
 		if err := op.admit(cmd); err != nil {
@@ -130,6 +136,37 @@ func (op *operator) load() error {
 			"(suggested commands omit the password)", name))
 	}
 	return nil
+}
+
+// learn reads the consumers' settings, and finds out whether the argument is a full key or a business ID. A full key
+// also selects the consumers of its application.
+func (op *operator) learn(ctx context.Context, cmd command, args []string) error {
+	if cmd.keys == nil || len(args) == 0 {
+		return op.session.Learn(ctx, "")
+	}
+	k, _ := store.ParseKey(args[0]) // Any other argument gives the zero key.
+	if err := op.session.Learn(ctx, k.Application); err != nil || strings.Count(args[0], ":") < 3 {
+		return err
+	}
+	a, err := op.session.Admin(ctx, nil)
+	if err != nil {
+		op.meaning.Key = k
+		return nil //nolint:nilerr // The command gets the same error, after it has checked its flags.
+	}
+	op.meaning, op.errMeaning = a.Interpret(ctx, cmd.keys.Topic, args[0])
+	switch {
+	case cmd.onlyIDs && op.meaning.IsAmbiguous():
+		op.meaning = ops.Meaning{Note: catalog.MatchedAsID}
+	case errors.Is(op.meaning.Note, catalog.TreatedAsID) && op.session.Application == "" && cmd.keys.Topic == "":
+		// Without a group, nothing shows that this is the right store, so an unknown application must be reported.
+		op.meaning = ops.Meaning{Key: k}
+		op.Note(errors.New("nothing matches the argument, so it is treated as a full key: if it is a business ID, " +
+			"add --group"))
+	}
+	if op.errMeaning != nil || op.meaning.IsKey() || k.Application == "" {
+		return nil
+	}
+	return op.session.Relearn(ctx)
 }
 
 // admit returns an error if a command must not run, because the consumers' settings are missing or contradicted.
@@ -191,15 +228,6 @@ func (op *operator) close() (err error) {
 		err = errors.Join(err, f.Close())
 	}
 	return errors.Join(err, op.session.Close())
-}
-
-// applicationIn returns the application of an argument that is a full key, or "".
-func applicationIn(args []string) string {
-	if len(args) == 0 {
-		return ""
-	}
-	k, _ := store.ParseKey(args[0]) // Any other argument gives the zero key.
-	return k.Application
 }
 
 // rejectEmpty rejects flags with an empty value, so that an unset variable in a script cannot select all keys.

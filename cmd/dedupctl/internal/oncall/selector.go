@@ -35,22 +35,38 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	cli.OneOf(c, "status", ops.Statuses()...)
 }
 
-// takeID treats an argument that is not a full key as the business ID, and returns the arguments that are left. A
-// full key has exactly three colons. With --topic, it must also contain that topic or the application.
+// takeID treats an argument that is not a full key as the business ID, and returns the arguments that are left.
 func (ks *keySelector) takeID(op *operator, args []string) ([]string, error) {
-	if len(args) == 0 {
+	switch {
+	case len(args) == 0:
 		return nil, nil
-	}
-	if args[0] == "" { // an unset variable in a script must not select all keys
+	case args[0] == "": // an unset variable in a script must not select all keys
 		return nil, cli.UsageError("the ID must not be empty")
+	case op.errMeaning != nil:
+		return nil, op.errMeaning
+	case op.meaning.Note != nil:
+		op.Note(op.meaning.Note)
 	}
-	k, _ := store.ParseKey(args[0]) // The method key reports a wrong key.
-	meantAsKey := ks.Topic == "" || ks.Topic == k.Topic || (k.Application != "" && k.Application == op.session.Application)
-	if strings.Count(args[0], ":") == 3 && meantAsKey {
+	if op.meaning.IsKey() {
 		return args, nil
 	}
 	ks.ID = args[0]
 	return nil, nil
+}
+
+// checkUnmatchedID returns the reason if a selection is empty because the key settings cannot produce its ID.
+func checkUnmatchedID(ctx context.Context, a *ops.Admin, s ops.Selection) (reason, _ error) {
+	if brokerMessageID.MatchString(s.ID) {
+		return nil, nil
+	}
+	mismatch, err := a.CheckID(ctx, store.Key{Topic: s.Topic, ID: s.ID})
+	if err != nil || mismatch.Reason == nil {
+		return nil, err
+	}
+	if found, _ := a.Find(ctx, s.Topic, s.ID); len(found) > 0 { // Another filter has excluded its record.
+		return nil, nil
+	}
+	return mismatch.Reason, nil
 }
 
 // checkPadding returns a warning for an ID that starts or ends with a space or an invisible character. The ID is never
@@ -79,10 +95,7 @@ func (ks *keySelector) key(op *operator, args []string) (store.Key, error) {
 		return store.Key{}, cli.UsageError("a KEY cannot be combined with flags that select keys")
 	case len(args) > 0:
 		op.session.Application = target.EveryApplication
-		k, err := store.ParseKey(args[0])
-		if err != nil {
-			return k, fmt.Errorf("%w; if this is a business ID with three colons, add --topic", err)
-		}
+		k := op.meaning.Key
 		if ks.Topic != "" && ks.Topic != k.Topic {
 			return k, cli.UsageError("the topic in KEY does not match --topic")
 		}

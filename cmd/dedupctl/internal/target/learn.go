@@ -65,6 +65,13 @@ func (s *Session) Learn(ctx context.Context, keyApplication string) error {
 	return err
 }
 
+// Relearn is like Learn without a full key. Call it if the argument turns out to be a business ID.
+func (s *Session) Relearn(ctx context.Context) error {
+	s.closeStore()
+	*s = Session{sessionFlags: s.sessionFlags, given: s.given, Unread: s.Unread}
+	return s.Learn(ctx, "")
+}
+
 // queryFor returns what the operator has said about the consumers, given the groups that this may mean.
 func (s *Session) queryFor(found []status.Group, application string) consumers.Query {
 	var q consumers.Query
