@@ -160,6 +160,37 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 	}
 }
 
+func TestABrowserLooksUpADeadLetterWhoseRecordHasExpired(t *testing.T) {
+	t.Parallel()
+	const id = "urn:shop:order:7"
+	s := &site{}
+	s.consumeWith(t, "keys", order("A1"), &fakebroker.Broker{Messages: []inspect.Message{
+		{Key: order(id), Number: 1, ID: "m1", Dead: true}, {Key: order("only queued"), Number: 2, ID: "m2", Dead: true},
+	}})
+	letter := status.Failure{Key: order(id), Number: 1, MessageID: "m1", Error: "error", ErrorText: "card declined"}
+	if err := status.SaveDeadLetters(t.Context(), s, letter); err != nil {
+		t.Fatal(err)
+	}
+	b, address := browse(t, s)
+	shows := showsIn(t, b)
+	b.Open(address + "find?lang=en&q=only+queued")
+	shows(".letter", "m2")
+	for _, text := range []string{id, order(id).String(), "m1"} {
+		b.Open(address + "find?lang=en&q=" + url.QueryEscape(text))
+		shows(".letter h2", "billing:orders::"+id)
+		shows(".letter", "card declined")
+		shows(".letter .replay", "Run again")
+		shows(".letter .mark-done", "Mark as done")
+		if got := b.Run(`return document.body.innerText`); strings.Contains(got, "no record") {
+			t.Errorf("%s: got %q, want only the dead letter", text, got)
+		}
+	}
+	b.Click(".letter .dismiss")
+	b.Type("[name=reason]", "canceled")
+	b.Click("main .main")
+	shows(".next[role=status]", "1 of 1 changed")
+}
+
 // layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];

@@ -127,9 +127,24 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 			http.Error(w, "The request is too long or malformed.", http.StatusBadRequest)
 			return
 		}
+		if err := checkRepeats(r.Form); err != nil {
+			http.Error(w, languageOf(r).wording().Text(err), http.StatusBadRequest)
+			return
+		}
 		lowerNames(r.Form)
 		next.ServeHTTP(w, r)
 	})
+}
+
+// checkRepeats returns an error if a parameter that takes one value has several, because only the first would count.
+func checkRepeats(form url.Values) error {
+	for name, values := range form {
+		isList := name == "key" || name == "message"
+		if !isList && slices.ContainsFunc(values, func(value string) bool { return value != values[0] }) {
+			return catalog.RepeatedParameter.With(printable.Line(name))
+		}
+	}
+	return nil
 }
 
 // lowerNames converts each parameter that takes one of a fixed list of names to lower case.

@@ -183,6 +183,55 @@ func TestTheSearchPrefersAnExactMatchToATrimmedOne(t *testing.T) {
 	}
 }
 
+// consumeWith saves the settings of a consumer of the topic orders, and one done key. It serves a page that reads them.
+func (s *site) consumeWith(t *testing.T, setting string, done store.Key, broker inspect.Broker) {
+	s.Store, _ = memstore.New(memstore.Options{})
+	s.add(t, store.StatusDone, done)
+	w := status.NewWriter(s, "billing", store.NewOwner())
+	topics := map[string]status.Values{"orders": {"key": setting}}
+	w.SetSettings(status.Settings{Group: "billing", Application: "billing", Topics: topics}, time.Hour)
+	if err := w.SendReport(t.Context(), status.ProcessState{}); err != nil {
+		t.Fatal(err)
+	}
+	a, _ := ops.New(s, ops.Options{Application: "billing", Broker: broker, ChangeLog: slog.New(slog.DiscardHandler)})
+	s.handler = console.New((*admin.Admin)(a), console.Options{Authorize: func(*http.Request) string { return "ann" }})
+}
+
+func TestTypedTextGetsNoFalseAnswer(t *testing.T) {
+	const urn = "urn:shop:order:1001"
+	tagged := order("A1")
+	tagged.Tag = "paid"
+	oddTag := order(urn)
+	oddTag.Tag = "a b"
+	for _, c := range []struct {
+		setting          string
+		done             store.Key
+		path, form, want string
+		code             int
+	}{
+		{"v2:{keys}", order("v2:A1"), "/find", "q=A1", "may have run.*v2:{keys}", 200},
+		{"v2:{keys}", order("v2:A1"), "/find", "q=billing:orders::A1&lang=zh", "可能已经执行过.*v2:{keys}", 200},
+		{"v2:{keys}", order("A1"), "/find", "q=A1", "will be skipped", 200},
+		{"keys", tagged, "/find", "q=billing:orders::A1", "may have run.*billing:orders:paid:A1", 200},
+		{"keys", order(urn), "/find", "q=" + urn, "(?s)matched a business ID.*::" + urn + "</h2>.*skipped", 200},
+		{"keys", order(urn), "/find", "q=billing:orders::" + urn, "will be skipped", 200},
+		{"keys", order(urn), "/find", "q=urn:shop:order:2", "treated as a business ID", 200},
+		{"keys", order(urn), "/change", "action=forget&key=" + urn, "q=billing%3aorders%3a%3aurn", 200},
+		{"keys", order("task:email#1"), "/find", "q=task:email%231", "::task:email#1</h2>", 200},
+		{"keys", order("a%20b"), "/find", "q=a%2520b", "::a%2520b</h2>", 200},
+		{"keys", oddTag, "/find", "q=billing:orders:a%2520b:" + urn, "will be skipped", 200},
+		{"keys", order("A1"), "/keys", "topic=a&topic=orders", "topic has different values", 400},
+		{"keys", order("A1"), "/find", "q=A1&q=A1", "will be skipped", 200},
+	} {
+		s := &site{}
+		s.consumeWith(t, c.setting, c.done, nil)
+		code, page := s.ask(t.Context(), "GET", c.path, c.form)
+		if code != c.code || !regexp.MustCompile(c.want).MatchString(page) || strings.Contains(page, "<b>will run") {
+			t.Errorf("%s?%s: got %d, want %d and %q in\n%s", c.path, c.form, code, c.code, c.want, page)
+		}
+	}
+}
+
 func TestEveryPageIsTranslatedAndEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, hostile)

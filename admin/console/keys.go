@@ -16,16 +16,38 @@ import (
 // find handles the search box, which accepts a full key as the log prints it, or only a business ID.
 func (c *console) find(ctx context.Context, v *view) (err error) {
 	text := v.Form.Get("q")
-	if _, notKey := store.ParseKey(text); notKey == nil {
-		v.Entries, err = c.one(ctx, text)
-	} else if text != "" {
+	if v.Messages.Meaning, err = c.admin.Interpret(ctx, "", text); err != nil || text == "" {
+		return err
+	}
+	meaning := &v.Messages.Meaning
+	if own := c.admin.Application(); meaning.IsAmbiguous() && own != "" && own != meaning.Key.Application {
+		meaning.Key = store.Key{} // This page cannot show the key.
+	}
+	if !meaning.IsKey() || meaning.IsAmbiguous() {
 		v.Entries, err = c.admin.Find(ctx, "", text)
 		if err == nil {
 			v.Entries, err = c.admin.AddForgotten(ctx, v.Entries, "", text)
 		}
 	}
+	if meaning.IsKey() && err == nil {
+		var e ops.Entry
+		e, err = c.admin.Get(ctx, meaning.Key)
+		v.Entries = slices.Insert(v.Entries, 0, e)
+	}
 	c.admin.FollowReplays(ctx, v.Entries)
-	return err
+	if err != nil {
+		return err
+	}
+	return c.explainAbsence(ctx, v)
+}
+
+// asBusinessID returns the entry of the only key that has a text as its ID, unless the text is also a full key.
+func (c *console) asBusinessID(ctx context.Context, text string) ([]ops.Entry, error) {
+	meaning, err := c.admin.Interpret(ctx, "", text)
+	if err != nil || meaning.IsKey() || len(meaning.IDOf) != 1 {
+		return nil, err
+	}
+	return c.one(ctx, meaning.IDOf[0].String())
 }
 
 func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
@@ -41,6 +63,11 @@ func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
 func (c *console) several(ctx context.Context, names []string) (entries []ops.Entry, _ error) {
 	if len(names) == 0 || len(names) > maxShown {
 		return nil, catalog.Invalid(catalog.KeyCount.With(len(names), maxShown))
+	}
+	if len(names) == 1 { // It may have been typed into the address.
+		if found, err := c.asBusinessID(ctx, names[0]); err != nil || found != nil {
+			return found, err
+		}
 	}
 	for _, name := range names {
 		found, err := c.one(ctx, name)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"html"
@@ -27,6 +28,12 @@ type messages struct {
 	Records []ops.Entry // of their keys, if the visitor entered a message ID
 	letters []ops.Entry // the dead letters among them that are retrying or dismissed
 
+	Meaning  ops.Meaning  // of the text in the search box
+	Mismatch ops.Mismatch // why that text may have no record
+
+	// Listed has the open dead letters whose keys have no record. Unlisted has those that only the broker knows.
+	Listed, Unlisted []ops.Entry
+
 	MoreRecords bool // the search was incomplete, so the business key may have more records
 }
 
@@ -51,6 +58,44 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, text) // fails only if the visitor has left
 }
 
+// explainAbsence looks for the dead letters of keys without a record, which replace their entries. If nothing is
+// found at all, it compares the text with the key settings.
+func (c *console) explainAbsence(ctx context.Context, v *view) (err error) {
+	if len(v.Entries) > 0 && !slices.ContainsFunc(v.Entries, isAbsent) {
+		return nil
+	}
+	k := v.wanted()
+	if v.DeadLetters, err = c.admin.ListedDeadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID}); err != nil {
+		return err
+	}
+	v.Messages.Listed = v.withoutRecord(v.DeadLetters.Open)
+	v.Entries = slices.DeleteFunc(v.Entries, func(e ops.Entry) bool { return hasKey(v.Messages.Listed, e.Key) })
+	known := func(e ops.Entry) bool { return !isAbsent(e) || e.Cached != "" }
+	switch {
+	case len(v.Messages.Listed) > 0 || slices.ContainsFunc(v.Entries, known):
+	case v.Messages.Meaning.IsKey():
+		v.Messages.Mismatch, err = c.admin.CheckKey(ctx, k)
+	default:
+		v.Messages.Mismatch, err = c.admin.CheckID(ctx, k)
+	}
+	return err
+}
+
+// withoutRecord returns those dead letters that match the search box, and for whose keys the page shows no record.
+func (v *view) withoutRecord(letters []ops.Entry) []ops.Entry {
+	recorded := slices.DeleteFunc(slices.Clone(v.Entries), isAbsent)
+	return slices.DeleteFunc(slices.Clone(letters), func(e ops.Entry) bool {
+		otherKey := v.Messages.Meaning.IsKey() && e.Key.Bounded() != v.wanted().Bounded()
+		return otherKey || hasKey(recorded, e.Key)
+	})
+}
+
+func isAbsent(e ops.Entry) bool { return e.Status == ops.Absent }
+
+func hasKey(entries []ops.Entry, k store.Key) bool {
+	return slices.ContainsFunc(entries, func(e ops.Entry) bool { return e.Key.Bounded() == k.Bounded() })
+}
+
 // describeMessages reads what the store knows about the messages that were found.
 func (c *console) describeMessages(ctx context.Context, v *view) (err error) {
 	k := v.wanted()
@@ -65,6 +110,11 @@ func (c *console) describeMessages(ctx context.Context, v *view) (err error) {
 	}
 	letters, err := c.admin.DeadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID})
 	v.Messages.letters = slices.Concat(letters.Retrying, letters.Dismissed)
+	v.Messages.Unlisted = slices.DeleteFunc(v.withoutRecord(letters.Open), func(e ops.Entry) bool {
+		return slices.ContainsFunc(v.Messages.Listed, func(l ops.Entry) bool { return l.Message.Name == e.Message.Name })
+	})
+	v.DeadLetters = letters
+	v.checker = nil // It knows only the dead letters that the store lists.
 	return err
 }
 
@@ -83,7 +133,7 @@ func (all messages) DeadLetterOf(m inspect.Message) *ops.Entry {
 func (c *console) findPasted(v *view) error {
 	err := c.findAnywhere(v)
 	text := v.Form.Get("q")
-	if len(v.Entries) > 0 || text == printable.Trim(text) {
+	if len(v.Entries) > 0 || len(v.Messages.Listed) > 0 || text == printable.Trim(text) {
 		return err
 	}
 	v.Form.Set("q", printable.Trim(text))
@@ -123,11 +173,32 @@ func (c *console) search(ctx context.Context, run func(context.Context) error) e
 
 // wanted returns the key in the search box. Only its ID is set if the text is not a full key.
 func (v *view) wanted() store.Key {
-	text := v.Form.Get("q")
-	if k, err := store.ParseKey(text); err == nil {
-		return k
+	return cmp.Or(v.Messages.Meaning.Key, store.Key{ID: v.Form.Get("q")})
+}
+
+// Readable returns a key with its ID as the producer wrote it. It returns the escaped form if a part of the ID would be
+// invisible, or if the result would be the escaped form of a different key.
+func (*view) Readable(k store.Key) string {
+	text := splitKey(k.String())[0] + k.ID
+	if _, err := store.ParseKey(text); err == nil || !printable.Is(k.ID) || printable.Trim(k.ID) != k.ID {
+		return k.String()
 	}
-	return store.Key{ID: text}
+	return text
+}
+
+// letterCard is the data of the template "letter-card".
+type letterCard struct {
+	ops.Entry
+	Title       string
+	Actions     []ops.Action
+	MayMarkDone bool
+}
+
+// Card returns the data with which the page shows a dead letter whose key has no record.
+func (v *view) Card(letter ops.Entry) letterCard {
+	card := letterCard{Entry: letter, Title: v.Readable(letter.Key), Actions: v.DeadLetterActions([]ops.Entry{letter})}
+	card.MayMarkDone = v.MayChange() && letter.Key.ID != "" && !v.rejects(ops.MarkDone, letter)
+	return card
 }
 
 // HasBroker reports whether the page can list and replay messages.
