@@ -121,6 +121,10 @@ func (e *Failure) FullID() FailureID { return FailureIDOf(e.Key, e.Number).With(
 // Dead reports whether the message has become a dead letter. It remains true while a replay is being retried.
 func (e *Failure) Dead() bool { return !e.Died.IsZero() }
 
+// OpenDeadLetter reports whether the message is a dead letter that is neither resolved nor dismissed. Call it after
+// [FillStates], which decides that.
+func (e *Failure) OpenDeadLetter() bool { return e.Dead() && e.State == Open }
+
 // Merge combines two entries for the same message. The one with the later failure wins, or b if the times are equal.
 func Merge(a, b Failure) Failure {
 	if a.LastFailed.After(b.LastFailed) {

@@ -3,59 +3,63 @@ package status
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-const (
-	maxRead      = 100_000 // messages in an Inventory
-	pagesPerCall = 10
-)
+const maxRead = 100_000 // messages in an Inventory
 
 // Inventory lists the dead letters and the retrying messages of one application or of all applications.
 type Inventory struct {
 	Entries []Failure // one per message, in any state, sorted by first failure
 
-	// These count the entries that were omitted because they are corrupt or because a writer or the list was full. A
-	// message may be counted several times.
+	// These count the entries that were omitted because they are corrupt, because a writer was full, or because the list
+	// was full of open messages. A message may be counted several times.
 	MissingDead, MissingRetrying int
 }
 
-// ReadInventory returns up to 100,000 of an application's messages; "" means all applications. It writes nothing.
+// ReadInventory returns up to 100,000 of an application's messages; "" means all applications. If there are more, it
+// omits the closed ones first. It writes nothing.
 func ReadInventory(ctx context.Context, s store.Store, application string) (Inventory, error) {
-	groups, pages, err := readIndex(ctx, s, application)
-	if err != nil {
-		return Inventory{}, err
-	}
 	var list Inventory
-	for _, page := range pages {
-		list.addMissing(page, page.Dropped)
-	}
-	positions := map[FailureID]int{}
-	for part := range slices.Chunk(groups, pagesPerCall) {
-		asked := time.Now()
-		items, err := get(ctx, s, part...)
+	for batch, err := range readBatches(ctx, s, application, maxRead) {
 		if err != nil {
 			return Inventory{}, err
 		}
-		for _, item := range items {
-			if item.Text != removed && !list.add(item.Text, asked.Add(-item.Age), positions) {
-				list.addMissing(pages[item.Group], 1)
-			}
-		}
-	}
-	slices.SortFunc(list.Entries, byFirstFailure)
-	list.separate()
-	for i := range list.Entries {
-		list.Entries[i].Error = cmp.Or(list.Entries[i].Error, "unknown")
-	}
-	if err := FillStates(ctx, s, list.Entries); err != nil {
-		return Inventory{}, err
+		list.add(batch)
 	}
 	return list, nil
+}
+
+// add adds the messages of a batch, and then omits the least urgent ones if the list is too long.
+func (l *Inventory) add(batch Inventory) {
+	l.MissingDead += batch.MissingDead
+	l.MissingRetrying += batch.MissingRetrying
+	if len(l.Entries) == 0 {
+		l.Entries = batch.Entries
+		return
+	}
+	l.Entries = slices.Concat(l.Entries, batch.Entries)
+	slices.SortFunc(l.Entries, byFirstFailure)
+	l.omit(func(e Failure) bool { return e.State == Resolved })
+	l.omit(func(e Failure) bool { return e.State == Dismissed })
+	l.MissingRetrying += l.omit(func(e Failure) bool { return !e.Dead() })
+	l.MissingDead += l.omit(func(Failure) bool { return true })
+}
+
+// omit removes the oldest entries that match while the list is too long, and returns their number.
+func (l *Inventory) omit(matches func(Failure) bool) (omitted int) {
+	excess := len(l.Entries) - maxRead
+	l.Entries = slices.DeleteFunc(l.Entries, func(e Failure) bool {
+		if omitted >= excess || !matches(e) {
+			return false
+		}
+		omitted++
+		return true
+	})
+	return omitted
 }
 
 func byFirstFailure(a, b Failure) int {
@@ -83,26 +87,18 @@ func (l *Inventory) separate() {
 	l.Entries = kept
 }
 
-// add adds a saved entry to the list, and reports whether it could. positions has the index of each listed message.
-func (l *Inventory) add(text string, savedAt time.Time, positions map[FailureID]int) bool {
-	e, err := decode(text)
-	if err != nil {
-		return false
-	}
-	e.savedAt = savedAt
+// merge adds an entry to the list. positions has the index of each listed message.
+func (l *Inventory) merge(e Failure, positions map[FailureID]int) {
 	if !e.Dead() && time.Now().After(e.Expires) { // The store keeps an entry longer if it was saved late.
-		return true
+		return
 	}
-	if i, known := positions[e.FullID()]; known {
+	id := e.FullID()
+	if i, known := positions[id]; known {
 		l.Entries[i] = Merge(l.Entries[i], e)
-		return true
+		return
 	}
-	if len(l.Entries) == maxRead {
-		return false
-	}
-	positions[e.FullID()] = len(l.Entries)
+	positions[id] = len(l.Entries)
 	l.Entries = append(l.Entries, e)
-	return true
 }
 
 func (l *Inventory) addMissing(page indexItem, n int) {
@@ -111,33 +107,4 @@ func (l *Inventory) addMissing(page indexItem, n int) {
 	} else {
 		l.MissingRetrying += n
 	}
-}
-
-// readIndex returns the metadata groups of an application's pages, and the description of each. The pages of dead
-// letters come first, so that retrying messages cannot fill the list. Within each kind, the latest come first.
-func readIndex(ctx context.Context, m store.Monitor, application string) ([]string, map[string]indexItem, error) {
-	applications, err := selectApplications(ctx, m, application)
-	if err != nil {
-		return nil, nil, err
-	}
-	var days []string
-	now := time.Now()
-	for ago := -day; ago <= DeadLetterRetention+day; ago += day { // The clock of a consumer may differ from ours.
-		for _, name := range applications {
-			days = append(days, indexGroup(name, now.Add(-ago)))
-		}
-	}
-	items, err := decodeGroups[indexItem](ctx, m, days...)
-	slices.SortFunc(items, func(a, b decoded[indexItem]) int { return cmp.Compare(b.Age, a.Age) })
-	pages := map[string]indexItem{}
-	ages := map[string]time.Duration{}
-	for _, item := range items {
-		page := item.value
-		pages[pageGroup(item.Name)] = page
-		ages[pageGroup(item.Name)] = item.Age
-		if !page.Dead {
-			ages[pageGroup(item.Name)] += DeadLetterRetention
-		}
-	}
-	return slices.SortedFunc(maps.Keys(pages), func(a, b string) int { return cmp.Compare(ages[a], ages[b]) }), pages, err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -138,6 +139,54 @@ func TestChecksumsSeparateMessagesAndAcceptEntriesWithoutOne(t *testing.T) {
 			})
 		})
 	}
+}
+
+func wantOpen(t *testing.T, s store.Store, want int) {
+	t.Helper()
+	if got, err := status.NewWriter(s, "billing", store.NewOwner()).Resolve(t.Context()); got != want || err != nil {
+		t.Errorf("counted %d open dead letters, %v, want %d", got, err, want)
+	}
+}
+
+func TestClosedDeadLettersDoNotHideOpenOnes(t *testing.T) {
+	tier.Require(t, tier.Full)
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		var entries []status.Failure
+		var ids []status.FailureID
+		for n := range 100_105 {
+			e := message(n + 1)
+			entries = append(entries, e)
+			ids = append(ids, e.ID())
+		}
+		status.SaveDeadLetters(t.Context(), s, entries[:5]...)
+		time.Sleep(time.Hour)
+		status.SaveDeadLetters(t.Context(), s, entries[5:]...)
+		status.SetState(t.Context(), s, status.Dismissed, "", ids[5:10]...)
+		status.SetState(t.Context(), s, status.Resolved, "", ids[10:]...)
+		wantOpen(t, s, 5)
+		wantList(t, s, "map[dismissed:5 open:5 resolved:99990] 0 0")
+	})
+}
+
+// The old key of each message is done. Only its later entry, on a distant page, shows that it is open.
+func TestEntriesOfAMessageAreMergedBeforeItIsCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		entries := make([]status.Failure, 6000)
+		for n := range entries {
+			entries[n] = message(n + 1)
+			contract.Single(s).Complete(t.Context(), entries[n].Key, store.NewOwner(), time.Hour)
+		}
+		status.SaveDeadLetters(t.Context(), s, entries...)
+		time.Sleep(time.Second)
+		for n := range entries {
+			entries[n].Key.ID += "-corrected"
+		}
+		status.SaveDeadLetters(t.Context(), s, entries...)
+		wantOpen(t, s, 6000)
+		wantList(t, s, "map[open:6000] 0 0")
+	})
 }
 
 func TestDeadLettersBeyondTheDailyLimitAreCounted(t *testing.T) {

@@ -209,16 +209,10 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 		return 0, err
 	}
 	start := time.Now()
-	list, err := ReadInventory(ctx, w.store, application)
-	if err != nil {
+	if open, err = review(ctx, w.store, application); err != nil {
 		return 0, err
 	}
-	for _, e := range list.Entries {
-		if e.State == Open && e.Dead() {
-			open++
-		}
-	}
-	changes := resolvedNotes(list.Entries)
+	var changes []store.Metadata
 	count.Text = strconv.Itoa(open)
 	if count.Text != saved.Text || saved.Age >= refreshEvery {
 		changes = append(changes, count)
@@ -231,6 +225,27 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 		return 0, err
 	}
 	w.sumPastHours(ctx, application)
+	return open, nil
+}
+
+// reviewBatch is how many messages a consumer holds in memory while it counts.
+const reviewBatch = 5000
+
+// review reads the inventory, saves which messages are resolved, and counts the open dead letters.
+func review(ctx context.Context, s store.Store, application string) (open int, _ error) {
+	for batch, err := range readBatches(ctx, s, application, reviewBatch) {
+		if err != nil {
+			return 0, err
+		}
+		for _, e := range batch.Entries {
+			if e.OpenDeadLetter() {
+				open++
+			}
+		}
+		if err := put(ctx, s, resolvedNotes(batch.Entries)); err != nil {
+			return 0, err
+		}
+	}
 	return open, nil
 }
 

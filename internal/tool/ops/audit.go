@@ -219,7 +219,7 @@ func (au *auditor) loadOpenDead(ctx context.Context) error {
 	list, err := status.ReadInventory(ctx, au.database, au.reader.application)
 	au.openDead = map[status.FailureID]bool{}
 	for _, e := range list.Entries {
-		if e.Dead() && e.State == status.Open {
+		if e.OpenDeadLetter() {
 			au.openDead[e.ID()] = true
 		}
 	}
