@@ -189,21 +189,36 @@ func TestEntriesOfAMessageAreMergedBeforeItIsCounted(t *testing.T) {
 	})
 }
 
-func TestDeadLettersBeyondTheDailyLimitAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore()
-		w := status.NewWriter(s, "billing", store.NewOwner())
-		for n := range status.MaxFailures + 3 {
-			w.AddDead(message(n))
-		}
-		w.Send(t.Context())
-		time.Sleep(24 * time.Hour)
-		w.AddDead(message(-1))
-		w.Send(t.Context())
-		wantList(t, s, "map[open:10001] 3 0")
-		time.Sleep(status.DeadLetterRetention - time.Hour)
-		wantList(t, s, "map[open:1] 0 0")
-	})
+func TestDeadLettersBeyondALimitAreCounted(t *testing.T) {
+	for name, c := range map[string]struct {
+		tier            tier.Tier
+		dead, sendEvery int
+		want            string
+	}{
+		"more than the retrying messages": {tier.Quick, 10_200, 1000, "map[open:10200] 0 0"},
+		"while nothing is saved":          {tier.Full, 25_000, 25_000, "map[open:24975] 25 0"},
+		"in one day":                      {tier.Long, 100_003, 1000, "map[open:100000] 3 0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tier.Require(t, c.tier)
+			synctest.Test(t, func(t *testing.T) {
+				s := newStore()
+				w := status.NewWriter(s, "billing", store.NewOwner())
+				for n := 1; n <= c.dead; n++ {
+					w.AddDead(message(n))
+					if n%c.sendEvery == 0 || n == c.dead {
+						w.Send(t.Context())
+					}
+				}
+				wantList(t, s, c.want)
+				time.Sleep(24 * time.Hour)
+				w.AddDead(message(-1))
+				w.Send(t.Context())
+				time.Sleep(status.DeadLetterRetention - time.Hour)
+				wantList(t, s, "map[open:1] 0 0")
+			})
+		})
+	}
 }
 
 func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {

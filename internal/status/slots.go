@@ -11,8 +11,14 @@ import (
 )
 
 const (
-	// MaxFailures limits how many dead letters a writer lists per day, and how many retrying messages it lists at a time.
+	// MaxFailures limits how many retrying messages a writer lists at a time, because it keeps them in memory.
 	MaxFailures = 10_000
+
+	// maxDeadPerDay limits how many dead letters a writer lists per day. Once saved, they take space only in the store.
+	maxDeadPerDay = 100_000
+
+	// maxUnsaved limits the queued writes, and so the memory, while the store is down. A dead letter takes two or three.
+	maxUnsaved = 50_000
 
 	removed = "removed" // the text that replaces an entry, because metadata cannot be deleted
 
@@ -137,11 +143,10 @@ func (s *slots) applyChecks(checked []Failure) {
 	}
 }
 
-// table returns the table for new entries. Dead letters get a new, empty table each day. While MaxFailures writes wait
-// in the queue, the full table stays in use, so that memory does not grow during a long outage of the store.
+// table returns the table for new entries. Dead letters get a new, empty table each day.
 func (s *slots) table(k tableKey) *table {
 	t := s.tables[k]
-	if t == nil || (k.dead && time.Since(t.created) >= day && s.queue.len(inventorySection) < MaxFailures) {
+	if t == nil || (k.dead && time.Since(t.created) >= day) {
 		t = &table{tableKey: k, name: store.NewOwner().String()[:16], created: time.Now()}
 		s.tables[k] = t
 	}
@@ -156,13 +161,20 @@ func (s *slots) takeSlot(t *table, retention time.Duration) (slot int, ok bool) 
 		slot = t.free[0]
 		t.free = t.free[1:]
 		return slot, true
-	case t.used < MaxFailures:
+	case s.canGrow(t):
 		t.used++
 		return t.used - 1, true
 	}
 	t.dropped++
 	s.queueIndex(t, t.name+"dropped", t.dropped)
 	return 0, false
+}
+
+func (s *slots) canGrow(t *table) bool {
+	if t.dead {
+		return t.used < maxDeadPerDay && s.queue.len(inventorySection) < maxUnsaved
+	}
+	return t.used < MaxFailures
 }
 
 func (s *slots) remove(r *retryingEntry) {
