@@ -67,7 +67,10 @@ func (r *batchReader) read(ctx context.Context, batch int) (Inventory, error) {
 				continue
 			}
 			e, err := decode(item.Text)
-			e.savedAt = asked.Add(-item.Age)
+			if !r.index[item.Group].Renewal {
+				e.savedAt = asked.Add(-item.Age)
+				e.original = e.Dead()
+			}
 			switch {
 			case err != nil && batch == 0:
 				list.addMissing(r.index[item.Group], 1)
@@ -79,7 +82,11 @@ func (r *batchReader) read(ctx context.Context, batch int) (Inventory, error) {
 	slices.SortFunc(list.Entries, byFirstFailure)
 	list.separate()
 	for i := range list.Entries {
-		list.Entries[i].Error = cmp.Or(list.Entries[i].Error, "unknown")
+		e := &list.Entries[i]
+		e.Error = cmp.Or(e.Error, "unknown")
+		if e.Dead() && !e.original { // A renewal does not prove that the key has not run, so a replay needs its record.
+			e.StepsUnknown = true
+		}
 	}
 	return list, FillStates(ctx, r.store, list.Entries)
 }
@@ -116,7 +123,7 @@ func readIndex(ctx context.Context, m store.Monitor, application string) ([]stri
 	now := time.Now()
 	for ago := -day; ago <= DeadLetterRetention+day; ago += day { // The clock of a consumer may differ from ours.
 		for _, name := range applications {
-			days = append(days, indexGroup(name, now.Add(-ago)))
+			days = append(days, indexGroup(name, now.Add(-ago), false), indexGroup(name, now.Add(-ago), true))
 		}
 	}
 	items, err := decodeGroups[indexItem](ctx, m, days...)

@@ -15,6 +15,7 @@ import (
 
 const (
 	// DeadLetterRetention is how long a dead letter's entry is retained, and the minimum retention of its steps.
+	// Consumers renew the entry while the dead letter is open.
 	DeadLetterRetention = settings.DeadLetterRetention
 	// NoteRetention is how long the store remembers that a message was resolved or dismissed.
 	NoteRetention = 31 * day
@@ -72,6 +73,7 @@ type Failure struct {
 
 	doneUntil time.Time // when the done record that resolves the message expires
 	savedAt   time.Time // when the entry was last saved; zero unless it was read from the inventory
+	original  bool      // it was read from an entry that lists it as dead, and is not a renewal
 }
 
 // FailureID identifies a message across its deliveries.
@@ -151,6 +153,7 @@ func Merge(a, b Failure) Failure {
 	if a.savedAt.After(b.savedAt) {
 		b.savedAt = a.savedAt
 	}
+	b.original = b.original || a.original
 	b.Process = cmp.Or(b.Process, a.Process)
 	b.Steps = b.Steps || a.Steps
 	b.StepsUnknown = b.StepsUnknown || a.StepsUnknown
@@ -211,11 +214,18 @@ func decode(text string) (Failure, error) {
 // indexItem describes the page that has the item's name.
 type indexItem struct {
 	Dead    bool `json:"dead,omitempty"`
+	Renewal bool `json:"renewal,omitempty"`
 	Dropped int  `json:"dropped,omitempty"` // how many entries the writer had no space for
 }
 
-func indexGroup(application string, t time.Time) string {
-	return groupKind("inventory day " + t.UTC().Format(time.DateOnly)).of(application)
+// indexGroup returns the index of a day. Renewals have their own, which the readers of format 1 do not know. They would
+// take a renewal for a new failure, which reopens a message and lets it be replayed without force.
+func indexGroup(application string, t time.Time, renewals bool) string {
+	kind := "inventory day "
+	if renewals {
+		kind = "inventory day of renewals "
+	}
+	return groupKind(kind + t.UTC().Format(time.DateOnly)).of(application)
 }
 
 func pageGroup(name string) string  { return "inventory page " + name }

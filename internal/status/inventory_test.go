@@ -221,6 +221,103 @@ func TestDeadLettersBeyondALimitAreCounted(t *testing.T) {
 	}
 }
 
+// beforeRenewal is a store that calls a function just before it saves a renewal.
+type beforeRenewal struct {
+	store.Store
+	do func()
+}
+
+func (s beforeRenewal) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	if strings.Contains(entries[0].Group, "renewals") {
+		s.do()
+		time.Sleep(time.Second)
+	}
+	return s.Store.PutMetadata(ctx, entries)
+}
+
+func TestADeadLetterIsListedUntilItIsClosedAndNeverReopens(t *testing.T) {
+	const day = 24 * time.Hour
+	e := message(1)
+	e.Checksum = 7
+	e.ErrorText = `the bank says "no" \ #`
+	closers := map[string]func(context.Context, store.Store){
+		"dismissed": func(ctx context.Context, s store.Store) { status.SetState(ctx, s, status.Dismissed, "", e.FullID()) },
+		"dismissed without a checksum": func(ctx context.Context, s store.Store) {
+			status.SetState(ctx, s, status.Dismissed, "", e.ID())
+		},
+		"replaced": func(ctx context.Context, s store.Store) {
+			status.NewWriter(s, "billing", store.NewOwner()).SaveReplaced(ctx, e.FullID(), "")
+		},
+		"done": func(ctx context.Context, s store.Store) {
+			contract.Single(s).Complete(ctx, e.Key, store.NewOwner(), 2*day)
+		},
+	}
+	for how, closeIt := range closers {
+		for when, c := range map[string]struct {
+			closedOn         int // the day; 0 means during the first renewal
+			downFrom, downTo int // the days on which no consumer runs
+		}{
+			"before a renewal":          {closedOn: 6},
+			"during a renewal":          {},
+			"just after a renewal":      {closedOn: 7},
+			"on day 32":                 {closedOn: 32},
+			"after six days of silence": {closedOn: 40, downFrom: 7, downTo: 12},
+		} {
+			t.Run(how+" "+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newStore()
+					open := 1
+					closeNow := func() {
+						closeIt(t.Context(), s)
+						open = 0
+					}
+					consumers := beforeRenewal{s, func() {}}
+					if c.closedOn == 0 {
+						consumers.do = closeNow
+					}
+					status.SaveDeadLetters(t.Context(), s, e)
+					time.Sleep(time.Hour)
+					for today := 1; today <= 80 && !t.Failed(); today++ {
+						time.Sleep(day)
+						if today < c.downFrom || today > c.downTo {
+							wantOpen(t, consumers, open)
+						}
+						list, _ := status.ReadInventory(t.Context(), s, "")
+						if open == 1 && (len(list.Entries) != 1 || list.Entries[0].ErrorText != e.ErrorText) {
+							t.Errorf("day %d: got %+v, want the dead letter", today, list)
+						}
+						if today == c.closedOn {
+							closeNow()
+						}
+					}
+					wantList(t, s, "map[] 0 0")
+				})
+			})
+		}
+	}
+}
+
+func TestTheShortNoteOfAnOlderConsumerDoesNotReopenARenewedDeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		e := message(1)
+		status.SaveDeadLetters(t.Context(), s, e)
+		for range 2 {
+			time.Sleep(8 * 24 * time.Hour)
+			wantOpen(t, s, 1)
+		}
+		w := status.NewWriter(s, "billing", store.NewOwner())
+		w.AddRetrying(e, time.Hour)
+		w.Send(t.Context())
+		note := store.Metadata{Group: "inventory message " + string(e.ID()), Name: "state", Text: "resolved ", Retention: time.Hour}
+		s.PutMetadata(t.Context(), []store.Metadata{note})
+		for range 2 {
+			time.Sleep(40 * time.Minute)
+			wantOpen(t, s, 0)
+		}
+	})
+}
+
 func TestARetryingMessageThatIsDoneOrExpiredFreesItsSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()

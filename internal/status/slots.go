@@ -43,6 +43,7 @@ type slots struct {
 type tableKey struct {
 	application string
 	dead        bool
+	renewal     bool // it holds the copies that keep old dead letters listed
 }
 
 // table is the slots that a process uses for one application: either for its dead letters of one day, or for its
@@ -85,9 +86,20 @@ func (s *slots) addDead(e Failure) {
 		e = Merge(r.Failure, e)
 		s.remove(r)
 	}
-	t := s.table(tableKey{e.Key.Application, true})
+	t := s.table(tableKey{application: e.Key.Application, dead: true})
 	if slot, ok := s.takeSlot(t, DeadLetterRetention); ok {
 		s.queueEntry(t, slot, e, DeadLetterRetention)
+	}
+}
+
+// addRenewal queues a copy of a dead letter's entry, and leaves its notes alone.
+func (s *slots) addRenewal(e Failure) {
+	e.LastFailed = e.Died // A later time would say for as long as it is renewed that a replay is being retried.
+	e.Expires = time.Now().Add(DeadLetterRetention)
+	t := s.table(tableKey{application: e.Key.Application, dead: true, renewal: true})
+	if slot, ok := s.takeSlot(t, DeadLetterRetention); ok {
+		s.queueIndex(t, t.page(slot), 0)
+		s.queue.add(inventorySection, t.item(slot, encode(e), DeadLetterRetention))
 	}
 }
 
@@ -107,7 +119,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 		r.checked = time.Time{}
 		return
 	}
-	t := s.table(tableKey{e.Key.Application, false})
+	t := s.table(tableKey{application: e.Key.Application})
 	if slot, ok := s.takeSlot(t, retention); ok {
 		s.retrying[id] = &retryingEntry{Failure: e, table: t, slot: slot, retention: retention}
 	}
@@ -196,9 +208,9 @@ func (s *slots) queueEntry(t *table, slot int, e Failure, retention time.Duratio
 }
 
 func (s *slots) queueIndex(t *table, page string, dropped int) {
-	text := encodeJSON(indexItem{t.dead, dropped})
-	item := store.Metadata{Group: indexGroup(t.application, time.Now()), Name: page, Text: text, Retention: t.retention}
-	s.queue.add(inventorySection, item)
+	group := indexGroup(t.application, time.Now(), t.renewal)
+	text := encodeJSON(indexItem{Dead: t.dead, Renewal: t.renewal, Dropped: dropped})
+	s.queue.add(inventorySection, store.Metadata{Group: group, Name: page, Text: text, Retention: t.retention})
 	// Tools, and consumers without Run or Attach, save no settings that would put the application into the index.
 	s.queue.addLast(inventorySection, ApplicationEntry(t.application))
 }

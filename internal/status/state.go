@@ -186,7 +186,7 @@ func resolveDone(ctx context.Context, s store.Store, entries []Failure) error {
 // of open dead letters. It caches that number in the store for all processes of the application. The cache lasts a
 // minute, or 50 times the duration of the call if that is longer. The number is -1 until the first count finishes.
 //
-// The process that counts also saves the totals of past hours.
+// The process that counts also renews the entries of old open dead letters, and saves the totals of past hours.
 func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	application := w.Application()
 	count := store.Metadata{Group: applicationGroup(application), Name: "open", Text: "-1", Retention: day}
@@ -231,7 +231,7 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 // reviewBatch is how many messages a consumer holds in memory while it counts.
 const reviewBatch = 5000
 
-// review reads the inventory, saves which messages are resolved, and counts the open dead letters.
+// review reads the inventory, saves which messages are resolved, and renews and counts the open dead letters.
 func review(ctx context.Context, s store.Store, application string) (open int, _ error) {
 	for batch, err := range readBatches(ctx, s, application, reviewBatch) {
 		if err != nil {
@@ -243,6 +243,9 @@ func review(ctx context.Context, s store.Store, application string) (open int, _
 			}
 		}
 		if err := put(ctx, s, resolvedNotes(batch.Entries)); err != nil {
+			return 0, err
+		}
+		if err := renew(ctx, s, batch.Entries); err != nil {
 			return 0, err
 		}
 	}
@@ -272,7 +275,9 @@ func (w *Writer) restoreSettings(entries map[string]store.Metadata) {
 // so they get a note only if their entry outlasts the record, and only for as long as the entry lasts.
 func resolvedNotes(entries []Failure) (notes []store.Metadata) {
 	for _, e := range entries {
-		if e.State != Resolved || !e.At.IsZero() {
+		// A consumer of format 1 sees only the retrying entry of a renewed dead letter, so its note may be too short.
+		mayBeShort := e.Dead() && !e.original && e.LastFailed.After(e.Died)
+		if e.State != Resolved || (!e.At.IsZero() && !mayBeShort) {
 			continue
 		}
 		switch {

@@ -116,6 +116,29 @@ func (f *deadLetterFixture) apply(action ops.Action, force bool, entries ...ops.
 	return all
 }
 
+func TestARenewedDeadLetterWithoutARecordNeedsForceAfterTwoWeeks(t *testing.T) {
+	for days, want := range map[int]error{13: nil, 15: catalog.NeedsForce, 32: catalog.NeedsForce} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newDeadLetterFixture(t)
+			f.watch(time.Time{})
+			f.add("A", inspect.Message{Dead: true}, &status.Failure{Error: "timeout"})
+			for range days {
+				time.Sleep(24 * time.Hour)
+				f.watch(time.Time{})
+				_, err := status.NewWriter(f.store, "g", store.NewOwner()).Resolve(t.Context())
+				f.check(err)
+			}
+			open := f.list().Open
+			if len(open) != 1 || open[0].Error != "timeout" {
+				t.Fatalf("day %d: got %+v, want the dead letter with its error", days, open)
+			}
+			if err := f.apply(ops.Replay, false, open...); !errors.Is(err, want) {
+				t.Errorf("day %d: got %v, want %v", days, err, want)
+			}
+		})
+	}
+}
+
 func TestDeadLetterStaysOpenAndNeedsForceIfHistoryIsUnknown(t *testing.T) {
 	for name, c := range map[string]struct {
 		inQueue bool

@@ -195,8 +195,8 @@ func (o *stuckCommand) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 	if op.session.CanAudit("") {
 		printStep(w, "to find messages that no consumer has received", op.Suggest("audit"))
 	}
-	if op.verbose() {
-		fmt.Fprintln(w, "Dead letters that are over 14 days old and were deleted from the broker are not shown.")
+	if op.verbose() || op.session.OtherClient {
+		fmt.Fprintln(w, "Dead letters that are over 14 days old may be missing if all consumers were down for a week.")
 	}
 }
 
