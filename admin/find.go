@@ -66,6 +66,9 @@ func (s Selection) internal() ops.Selection {
 // entries in memory. With Redis, it may yield an entry twice, and scans all key names regardless of the selection.
 // Error and Operator are not set in done entries. A store with compact records lists only those done keys that
 // completed in the last 30 seconds.
+//
+// A retrying key without a record, as after a failed transaction, is known only from its consumer, which lists at most
+// 10,000. If the selection may be missing such keys, List ends with an error that wraps inspect.ErrIncomplete.
 func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for e, err := range a.ops().List(ctx, s.internal()) {
@@ -78,7 +81,8 @@ func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 
 // Select returns the selected entries, deduplicated and sorted by key. If there are more than 100,000, it returns the
 // first 100,000 it finds and sets more to true. It omits the keys of other groups' dead letters and, when selecting by
-// status, keys whose dead letters were dismissed.
+// status, keys whose dead letters were dismissed. If retrying keys may be missing, as described for [Admin.List], it
+// returns the entries it found with an error that wraps inspect.ErrIncomplete.
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	found, more, err := a.ops().Select(ctx, s.internal())
 	return convertAll(found, entryOf), more, err

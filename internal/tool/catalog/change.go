@@ -282,6 +282,10 @@ var (
 		en: "$1 keys are selected; select between 1 and $2",
 		zh: "选中了 $1 个幂等键，请选择 1 到 $2 个",
 	}
+	TooManyKeys = &Code{
+		en: "more than 100,000 keys match: use dedupctl, and narrow the selection by age",
+		zh: "匹配的幂等键超过 100,000 个：请使用 dedupctl，并按时间缩小范围",
+	}
 	MessageCount = &Code{
 		en: "$1 messages are selected, but the limit is $2",
 		zh: "选中了 $1 条消息，但最多只能选 $2 条",

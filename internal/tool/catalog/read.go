@@ -132,6 +132,17 @@ var (
 	}
 )
 
+// A list or a selection may be missing retrying keys.
+var (
+	RecordlessUnlisted = &Code{
+		en: "more messages failed than the consumers could list (10,000 for each process), so retrying keys without a " +
+			"record may be missing, such as those of a transaction handler: handle the listed ones, and look again after " +
+			"the next retry, which lists more; to change an unlisted key, pass it in full",
+		zh: "失败的消息太多，消费者无法全部登记（每个进程最多 10,000 条），没有记录的待重试幂等键可能未列出，" +
+			"例如事务处理函数的幂等键：请先处理已列出的，其余的会在之后重试时登记；要修改未列出的幂等键，请输入完整的幂等键",
+	}
+)
+
 // Running or retrying keys may be missing.
 var (
 	NoReports = &Code{
@@ -145,9 +156,10 @@ var (
 		zh:   "$1 还有 $2 个消费中的幂等键没有上报开始时间",
 	}
 	RetryingUnlisted = &Code{
-		en:   "more messages failed than the consumers could list",
-		tool: "more messages failed than the consumers could list: use ${dedupctl ls} --status retrying",
-		zh:   "失败的消息太多，消费者无法全部登记",
+		en: "more messages failed than the consumers could list",
+		tool: "more messages failed than the consumers could list: ${dedupctl ls} --status retrying also lists the " +
+			"keys that have a record",
+		zh: "失败的消息太多，消费者无法全部登记",
 	}
 	KeylessRetrying = &Code{
 		en: "messages without a key may still be retrying ($1; the last failure was $2 in topic $3, $4 ago): check the " +

@@ -90,8 +90,8 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 	if err != nil || (e.Status != Absent && e.Status != Retrying) {
 		return e, err
 	}
-	messages, err := a.reader.retrying(ctx)
-	retriesOf(messages).addTo(&e)
+	list, err := a.reader.retrying(ctx)
+	retriesOf(list.Entries).addTo(&e)
 	return e, err
 }
 

@@ -64,7 +64,8 @@ func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.S
 		ofDeadLetter := map[status.FailureID]Entry{}
 		var errUnlistable error
 		for e, err := range a.List(ctx, s) {
-			if errors.Is(err, errors.ErrUnsupported) { // The dead letters are known although the records cannot be listed.
+			// The dead letters are known even if not all keys can be listed.
+			if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, catalog.RecordlessUnlisted) {
 				errUnlistable = err
 				break
 			}
@@ -137,27 +138,27 @@ const maxSelected = 100_000
 // Select returns the selected entries, deduplicated and sorted by key; see admin.Admin.Select.
 func (a *Admin) Select(ctx context.Context, s Selection) (entries []Entry, more bool, _ error) {
 	byName := map[string]Entry{}
-	err := a.reader.walk(ctx, s, func(e Entry) bool {
+	errWalk := a.reader.walk(ctx, s, func(e Entry) bool {
 		more = len(byName) == maxSelected
 		if !more {
 			byName[e.Key.String()] = e
 		}
 		return !more
 	})
-	if err != nil {
-		return nil, false, err
+	if errWalk != nil && !errors.Is(errWalk, catalog.RecordlessUnlisted) {
+		return nil, false, errWalk
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		entries = append(entries, byName[name])
 	}
 	if !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status == Dead || e.Status == Retrying }) {
-		return entries, more, nil
+		return entries, more, errWalk
 	}
 	deadLetters, err := a.deadLetters.read(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	return slices.DeleteFunc(entries, func(e Entry) bool { return !a.selects(s, deadLetters, e) }), more, nil
+	return slices.DeleteFunc(entries, func(e Entry) bool { return !a.selects(s, deadLetters, e) }), more, errWalk
 }
 
 // selects reports whether an entry that matches s belongs in the result of Select, given all dead letters.

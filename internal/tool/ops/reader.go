@@ -88,15 +88,18 @@ func (rd reader) walk(ctx context.Context, s Selection, visit func(Entry) bool) 
 }
 
 // scan pages through the records with the given statuses, and calls visit for each match until it returns false. The
-// retrying keys without a record come last.
+// retrying keys without a record come last. If some of those may be missing, it then returns the error of
+// checkRecordless.
 func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, stored ...store.Status) error {
 	nodes, err := rd.processes(ctx)
 	if err != nil {
 		return err
 	}
+	var errUnlisted error
 	retrying := sync.OnceValues(func() (retries, error) {
-		messages, err := rd.retrying(ctx)
-		return retriesOf(messages), err
+		list, err := rd.retrying(ctx)
+		errUnlisted = checkRecordless(list)
+		return retriesOf(list.Entries), err
 	})
 	shadow := shadowTopics(nodes)
 	visitAll := func(entries []Entry) bool {
@@ -132,7 +135,7 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 			return err
 		}
 	}
-	return nil
+	return errUnlisted
 }
 
 // withoutRecord returns the entries of the named keys that are selected and retrying, and have no record.

@@ -244,11 +244,31 @@ func (s *surveyor) add(g *Group, e Entry) {
 	g.add(e)
 }
 
-// retrying returns the messages that wait for a retry, the oldest first.
-func (rd reader) retrying(ctx context.Context) ([]status.Failure, error) {
+// retrying returns the inventory with only the messages that wait for a retry, the oldest first.
+func (rd reader) retrying(ctx context.Context) (status.Inventory, error) {
 	list, err := status.ReadInventory(ctx, rd.store, rd.application)
 	other := func(m status.Failure) bool { return m.State != status.Open || m.Dead() }
-	return slices.DeleteFunc(list.Entries, other), err
+	list.Entries = slices.DeleteFunc(list.Entries, other)
+	return list, err
+}
+
+// CheckAbsent reports whether the inventory lists an open dead letter for a key without a record, with any tag. It
+// returns an error if the key may be retrying although it is not listed.
+func (a *Admin) CheckAbsent(ctx context.Context, k store.Key) (isDeadLetter bool, _ error) {
+	list, err := status.ReadInventory(ctx, a.store, k.Application)
+	s := Selection{Topic: k.Topic, ID: k.ID}
+	isDeadLetter = slices.ContainsFunc(list.Entries, func(m status.Failure) bool {
+		return m.OpenDeadLetter() && s.matches(&Entry{Key: m.Key})
+	})
+	return isDeadLetter, cmp.Or(err, checkRecordless(list))
+}
+
+// checkRecordless returns an error that wraps [inspect.ErrIncomplete] if the inventory omits retrying messages.
+func checkRecordless(list status.Inventory) error {
+	if list.MissingRetrying == 0 {
+		return nil
+	}
+	return catalog.Detail.With(inspect.ErrIncomplete, catalog.RecordlessUnlisted)
 }
 
 // agesTimeout limits inventory reads that only serve to refine ages.
@@ -258,8 +278,8 @@ const agesTimeout = 3 * time.Second
 func (rd reader) retryingIfQuick(ctx context.Context) []status.Failure {
 	ctx, cancel := context.WithTimeout(ctx, agesTimeout)
 	defer cancel()
-	messages, _ := rd.retrying(ctx)
-	return messages
+	list, _ := rd.retrying(ctx)
+	return list.Entries
 }
 
 // retries has one inventory entry for each key that waits for a retry, by the name of the key.

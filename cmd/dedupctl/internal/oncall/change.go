@@ -30,7 +30,7 @@ type changeCommand struct {
 	yes  bool
 	from string
 
-	unseen error // why dead letters may be missing from the selection
+	unseen error // why dead letters or retrying keys may be missing from the selection
 }
 
 // NewChangeCommand returns the command that applies an action, such as "dedupctl replay". short is its line in the

@@ -42,6 +42,13 @@ func (o *changeCommand) selectTargets(
 		return o.selectDeadLetters(ctx, op)
 	}
 	a, entries, err := o.keys.selectEntries(ctx, op, args, o.searchLimits())
+	if errors.Is(err, catalog.RecordlessUnlisted) {
+		o.unseen = catalog.RecordlessUnlisted
+		if len(entries) == 0 {
+			return a, nil, verdict("", o.unseen)
+		}
+		return a, entries, nil
+	}
 	noRecord := len(entries) == 0 && (err == nil || errors.Is(err, errors.ErrUnsupported))
 	if !noRecord || !replays || o.MessageID != "" || !o.keys.byID() {
 		return a, entries, err

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
@@ -55,7 +56,12 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 		fmt.Fprintf(w, listRow, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
 	}
 	empty := true
+	var unseen error
 	for e, err := range a.ListWith(ctx, selection, dead) {
+		if errors.Is(err, catalog.RecordlessUnlisted) {
+			unseen = catalog.RecordlessUnlisted
+			break
+		}
 		empty = false
 		if err == nil {
 			err = printRow(w, op, e)
@@ -67,13 +73,13 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 			return err
 		}
 	}
-	unseen := errors.Join(op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
+	unseen = errors.Join(unseen, op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
 	if empty {
 		reason, err := checkUnmatchedID(ctx, a, selection)
 		unseen = errors.Join(unseen, reason, err)
 	}
 	switch {
-	case selection.Status == ops.Dead:
+	case selection.Status == ops.Dead, selection.Status == "" && errors.Is(dead.Unseen, catalog.DeadLettersUnlisted):
 		unseen = errors.Join(unseen, dead.Unseen)
 	case op.session.WhyNoBroker() == nil || op.verbose():
 		op.Warn(dead.Unseen) // All keys with a record are listed, but some may be dead letters.
