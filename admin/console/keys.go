@@ -115,7 +115,11 @@ func (c *console) choose(ctx context.Context, v *view) (entries []ops.Entry, err
 	case v.Form.Has("message"):
 		entries, err = c.chosenDeadLetters(ctx, v)
 	case lastError != "":
-		entries, _, err = c.admin.Select(ctx, ops.Selection{Status: ops.Dead, Error: lastError})
+		var more bool
+		entries, more, err = c.admin.Select(ctx, ops.Selection{Status: ops.Dead, Error: lastError})
+		if more {
+			return nil, catalog.Invalid(catalog.TooManyKeys)
+		}
 	default:
 		entries, err = c.several(ctx, v.Form["key"])
 	}

@@ -3,10 +3,12 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
@@ -59,7 +61,8 @@ type list struct {
 	Total   int
 	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
 
-	OmitsDone bool // the store keeps compact records
+	Unseen    error // why retrying keys may be missing
+	OmitsDone bool  // the store keeps compact records
 }
 
 // readList counts the keys that match q and keeps those of its page.
@@ -71,6 +74,10 @@ func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
 	for e, err := range a.List(reading, q.Selection) {
+		if errors.Is(err, catalog.RecordlessUnlisted) {
+			l.Unseen = catalog.RecordlessUnlisted
+			break
+		}
 		if err != nil && (reading.Err() == nil || ctx.Err() != nil) {
 			return list{}, err
 		}
@@ -178,7 +185,7 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 		if from != nil {
 			t.Counted = true
 			t.Count = from.Counts[s]
-			t.Partial = from.Partial
+			t.Partial = from.Partial || (from.Unseen != nil && cmp.Or(s, ops.Retrying) == ops.Retrying)
 		}
 		if from != nil && s == "" {
 			t.Count = from.Total
