@@ -6,12 +6,15 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -88,6 +91,48 @@ func TestTheTimeOfALossOutlastsTheConsumer(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestAnAnswerSaysThatRetryingKeysAreUnlisted(t *testing.T) {
+	t.Parallel()
+	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	reportFirstStart(t, records)
+	w := status.NewWriter(records, "g", store.NewOwner())
+	order := func(id string) store.Key { return store.Key{Application: "g", Topic: "t", ID: id} }
+	w.AddRetrying(status.Failure{Key: order("listed")}, time.Hour)
+	for n := range uint64(status.MaxFailures) { // They fill the list, and need not be saved because their key is done.
+		w.AddRetrying(status.Failure{Key: order("done"), Number: n}, time.Hour)
+	}
+	w.Timeout = wait.Limit
+	_, err := contract.Single(records).Complete(t.Context(), order("done"), store.NewOwner(), time.Hour)
+	if err := errors.Join(err, w.Send(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	s := fixture{file: f}
+	const reason = "more messages failed than the consumers could list.*look again after the next retry"
+	v := visitor{t, "http://" + call(t, nil, "serve", "-c", f, "--listen", "127.0.0.1:0").address(t)}
+	matches(t, v.text(http.Get(v.site+"keys?status=retrying")), reason, `1\+`)
+	s.says(t, 4, "ls", "g:t::listed")
+	const markDone = "mark-done --application g --status retrying -y --reason=r"
+	for _, line := range []string{"get unlisted --timeout 0", markDone, markDone, "ls --status retrying"} {
+		p := call(t, nil, append(strings.Fields(line), "-c", f)...)
+		p.exits(t, 4)
+		matches(t, p.stderr.String(), reason)
+	}
+	s.says(t, 0, "ls --status done", "g:t::listed")
+}
+
+func TestGetShowsADeadLetterThatHasOutlivedItsRecord(t *testing.T) {
+	t.Parallel()
+	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	reportFirstStart(t, records)
+	dead := status.Failure{Key: store.Key{Application: "g", Topic: "t", ID: "A1"}, Number: 1}
+	if err := status.SaveDeadLetters(t.Context(), records, dead); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"get A1", "get g:t::A1"} {
+		fixture{file: f}.says(t, 1, line, "open dead letter")
 	}
 }
 

@@ -127,7 +127,8 @@ func (g *getCommand) showWithoutRecord(
 	ctx context.Context, op *operator, a *ops.Admin, k store.Key, noted bool,
 ) error {
 	coverage, doubt := op.readCoverage(ctx, a, k.Application, k.Topic)
-	list := g.findMessages(ctx, op, k, false)
+	listedAsDead, errUnlisted := a.CheckAbsent(ctx, k)
+	list := g.findMessages(ctx, op, k, listedAsDead)
 	hasKey := func(m inspect.Message) bool { return m.Key.Bounded().ID == k.Bounded().ID }
 	if len(list.found) > 0 && !slices.ContainsFunc(list.found, hasKey) {
 		return g.showMessageID(ctx, op, a, list)
@@ -172,14 +173,14 @@ func (g *getCommand) showWithoutRecord(
 		op.say("  its message may be waiting or skipped, or may have run without leaving a record; to find out: %s",
 			op.Suggest("audit", "--since", since, "--topic", list.found[0].Key.Topic))
 	}
-	if len(list.found) == 0 && list.Complete && doubt == nil {
+	if len(list.found) == 0 && list.Complete && doubt == nil && !listedAsDead {
 		op.say("  next: ask the producer whether and when it sent the order")
 	}
 	if len(list.found) == 0 && (op.verbose() || brokerMessageID.MatchString(k.ID)) {
 		op.say("The ID was treated as a business key. If it is a message ID, this result says nothing about that message.")
 	}
 	explainMissingRecord(ctx, op, a, coverage, k.Topic)
-	return cmp.Or[error](g.printMessages(ctx, op, list), cli.Printed(result))
+	return cmp.Or(g.printMessages(ctx, op, list), verdict("", errUnlisted), cli.Printed(result))
 }
 
 // brokerMessageID matches the message IDs that RocketMQ clients generate, and Kafka message IDs.

@@ -49,8 +49,8 @@ type listedMessage struct {
 }
 
 // findMessages searches the broker for the messages with a key, and looks up its open dead letters if it finds one or
-// if its record is dead. A failure is only noted in the list, because the exit code of get reflects the record.
-func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key, recordIsDead bool) messageList {
+// if isDead is true. A failure is only noted in the list, because the exit code of get reflects the record.
+func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key, isDead bool) messageList {
 	list := messageList{Messages: []listedMessage{}}
 	if g.timeout == 0 {
 		return list
@@ -73,7 +73,7 @@ func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key
 	for _, m := range list.found {
 		list.Messages = append(list.Messages, g.listed(m))
 	}
-	if recordIsDead || slices.ContainsFunc(list.found, isDeadLetter) {
+	if isDead || slices.ContainsFunc(list.found, isDeadLetter) {
 		g.addOpenDeadLetters(ctx, op, k, &list)
 	}
 	return list
