@@ -24,6 +24,7 @@
 //	state of a topic         consumer           the listeners               10 years
 //	Failure, retrying        consumer           tools, consumers            until its key is done; at most 14 days
 //	Failure, dead            consumer, tools    tools, consumers            14 days
+//	renewal of a dead one    one consumer       tools, consumers            14 days; saved weekly while it is open
 //	index of the failures    as the failures    as the failures             as long as its failures
 //	Note of a Failure        consumer, tools    tools, consumers            31 days; a day for a replay
 //	open dead letters        one consumer       consumers, for a gauge      a day; counted about once a minute
