@@ -76,7 +76,7 @@ func (f operator) apply(action admin.Action) (failed error) {
 
 func (f operator) wantMarkDoneRejected() {
 	f.Helper()
-	if err := f.apply(admin.MarkDone); err == nil || !strings.Contains(err.Error(), "dead-letter command") {
+	if err := f.apply(admin.MarkDone); err == nil || !strings.Contains(err.Error(), "dead-letter it with Unblock") {
 		f.Fatalf("got %v, want an error that mentions dead-letter", err)
 	}
 }

@@ -27,7 +27,8 @@ var (
 
 // codeOf returns the code of one of the library's errors, and any other error unchanged.
 func codeOf(err error) error {
-	if e, ok := err.(contract.GroupError); ok && codeWith(e.Reason) != nil { //nolint:errorlint // A wrapper has its own text.
+	//nolint:errorlint // A wrapper has its own text.
+	if e, ok := err.(contract.GroupError); ok && codeWith(e.Reason) != nil {
 		return codeWith(e.Reason).With(e.Group, e.Topic)
 	}
 	//nolint:errorlint // As above.
