@@ -4,19 +4,28 @@ package console_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -156,6 +165,127 @@ func TestABrowserReplaysAndDismissesDeadLetters(t *testing.T) {
 			if !s.untouched() {
 				t.Error("dismissing has changed a key")
 			}
+		})
+	}
+}
+
+// outage is a site with a broker, on which a browser is open.
+type outage struct {
+	*site
+	fakebroker.Broker
+	*testserver.Browser
+	address string
+	shows   func(selector, want string)
+
+	sending sync.RWMutex // A test locks it to hold up replays.
+	sent    atomic.Int64
+	frozen  atomic.Bool // The broker does not respond.
+	stopped atomic.Bool // The group has no consumer.
+}
+
+// newOutage has one dead letter for each error text. Their orders are A0, A1 and so on.
+func newOutage(t *testing.T, texts ...string) *outage {
+	in := &outage{}
+	for i := range texts {
+		k := order(fmt.Sprint("A", i))
+		run := func(ctx context.Context) error {
+			in.sent.Add(1)
+			in.sending.RLock()
+			defer in.sending.RUnlock()
+			return contract.Single(in.site).CompleteWith(ctx, k, store.NewOwner(), time.Hour, 0)
+		}
+		in.Messages = append(in.Messages, inspect.Message{Key: k, Number: numberOf(k), ID: "m" + k.ID, Dead: true, Send: run})
+	}
+	in.site = newEmptySite(ops.Options{Broker: in, ChangeLog: slog.New(slog.DiscardHandler)})
+	for i, text := range texts {
+		in.kill(t, fmt.Sprint("A", i), text)
+	}
+	in.Browser, in.address = browse(t, in.site)
+	in.shows = showsIn(t, in.Browser)
+	return in
+}
+
+func numberOf(k store.Key) uint64 { return uint64(crc32.ChecksumIEEE([]byte(k.ID))) }
+
+// kill saves what a consumer saves for a dead letter.
+func (in *outage) kill(t *testing.T, id, text string) {
+	t.Helper()
+	k := order(id)
+	owner := store.NewOwner().For(numberOf(k))
+	one := contract.Single(in.site)
+	_, errClaim := one.Claim(t.Context(), store.Claim{Key: k, Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour})
+	saved := status.JoinError("error", text)
+	in.put(t, store.Metadata{Group: status.KeyGroup(k), Name: status.MetaError, Text: saved, Retention: time.Hour})
+	letter := status.Failure{Key: k, Number: numberOf(k), MessageID: "m" + id, Error: "error", ErrorText: text}
+	err := errors.Join(errClaim, one.DeadLetter(t.Context(), k, owner, time.Hour), status.SaveDeadLetters(t.Context(), in.site, letter))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (in *outage) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
+	for in.frozen.Load() && sleep.For(ctx, 10*time.Millisecond) {
+		continue
+	}
+	return in.Broker.Queues(ctx, topic)
+}
+
+func (in *outage) CheckGroup(context.Context, string, bool) error {
+	if in.stopped.Load() {
+		return contract.GroupError{Reason: contract.NoMembers, Group: "billing"}
+	}
+	return nil
+}
+
+// confirm sends the form of a confirmation page, and waits for its result.
+func (in *outage) confirm(want string) {
+	in.Type("[name=reason]", "checked")
+	in.Click("main .main")
+	in.shows(".next[role=status]", want)
+}
+
+func TestASecondClickAndAReloadShowTheSameReplay(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, slices.Repeat([]string{"declined"}, 200)...)
+	in.Open(in.address + "change?action=replay&message=all&lang=en")
+	in.Type("[name=reason]", "fixed")
+	result := in.address + "result?lang=en&job=" + in.Run(`return document.querySelector('[name=job]')?.value`)
+	in.sending.Lock()
+	resume := sync.OnceFunc(in.sending.Unlock)
+	defer resume()
+	// A browser cancels the request of the first click when the second one comes.
+	in.Run(`const form = document.querySelector('main form');
+		window.first = new AbortController();
+		fetch('change', {method: 'POST', body: new URLSearchParams(new FormData(form)), signal: first.signal}).catch(() => {})`)
+	wait.Until(t, "the replay has started", func() bool { return in.sent.Load() > 0 })
+	in.Run(`first.abort()`)
+	in.Click("main .main")
+	in.Await("#progress")
+	in.Open(result)
+	in.Await("#progress")
+	resume()
+	in.shows(".next[role=status]", "200 of 200 done")
+	in.Open(result)
+	in.shows(".next[role=status]", "200 of 200 done")
+	if got := in.sent.Load(); got != 200 {
+		t.Errorf("got %d messages, want 200", got)
+	}
+}
+
+func TestAnActionOnAGroupLeavesOutLaterDeadLetters(t *testing.T) {
+	t.Parallel()
+	for action, want := range map[string]string{"replay": "3 of 3 done", "dismiss": "3 of 3 changed", "mark-done": "3 of 3 changed"} {
+		t.Run(action, func(t *testing.T) {
+			in := newOutage(t, "declined", "declined", "declined")
+			in.Open(in.address + "?lang=en")
+			in.Click(`#dead [href*="action=` + action + `"]`)
+			in.Await("[name=reason]")
+			in.kill(t, "late", "declined")
+			in.confirm(want)
+			in.shows("#more", "More have come, and were not confirmed: 1.")
+			in.Click("#review button")
+			in.shows("main .main + a", "Cancel")
+			in.shows(".keys", "late")
 		})
 	}
 }

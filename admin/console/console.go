@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/background"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -52,6 +53,7 @@ type console struct {
 	readOnly *cache[error]
 	lists    listCaches
 	actions  actionCache
+	jobs     background.Runner
 	slots    chan struct{} // semaphore for the requests that may scan the store
 
 	searches chan struct{} // semaphore for the searches of the broker
@@ -60,12 +62,15 @@ type console struct {
 // Limits of one request.
 const (
 	maxQuery    = 8 << 10 // bytes
-	maxForm     = 1 << 20 // bytes; enough for maxShown keys of the greatest length
+	maxForm     = 1 << 20 // bytes; enough for maxShown keys of the greatest length, or maxConfirmed digests
 	readTimeout = time.Minute
 )
 
 // New returns a handler that serves the web UI for a. Mount it with http.StripPrefix at a path that ends in a slash.
 // The handler is safe for concurrent use, and queries the store only while someone is viewing a page.
+//
+// A confirmed change runs in the background, and only this handler knows its result. With several instances, send each
+// visitor to the same one. http.Server.Shutdown does not wait for a change; repeat one that an exit has interrupted.
 func New(a *admin.Admin, o Options) http.Handler { return newConsole((*ops.Admin)(a), o) }
 
 func newConsole(a *ops.Admin, o Options) http.Handler {
@@ -99,9 +104,10 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 	mux.Handle("GET /keys", c.page("keys", c.withCoverage(c.keys)))
 	mux.Handle("GET /change", confirm)
 	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
-	mux.Handle("POST /change", c.page("changed", c.queued(c.change)))
-	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.chooseQueue)))
-	mux.Handle("POST /unblock", c.page("unblocked", c.queued(c.unblock)))
+	mux.Handle("POST /change", c.starts(prepareChange, c.change))
+	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.confirmUnblock)))
+	mux.Handle("POST /unblock", c.starts(prepareUnblock, c.unblock))
+	mux.Handle("GET /result", c.page("result", c.result))
 	return withOneLeadingSlash(withSecurityHeaders(rejectOtherSites(mux)))
 }
 
@@ -143,15 +149,13 @@ func lowerNames(form url.Values) {
 
 // view holds one request and the data that its template shows.
 type view struct {
-	request  *http.Request
-	response http.ResponseWriter
-	admin    *ops.Admin
+	request *http.Request
+	admin   *ops.Admin
 
 	deadLetterActions *actionCache
 	checker           *ops.Checker // nil until it is needed
 
 	Page        string // the name of the template
-	TopSent     bool   // keepAlive has sent the template "top" already
 	Language    language
 	Application string
 	Who         string // "" if the visitor is not authorized to make changes
@@ -170,6 +174,7 @@ type view struct {
 	List        list
 	Tabs        []tab
 	Change      change
+	Outcome     outcome
 
 	Messages   messages
 	Coverage   ops.Coverage
@@ -237,7 +242,6 @@ func (c *console) page(name string, fill func(*view) error) http.Handler {
 func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, fill func(*view) error) *view {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v := c.view(r)
-	v.response = w
 	c.readRejection(r.Context(), v)
 	status := http.StatusOK
 	if err := fill(v); err != nil {
@@ -252,9 +256,7 @@ func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, f
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return v
 	}
-	if status != http.StatusOK { // keepAlive may have sent the status 200 already.
-		w.WriteHeader(status)
-	}
+	w.WriteHeader(status)
 	_, _ = io.WriteString(w, text) // fails only if the visitor has left
 	return v
 }
@@ -271,8 +273,12 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, catalog.ReadOnly):
 		return http.StatusForbidden
-	case errors.Is(err, catalog.Stale), errors.Is(err, catalog.NotBlocked):
+	case errors.Is(err, catalog.Stale), errors.Is(err, catalog.NotBlocked), errors.Is(err, catalog.NoneSelected):
 		return http.StatusConflict
+	case errors.Is(err, catalog.UnknownChange):
+		return http.StatusNotFound
+	case errors.Is(err, catalog.TooManyChanges), errors.Is(err, catalog.ShuttingDown):
+		return http.StatusServiceUnavailable
 	}
 	return http.StatusBadGateway
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -148,6 +149,7 @@ func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
 	}
 }
 
+// ask sends a request. Like a browser, it follows a redirect, and reloads a page that refreshes itself.
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form))
 	w := httptest.NewRecorder()
@@ -158,7 +160,23 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 		r.Header.Set(header[0], header[1])
 	}
 	s.handler.ServeHTTP(w, r)
+	if path, query, redirected := strings.Cut(w.Header().Get("Location"), "?"); redirected {
+		return s.ask(ctx, "GET", "/"+path, query)
+	}
+	if strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+		return s.ask(ctx, method, path, form)
+	}
 	return w.Code, w.Body.String()
+}
+
+// confirmation returns the form of a confirmation page, with a reason.
+func (s *site) confirmation(t *testing.T, path, query string) string {
+	_, page := s.ask(t.Context(), "GET", path, query)
+	form := url.Values{"reason": {"checked"}}
+	for _, field := range regexp.MustCompile(`"hidden" name="(\w+)" value="(.*?)"`).FindAllStringSubmatch(page, -1) {
+		form.Add(field[1], html.UnescapeString(field[2]))
+	}
+	return form.Encode()
 }
 
 func (s *site) untouched() bool {
@@ -369,10 +387,37 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 			t.Errorf("%s: got %d, want %d and no change", name, code, c.want)
 		}
 	}
-	for _, want := range []int{200, 409} { // a form that is sent twice counts once
-		if code, _ := s.ask(t.Context(), "POST", "/change", whole); code != want || s.untouched() {
-			t.Errorf("got %d, want %d and the record gone", code, want)
+	if code, _ := s.ask(t.Context(), "POST", "/change", whole); code != 200 || s.untouched() {
+		t.Errorf("got %d, want 200 and the record gone", code)
+	}
+}
+
+func TestARepeatedFormShowsItsResultOrSaysThatThePageCannotTell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "ann")
+		form := s.confirmation(t, "/change", forget)
+		shows := func(method, path string, wantCode int, want string) {
+			t.Helper()
+			if code, page := s.ask(t.Context(), method, path, form); code != wantCode || !strings.Contains(page, want) {
+				t.Errorf("%s %s: got %d, want %d and %q in\n%s", method, path, code, wantCode, want, page)
+			}
 		}
+		shows("POST", "/change", 200, "1 of 1 changed")
+		shows("POST", "/change", 200, "1 of 1 changed")
+		time.Sleep(25 * time.Hour) // The page forgets the change, as in a restart.
+		shows("GET", "/result", 404, "cannot tell")
+		shows("POST", "/change", 409, "cannot tell")
+	})
+}
+
+func TestNamedKeysDoNotChangeIfOneOfThemHasChanged(t *testing.T) {
+	s := newSite(t, "ann")
+	s.add(t, store.StatusDead, order("A1"))
+	form := s.confirmation(t, "/change", "action=mark-done&key=billing:orders::A1&key=billing:orders::A2")
+	s.add(t, store.StatusDone, order("A2"))
+	code, page := s.ask(t.Context(), "POST", "/change", form)
+	if r, _ := s.Get(t.Context(), order("A1")); code != 409 || r.Status != store.StatusDead || !strings.Contains(page, "Review") {
+		t.Errorf("got %d and %v, want 409, a dead key and a way to start again in\n%s", code, r.Status, page)
 	}
 }
 

@@ -2,9 +2,9 @@ package console
 
 import (
 	"context"
+	"net/url"
 	"slices"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
@@ -31,21 +31,15 @@ func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 }
 
 // chosenDeadLetters returns the open dead letters that a form selects: by their names, by their error, or all.
-func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []ops.Entry, err error) {
-	names := v.Form["message"]
-	if len(names) > maxShown {
-		return nil, catalog.Invalid(catalog.MessageCount.With(len(names), maxShown))
-	}
-	v.DeadLetters, err = c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(v.Form.Get("error"))})
-	dismisses := ops.Action(v.Form.Get("action")) == ops.Dismiss
-	chosen := slices.DeleteFunc(v.DeadLetters.All(), func(e ops.Entry) bool {
+func (c *console) chosenDeadLetters(ctx context.Context, form url.Values) ([]ops.Entry, ops.DeadLetters, error) {
+	names := form["message"]
+	d, err := c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(form.Get("error"))})
+	dismisses := ops.Action(form.Get("action")) == ops.Dismiss
+	chosen := slices.DeleteFunc(d.All(), func(e ops.Entry) bool {
 		partOfAll := slices.Contains(names, "all") && (e.Status == ops.Dead || !dismisses)
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
-	if err == nil && len(chosen) == 0 {
-		return nil, catalog.Stale
-	}
-	return chosen, err
+	return chosen, d, err
 }
 
 // FilterHasValue reports whether the error in the form has a value that saved errors lack.

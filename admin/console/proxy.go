@@ -1,15 +1,9 @@
 package console
 
 import (
-	"context"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 // rejectOtherSites prevents cross-site request forgery: it rejects a change that a browser sends for another site.
@@ -60,28 +54,4 @@ func withOneLeadingSlash(next http.Handler) http.Handler {
 		r.URL.Path = "/" + strings.TrimLeft(r.URL.Path, "/")
 		next.ServeHTTP(w, r)
 	})
-}
-
-// keepAliveInterval is well below the minute of silence after which nginx and most load balancers end a request.
-const keepAliveInterval = 10 * time.Second
-
-// keepAlive keeps the response of a long change from being silent, because a proxy would then cancel the change
-// halfway. Until stop is called, it sends the top of the page with a request to wait, and then line breaks. The status
-// of the response is then 200.
-func (c *console) keepAlive(v *view) (stop func()) {
-	text, _ := c.render("working", v) // After an error, rendering the result fails too, and reports it.
-	ctx, cancel := context.WithCancel(context.Background())
-	var sender backport.WaitGroup
-	sender.Go(func() {
-		for sleep.For(ctx, keepAliveInterval) {
-			_, _ = io.WriteString(v.response, text)            // fails only if the visitor has left
-			_ = http.NewResponseController(v.response).Flush() // the change continues without it
-			v.TopSent = true
-			text = "\n"
-		}
-	})
-	return func() {
-		cancel()
-		sender.Wait()
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -56,29 +57,24 @@ func TestAPrefixMayBeStrippedWithOrWithoutItsSlash(t *testing.T) {
 	}
 }
 
-// timedRecorder notes the longest time for which a response was silent.
-type timedRecorder struct {
-	*httptest.ResponseRecorder
-	last    time.Time
-	silence time.Duration
-}
-
-func (w *timedRecorder) Flush() {
-	w.silence = max(w.silence, time.Since(w.last))
-	w.last = time.Now()
-}
-
-func TestALongChangeIsNeverSilentForLong(t *testing.T) {
+func TestALongChangeOutlivesItsRequestAndRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newEmptySite(ops.Options{ChangeLog: slog.New(slog.DiscardHandler)})
+		var log strings.Builder
+		s := newEmptySite(ops.Options{ChangeLog: slog.New(slog.NewTextHandler(&log, nil))})
 		s.addBlocked(t, blocking...)
-		w := &timedRecorder{ResponseRecorder: httptest.NewRecorder(), last: time.Now()}
-		s.handler.ServeHTTP(w, httptest.NewRequest("POST", "/unblock?reason=r&"+unblock, nil))
-		w.Flush()
-		kind := w.Result().Header.Get("Content-Type")
-		parts := matches(w.Body.String(), `(doctype|in progress|remains valid)`)
-		if w.silence > 15*time.Second || !strings.HasPrefix(kind, "text/html") || parts != "doctypein progressremains valid" {
-			t.Errorf("got %v of silence, and this %s:\n%s", w.silence, kind, w.Body)
+		form := s.confirmation(t, "/unblock", unblock)
+		start := time.Now()
+		ctx, leave := context.WithCancel(t.Context())
+		w := httptest.NewRecorder()
+		s.handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/unblock?"+form, nil))
+		leave()
+		if w.Code != http.StatusSeeOther || time.Since(start) > 0 {
+			t.Errorf("got %d after %v, want an immediate redirect", w.Code, time.Since(start))
+		}
+		time.AfterFunc(20*time.Second, func() { s.handleRequest(t.Context(), status.OutcomeDead) })
+		_, page := s.ask(t.Context(), "POST", "/unblock", form)
+		if !strings.Contains(page, "is now a dead letter") || strings.Count(log.String(), "who=ann") != 1 {
+			t.Errorf("got the log %q, want one line, and the result in\n%s", log.String(), page)
 		}
 	})
 }

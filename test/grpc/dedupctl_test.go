@@ -470,6 +470,6 @@ func keyFunction(o *onCall) {
 	const form = "action=replay&message=all&reason=fixed"
 	confirmation := visit(http.MethodPost, "/confirm", form, "failing-1")
 	seen := regexp.MustCompile(`name="seen" value="(.*?)"`).FindStringSubmatch(confirmation)[1]
-	visit(http.MethodPost, "/change", form+"&seen="+seen, "</html>")
+	visit(http.MethodPost, "/change", form+"&seen="+seen, "") // The response is only a redirect.
 	o.AwaitRuns(3, "failing-0", "failing-1")
 }

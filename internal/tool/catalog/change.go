@@ -266,16 +266,39 @@ var (
 	DismissSteps = &Code{en: "Saved steps are kept.", zh: "已保存的步骤会保留。"}
 )
 
+// The web UI cannot start or find a change.
+var (
+	NoneSelected = &Code{
+		en: "no open dead letter matches this selection any longer: see the overview",
+		zh: "已经没有符合条件的待处理死信：请查看概览",
+	}
+	UnknownChange = &Code{
+		en: "this page cannot tell how far this change has got: the server was restarted, another instance runs it, or " +
+			"its result is too old. Check the keys and the change log before you act again",
+		zh: "本页无法得知这次操作的进度和结果：可能是服务重启过、操作由另一个实例执行，或者结果已过期。请先核对幂等键和变更日志，再继续操作",
+	}
+	TooManyChanges = &Code{
+		en: "too many changes are running: reload the page to try again",
+		zh: "正在执行的操作太多，请稍后刷新页面重试",
+	}
+	ShuttingDown = &Code{
+		en: "the server is shutting down, and starts no new change",
+		zh: "服务正在停止，不再接受新的操作",
+	}
+)
+
 // The web UI rejects a request.
 var (
 	ReadOnly = &Code{en: "you have read-only access", zh: "你只有只读权限"}
 	Stale    = &Code{
-		en: "these keys changed after the page was loaded, so nothing was done: reload the page",
-		zh: "这些幂等键的状态已经变化，本次未做任何修改，请刷新后重试",
+		en: "these keys have changed since the confirmation page was loaded. If this form was sent before, this page " +
+			"cannot tell what that did: check the keys before you act again",
+		zh: "确认页打开之后，这些幂等键的状态已经变化。如果此前提交过这个表单，本页无法得知那次的结果：请先核对这些幂等键，再继续操作",
 	}
 	NotBlocked = &Code{
-		en: "nothing was changed because this message is no longer listed as blocking its queue",
-		zh: "这条消息已不在阻塞列表中，本次未做任何修改",
+		en: "this message is no longer listed as blocking its queue. This page cannot tell whether it has run or " +
+			"become a dead letter: check the overview",
+		zh: "这条消息已不在阻塞列表中。本页无法得知它是已经执行还是成了死信：请查看概览",
 	}
 	OneKey   = &Code{en: "this action requires exactly one key", zh: "此操作每次只能针对一个幂等键"}
 	KeyCount = &Code{

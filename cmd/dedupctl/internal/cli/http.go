@@ -8,7 +8,7 @@ import (
 )
 
 // Listen serves HTTP until stop is called. Requests are canceled when ctx is done. There is no write timeout, because
-// the console's event stream never ends and a replay can take 45 seconds.
+// the console's event stream never ends.
 func Listen(ctx context.Context, address string, h http.Handler) (_ net.Addr, stop func() error, _ error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {

@@ -61,7 +61,9 @@ func (p *serveCommand) run(ctx context.Context, op *operator, _ []string) error 
 	defer page.close()
 	log := cli.NewLogger(op.Stderr, op.session.Config.Log.Format, slog.LevelWarn)
 	probes := consumer.Probes(func() bool { return ctx.Err() == nil })
-	address, stop, err := cli.Listen(ctx, p.address, cli.WithProbes(probes, newLogin(password, log, page)))
+	serving, endRequests := context.WithCancel(context.WithoutCancel(ctx)) // The page shows changes until they end.
+	defer endRequests()
+	address, stop, err := cli.Listen(serving, p.address, cli.WithProbes(probes, newLogin(password, log, page)))
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
@@ -70,6 +72,8 @@ func (p *serveCommand) run(ctx context.Context, op *operator, _ []string) error 
 	}
 	fmt.Fprintf(op.Stderr, "dedupctl: the page is at http://%s/\n", address)
 	page.follow(ctx)
+	page.finishChanges(op.Stderr)
+	endRequests()
 	return stop()
 }
 

@@ -2,6 +2,8 @@ package oncall
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"net/http"
 	"sync"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/background"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
@@ -19,7 +22,8 @@ const settingsInterval = 5 * time.Second
 // consumers' settings change. It is safe for concurrent use.
 type site struct {
 	options  console.Options
-	retiring sync.WaitGroup // the generations that wait for their last requests
+	changes  background.Runner // shared by all generations, so that results stay reachable
+	retiring sync.WaitGroup    // the generations that wait for their last requests and changes
 
 	refreshing sync.Mutex // is held while the settings are compared
 	mu         sync.Mutex // guards current
@@ -63,7 +67,8 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads {
 		if err := s.refresh(r.Context(), true); err != nil {
-			http.Error(w, "Nothing was changed: "+catalog.Tool.Text(err), http.StatusServiceUnavailable)
+			const rejected = "This request was rejected. If the form was sent before, this page cannot tell what that did.\n"
+			http.Error(w, rejected+catalog.Tool.Text(err), http.StatusServiceUnavailable)
 			return
 		}
 	}
@@ -72,7 +77,7 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.requests.Add(1)
 	s.mu.Unlock()
 	defer g.requests.Done()
-	ctx, cancel := context.WithCancel(r.Context())
+	ctx, cancel := context.WithCancel(background.NewContext(r.Context(), &s.changes))
 	defer cancel()
 	if r.Header.Get("Accept") == "text/event-stream" { // The browser then connects again, to the new handler.
 		defer context.AfterFunc(g.replaced, cancel)()
@@ -102,19 +107,40 @@ func (s *site) refresh(ctx context.Context, beforeChange bool) error {
 	s.mu.Lock()
 	s.current = next
 	s.mu.Unlock()
-	s.retiring.Go(old.retire)
+	s.retiring.Go(func() { s.retire(old) })
 	return nil
 }
 
-// retire closes the connections of a generation after its last request.
-func (g *generation) retire() {
+// retire closes the connections of a generation after its last request and its last change.
+func (s *site) retire(g *generation) {
 	g.replace()
 	g.requests.Wait()
-	_ = g.op.close() // All change requests have completed.
+	s.changes.Wait()
+	_ = g.op.close() // All changes have completed.
+}
+
+// lastRefresh is long enough for an open page to fetch the result of a change.
+const lastRefresh = 2 * time.Second
+
+// finishChanges rejects new changes, waits for the running ones, and prints their results.
+func (s *site) finishChanges(stderr io.Writer) {
+	running := s.changes.Close()
+	if len(running) == 0 {
+		return
+	}
+	fmt.Fprintln(stderr, "dedupctl: waiting for these changes; a second signal interrupts them:")
+	for _, change := range running {
+		fmt.Fprintln(stderr, " ", change)
+	}
+	s.changes.Wait()
+	for _, change := range running {
+		fmt.Fprintln(stderr, "dedupctl: finished", change)
+	}
+	time.Sleep(lastRefresh)
 }
 
 // close closes all connections. Call it after the server has stopped.
 func (s *site) close() {
-	s.current.retire()
+	s.retire(s.current)
 	s.retiring.Wait()
 }

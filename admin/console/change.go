@@ -1,0 +1,188 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base32"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+)
+
+// change is the data of the page that confirms an action on keys, such as a replay.
+type change struct {
+	Action    ops.Action
+	Count     int
+	WithSteps bool         // some of the keys may have saved steps
+	LookAlike catalog.Text // see masking.Warning
+	Rejected  int          // how many of Count are in a status that does not allow the action
+	Seen      string       // the digests of the entries that the visitor confirms
+}
+
+// The digests of a confirmation must fit into maxForm.
+const (
+	digestLength = 10
+	maxConfirmed = 100_000
+)
+
+// digestOf identifies an entry in its current state. A dead letter that has died again has a new digest.
+func digestOf(e ops.Entry) string {
+	state := fmt.Sprintln(e.Key, e.Status, e.Record.Owner)
+	if e.Message != nil {
+		state += e.Message.Name
+	}
+	if e.Message != nil && e.Status == ops.Dead {
+		state += fmt.Sprint(e.Since.Unix())
+	}
+	sum := sha256.Sum256([]byte(state))
+	return base32.StdEncoding.EncodeToString(sum[:])[:digestLength]
+}
+
+// takesOneKey reports whether an action is rejected for several keys at once, because it can make work happen twice.
+func takesOneKey(a ops.Action) bool { return a == ops.Forget || a == ops.Release }
+
+// namesKeys reports whether a form selects by "key", as opposed to selecting dead letters or an error.
+func namesKeys(form url.Values) bool { return form.Get("error") == "" && !form.Has("message") }
+
+// action returns the action in the form. It checks the form without reading the store.
+func (v *view) action() (ops.Action, error) {
+	action := ops.Action(v.Form.Get("action"))
+	if err := (ops.Change{Action: action, DryRun: true}).Validate(); err != nil {
+		return "", err
+	}
+	keys := len(v.Form["key"])
+	messages := len(v.Form["message"])
+	switch {
+	case takesOneKey(action) && (keys != 1 || !namesKeys(v.Form)):
+		return "", catalog.Invalid(catalog.OneKey)
+	case messages > maxShown:
+		return "", catalog.Invalid(catalog.MessageCount.With(messages, maxShown))
+	case namesKeys(v.Form) && (keys == 0 || keys > maxShown):
+		return "", catalog.Invalid(catalog.KeyCount.With(keys, maxShown))
+	}
+	return action, nil
+}
+
+// choose returns the entries that a form selects: the named keys, dead letters, or all dead keys with one error.
+func (c *console) choose(ctx context.Context, form url.Values) (entries []ops.Entry, d ops.DeadLetters, err error) {
+	switch {
+	case namesKeys(form):
+		entries, err = c.several(ctx, form["key"])
+	case form.Has("message"):
+		entries, d, err = c.chosenDeadLetters(ctx, form)
+	default:
+		entries, _, err = c.admin.Select(ctx, ops.Selection{Status: ops.Dead, Error: form.Get("error")})
+	}
+	return entries, d, err
+}
+
+func (c *console) confirm(ctx context.Context, v *view) (err error) {
+	if err := v.rejection(); err != nil {
+		return err
+	}
+	if v.Change.Action, err = v.action(); err != nil {
+		return err
+	}
+	var entries []ops.Entry
+	if entries, v.DeadLetters, err = c.choose(ctx, v.Form); err != nil {
+		return err
+	}
+	if len(entries) == 0 {
+		return catalog.NoneSelected
+	}
+	entries = entries[:min(len(entries), maxConfirmed)]
+	v.showPage(entries)
+	v.Change.Count = len(entries)
+	v.Change.WithSteps = c.admin.MayHaveSteps(ctx, entries)
+	v.Change.LookAlike = masking.Warning(v.Change.Action, entries)
+	var seen strings.Builder
+	for _, e := range entries {
+		seen.WriteString(digestOf(e))
+		if e.Message == nil && !v.Allows(e.Status) {
+			v.Change.Rejected++
+		}
+	}
+	v.Change.Seen = seen.String()
+	return nil
+}
+
+// Allows reports whether the action of the change applies to a key in this status.
+func (v *view) Allows(s ops.Status) bool { return slices.Contains(v.Actions(s), v.Change.Action) }
+
+// OffersForce reports whether Force can make a difference to the change.
+func (v *view) OffersForce() bool {
+	absent := func(e ops.Entry) bool { return e.Status == ops.Absent }
+	a := v.Change.Action
+	return a == ops.Replay || a == ops.Forget || (a == ops.MarkDone && slices.ContainsFunc(v.Entries, absent))
+}
+
+// prepareChange sets up the job for a confirmed action, such as a replay.
+func prepareChange(v *view, j *job) (err error) {
+	j.wanted.Action, err = v.action()
+	j.wanted.Force = v.Form.Get("force") == "1"
+	j.wanted.NeverRan = v.Form.Get("force") == "never-ran"
+	j.wanted.Progress = func() { j.update(func(o *outcome) { o.Handled++ }) }
+	j.outcome.Action = j.wanted.Action
+	j.outcome.Selected = url.Values{}
+	for _, name := range []string{"action", "key", "message", "error"} {
+		for _, value := range v.Form[name] {
+			j.outcome.Selected.Add(name, strings.Clone(value))
+		}
+	}
+	return err
+}
+
+// change applies the action of a job to the entries that the visitor has confirmed, and that have not changed since.
+func (c *console) change(ctx context.Context, j *job) error {
+	var entries []ops.Entry
+	err := c.inTurn(ctx, func(ctx context.Context) (err error) {
+		entries, _, err = c.choose(ctx, j.form)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	seen := map[string]bool{}
+	for digest := range slices.Chunk([]byte(j.form.Get("seen")), digestLength) {
+		seen[string(digest)] = true
+	}
+	matching := len(entries)
+	entries = slices.DeleteFunc(entries, func(e ops.Entry) bool { return !seen[digestOf(e)] })
+	// Named keys change together or not at all, because Force repeats done keys if no other key is left in a replay.
+	if len(entries) == 0 || (namesKeys(j.form) && len(entries) != max(matching, len(seen))) {
+		return catalog.Stale
+	}
+	j.update(func(o *outcome) {
+		o.Count = len(entries)
+		o.Outdated = len(seen) - len(entries)
+		o.Unconfirmed = matching - len(entries)
+	})
+	err = c.admin.Apply(ctx, j.wanted, entries, func(r ops.Result) { j.update(func(o *outcome) { o.add(r) }) })
+	j.update(func(o *outcome) { o.Err = err })
+	return nil
+}
+
+// add counts the result for one entry.
+func (o *outcome) add(r ops.Result) {
+	if r.Err == nil || errors.Is(r.Err, catalog.StillBlocked) { // The key has changed even if its queue still waits.
+		o.Changed++
+	}
+	if r.Skipped {
+		o.Skipped++
+	}
+	isSame := func(warning catalog.Text) bool { return warning.Error() == r.Warning.Error() }
+	if r.Warning != nil && !slices.ContainsFunc(o.Warnings, isSame) {
+		o.Warnings = append(o.Warnings, r.Warning)
+	}
+	if r.Err != nil && len(o.Failed) < maxShown {
+		o.Failed = append(o.Failed, r)
+	} else if r.Err != nil {
+		o.MoreFailed++
+	}
+}

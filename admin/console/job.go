@@ -1,0 +1,159 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/background"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+)
+
+// job is a confirmed change. It runs in the background, so that a second click or a reload cannot interrupt it.
+type job struct {
+	wanted ops.Change
+	form   url.Values // only work may use it
+	work   func()
+
+	mu      sync.Mutex // guards outcome
+	outcome outcome
+}
+
+// outcome is the progress or the result of a job.
+type outcome struct {
+	Unblocks bool       // the job frees a queue, instead of applying Action to keys
+	Action   ops.Action // "" if Unblocks is set
+	Selected url.Values // the fields of the form that select the keys
+	Running  bool
+	Rejected error // why the job has not tried to change anything
+	Err      error // why it has stopped early
+
+	Count, Handled, Changed int
+	Skipped                 int            // how many of Changed were not replayed, because they were already done
+	Outdated                int            // how many entries have changed since they were confirmed
+	Unconfirmed             int            // how many entries match the selection now, but were not confirmed
+	Warnings                []catalog.Text // each once
+	Failed                  []ops.Result   // at most maxShown
+	MoreFailed              int            // how many failures are not in Failed
+
+	Queue  ops.BlockedQueue
+	Status ops.Status // of the key of the queue's first message; "" until the message has left the queue
+}
+
+// Run makes the change.
+func (j *job) Run() { j.work() }
+
+// String describes the job for the operator of the server.
+func (j *job) String() string {
+	o := j.read()
+	text := fmt.Sprintf("%s by %s: %d of %d succeeded", o.Action, j.wanted.Who, o.Changed, o.Count)
+	if o.Unblocks {
+		text = fmt.Sprintf("dead-letter by %s: the message is %s", j.wanted.Who, cmp.Or(o.Status, "still waiting"))
+	}
+	if err := cmp.Or(o.Rejected, o.Err); err != nil {
+		text += ": " + catalog.Tool.Text(err)
+	}
+	return text
+}
+
+func (j *job) read() outcome {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.outcome
+}
+
+func (j *job) update(edit func(*outcome)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	edit(&j.outcome)
+}
+
+// NewJobID returns the ID under which a confirmation form starts its job.
+func (*view) NewJobID() string { return rand.Text() }
+
+const maxJobID = 64 // bytes
+
+func (c *console) runner(r *http.Request) *background.Runner {
+	return cmp.Or(background.FromContext(r.Context()), &c.jobs)
+}
+
+// starts returns the handler of a confirmation form. It starts the form's job unless that has been done already, and
+// redirects to the job's page. prepare checks the form. run returns an error if it has not tried to change anything.
+func (c *console) starts(prepare func(*view, *job) error, run func(context.Context, *job) error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id := strings.Clone(r.Form.Get("job")) // A substring would keep the whole form in memory.
+		if id == "" || len(id) > maxJobID {
+			id = rand.Text()
+		}
+		if known, _ := c.runner(r).Find(id); known == nil {
+			if err := c.start(r, id, prepare, run); err != nil {
+				c.respond(w, r, "error", func(*view) error { return err })
+				return
+			}
+		}
+		// http.Redirect would make the address absolute, and so lose a path prefix.
+		w.Header().Set("Location", "result?"+url.Values{"job": {id}, "lang": {string(languageOf(r))}}.Encode())
+		w.WriteHeader(http.StatusSeeOther)
+	})
+}
+
+func (c *console) start(
+	r *http.Request, id string, prepare func(*view, *job) error, run func(context.Context, *job) error,
+) error {
+	ctx := context.WithoutCancel(r.Context())
+	v := c.view(r)
+	c.readRejection(r.Context(), v)
+	if err := v.rejection(); err != nil {
+		return err
+	}
+	j := &job{wanted: ops.Change{Who: v.Who, Reason: strings.Clone(v.Form.Get("reason"))}, form: v.Form}
+	if err := prepare(v, j); err != nil {
+		return err
+	}
+	if err := j.wanted.Validate(); err != nil {
+		return err
+	}
+	j.outcome.Running = true
+	j.work = func() {
+		err := run(ctx, j)
+		c.expireCaches()
+		j.form = nil // It can have a megabyte.
+		j.update(func(o *outcome) {
+			o.Rejected = err
+			o.Running = false
+		})
+	}
+	return c.runner(r).Start(id, j)
+}
+
+// resultWait is how long the page of a job waits for its end, so that a quick change shows its result immediately.
+const resultWait = time.Second
+
+// result shows the progress or the result of a job.
+func (c *console) result(v *view) error {
+	task, done := c.runner(v.request).Find(v.Form.Get("job"))
+	j, known := task.(*job)
+	if !known {
+		return catalog.UnknownChange
+	}
+	select {
+	case <-done:
+	case <-time.After(resultWait):
+	}
+	v.Outcome = j.read()
+	return v.Outcome.Rejected
+}
+
+// IsInDoubt reports whether the page's error may mean that a change was made, of which this process knows nothing.
+func (v *view) IsInDoubt() bool {
+	return errors.Is(v.Err, catalog.UnknownChange) || errors.Is(v.Err, catalog.Stale) ||
+		errors.Is(v.Err, catalog.NotBlocked)
+}
