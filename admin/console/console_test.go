@@ -499,6 +499,20 @@ func TestASelectionOfTheLongestKeysIsAccepted(t *testing.T) {
 	}
 }
 
+func TestTheInventoryIsReadOnceForAllSelectedKeys(t *testing.T) {
+	s := newSite(t, "ann")
+	form := url.Values{"action": {"mark-done"}}
+	for i := range 200 {
+		k := order(fmt.Sprint("A", i))
+		s.add(t, store.StatusRetrying, k)
+		form.Add("key", k.String())
+	}
+	_, page := s.ask(t.Context(), "POST", "/confirm", form.Encode())
+	if got := s.scans.Load(); got != 1 || !strings.Contains(page, "Mark as done (200)") {
+		t.Errorf("got %d reads of the inventory, want 1, and 200 keys in\n%.3000s", got, page)
+	}
+}
+
 func TestAKeyCountsAsChangedEvenIfItsQueueMayStillWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "ann") // Its consumer has more blocked queues than it lists.

@@ -33,15 +33,16 @@ func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
 }
 
 // several returns the entries of the named keys, without duplicates.
-func (c *console) several(ctx context.Context, names []string) (entries []ops.Entry, _ error) {
+func (c *console) several(ctx context.Context, names []string) ([]ops.Entry, error) {
+	var keys []store.Key
 	for _, name := range names {
-		found, err := c.one(ctx, name)
+		k, err := store.ParseKey(name)
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(entries, func(e ops.Entry) bool { return e.Key == found[0].Key }) {
-			entries = append(entries, found[0])
+		if !slices.Contains(keys, k) {
+			keys = append(keys, k)
 		}
 	}
-	return entries, nil
+	return c.admin.GetAll(ctx, keys)
 }

@@ -85,13 +85,31 @@ func (a *Admin) Application() string { return a.options.Application }
 
 // Get returns the entry for k; see admin.Admin.Get.
 func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
-	e, err := a.get(ctx, k)
-	if err != nil || (e.Status != Absent && e.Status != Retrying) {
-		return e, err
+	entries, err := a.GetAll(ctx, []store.Key{k})
+	if len(entries) == 0 {
+		return Entry{}, err
+	}
+	return entries[0], err
+}
+
+// GetAll is Get for up to a thousand different keys. It reads the inventory at most once.
+func (a *Admin) GetAll(ctx context.Context, keys []store.Key) ([]Entry, error) {
+	entries, err := a.getAll(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	if len(entries) < len(keys) { // The others may be on a missing shard.
+		return nil, contract.ShardDoubt(a.store)
+	}
+	if !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status == Absent || e.Status == Retrying }) {
+		return entries, nil
 	}
 	messages, err := a.reader.retrying(ctx)
-	retriesOf(messages).addTo(&e)
-	return e, err
+	retrying := retriesOf(messages)
+	for i := range entries {
+		retrying.addTo(&entries[i])
+	}
+	return entries, err
 }
 
 // get is Get for use in loops. It does not read the inventory, so the status and age come from the record.

@@ -86,19 +86,17 @@ func (a *Admin) AddForgotten(ctx context.Context, found []Entry, topic, id strin
 }
 
 // EntriesOf returns one entry for each distinct key in messages. Use it when an operator looks up a message ID.
-func (a *Admin) EntriesOf(ctx context.Context, messages []inspect.Message) (entries []Entry, _ error) {
+func (a *Admin) EntriesOf(ctx context.Context, messages []inspect.Message) ([]Entry, error) {
+	var keys []store.Key
 	for _, m := range messages {
-		known := slices.ContainsFunc(entries, func(e Entry) bool { return e.Key == m.Key })
-		if known || !a.reader.canRead(m.Key) {
-			continue
+		if a.reader.canRead(m.Key) && !slices.Contains(keys, m.Key) {
+			keys = append(keys, m.Key)
 		}
-		e, err := a.Get(ctx, m.Key)
-		if err != nil {
-			return nil, err
-		}
-		entries = append(entries, e)
 	}
-	return entries, nil
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	return a.GetAll(ctx, keys)
 }
 
 // scopes returns the scopes that consumers have reported, and one without a tag for each topic in their settings or in
