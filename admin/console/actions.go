@@ -10,51 +10,63 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
-// KeyActions returns the actions that the visitor can apply to an entry.
-func (v *view) KeyActions(e ops.Entry) []ops.Action {
-	return slices.DeleteFunc(v.Actions(e.Status), func(action ops.Action) bool { return v.rejects(action, e) })
+// offers says what the visitor can do with some entries.
+type offers struct {
+	Actions     []ops.Action
+	WhyNoReplay error // why a replay, which suits the entries, would be rejected now
 }
 
-// DeadLetterActions returns the actions that the visitor can apply to at least one of the dead letters.
-func (v *view) DeadLetterActions(letters []ops.Entry) []ops.Action {
-	if !v.MayChange() || len(letters) == 0 {
-		return nil
+// KeyOffers returns what the visitor can do with an entry.
+func (v *view) KeyOffers(e ops.Entry) (o offers) {
+	for _, action := range v.Actions(e.Status) {
+		v.offer(&o, action, e)
 	}
-	return v.deadLetterActions.get(v.request.Context(), letters, func() (actions []ops.Action) {
+	return o
+}
+
+// DeadLetterOffers returns what the visitor can do with at least one of the dead letters.
+func (v *view) DeadLetterOffers(letters []ops.Entry) offers {
+	if !v.MayChange() || len(letters) == 0 {
+		return offers{}
+	}
+	return v.deadLetterActions.get(v.request.Context(), letters, func() (o offers) {
 		runnable := slices.DeleteFunc(slices.Clone(letters), func(e ops.Entry) bool { return !v.CanReplay(e) })
-		if len(runnable) > 0 && !v.rejects(ops.Replay, runnable...) {
-			actions = append(actions, ops.Replay)
+		if len(runnable) > 0 {
+			v.offer(&o, ops.Replay, runnable...)
 		}
-		if !v.rejects(ops.Dismiss, letters...) {
-			actions = append(actions, ops.Dismiss)
-		}
-		return actions
+		v.offer(&o, ops.Dismiss, letters...)
+		return o
 	})
 }
 
-// rejects reports whether an action would be rejected even with Force, which the visitor can choose when confirming.
-func (v *view) rejects(action ops.Action, entries ...ops.Entry) bool {
+// offer adds an action to o, unless it would be rejected even with Force, which the visitor can choose when confirming.
+func (v *view) offer(o *offers, action ops.Action, entries ...ops.Entry) {
 	if v.checker == nil {
 		v.checker = v.admin.Checker(v.DeadLetters)
 	}
-	return v.checker.Check(v.request.Context(), ops.Change{Action: action, Force: true}, entries...).Err != nil
+	switch err := v.checker.Check(v.request.Context(), ops.Change{Action: action, Force: true}, entries...).Err; {
+	case err == nil:
+		o.Actions = append(o.Actions, action)
+	case action == ops.Replay:
+		o.WhyNoReplay = err
+	}
 }
 
-// actionsFor is how long visitors share the result of DeadLetterActions, so that open pages do not keep the store busy.
+// actionsFor is how long visitors share the result of DeadLetterOffers, so that open pages do not keep the store busy.
 const actionsFor = 5 * refresh
 
-// actionCache has the recent results of DeadLetterActions. It is safe for concurrent use.
+// actionCache has the recent results of DeadLetterOffers. It is safe for concurrent use.
 type actionCache struct {
 	mu      sync.Mutex // guards the fields below
 	until   time.Time
-	actions map[string][]ops.Action // by the first dead letter and the count
+	actions map[string]offers // by the first dead letter and the count
 }
 
-func (c *actionCache) get(ctx context.Context, letters []ops.Entry, load func() []ops.Action) []ops.Action {
+func (c *actionCache) get(ctx context.Context, letters []ops.Entry, load func() offers) offers {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Now().After(c.until) {
-		c.actions = map[string][]ops.Action{}
+		c.actions = map[string]offers{}
 		c.until = time.Now().Add(actionsFor)
 	}
 	name := fmt.Sprint(letters[0].Message.Name, " ", len(letters))

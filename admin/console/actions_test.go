@@ -13,8 +13,8 @@ func TestDisconnectingVisitorDoesNotAffectOthers(t *testing.T) {
 	deadLetters := []ops.Entry{{Message: &ops.MessageRef{Name: "m"}}}
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
-	c.get(ctx, deadLetters, func() []ops.Action { return nil })
-	if got := c.get(t.Context(), deadLetters, func() []ops.Action { return []ops.Action{ops.Replay} }); len(got) != 1 {
+	c.get(ctx, deadLetters, func() offers { return offers{} })
+	if got := c.get(t.Context(), deadLetters, func() offers { return offers{Actions: []ops.Action{ops.Replay}} }); len(got.Actions) != 1 {
 		t.Errorf("got %v, want a replay", got)
 	}
 }

@@ -290,6 +290,18 @@ func TestAnActionOnAGroupLeavesOutLaterDeadLetters(t *testing.T) {
 	}
 }
 
+func TestRunAgainIsDisabledWithItsReason(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, "declined")
+	in.stopped.Store(true)
+	for _, path := range []string{"?", "letters?error=error", "letters?", "find?q=A0"} {
+		in.Open(in.address + path + "&lang=en")
+		in.Run(`document.getElementById('all')?.click()`)
+		in.shows(".unavailable :disabled", "Run again")
+		in.shows(".unavailable", "has no members: start a consumer")
+	}
+}
+
 // layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];

@@ -188,14 +188,14 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	return nil
 }
 
-// ListActions returns the actions that the visitor may apply to at least one of the listed keys.
-func (v *view) ListActions() (actions []ops.Action) {
+// ListOffers returns the actions that the visitor may apply to at least one of the listed keys.
+func (v *view) ListOffers() (o offers) {
 	for _, s := range byUrgency {
 		for _, action := range v.BulkActions(s) {
-			if v.List.Counts[s] > 0 && !slices.Contains(actions, action) {
-				actions = append(actions, action)
+			if v.List.Counts[s] > 0 && !slices.Contains(o.Actions, action) {
+				o.Actions = append(o.Actions, action)
 			}
 		}
 	}
-	return actions
+	return o
 }
