@@ -302,6 +302,21 @@ func TestRunAgainIsDisabledWithItsReason(t *testing.T) {
 	}
 }
 
+func TestAListShowsItsAgeWhileTheBrokerIsFrozen(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, "declined")
+	defer in.frozen.Store(false)
+	in.Open(in.address + "?lang=en")
+	in.Await("#dead .group")
+	in.frozen.Store(true)
+	in.shows("#stale:not([hidden])", "s ago")
+	in.Open(in.address + "letters?lang=en")
+	in.shows("#stale:not([hidden])", "s ago")
+	in.shows(".keys", "A0")
+	in.frozen.Store(false)
+	in.Await("#stale[hidden]")
+}
+
 // layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];

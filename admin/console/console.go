@@ -86,21 +86,18 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
 		}),
 	}
-	c.letters = newCache(func(ctx context.Context) (ops.DeadLetters, error) {
-		return a.DeadLetters(ctx, ops.Selection{})
-	})
+	c.letters = newCache(c.readDeadLetters)
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
 	}
 	confirm := c.page("confirm", c.withCoverage(c.queued(c.confirm)))
-	letters := func(v *view) error { return c.fillDeadLetters(v.request.Context(), v) }
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(files))
 	mux.HandleFunc("GET /events", c.events)
 	mux.Handle("GET /{$}", c.page("home", c.home))
 	mux.Handle("GET /configuration", c.page("configuration", c.queued(c.configuration)))
 	mux.HandleFunc("GET /find", c.lookUp)
-	mux.Handle("GET /letters", c.page("letters", c.withCoverage(letters)))
+	mux.Handle("GET /letters", c.page("letters", c.withCoverage(c.deadLetters)))
 	mux.Handle("GET /keys", c.page("keys", c.withCoverage(c.keys)))
 	mux.Handle("GET /change", confirm)
 	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
@@ -154,6 +151,7 @@ type view struct {
 
 	deadLetterActions *actionCache
 	checker           *ops.Checker // nil until it is needed
+	readAt            time.Time    // when the cached data was read
 
 	Page        string // the name of the template
 	Language    language

@@ -2,22 +2,50 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
-// fillDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
-func (c *console) fillDeadLetters(ctx context.Context, v *view) (err error) {
-	v.DeadLetters, err = c.letters.get(ctx)
-	if wanted := untranslatedClass(v.Form.Get("error")); wanted != "" {
-		other := func(e ops.Entry) bool { return !e.HasError(wanted) }
-		v.DeadLetters.Open = slices.DeleteFunc(slices.Clone(v.DeadLetters.Open), other)
+func (c *console) readDeadLetters(ctx context.Context) (ops.DeadLetters, error) {
+	d, err := c.admin.DeadLetters(ctx, ops.Selection{})
+	if errors.Is(d.Unseen, context.DeadlineExceeded) { // The wait for a silent broker must not extend the caching.
+		c.letters.expire()
 	}
-	v.showPage(v.DeadLetters.Open)
+	return d, err
+}
+
+// deadLetters fills the page of the dead letters. If the broker is slow, it shows an earlier list with its age.
+func (c *console) deadLetters(v *view) error {
+	recent, err := c.letters.getOrLatest(v.request.Context())
+	switch {
+	case err != nil:
+		return err
+	case recent == nil:
+		return c.fillDeadLetters(v.request.Context(), v)
+	}
+	v.showDeadLetters(recent.value, recent.at)
+	return nil
+}
+
+func (c *console) fillDeadLetters(ctx context.Context, v *view) error {
+	d, err := c.letters.get(ctx)
+	v.showDeadLetters(d, c.letters.readAt())
 	return err
+}
+
+// showDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
+func (v *view) showDeadLetters(d ops.DeadLetters, readAt time.Time) {
+	if wanted := untranslatedClass(v.Form.Get("error")); wanted != "" {
+		d.Open = slices.DeleteFunc(slices.Clone(d.Open), func(e ops.Entry) bool { return !e.HasError(wanted) })
+	}
+	v.DeadLetters = d
+	v.readAt = readAt
+	v.showPage(d.Open)
 }
 
 func (c *console) deadLetterGroups(ctx context.Context, v *view) update {

@@ -164,8 +164,12 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	}
 	all := &v.List
 	if q.Status != "" {
-		all = c.allStatuses(v).latest.Load()
+		all = nil
+		if cached := c.allStatuses(v).latest.Load(); cached != nil {
+			all = &cached.value
+		}
 	}
+	v.readAt = v.List.ReadAt
 	v.Entries = v.List.Entries
 	v.Pager = v.List.Pager
 	v.Tabs = nil

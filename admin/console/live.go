@@ -7,7 +7,6 @@ import (
 	"html"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -29,6 +28,10 @@ type update struct {
 
 	// Offset is how many seconds the page's time zone is ahead of UTC. The chart uses it instead of the browser's zone.
 	Offset int `json:"offset"`
+
+	// The browser warns if the latest data from any source is old.
+	Source string  `json:"source"`
+	Age    float64 `json:"age"` // how many seconds ago the data was read
 }
 
 // events streams updates of the overview, or of the list of keys, until the request's context is done. The overview's
@@ -77,6 +80,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 
 func (c *console) counts(ctx context.Context, v *view) update {
 	v.Stats, v.Err = c.stats.get(ctx)
+	v.readAt = c.stats.readAt()
 	if v.Err != nil {
 		return c.parts(v, "health")
 	}
@@ -93,11 +97,13 @@ func (c *console) counts(ctx context.Context, v *view) update {
 
 func (c *console) blockedQueues(ctx context.Context, v *view) update {
 	v.Blocked, v.Err = c.blocked.get(ctx)
+	v.readAt = c.blocked.readAt()
 	return c.parts(v, "blocked")
 }
 
 func (c *console) waiting(ctx context.Context, v *view) update {
 	v.Lag, v.Err = c.lag.get(ctx)
+	v.readAt = c.lag.readAt()
 	silent, err := c.silent.get(ctx)
 	v.Silent = silent
 	if v.Err == nil {
@@ -108,6 +114,7 @@ func (c *console) waiting(ctx context.Context, v *view) update {
 
 func (c *console) openKeys(ctx context.Context, v *view) update {
 	v.Survey, v.Err = c.survey.get(ctx)
+	v.readAt = c.survey.readAt()
 	return c.parts(v, "running")
 }
 
@@ -125,8 +132,16 @@ func (c *console) otherTabs(ctx context.Context, v *view) update {
 	return c.listedKeys(ctx, v)
 }
 
+// Age returns how many seconds ago the view's data was read, or 0 if the view shows an error instead.
+func (v *view) Age() float64 {
+	if v.Err != nil || v.readAt.IsZero() {
+		return 0
+	}
+	return time.Since(v.readAt).Seconds()
+}
+
 func (c *console) parts(v *view, names ...string) update {
-	u := update{Parts: map[string]string{}}
+	u := update{Parts: map[string]string{}, Source: names[0], Age: v.Age()}
 	for _, name := range names {
 		text, err := c.render(name, v)
 		if err != nil {
@@ -135,47 +150,4 @@ func (c *console) parts(v *view, names ...string) update {
 		u.Parts[name] = text
 	}
 	return u
-}
-
-// cache shares the result of one store query among all visitors.
-type cache[T any] struct {
-	load   func(context.Context) (T, error)
-	stale  atomic.Bool
-	latest atomic.Pointer[T] // the last good value, for callers that cannot wait; nil at first
-
-	lock  chan struct{} // a lock for the fields below; a channel, so that waiting can be canceled
-	value T
-	err   error
-	until time.Time
-}
-
-// cacheFactor determines how long a query's result is cached: ten times as long as the query took. The page then keeps
-// the store busy for at most a tenth of the time.
-const cacheFactor = 10
-
-func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
-	return &cache[T]{load: load, lock: make(chan struct{}, 1)}
-}
-
-func (c *cache[T]) expire() { c.stale.Store(true) }
-
-func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
-	select {
-	case c.lock <- struct{}{}:
-		defer func() { <-c.lock }()
-	case <-ctx.Done():
-		return none, ctx.Err()
-	}
-	start := time.Now()
-	stale := c.stale.Swap(false)
-	if stale || c.err != nil || start.After(c.until) {
-		value, err := c.load(ctx)
-		if err == nil {
-			c.latest.Store(&value)
-		}
-		c.value = value
-		c.err = err
-		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(start)))
-	}
-	return c.value, c.err
 }

@@ -34,6 +34,17 @@ function showSelection(event) {
 addEventListener('change', showSelection);
 addEventListener('reset', event => setTimeout(showSelection, 0, event)); // the event comes before the form is cleared
 
+// readAt has, for each source of updates, the time at which its data was read. A source whose query hangs sends nothing,
+// so the browser counts the seconds itself.
+const stale = byId('stale');
+const readAt = new Map([['page', performance.now() - 1000 * stale.dataset.age]]);
+function showAge() {
+  const age = (performance.now() - Math.min(...readAt.values())) / 1000;
+  stale.hidden = age < Number(stale.dataset.limit);
+  stale.querySelector('span').textContent = Math.floor(age);
+}
+setInterval(showAge, 1000);
+
 // A hidden tab costs the store nothing.
 let events;
 let offlineTimer;
@@ -50,6 +61,9 @@ function connect() {
     clearTimeout(offlineTimer);
     offlineTimer = undefined;
     byId('offline').hidden = true;
+    readAt.delete('page');
+    readAt.set(update.source, performance.now() - 1000 * update.age);
+    showAge();
     for (const [id, html] of Object.entries(update.parts)) replace(byId(id), html);
     if (update.chart) document.dispatchEvent(new CustomEvent('chart', {detail: update}));
   };

@@ -1,0 +1,85 @@
+package console
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// cache shares the result of one store query among all visitors.
+type cache[T any] struct {
+	load   func(context.Context) (T, error)
+	stale  atomic.Bool
+	latest atomic.Pointer[reading[T]] // the last good value, for callers that cannot wait; nil at first
+
+	lock  chan struct{} // a lock for the fields below; a channel, so that waiting can be canceled
+	value T
+	err   error
+	until time.Time
+}
+
+// reading is the result of a query, and when the query ended.
+type reading[T any] struct {
+	value T
+	at    time.Time
+}
+
+// cacheFactor determines how long a query's result is cached: ten times as long as the query took. The page then keeps
+// the store busy for at most a tenth of the time.
+const cacheFactor = 10
+
+func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
+	return &cache[T]{load: load, lock: make(chan struct{}, 1)}
+}
+
+func (c *cache[T]) expire() { c.stale.Store(true) }
+
+func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
+	select {
+	case c.lock <- struct{}{}:
+		defer func() { <-c.lock }()
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+	start := time.Now()
+	stale := c.stale.Swap(false)
+	if stale || c.err != nil || start.After(c.until) {
+		value, err := c.load(ctx)
+		if err == nil {
+			c.latest.Store(&reading[T]{value, time.Now()})
+		}
+		c.value = value
+		c.err = err
+		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(start)))
+	}
+	return c.value, c.err
+}
+
+// readAt returns when the last good value was read, or the zero time.
+func (c *cache[T]) readAt() time.Time {
+	if r := c.latest.Load(); r != nil {
+		return r.at
+	}
+	return time.Time{}
+}
+
+// patience is how long getOrLatest waits.
+const patience = 3 * time.Second
+
+// getOrLatest is like get, but does not wait for a slow query, which then continues for later visitors. It returns the
+// last good value instead, or nil if there is none.
+func (c *cache[T]) getOrLatest(ctx context.Context) (*reading[T], error) {
+	ended := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
+		defer cancel()
+		_, err := c.get(ctx)
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return c.latest.Load(), err
+	case <-time.After(patience):
+		return c.latest.Load(), nil
+	}
+}
