@@ -317,6 +317,29 @@ func TestAListShowsItsAgeWhileTheBrokerIsFrozen(t *testing.T) {
 	in.Await("#stale[hidden]")
 }
 
+func TestAllPagesCountOnlyTheOpenDeadLettersAsDead(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, slices.Concat(slices.Repeat([]string{"declined"}, 60), slices.Repeat([]string{"closed"}, 30))...)
+	in.Open(in.address + "change?action=dismiss&message=all&error=*declined&lang=en")
+	in.confirm("60 of 60 changed")
+	in.Open(in.address + "keys?lang=en")
+	in.shows(".tabs .dead", "30")
+	in.shows(".tabs .dismissed", "60")
+	in.Open(in.address + "keys?status=dead&lang=en")
+	in.shows("#count", "30 keys")
+	in.Open(in.address + "keys?status=dismissed&lang=en")
+	in.shows("#count", "60 keys")
+	in.Open(in.address + "?lang=en")
+	in.shows("#open", "Open dead letters: 30.")
+
+	withoutRecord := status.Failure{Key: order("expired"), Number: 1, Error: "error"}
+	if err := status.SaveDeadLetters(t.Context(), in.site, withoutRecord); err != nil {
+		t.Fatal(err)
+	}
+	in.Open(in.address + "keys?status=dead&lang=en")
+	in.Await(checkbox("expired"))
+}
+
 // layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];

@@ -329,7 +329,7 @@ func TestTheDeadKeysAreListedWithoutReadingTheOthers(t *testing.T) {
 func TestTheOverviewCountsDeadLettersInBothLanguages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")
-		for language, want := range map[string]string{"en-GB": "Dead<dd>731", "zh-CN": "死信<dd>731"} {
+		for language, want := range map[string]string{"en-GB": "Dead-lettered<dd>731", "zh-CN": "死信<dd>731"} {
 			_, body := s.ask(t.Context(), "GET", "/", "", "Accept-Language", language)
 			if !strings.Contains(body, want) || !strings.Contains(body, "<td>731") {
 				t.Errorf("got %s, want %q and that count for the topic", body, want)
@@ -457,17 +457,18 @@ func TestTheListSaysWhenItIsIncomplete(t *testing.T) {
 	for name, c := range map[string]struct {
 		pages int
 		delay time.Duration // for each page
-		want  string
+		want  string        // the counts include the dead letter of newSite
 	}{
-		"more than fit on the page": {2, 0, `<b>1,500</b>.*::</span>999997<.*1 to 200 of 1,500`},
+		"more than fit on the page": {2, 0, `<b>1,501</b>.*::</span>999997<.*1 to 200 of 1,501`},
 		"too many to count":         {1e9, 0, `<b>100,000\+</b>.*Only 100,000 keys`},
-		"too slow to read":          {1e9, 10 * time.Second, `<b>2,500\+</b>.*Only 2,500 keys`},
+		"too slow to read":          {1e9, 10 * time.Second, `<b>2,501\+</b>.*Only 2,501 keys`},
 		"the store hangs":           {1e9, time.Hour, `did not work.*deadline exceeded`},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, "")
+			n := 0
 			s.scan = func(ctx context.Context, _ store.Query) (page store.Page, _ error) {
-				n := int(s.scans.Load())
+				n++
 				for i := range 1000 { // half of each page repeats the page before, as Redis may
 					page.Records = append(page.Records, store.Record{Key: order(fmt.Sprint(998498 + 500*(n-1) + i)), Status: store.StatusDone})
 				}
@@ -539,8 +540,8 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*5 {
-			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters, keys and retries, "+
+		if time.Sleep(time.Hour); s.scans.Load() != 6*5 {
+			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters, keys, retries and transactions, "+
 				"and none after the visitors have left", s.scans.Load())
 		}
 	})

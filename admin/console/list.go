@@ -3,11 +3,14 @@ package console
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Limits of a list of keys.
@@ -19,7 +22,7 @@ const (
 )
 
 // byUrgency is the default sort order of the statuses. Those that need an operator's attention come first.
-var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, ops.Done}
+var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, ops.Dismissed, ops.Done}
 
 // listQuery specifies which keys a list contains, and in which order.
 type listQuery struct {
@@ -38,7 +41,45 @@ func (q listQuery) compare(a, b ops.Entry) int {
 		first = since(b).Compare(since(a))
 	}
 	return cmp.Or(first, cmp.Compare(a.Key.Application, b.Key.Application), cmp.Compare(a.Key.Topic, b.Key.Topic),
-		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))
+		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag), cmp.Compare(letterName(a), letterName(b)))
+}
+
+// letterName returns the name of the open dead letter that a row stands for, or "" if the row stands for its key.
+func letterName(e ops.Entry) string {
+	if e.Status != ops.Dead || e.Message == nil {
+		return ""
+	}
+	return e.Message.Name
+}
+
+// rows yields the entries that match q, some of them twice. As in "dedupctl ls", the dead ones are the open dead
+// letters. They come first, so that a list that is cut short has them.
+func (q listQuery) rows(ctx context.Context, a *ops.Admin, d ops.DeadLetters) iter.Seq2[ops.Entry, error] {
+	matches := func(e ops.Entry) bool {
+		return cmp.Or(q.Status, e.Status) == e.Status && cmp.Or(q.Topic, e.Key.Topic) == e.Key.Topic && e.HasError(q.Error)
+	}
+	scanned := ops.Selection{Status: q.Status, Topic: q.Topic}
+	if q.Status == ops.Dismissed { // The store has no such status.
+		scanned.Status = ""
+	}
+	return func(yield func(ops.Entry, error) bool) {
+		hasLetter := map[store.Key]bool{}
+		for _, e := range d.Open {
+			hasLetter[e.Key.Bounded()] = true
+			if matches(e) && !yield(e, nil) {
+				return
+			}
+		}
+		for e, err := range a.ListWith(ctx, scanned, d) {
+			e.Status = e.ShownStatus()
+			if e.Status == ops.Dead && hasLetter[e.Key.Bounded()] {
+				continue
+			}
+			if (err != nil || matches(e)) && !yield(e, err) {
+				return
+			}
+		}
+	}
 }
 
 // since returns the time by which e is sorted: e.Since or, for a running key whose start time is unknown, the time when
@@ -59,18 +100,19 @@ type list struct {
 	Total   int
 	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
 
-	OmitsDone bool // the store keeps compact records
+	OmitsDone bool  // the store keeps compact records
+	Unseen    error // why dead letters may be missing
 }
 
 // readList counts the keys that match q and keeps those of its page.
-func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
-	l := list{ReadAt: time.Now(), Counts: map[ops.Status]int{}}
+func readList(ctx context.Context, a *ops.Admin, q listQuery, letters reading[ops.DeadLetters]) (list, error) {
+	l := list{ReadAt: letters.at, Counts: map[ops.Status]int{}, Unseen: letters.value.Unseen}
 	seen := map[string]bool{}
 	var first []ops.Entry
 	l.OmitsDone = a.OmitsDone(ctx, q.Selection)
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
-	for e, err := range a.List(reading, q.Selection) {
+	for e, err := range q.rows(reading, a, letters.value) {
 		if err != nil && (reading.Err() == nil || ctx.Err() != nil) {
 			return list{}, err
 		}
@@ -78,8 +120,8 @@ func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
 			l.Partial = true
 			break
 		}
-		name := e.Key.String()
-		if seen[name] { // Redis can return a key twice
+		name := e.Key.String() + " " + letterName(e)
+		if seen[name] {
 			continue
 		}
 		seen[name] = true
@@ -119,13 +161,32 @@ func (c *console) listCache(q listQuery) *cache[list] {
 		c.lists.byQuery = map[listQuery]*cache[list]{}
 	}
 	c.lists.byQuery[q] = newCache(func(ctx context.Context) (l list, err error) {
+		letters, err := c.deadLettersFor(ctx, q)
+		if err != nil {
+			return list{}, err
+		}
 		err = c.inTurn(ctx, func(ctx context.Context) error {
-			l, err = readList(ctx, c.admin, q)
+			l, err = readList(ctx, c.admin, q, letters)
 			return err
 		})
 		return l, err
 	})
 	return c.lists.byQuery[q]
+}
+
+// deadLettersFor returns the dead letters that the other pages show, unless they cannot affect the list. It does not
+// wait for a slow broker.
+func (c *console) deadLettersFor(ctx context.Context, q listQuery) (reading[ops.DeadLetters], error) {
+	none := reading[ops.DeadLetters]{at: time.Now()}
+	if q.Status == ops.Running || q.Status == ops.Done {
+		return none, nil
+	}
+	recent, err := c.letters.getOrLatest(ctx)
+	if recent == nil {
+		none.value.Unseen = catalog.StillReading
+		return none, err
+	}
+	return *recent, err
 }
 
 // tab is a link to the keys in one status, with their number.
@@ -187,7 +248,9 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 		if from != nil && s == "" {
 			t.Count = from.Total
 		}
-		v.Tabs = append(v.Tabs, t)
+		if s != ops.Dismissed || t.Current || t.Count > 0 {
+			v.Tabs = append(v.Tabs, t)
+		}
 	}
 	return nil
 }

@@ -266,6 +266,9 @@ var (
 	DismissSteps = &Code{en: "Saved steps are kept.", zh: "已保存的步骤会保留。"}
 )
 
+// StillReading is why a page of the web UI may lack dead letters.
+var StillReading = &Code{en: "they are still being read", zh: "死信仍在读取中"}
+
 // The web UI cannot start or find a change.
 var (
 	NoneSelected = &Code{

@@ -26,7 +26,7 @@ const (
 	Dead     Status = "dead"    // its message is a dead letter
 	Corrupt  Status = "corrupt" // the record cannot be read
 
-	// Dismissed means that an operator dismissed the key's dead letter. Only [Admin.ListWith] distinguishes it from Dead.
+	// Dismissed means that an operator dismissed the key's dead letter. See [Entry.ShownStatus] and [Admin.ListWith].
 	Dismissed Status = "dismissed"
 )
 
@@ -131,6 +131,14 @@ func (e *Entry) addTransaction(nodes map[string]*status.Process) {
 			return
 		}
 	}
+}
+
+// ShownStatus is Status, but Dismissed if the key is dead only because of a dead letter that has been dismissed.
+func (e Entry) ShownStatus() Status {
+	if e.dismissed {
+		return Dismissed
+	}
+	return e.Status
 }
 
 // InTransaction reports whether the key is running without a claim in the store, as happens in a transaction.
