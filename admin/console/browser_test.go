@@ -329,6 +329,8 @@ func TestAllPagesCountOnlyTheOpenDeadLettersAsDead(t *testing.T) {
 	in.shows("#count", "30 keys")
 	in.Open(in.address + "keys?status=dismissed&lang=en")
 	in.shows("#count", "60 keys")
+	in.Open(in.address + "find?q=A0&lang=en")
+	in.shows(".two .badge", "dismissed")
 	in.Open(in.address + "?lang=en")
 	in.shows("#open", "Open dead letters: 30.")
 
