@@ -342,6 +342,34 @@ func TestAllPagesCountOnlyTheOpenDeadLettersAsDead(t *testing.T) {
 	in.Await(checkbox("expired"))
 }
 
+func TestTheFilterFindsAPartOfAnErrorAndItsButtonActsOnTheListedOnly(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, "card declined", "card declined twice", "HTTP 503", "order 15030 is unknown")
+	const button = `main .actions [href*="action=dismiss"]`
+	for _, c := range []struct{ page, typed, rows, button string }{
+		{"letters", "declin", "A0,A1", "Dismiss (2)…"},
+		{"letters", "503", "A2,A3", "undefined"},
+		{"letters", "*503*", "A2", "Dismiss (1)…"},
+		{"letters", "未分类的错误：http ", "A2", "undefined"},
+		{"keys", "Declined tw", "A1", "undefined"},
+	} {
+		in.Open(in.address + c.page + "?sort=none&lang=en")
+		in.Type("[name=error]", c.typed+"\ue007") // This is the Enter key.
+		in.Await(`[name=error]:not([value=""])`)
+		rows := in.Run(`return [...document.querySelectorAll('.keys a.key')].map(a => a.lastChild.data).sort()`)
+		if got := in.Run("return document.querySelector(`" + button + "`)?.innerText"); rows != c.rows || got != c.button {
+			t.Errorf("%+v: got the rows %q and the button %q", c, rows, got)
+		}
+	}
+	in.Open(in.address + "?lang=en")
+	in.Click(`#dead [href^="letters?"][href*="declined&"]`)
+	in.Run(`return new Promise(done => events.addEventListener('message', () => done()))`)
+	in.shows("#count", "Messages: 1.")
+	in.Open(in.address + "letters?error=declin&lang=en")
+	in.Click(button)
+	in.confirm("2 of 2 changed")
+}
+
 // layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];

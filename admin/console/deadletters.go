@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
@@ -40,8 +39,8 @@ func (c *console) fillDeadLetters(ctx context.Context, v *view) error {
 
 // showDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
 func (v *view) showDeadLetters(d ops.DeadLetters, readAt time.Time) {
-	if wanted := untranslatedClass(v.Form.Get("error")); wanted != "" {
-		d.Open = slices.DeleteFunc(slices.Clone(d.Open), func(e ops.Entry) bool { return !e.HasError(wanted) })
+	if filter := v.errorFilter(); filter.text != "" {
+		d.Open = slices.DeleteFunc(slices.Clone(d.Open), func(e ops.Entry) bool { return !filter.matches(e) })
 	}
 	v.DeadLetters = d
 	v.readAt = readAt
@@ -69,9 +68,6 @@ func (c *console) chosenDeadLetters(ctx context.Context, form url.Values) ([]ops
 	})
 	return chosen, d, err
 }
-
-// FilterHasValue reports whether the error in the form has a value that saved errors lack.
-func (v *view) FilterHasValue() bool { return masking.HasValue(v.Form.Get("error")) }
 
 // CanReplay reports whether a replay of a dead letter can work. A conflict would only happen again.
 func (v *view) CanReplay(letter ops.Entry) bool {

@@ -27,8 +27,9 @@ var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, o
 // listQuery specifies which keys a list contains, and in which order.
 type listQuery struct {
 	ops.Selection
-	sort  string // "oldest" or "newest"; anything else sorts by urgency
-	start int    // the first row of the page
+	filter errorFilter // Selection.Error has its text
+	sort   string      // "oldest" or "newest"; anything else sorts by urgency
+	start  int         // the first row of the page
 }
 
 // compare orders two rows. The default order does not use the age, so that rows keep their positions between updates.
@@ -56,7 +57,8 @@ func letterName(e ops.Entry) string {
 // letters. They come first, so that a list that is cut short has them.
 func (q listQuery) rows(ctx context.Context, a *ops.Admin, d ops.DeadLetters) iter.Seq2[ops.Entry, error] {
 	matches := func(e ops.Entry) bool {
-		return cmp.Or(q.Status, e.Status) == e.Status && cmp.Or(q.Topic, e.Key.Topic) == e.Key.Topic && e.HasError(q.Error)
+		ofTopic := cmp.Or(q.Topic, e.Key.Topic) == e.Key.Topic
+		return ofTopic && cmp.Or(q.Status, e.Status) == e.Status && q.filter.matches(e)
 	}
 	scanned := ops.Selection{Status: q.Status, Topic: q.Topic}
 	if q.Status == ops.Dismissed { // The store has no such status.
@@ -203,9 +205,9 @@ func (c *console) keys(v *view) error { return c.fillList(v.request.Context(), v
 // listQuery returns the query that the form asks for.
 func (v *view) listQuery() listQuery {
 	status := ops.Status(v.Form.Get("status"))
-	class := untranslatedClass(v.Form.Get("error"))
-	selection := ops.Selection{Status: status, Topic: v.Form.Get("topic"), Error: class}
-	return listQuery{Selection: selection, sort: v.Form.Get("sort"), start: v.start()}
+	filter := v.errorFilter()
+	selection := ops.Selection{Status: status, Topic: v.Form.Get("topic"), Error: filter.text}
+	return listQuery{Selection: selection, filter: filter, sort: v.Form.Get("sort"), start: v.start()}
 }
 
 // allStatuses returns the cache for the view's query without its status filter. That list has the counts of all tabs.

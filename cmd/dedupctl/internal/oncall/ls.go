@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
@@ -54,7 +56,9 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 	if op.format == "table" {
 		fmt.Fprintf(w, listRow, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
 	}
+	listed := false
 	for e, err := range a.ListWith(ctx, selection, dead) {
+		listed = true
 		if err == nil {
 			err = printRow(w, op, e)
 		}
@@ -64,6 +68,10 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 		if err != nil {
 			return err
 		}
+	}
+	if !listed && selection.Error != "" && !strings.Contains(selection.Error, "*") {
+		op.Warn(fmt.Errorf("--error matches only a whole error or its class: to search for a part, use --error %s",
+			printable.ShellWord("*"+selection.Error+"*")))
 	}
 	unseen := errors.Join(op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
 	switch {
