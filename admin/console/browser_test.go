@@ -370,7 +370,31 @@ func TestTheFilterFindsAPartOfAnErrorAndItsButtonActsOnTheListedOnly(t *testing.
 	in.confirm("2 of 2 changed")
 }
 
-// layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
+func TestTheOverviewShowsAnExpiredLeaseAndAnIDAsItWasSent(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t)
+	const id = "urn:shop:order 7#1"
+	owner := store.NewOwner()
+	claim := store.Claim{Key: order(id), Owner: owner, Lease: time.Second, AttemptRetention: time.Hour}
+	if _, err := contract.Single(in.site).Claim(t.Context(), claim); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the lease has expired", func() bool {
+		r, _ := in.Get(t.Context(), claim.Key) // The store cannot fail.
+		return r.LeaseLeft < -time.Second
+	})
+	in.addProcess(t, status.Process{
+		Application: "billing", Node: owner.Node(), Running: 1, Longest: map[string]time.Duration{claim.Key.String(): time.Hour},
+	})
+	in.Emulate(1400, "light")
+	in.Open(in.address + "?lang=en")
+	in.shows("#running td.wide", "expired")
+	in.shows("#running .key", id)
+	in.Open(in.address + "keys?lang=en")
+	in.shows(".keys .key", id)
+}
+
+// layoutFaults is a script that lists what is too wide or too small, and the texts with a contrast below the 4.5 of WCAG AA.
 const layoutFaults = `
 const page = document.documentElement, faults = [];
 if (page.scrollWidth > page.clientWidth) faults.push('the page is ' + page.scrollWidth + ' px wide');
@@ -386,6 +410,10 @@ const background = e => {
 for (const e of document.body.querySelectorAll('*')) {
   const ratio = luminance(getComputedStyle(e).color) / luminance(background(e));
   if (e.innerText && Math.max(ratio, 1 / ratio) < 4.5) faults.push('low contrast: ' + e.innerText);
+}
+for (const e of document.querySelectorAll('a, button, summary')) {
+  const box = e.getBoundingClientRect();
+  if (innerWidth < 1000 && box.width && Math.min(box.width, box.height) < 30) faults.push('too small to tap: ' + e.innerText);
 }
 return faults;`
 

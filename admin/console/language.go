@@ -8,10 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 type language string
@@ -89,7 +91,7 @@ func (l language) button(a ops.Action) string {
 func (l language) span(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
-		return l.text("%d s", "%d 秒", d/time.Second)
+		return l.text("%d s", "%d 秒", max(d, 0)/time.Second) // The clocks of two machines may differ.
 	case d < 2*time.Hour:
 		return l.text("%d min", "%d 分钟", d/time.Minute)
 	}
@@ -116,8 +118,23 @@ func number(n any) string {
 	return text
 }
 
-// splitKey returns the name of a key in two parts: up to its last colon, and the business key.
-func splitKey(name string) [2]string {
+// keyName is the name of a key in a link.
+type keyName struct {
+	Name      string // as in store.Key.String
+	Prefix    string // up to the last colon
+	ID        string // the business key
+	Unescaped bool   // ID differs from the end of Name, so Prefix and ID together are not a valid name
+}
+
+// splitKey divides the name of a key. The business key is shown as the user knows it, unless it is a digest or has
+// characters that cannot be seen.
+func splitKey(name string) keyName {
 	at := strings.LastIndexByte(name, ':') + 1
-	return [2]string{name[:at], name[at:]}
+	n := keyName{Name: name, Prefix: name[:at], ID: name[at:]}
+	k, err := store.ParseKey(name)
+	if err == nil && k.ID != n.ID && printable.Is(k.ID) && printable.Trim(k.ID) == k.ID {
+		n.ID = k.ID
+		n.Unescaped = true
+	}
+	return n
 }
