@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -163,6 +164,54 @@ func TestAnIncidentIsSolvedWithThePageAlone(t *testing.T) {
 	}
 }
 
+func TestAReplayFromThePageSurvivesASecondClickADeployAndASignal(t *testing.T) {
+	t.Parallel()
+	const line = `test -e fixed || exit 65; touch started; until test -e free; do sleep 0.1; done; echo $DEDUP_KEY >>charged`
+	for _, broker := range []string{"RocketMQ", "Kafka"} {
+		t.Run(broker, func(t *testing.T) {
+			t.Parallel()
+			s := newFixture(t, "max_consume_time: 1m", "max_consume_time: 10m, max_attempts: 1").useMySQL(t)
+			if broker == "Kafka" {
+				s = onKafka(t, s).variant(t, "consumer.yaml", "kafka: {", "kafka: {order: none, retries: [1s], ")
+			}
+			consumer := s.consume(t, line)
+			server := call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0", "--allow-changes")
+			v := visitor{t, "http://" + server.address(t)}
+			s.produce(t, "R", "--count", "5")
+			s.produce(t, "unwanted")
+			shows(t, v.overview, `Open dead letters: 6\.`)
+			s.awaitOutput(t, "ls --error status", `to search for a part, use --error '\*status\*'`)
+			letters := func() string { return v.text(http.Get(v.site + "letters?error=stat")) }
+			name := regexp.MustCompile(`(?s).*name="message" value="(\w+)"(.*?)::</span>unwanted<`).FindStringSubmatch(letters())[1]
+			v.confirm(v.text(http.Get(v.site+"change?action=dismiss&message="+name)), "1 of 1 changed")
+			shows(t, func() string { return v.text(http.Get(v.site + "keys")) }, `>dead\s*<b>5<`, `>dismissed\s*<b>1<`)
+
+			consumer.signal(t, syscall.SIGTERM)
+			consumer.exits(t, 0)
+			shows(t, letters, `disabled>Run again`, "no consumer would receive")
+			s.write(t, "fixed", "")
+			s.consume(t, line)
+			form := v.click(shows(t, v.overview, "action=replay"), "action=replay")
+			v.submit(form)
+			wait.Until(t, "a replayed order has started", func() bool { _, err := os.Stat(s.dir + "/started"); return err == nil })
+			if broker == "RocketMQ" { // Kafka would not let a consumer join while the handlers wait.
+				s.variant(t, "deploy.yaml", "max_consume_time: 10m", "max_consume_time: 9m").consume(t, line)
+				shows(t, func() string { return v.text(http.Get(v.site + "configuration")) }, "9m")
+			}
+			result := v.submit(form)
+			server.signal(t, syscall.SIGTERM)
+			server.says(t, "waiting for these changes")
+			shows(t, result, "in progress")
+			s.write(t, "free", "")
+			server.exits(t, 0)
+			matches(t, server.stderr.String(), "finished replay by ann: 5 of 5 succeeded\n")
+			if charged := sortedLines(s.read("charged")); len(charged) != 5 || len(slices.Compact(charged)) != 5 {
+				t.Errorf("got the charges %q, want each of five orders once", charged)
+			}
+		})
+	}
+}
+
 // address returns the host, port and slash at which p serves. The address starts with credentials if p has printed a
 // password.
 func (p *process) address(t *testing.T) string {
@@ -215,13 +264,21 @@ func (v visitor) click(page, part string) string {
 
 func (v visitor) confirm(page, want string) {
 	v.Helper()
+	shows(v.T, v.submit(page), ">"+regexp.QuoteMeta(want))
+}
+
+// submit sends the form of a confirmation page. It returns a function that loads the page of the change.
+func (v visitor) submit(page string) (reload func() string) {
+	v.Helper()
 	form := url.Values{"reason": {"incident"}}
 	for _, field := range regexp.MustCompile(`"hidden" name="(\w+)" value="(.*?)"`).FindAllStringSubmatch(page, -1) {
 		form.Set(field[1], html.UnescapeString(field[2]))
 	}
-	if got := v.text(http.PostForm(v.site+"change", form)); !strings.Contains(got, ">"+want) {
-		v.Fatalf("got\n%s\nwant %s", got, want)
+	r, err := http.PostForm(v.site+"change", form)
+	if got := v.text(r, err); r.StatusCode != http.StatusOK {
+		v.Fatalf("got %s:\n%s", r.Status, got)
 	}
+	return func() string { return v.text(http.Get(r.Request.URL.String())) }
 }
 
 // byForce makes confirm choose "Force" if it is appended to the page.
