@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -148,6 +149,7 @@ func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
 	}
 }
 
+// ask sends a request. Like a browser, it follows a redirect, and reloads a page that refreshes itself.
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form))
 	w := httptest.NewRecorder()
@@ -158,7 +160,23 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 		r.Header.Set(header[0], header[1])
 	}
 	s.handler.ServeHTTP(w, r)
+	if path, query, redirected := strings.Cut(w.Header().Get("Location"), "?"); redirected {
+		return s.ask(ctx, "GET", "/"+path, query)
+	}
+	if strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+		return s.ask(ctx, method, path, form)
+	}
 	return w.Code, w.Body.String()
+}
+
+// confirmation returns the form of a confirmation page, with a reason.
+func (s *site) confirmation(t *testing.T, path, query string) string {
+	_, page := s.ask(t.Context(), "GET", path, query)
+	form := url.Values{"reason": {"checked"}}
+	for _, field := range regexp.MustCompile(`"hidden" name="(\w+)" value="(.*?)"`).FindAllStringSubmatch(page, -1) {
+		form.Add(field[1], html.UnescapeString(field[2]))
+	}
+	return form.Encode()
 }
 
 func (s *site) untouched() bool {
@@ -360,7 +378,7 @@ func TestTheDeadKeysAreListedWithoutReadingTheOthers(t *testing.T) {
 func TestTheOverviewCountsDeadLettersInBothLanguages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "")
-		for language, want := range map[string]string{"en-GB": "Dead<dd>731", "zh-CN": "死信<dd>731"} {
+		for language, want := range map[string]string{"en-GB": "Dead-lettered<dd>731", "zh-CN": "死信<dd>731"} {
 			_, body := s.ask(t.Context(), "GET", "/", "", "Accept-Language", language)
 			if !strings.Contains(body, want) || !strings.Contains(body, "<td>731") {
 				t.Errorf("got %s, want %q and that count for the topic", body, want)
@@ -418,10 +436,37 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 			t.Errorf("%s: got %d, want %d and no change", name, code, c.want)
 		}
 	}
-	for _, want := range []int{200, 409} { // a form that is sent twice counts once
-		if code, _ := s.ask(t.Context(), "POST", "/change", whole); code != want || s.untouched() {
-			t.Errorf("got %d, want %d and the record gone", code, want)
+	if code, _ := s.ask(t.Context(), "POST", "/change", whole); code != 200 || s.untouched() {
+		t.Errorf("got %d, want 200 and the record gone", code)
+	}
+}
+
+func TestARepeatedFormShowsItsResultOrSaysThatThePageCannotTell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "ann")
+		form := s.confirmation(t, "/change", forget)
+		shows := func(method, path string, wantCode int, want string) {
+			t.Helper()
+			if code, page := s.ask(t.Context(), method, path, form); code != wantCode || !strings.Contains(page, want) {
+				t.Errorf("%s %s: got %d, want %d and %q in\n%s", method, path, code, wantCode, want, page)
+			}
 		}
+		shows("POST", "/change", 200, "1 of 1 changed")
+		shows("POST", "/change", 200, "1 of 1 changed")
+		time.Sleep(25 * time.Hour) // The page forgets the change, as in a restart.
+		shows("GET", "/result", 404, "cannot tell")
+		shows("POST", "/change", 409, "cannot tell")
+	})
+}
+
+func TestNamedKeysDoNotChangeIfOneOfThemHasChanged(t *testing.T) {
+	s := newSite(t, "ann")
+	s.add(t, store.StatusDead, order("A1"))
+	form := s.confirmation(t, "/change", "action=mark-done&key=billing:orders::A1&key=billing:orders::A2")
+	s.add(t, store.StatusDone, order("A2"))
+	code, page := s.ask(t.Context(), "POST", "/change", form)
+	if r, _ := s.Get(t.Context(), order("A1")); code != 409 || r.Status != store.StatusDead || !strings.Contains(page, "Review") {
+		t.Errorf("got %d and %v, want 409, a dead key and a way to start again in\n%s", code, r.Status, page)
 	}
 }
 
@@ -461,17 +506,18 @@ func TestTheListSaysWhenItIsIncomplete(t *testing.T) {
 	for name, c := range map[string]struct {
 		pages int
 		delay time.Duration // for each page
-		want  string
+		want  string        // the counts include the dead letter of newSite
 	}{
-		"more than fit on the page": {2, 0, `<b>1,500</b>.*::</span>999997<.*1 to 200 of 1,500`},
+		"more than fit on the page": {2, 0, `<b>1,501</b>.*::</span>999997<.*1 to 200 of 1,501`},
 		"too many to count":         {1e9, 0, `<b>100,000\+</b>.*Only 100,000 keys`},
-		"too slow to read":          {1e9, 10 * time.Second, `<b>2,500\+</b>.*Only 2,500 keys`},
+		"too slow to read":          {1e9, 10 * time.Second, `<b>2,501\+</b>.*Only 2,501 keys`},
 		"the store hangs":           {1e9, time.Hour, `did not work.*deadline exceeded`},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, "")
+			n := 0
 			s.scan = func(ctx context.Context, _ store.Query) (page store.Page, _ error) {
-				n := int(s.scans.Load())
+				n++
 				for i := range 1000 { // half of each page repeats the page before, as Redis may
 					page.Records = append(page.Records, store.Record{Key: order(fmt.Sprint(998498 + 500*(n-1) + i)), Status: store.StatusDone})
 				}
@@ -503,6 +549,20 @@ func TestASelectionOfTheLongestKeysIsAccepted(t *testing.T) {
 	}
 }
 
+func TestTheInventoryIsReadOnceForAllSelectedKeys(t *testing.T) {
+	s := newSite(t, "ann")
+	form := url.Values{"action": {"mark-done"}}
+	for i := range 200 {
+		k := order(fmt.Sprint("A", i))
+		s.add(t, store.StatusRetrying, k)
+		form.Add("key", k.String())
+	}
+	_, page := s.ask(t.Context(), "POST", "/confirm", form.Encode())
+	if got := s.scans.Load(); got != 1 || !strings.Contains(page, "Mark as done (200)") {
+		t.Errorf("got %d reads of the inventory, want 1, and 200 keys in\n%.3000s", got, page)
+	}
+}
+
 func TestAKeyCountsAsChangedEvenIfItsQueueMayStillWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "ann") // Its consumer has more blocked queues than it lists.
@@ -529,8 +589,8 @@ func TestManyVisitorsCostAsMuchAsOne(t *testing.T) {
 			visitors.Go(func() { s.ask(ctx, "GET", "/events", "page=keys") })
 		}
 		visitors.Wait()
-		if time.Sleep(time.Hour); s.scans.Load() != 5*5 {
-			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters, keys and retries, "+
+		if time.Sleep(time.Hour); s.scans.Load() != 6*5 {
+			t.Errorf("got %d scans, want 5 each for the survey, blocked queues, dead letters, keys, retries and transactions, "+
 				"and none after the visitors have left", s.scans.Load())
 		}
 	})

@@ -2,22 +2,49 @@ package console
 
 import (
 	"context"
+	"errors"
+	"net/url"
 	"slices"
+	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
-// fillDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
-func (c *console) fillDeadLetters(ctx context.Context, v *view) (err error) {
-	v.DeadLetters, err = c.letters.get(ctx)
-	if wanted := untranslatedClass(v.Form.Get("error")); wanted != "" {
-		other := func(e ops.Entry) bool { return !e.HasError(wanted) }
-		v.DeadLetters.Open = slices.DeleteFunc(slices.Clone(v.DeadLetters.Open), other)
+func (c *console) readDeadLetters(ctx context.Context) (ops.DeadLetters, error) {
+	d, err := c.admin.DeadLetters(ctx, ops.Selection{})
+	if errors.Is(d.Unseen, context.DeadlineExceeded) { // The wait for a silent broker must not extend the caching.
+		c.letters.expire()
 	}
-	v.showPage(v.DeadLetters.Open)
+	return d, err
+}
+
+// deadLetters fills the page of the dead letters. If the broker is slow, it shows an earlier list with its age.
+func (c *console) deadLetters(v *view) error {
+	recent, err := c.letters.getOrLatest(v.request.Context())
+	switch {
+	case err != nil:
+		return err
+	case recent == nil:
+		return c.fillDeadLetters(v.request.Context(), v)
+	}
+	v.showDeadLetters(recent.value, recent.at)
+	return nil
+}
+
+func (c *console) fillDeadLetters(ctx context.Context, v *view) error {
+	d, err := c.letters.get(ctx)
+	v.showDeadLetters(d, c.letters.readAt())
 	return err
+}
+
+// showDeadLetters gives the view the open dead letters: all of them, or those with the error in the form.
+func (v *view) showDeadLetters(d ops.DeadLetters, readAt time.Time) {
+	if filter := v.errorFilter(); filter.text != "" {
+		d.Open = slices.DeleteFunc(slices.Clone(d.Open), func(e ops.Entry) bool { return !filter.matches(e) })
+	}
+	v.DeadLetters = d
+	v.readAt = readAt
+	v.showPage(d.Open)
 }
 
 func (c *console) deadLetterGroups(ctx context.Context, v *view) update {
@@ -31,25 +58,16 @@ func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 }
 
 // chosenDeadLetters returns the open dead letters that a form selects: by their names, by their error, or all.
-func (c *console) chosenDeadLetters(ctx context.Context, v *view) (_ []ops.Entry, err error) {
-	names := v.Form["message"]
-	if len(names) > maxShown {
-		return nil, catalog.Invalid(catalog.MessageCount.With(len(names), maxShown))
-	}
-	v.DeadLetters, err = c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(v.Form.Get("error"))})
-	dismisses := ops.Action(v.Form.Get("action")) == ops.Dismiss
-	chosen := slices.DeleteFunc(v.DeadLetters.All(), func(e ops.Entry) bool {
+func (c *console) chosenDeadLetters(ctx context.Context, form url.Values) ([]ops.Entry, ops.DeadLetters, error) {
+	names := form["message"]
+	d, err := c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(form.Get("error"))})
+	dismisses := ops.Action(form.Get("action")) == ops.Dismiss
+	chosen := slices.DeleteFunc(d.All(), func(e ops.Entry) bool {
 		partOfAll := slices.Contains(names, "all") && (e.Status == ops.Dead || !dismisses)
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
-	if err == nil && len(chosen) == 0 {
-		return nil, catalog.Stale
-	}
-	return chosen, err
+	return chosen, d, err
 }
-
-// FilterHasValue reports whether the error in the form has a value that saved errors lack.
-func (v *view) FilterHasValue() bool { return masking.HasValue(v.Form.Get("error")) }
 
 // CanReplay reports whether a replay of a dead letter can work. A conflict would only happen again.
 func (v *view) CanReplay(letter ops.Entry) bool {

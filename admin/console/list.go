@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Limits of a list of keys.
@@ -21,13 +23,14 @@ const (
 )
 
 // byUrgency is the default sort order of the statuses. Those that need an operator's attention come first.
-var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, ops.Done}
+var byUrgency = []ops.Status{ops.Dead, ops.Corrupt, ops.Retrying, ops.Running, ops.Dismissed, ops.Done}
 
 // listQuery specifies which keys a list contains, and in which order.
 type listQuery struct {
 	ops.Selection
-	sort  string // "oldest" or "newest"; anything else sorts by urgency
-	start int    // the first row of the page
+	filter errorFilter // Selection.Error has its text
+	sort   string      // "oldest" or "newest"; anything else sorts by urgency
+	start  int         // the first row of the page
 }
 
 // compare orders two rows. The default order does not use the age, so that rows keep their positions between updates.
@@ -40,7 +43,46 @@ func (q listQuery) compare(a, b ops.Entry) int {
 		first = since(b).Compare(since(a))
 	}
 	return cmp.Or(first, cmp.Compare(a.Key.Application, b.Key.Application), cmp.Compare(a.Key.Topic, b.Key.Topic),
-		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag))
+		cmp.Compare(a.Key.ID, b.Key.ID), cmp.Compare(a.Key.Tag, b.Key.Tag), cmp.Compare(letterName(a), letterName(b)))
+}
+
+// letterName returns the name of the open dead letter that a row stands for, or "" if the row stands for its key.
+func letterName(e ops.Entry) string {
+	if e.Status != ops.Dead || e.Message == nil {
+		return ""
+	}
+	return e.Message.Name
+}
+
+// rows yields the entries that match q, some of them twice. As in "dedupctl ls", the dead ones are the open dead
+// letters. They come first, so that a list that is cut short has them.
+func (q listQuery) rows(ctx context.Context, a *ops.Admin, d ops.DeadLetters) iter.Seq2[ops.Entry, error] {
+	matches := func(e ops.Entry) bool {
+		ofTopic := cmp.Or(q.Topic, e.Key.Topic) == e.Key.Topic
+		return ofTopic && cmp.Or(q.Status, e.Status) == e.Status && q.filter.matches(e)
+	}
+	scanned := ops.Selection{Status: q.Status, Topic: q.Topic}
+	if q.Status == ops.Dismissed { // The store has no such status.
+		scanned.Status = ""
+	}
+	return func(yield func(ops.Entry, error) bool) {
+		hasLetter := map[store.Key]bool{}
+		for _, e := range d.Open {
+			hasLetter[e.Key.Bounded()] = true
+			if matches(e) && !yield(e, nil) {
+				return
+			}
+		}
+		for e, err := range a.ListWith(ctx, scanned, d) {
+			e.Status = e.ShownStatus()
+			if e.Status == ops.Dead && hasLetter[e.Key.Bounded()] {
+				continue
+			}
+			if (err != nil || matches(e)) && !yield(e, err) {
+				return
+			}
+		}
+	}
 }
 
 // since returns the time by which e is sorted: e.Since or, for a running key whose start time is unknown, the time when
@@ -61,21 +103,22 @@ type list struct {
 	Total   int
 	Partial bool // reading stopped at a limit: Entries and Counts cover only a part of the store
 
-	Unseen    error // why retrying keys may be missing
 	OmitsDone bool  // the store keeps compact records
+	Unseen    error // why dead letters may be missing
+	Unlisted  error // why retrying keys may be missing
 }
 
 // readList counts the keys that match q and keeps those of its page.
-func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
-	l := list{ReadAt: time.Now(), Counts: map[ops.Status]int{}}
+func readList(ctx context.Context, a *ops.Admin, q listQuery, letters reading[ops.DeadLetters]) (list, error) {
+	l := list{ReadAt: letters.at, Counts: map[ops.Status]int{}, Unseen: letters.value.Unseen}
 	seen := map[string]bool{}
 	var first []ops.Entry
 	l.OmitsDone = a.OmitsDone(ctx, q.Selection)
 	reading, cancel := context.WithTimeout(ctx, maxReading)
 	defer cancel()
-	for e, err := range a.List(reading, q.Selection) {
+	for e, err := range q.rows(reading, a, letters.value) {
 		if errors.Is(err, catalog.RecordlessUnlisted) {
-			l.Unseen = catalog.RecordlessUnlisted
+			l.Unlisted = catalog.RecordlessUnlisted
 			break
 		}
 		if err != nil && (reading.Err() == nil || ctx.Err() != nil) {
@@ -85,8 +128,8 @@ func readList(ctx context.Context, a *ops.Admin, q listQuery) (list, error) {
 			l.Partial = true
 			break
 		}
-		name := e.Key.String()
-		if seen[name] { // Redis can return a key twice
+		name := e.Key.String() + " " + letterName(e)
+		if seen[name] {
 			continue
 		}
 		seen[name] = true
@@ -126,13 +169,32 @@ func (c *console) listCache(q listQuery) *cache[list] {
 		c.lists.byQuery = map[listQuery]*cache[list]{}
 	}
 	c.lists.byQuery[q] = newCache(func(ctx context.Context) (l list, err error) {
+		letters, err := c.deadLettersFor(ctx, q)
+		if err != nil {
+			return list{}, err
+		}
 		err = c.inTurn(ctx, func(ctx context.Context) error {
-			l, err = readList(ctx, c.admin, q)
+			l, err = readList(ctx, c.admin, q, letters)
 			return err
 		})
 		return l, err
 	})
 	return c.lists.byQuery[q]
+}
+
+// deadLettersFor returns the dead letters that the other pages show, unless they cannot affect the list. It does not
+// wait for a slow broker.
+func (c *console) deadLettersFor(ctx context.Context, q listQuery) (reading[ops.DeadLetters], error) {
+	none := reading[ops.DeadLetters]{at: time.Now()}
+	if q.Status == ops.Running || q.Status == ops.Done {
+		return none, nil
+	}
+	recent, err := c.letters.getOrLatest(ctx)
+	if recent == nil {
+		none.value.Unseen = catalog.StillReading
+		return none, err
+	}
+	return *recent, err
 }
 
 // tab is a link to the keys in one status, with their number.
@@ -149,9 +211,9 @@ func (c *console) keys(v *view) error { return c.fillList(v.request.Context(), v
 // listQuery returns the query that the form asks for.
 func (v *view) listQuery() listQuery {
 	status := ops.Status(v.Form.Get("status"))
-	class := untranslatedClass(v.Form.Get("error"))
-	selection := ops.Selection{Status: status, Topic: v.Form.Get("topic"), Error: class}
-	return listQuery{Selection: selection, sort: v.Form.Get("sort"), start: v.start()}
+	filter := v.errorFilter()
+	selection := ops.Selection{Status: status, Topic: v.Form.Get("topic"), Error: filter.text}
+	return listQuery{Selection: selection, filter: filter, sort: v.Form.Get("sort"), start: v.start()}
 }
 
 // allStatuses returns the cache for the view's query without its status filter. That list has the counts of all tabs.
@@ -171,8 +233,12 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	}
 	all := &v.List
 	if q.Status != "" {
-		all = c.allStatuses(v).latest.Load()
+		all = nil
+		if cached := c.allStatuses(v).latest.Load(); cached != nil {
+			all = &cached.value
+		}
 	}
+	v.readAt = v.List.ReadAt
 	v.Entries = v.List.Entries
 	v.Pager = v.List.Pager
 	v.Tabs = nil
@@ -185,24 +251,26 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 		if from != nil {
 			t.Counted = true
 			t.Count = from.Counts[s]
-			t.Partial = from.Partial || (from.Unseen != nil && cmp.Or(s, ops.Retrying) == ops.Retrying)
+			t.Partial = from.Partial || (from.Unlisted != nil && cmp.Or(s, ops.Retrying) == ops.Retrying)
 		}
 		if from != nil && s == "" {
 			t.Count = from.Total
 		}
-		v.Tabs = append(v.Tabs, t)
+		if s != ops.Dismissed || t.Current || t.Count > 0 {
+			v.Tabs = append(v.Tabs, t)
+		}
 	}
 	return nil
 }
 
-// ListActions returns the actions that the visitor may apply to at least one of the listed keys.
-func (v *view) ListActions() (actions []ops.Action) {
+// ListOffers returns the actions that the visitor may apply to at least one of the listed keys.
+func (v *view) ListOffers() (o offers) {
 	for _, s := range byUrgency {
 		for _, action := range v.BulkActions(s) {
-			if v.List.Counts[s] > 0 && !slices.Contains(actions, action) {
-				actions = append(actions, action)
+			if v.List.Counts[s] > 0 && !slices.Contains(o.Actions, action) {
+				o.Actions = append(o.Actions, action)
 			}
 		}
 	}
-	return actions
+	return o
 }

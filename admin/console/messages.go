@@ -179,25 +179,29 @@ func (v *view) wanted() store.Key {
 // Readable returns a key with its ID as the producer wrote it. It returns the escaped form if a part of the ID would be
 // invisible, or if the result would be the escaped form of a different key.
 func (*view) Readable(k store.Key) string {
-	text := splitKey(k.String())[0] + k.ID
-	if _, err := store.ParseKey(text); err == nil || !printable.Is(k.ID) || printable.Trim(k.ID) != k.ID {
-		return k.String()
+	n := splitKey(k.String())
+	if _, err := store.ParseKey(n.Prefix + n.ID); err == nil {
+		return n.Name
 	}
-	return text
+	return n.Prefix + n.ID
 }
 
 // letterCard is the data of the template "letter-card".
 type letterCard struct {
 	ops.Entry
 	Title       string
-	Actions     []ops.Action
+	Offers      offers
 	MayMarkDone bool
 }
 
 // Card returns the data with which the page shows a dead letter whose key has no record.
 func (v *view) Card(letter ops.Entry) letterCard {
-	card := letterCard{Entry: letter, Title: v.Readable(letter.Key), Actions: v.DeadLetterActions([]ops.Entry{letter})}
-	card.MayMarkDone = v.MayChange() && letter.Key.ID != "" && !v.rejects(ops.MarkDone, letter)
+	card := letterCard{Entry: letter, Title: v.Readable(letter.Key), Offers: v.DeadLetterOffers([]ops.Entry{letter})}
+	if v.MayChange() && letter.Key.ID != "" {
+		var forKey offers
+		v.offer(&forKey, ops.MarkDone, letter)
+		card.MayMarkDone = len(forKey.Actions) > 0
+	}
 	return card
 }
 
