@@ -188,7 +188,7 @@ func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
 // markRetried finds the dead letters that are being retried. It lists dead letters only if the inventory may have one.
 func (au *auditor) markRetried(ctx context.Context, tr *traces, inventory []status.Failure) error {
 	mayBeRetried := func(e status.Failure) bool {
-		l := deadLetter{Failure: e, recorded: e.Dead()}
+		l := deadLetter{Failure: &e, recorded: e.Dead(), queued: noMessage}
 		return tr.messages[e.ID()].dead && e.State == status.Open && l.isReplayed(Entry{}, time.Time{})
 	}
 	if !slices.ContainsFunc(inventory, mayBeRetried) {

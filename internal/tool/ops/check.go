@@ -98,7 +98,7 @@ func (*listedMessages) LookUp(context.Context, string, []string, func(inspect.Me
 func (b *listedMessages) Read(_ context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
 	for _, r := range ranges {
 		for _, l := range b.deadLetters.byID {
-			m := l.queued
+			m := *l.queued
 			m.Send = func(context.Context) error { return catalog.Unsent } // A dry run does not call it.
 			inQueue := m.Dead && m.Topic == r.Queue.Topic && m.Queue == r.Queue.Name
 			if inQueue && r.From <= m.Offset && m.Offset < r.To && !visit(m) {

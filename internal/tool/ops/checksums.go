@@ -2,14 +2,11 @@ package ops
 
 import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
 
 // useListedIDs files each message of the dead-letter queue under the ID of the entry with its checksum. A message
 // without such an entry gets its full ID if an entry has its plain one.
-func useListedIDs(
-	queued map[status.FailureID]inspect.Message, entries []status.Failure,
-) map[status.FailureID]inspect.Message {
+func useListedIDs(queued queuedMessages, entries []status.Failure) queuedMessages {
 	listedAs := map[status.FailureID]status.FailureID{}
 	taken := map[status.FailureID]bool{}
 	for _, e := range entries {
@@ -18,7 +15,7 @@ func useListedIDs(
 			taken[e.ID()] = true
 		}
 	}
-	filed := make(map[status.FailureID]inspect.Message, len(queued))
+	filed := make(queuedMessages, len(queued))
 	for id, m := range queued {
 		full := status.FailureIDOf(m.Key, m.Number).With(m.Checksum)
 		if listed, found := listedAs[full]; found {

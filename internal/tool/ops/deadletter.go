@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"time"
+	"unique"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -17,9 +18,10 @@ import (
 
 // deadLetter is a dead letter in any state.
 type deadLetter struct {
-	status.Failure
-	recorded bool            // the store lists it as dead
-	queued   inspect.Message // its last copy in the dead-letter queue, without Body and Send; zero if none was seen
+	*status.Failure // shared with the inventory, and with the copies of this dead letter
+
+	recorded bool             // the store lists it as dead
+	queued   *inspect.Message // its last copy in the dead-letter queue, without Body and Send, or noMessage
 
 	earlierID status.FailureID // its ID before the group changed its protocol, if it has failed with both
 
@@ -27,15 +29,39 @@ type deadLetter struct {
 	retried    *Entry // the entry of its key if the dead letter is open and being retried; otherwise nil
 }
 
-// name returns a short hash of the dead letter's ID.
-func (l *deadLetter) name() string {
+// nameOf returns a short hash of a dead letter's ID.
+func nameOf(id status.FailureID) string {
 	digest := fnv.New64a()
-	fmt.Fprint(digest, l.ID())
+	fmt.Fprint(digest, id)
 	return fmt.Sprintf("%016x", digest.Sum64())
 }
 
 func (l *deadLetter) messageID() string {
-	return printable.Line(cmp.Or(l.queued.ID, l.MessageID, l.name()))
+	if id := cmp.Or(l.queued.ID, l.MessageID); id != "" {
+		return printable.Line(id)
+	}
+	return nameOf(l.ID())
+}
+
+// shareTexts saves the memory of the texts that the entry has in common with its message, or with other entries.
+func (l *deadLetter) shareTexts() {
+	if l.Key == l.queued.Key {
+		l.Key = l.queued.Key
+	}
+	if l.MessageID == l.queued.ID {
+		l.MessageID = l.queued.ID
+	}
+	intern(&l.Key.Application, &l.Key.Topic, &l.Key.Tag, &l.Error, &l.Process)
+	for i := range l.Groups {
+		intern(&l.Groups[i])
+	}
+}
+
+// intern lets equal texts share their memory.
+func intern(texts ...*string) {
+	for _, text := range texts {
+		*text = unique.Make(*text).Value()
+	}
 }
 
 // firstFailed returns when the message first failed, or else when it became a dead letter.
@@ -43,10 +69,10 @@ func (l *deadLetter) firstFailed() time.Time { return cmp.Or(l.FirstFailed, l.Di
 
 // reread returns a copy of l with its current state.
 func (l *deadLetter) reread(ctx context.Context, s store.Store) (*deadLetter, error) {
-	entries := []status.Failure{l.Failure}
+	entries := []status.Failure{*l.Failure}
 	err := status.FillStates(ctx, s, entries)
 	now := *l
-	now.Failure = entries[0]
+	now.Failure = &entries[0]
 	return &now, err
 }
 
@@ -82,12 +108,17 @@ func (l *deadLetter) asRetrying(e Entry) Entry {
 	return e
 }
 
-// entry returns the dead letter as it is listed. queueRead means that the whole dead-letter queue was read.
-func (l *deadLetter) entry(queueRead bool) Entry {
+// entry returns the dead letter with the given ID as it is listed. queueRead means that the whole dead-letter queue was
+// read.
+func (l *deadLetter) entry(id status.FailureID, queueRead bool) Entry {
+	fullID := id
+	if l.Checksum != 0 {
+		fullID = l.FullID()
+	}
 	m := &MessageRef{
-		ID: l.messageID(), Name: l.name(), Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
+		ID: l.messageID(), Name: nameOf(id), Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
 		MessageDetails: MessageDetails{
-			deadLetter: l.ID(), fullID: l.FullID(), withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
+			deadLetter: id, fullID: fullID, withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
 		},
 	}
 	k := l.Key

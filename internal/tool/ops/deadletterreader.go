@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
@@ -23,6 +24,15 @@ type deadLetterReader struct {
 	group  string         // see Options.Group
 	listed *deadLetterSet // if it is set, read returns it
 }
+
+// queuedMessages holds the messages of the dead-letter queue. They are shared, and must not be changed.
+type queuedMessages map[status.FailureID]*inspect.Message
+
+// noMessage stands for a message that was not seen in the dead-letter queue.
+var noMessage = new(inspect.Message)
+
+// get returns the message with an ID, or noMessage.
+func (q queuedMessages) get(id status.FailureID) *inspect.Message { return cmp.Or(q[id], noMessage) }
 
 // queueTimeout limits the reading of the dead-letter queue.
 const queueTimeout = 30 * time.Second
@@ -45,11 +55,15 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 	}
 	entries, earlier := useListedNumbers(queued, list.Entries)
 	queued = useListedIDs(queued, entries)
-	for _, e := range entries {
-		m, inQueue := queued[e.ID()]
+	for i := range entries {
+		e := &entries[i]
+		id := e.ID()
+		m := queued.get(id)
+		inQueue := queued[id] != nil
 		if inQueue || e.Dead() {
-			l := &deadLetter{Failure: e, recorded: e.Dead(), queued: m, earlierID: earlier[e.ID()]}
+			l := &deadLetter{Failure: e, recorded: e.Dead(), queued: m, earlierID: earlier[id]}
 			l.Died = cmp.Or(e.Died, m.Stored)
+			l.shareTexts()
 			if lr.group != "" && !inQueue && len(e.Groups) > 0 && !slices.Contains(e.Groups, lr.group) {
 				l.otherGroup = printable.Line(e.Groups[0])
 			}
@@ -73,11 +87,12 @@ func (lr deadLetterReader) read(ctx context.Context) (deadLetterSet, error) {
 	if err := status.FillStates(ctx, lr.store, unlisted); err != nil {
 		return deadLetterSet{}, err
 	}
-	for _, e := range unlisted {
+	for i := range unlisted {
+		e := &unlisted[i]
 		if lr.group != "" { // A replay saves this entry.
 			e.Groups = []string{lr.group}
 		}
-		set.add(&deadLetter{Failure: e, queued: queued[e.ID()]})
+		set.add(&deadLetter{Failure: e, queued: queued.get(e.ID())})
 	}
 	return set, lr.findRetried(ctx, set)
 }
@@ -115,7 +130,7 @@ func (lr deadLetterReader) findRetried(ctx context.Context, set deadLetterSet) e
 // under the number with which the store lists them. If a message has failed with both protocols, it merges the earlier
 // entry into the later. It returns the remaining entries, and the earlier ID of each merged one.
 func useListedNumbers(
-	queued map[status.FailureID]inspect.Message, entries []status.Failure,
+	queued queuedMessages, entries []status.Failure,
 ) (_ []status.Failure, earlier map[status.FailureID]status.FailureID) {
 	listed := map[status.FailureID]*status.Failure{}
 	for i := range entries {
@@ -148,7 +163,7 @@ func (lr deadLetterReader) leavesOut(l *deadLetter) bool {
 
 // readQueue returns up to maxSelected of the latest messages in the dead-letter queue. On error, there may be more. Of
 // several messages with one ID, each but the last is under its full ID.
-func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]inspect.Message, error) {
+func (lr deadLetterReader) readQueue(ctx context.Context) (queuedMessages, error) {
 	if lr.broker == nil {
 		return nil, catalog.QueueNotRead
 	}
@@ -167,7 +182,7 @@ func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]
 	if len(older) > 0 {
 		errLeftOut = catalog.OnlyLatest.With(depth)
 	}
-	found := map[status.FailureID]inspect.Message{}
+	found := queuedMessages{}
 	errRead := lr.broker.Read(ctx, ranges, func(m inspect.Message) bool {
 		if !lr.reader.covers(m.Key.Application) {
 			errLeftOut = catalog.OtherBroker
@@ -175,15 +190,18 @@ func (lr deadLetterReader) readQueue(ctx context.Context) (map[status.FailureID]
 		}
 		m.Body = nil
 		m.Send = nil
+		m.ID = strings.Clone(m.ID) // A part of the message's properties would keep all of them in memory.
+		m.Key.ID = strings.Clone(m.Key.ID)
+		intern(&m.Key.Application, &m.Key.Topic, &m.Key.Tag, &m.Tag, &m.Queue, &m.OrderKey)
 		id := status.FailureIDOf(m.Key, m.Number)
 		if earlier, seen := found[id]; seen && earlier.Checksum != m.Checksum {
 			found[id.With(earlier.Checksum)] = earlier
 			delete(found, id.With(m.Checksum))
 		}
 		if m.OrderKey == "" { // Another copy may identify the queue.
-			m.OrderKey = found[id].OrderKey
+			m.OrderKey = found.get(id).OrderKey
 		}
-		found[id] = m
+		found[id] = &m
 		return true
 	})
 	if err := errors.Join(errQueues, errRead, errLeftOut, lr.checkOneApplication(ctx)); err != nil {

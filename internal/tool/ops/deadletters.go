@@ -50,14 +50,23 @@ func (d DeadLetters) All() []Entry { return slices.Concat(d.Retrying, d.Open) }
 
 // Groups returns the open dead letters grouped by error, largest group first. Texts that differ only in values such
 // as order numbers count as one error. Each error class has at most six groups.
-func (d DeadLetters) Groups() []Group { return groupByError(d.Open) }
+func (d DeadLetters) Groups() []Group { return groupByError(slices.Clone(d.Open)) }
+
+// GroupInPlace is like Groups, but needs no copy of the entries, because it reorders Open. If ReplayTogether is set,
+// the order of Open matters, and is kept.
+func (d DeadLetters) GroupInPlace() []Group {
+	if d.ReplayTogether {
+		return d.Groups()
+	}
+	return groupByError(d.Open)
+}
 
 // splitsOrder reports whether messages that may have to run in order are in different groups.
 func (d DeadLetters) splitsOrder() bool {
 	earlier := newOrderIndex() // Here, the index of a message's group serves as its sequence number.
 	for i, g := range d.Groups() {
 		for _, e := range g.Oldest {
-			order := orderGroupOf(&d.all.byID[e.Message.deadLetter].queued)
+			order := orderGroupOf(d.all.byID[e.Message.deadLetter].queued)
 			if _, found := earlier.before(order, int64(i)); found {
 				return true
 			}
@@ -80,13 +89,16 @@ func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, erro
 	if !a.HasBroker() && a.usesOtherClient(ctx) {
 		d.Unseen = all.errStore
 	}
+	if s.ID == "" { // Growing the list would copy it several times.
+		d.Open = make([]Entry, 0, all.countOpen())
+	}
 	anyStatus := s
 	anyStatus.Status = ""
 	anyKey := anyStatus
 	anyKey.ID = ""
 	ordered := false
-	for _, l := range all.byID {
-		e := l.entry(all.errQueue == nil)
+	for id, l := range all.byID {
+		e := l.entry(id, all.errQueue == nil)
 		named := s.ID == e.Message.ID || s.ID == e.Message.Name
 		selected := anyStatus.matches(&e) || (named && anyKey.matches(&e))
 		switch {

@@ -37,6 +37,15 @@ func (set deadLetterSet) add(l *deadLetter) {
 	}
 }
 
+func (set deadLetterSet) countOpen() (n int) {
+	for _, l := range set.byID {
+		if l.State == status.Open {
+			n++
+		}
+	}
+	return n
+}
+
 // of returns the dead letter of a message, or nil.
 func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
 	id := status.FailureIDOf(m.Key, m.Number)

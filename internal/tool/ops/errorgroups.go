@@ -89,20 +89,49 @@ func wordLength(text string) (length int) {
 }
 
 // groupByError divides entries by their errors, the largest group first. Each group keeps the order of its entries.
+// Entries are large, so it does not copy them: it reorders the slice, and each group gets a part of it.
 func groupByError(entries []Entry) (groups []Group) {
-	byClass := map[string][]Entry{}
-	for _, e := range entries {
+	byClass := map[string][]*Entry{}
+	for i := range entries {
+		e := &entries[i]
 		byClass[e.Error] = append(byClass[e.Error], e)
 	}
+	positions := make(map[*Entry]int, len(entries))
 	for _, class := range slices.Sorted(maps.Keys(byClass)) {
-		groups = append(groups, divideClass(class, byClass[class])...)
+		for _, g := range divideClass(class, byClass[class]) {
+			start := len(positions)
+			for i, e := range g.members {
+				positions[e] = start + i
+			}
+			g.Count = len(g.members)
+			g.Oldest = slices.Clip(entries[start:len(positions)])
+			groups = append(groups, g.Group)
+		}
 	}
+	reorder(entries, positions)
 	slices.SortStableFunc(groups, func(a, b Group) int { return b.Count - a.Count })
 	return groups
 }
 
+// reorder moves each entry to the index that positions has for its address.
+func reorder(entries []Entry, positions map[*Entry]int) {
+	for i := range entries {
+		for here := &entries[i]; positions[here] != i; {
+			there := &entries[positions[here]]
+			*here, *there = *there, *here
+			positions[here], positions[there] = positions[there], positions[here]
+		}
+	}
+}
+
+// plannedGroup is a [Group] whose entries have not been moved together yet.
+type plannedGroup struct {
+	Group
+	members []*Entry
+}
+
 // divideClass splits one class's entries by text. If too many differ, the rare ones share a group with no selector.
-func divideClass(class string, entries []Entry) []Group {
+func divideClass(class string, entries []*Entry) []plannedGroup {
 	selectors := selectorsOf(entries)
 	counts := map[string]int{}
 	for _, s := range selectors {
@@ -110,7 +139,7 @@ func divideClass(class string, entries []Entry) []Group {
 	}
 	needsText := vagueClass.MatchString(class) && entries[0].ErrorText != ""
 	if len(counts) == 1 && !needsText && !strings.Contains(class, wildcard) {
-		return []Group{{Error: class, Class: class, Count: len(entries), Oldest: entries}}
+		return []plannedGroup{{Group{Error: class, Class: class}, entries}}
 	}
 	kept := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b))
@@ -119,26 +148,25 @@ func divideClass(class string, entries []Entry) []Group {
 		kept = slices.DeleteFunc(kept[:maxGroupsOfClass-1], func(s string) bool { return counts[s] == 1 })
 	}
 	kept = slices.DeleteFunc(kept, func(s string) bool { return !isExact(s, entries, selectors) })
-	groups := make([]Group, len(kept), len(kept)+1)
+	groups := make([]plannedGroup, len(kept), len(kept)+1)
 	for i, s := range kept {
-		groups[i] = Group{Error: s, Class: class, Text: strings.TrimSpace(s[min(len(class)+1, len(s)):])}
+		groups[i].Group = Group{Error: s, Class: class, Text: strings.TrimSpace(s[min(len(class)+1, len(s)):])}
 	}
 	if len(kept) < len(counts) {
-		groups = append(groups, Group{Class: class})
+		groups = append(groups, plannedGroup{Group: Group{Class: class}})
 	}
 	for i, e := range entries {
 		g := &groups[len(groups)-1]
 		if at := slices.Index(kept, selectors[i]); at >= 0 {
 			g = &groups[at]
 		}
-		g.Count++
-		g.Oldest = append(g.Oldest, e)
+		g.members = append(g.members, e)
 	}
 	return groups
 }
 
 // isExact reports whether a selector matches the entries for which it was built, and no others.
-func isExact(selector string, entries []Entry, selectors []string) bool {
+func isExact(selector string, entries []*Entry, selectors []string) bool {
 	for i := range entries {
 		if entries[i].HasError(selector) != (selectors[i] == selector) {
 			return false
@@ -151,7 +179,7 @@ func isExact(selector string, entries []Entry, selectors []string) bool {
 //
 // Long texts of the same error are cut at different words if their values differ in length. So the selector of a cut
 // text ends in a wildcard, and is also used for all texts with the same prefix.
-func selectorsOf(entries []Entry) []string {
+func selectorsOf(entries []*Entry) []string {
 	selectors := summariesOf(entries)
 	isCut := map[string]bool{}
 	for i, s := range selectors {
@@ -176,7 +204,7 @@ func selectorsOf(entries []Entry) []string {
 
 // summariesOf returns the class and the text of each entry's error, with a placeholder for each value that only
 // identifies the message.
-func summariesOf(entries []Entry) []string {
+func summariesOf(entries []*Entry) []string {
 	values := make([][]textValue, len(entries))
 	bySite := map[string]*variation{}
 	for i, e := range entries {
@@ -212,6 +240,7 @@ type textValue struct {
 func valuesOf(text, businessKey string) (values []textValue) {
 	const lookahead = 24
 	var masked strings.Builder
+	masked.Grow(len(text) + lookahead)
 	var offsets []int // of the values in masked
 	for at := 0; at < len(text); {
 		length := valueLength(text[at:], businessKey)
@@ -225,9 +254,9 @@ func valuesOf(text, businessKey string) (values []textValue) {
 		}
 		at += length
 	}
-	padded := masked.String() + strings.Repeat("\n", lookahead) // This keeps the sites near the end apart.
+	masked.WriteString(strings.Repeat("\n", lookahead)) // This keeps the sites near the end apart.
 	for i, offset := range offsets {
-		values[i].site = padded[:offset+lookahead]
+		values[i].site = masked.String()[:offset+lookahead]
 	}
 	return values
 }

@@ -2,6 +2,7 @@ package ops_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +73,9 @@ func TestEachGroupOfDeadLettersIsSelectedByItsError(t *testing.T) {
 			if g.Count != 500 || (g.Error != "" && !slices.Equal(selected, g.Oldest)) {
 				t.Errorf("%s: %q has %d entries and selects %d, want the same 500", name, g.Error, g.Count, len(selected))
 			}
+		}
+		if copied := deadLetters.Groups(); !reflect.DeepEqual(deadLetters.GroupInPlace(), copied) {
+			t.Errorf("%s: got other groups in place", name)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

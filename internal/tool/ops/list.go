@@ -61,7 +61,7 @@ func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 // that are running in an uncommitted transaction, as reported by [Admin.Survey].
 func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		ofDeadLetter := map[status.FailureID]Entry{}
+		ofDeadLetter := map[status.FailureID]keyRecord{}
 		var errUnlistable error
 		for e, err := range a.List(ctx, s) {
 			if errors.Is(err, errors.ErrUnsupported) { // The dead letters are known although the records cannot be listed.
@@ -71,7 +71,7 @@ func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.S
 			switch l := d.all.describedBy(e); {
 			case l == nil:
 			case l.State == status.Open:
-				ofDeadLetter[l.ID()] = e
+				ofDeadLetter[l.ID()] = keyRecord{e.Record, e.Expires, e.Operator, e.OperatorAt}
 				continue
 			case l.State == status.Dismissed && s.Status != "":
 				continue
@@ -99,10 +99,10 @@ func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.S
 		}
 		for _, e := range d.Open {
 			ofKey := ofDeadLetter[e.Message.deadLetter]
-			e.Record = ofKey.Record
-			e.Expires = ofKey.Expires
-			e.Operator = ofKey.Operator
-			e.OperatorAt = ofKey.OperatorAt
+			e.Record = ofKey.record
+			e.Expires = ofKey.expires
+			e.Operator = ofKey.operator
+			e.OperatorAt = ofKey.operatorAt
 			if !yield(e, nil) {
 				return
 			}
@@ -111,6 +111,14 @@ func (a *Admin) ListWith(ctx context.Context, s Selection, d DeadLetters) iter.S
 			yield(Entry{}, errUnlistable)
 		}
 	}
+}
+
+// keyRecord is what a listed dead letter takes from the entry of its key.
+type keyRecord struct {
+	record     store.Record
+	expires    time.Time
+	operator   string
+	operatorAt time.Time
 }
 
 // OmitsDone reports whether listing s omits done keys. A store with compact records lists only the keys that completed

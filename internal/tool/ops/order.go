@@ -171,7 +171,7 @@ func newOrderKeeper(selected []Entry, deadLetters deadLetterSet) orderKeeper {
 
 func (o orderKeeper) addDeadLetter(l *deadLetter) {
 	if l.queued.Dead {
-		o.located.add(orderGroupOf(&l.queued), position{l.messageID(), l.Key, l.queued.Sequence})
+		o.located.add(orderGroupOf(l.queued), position{l.messageID(), l.Key, l.queued.Sequence})
 	} else {
 		o.addMissing(topicOf(l.Key), missingMessage{l.messageID(), l.Key, l.firstFailed()})
 	}

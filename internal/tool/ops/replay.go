@@ -23,7 +23,10 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 	if err != nil {
 		return err
 	}
-	checker := replayChecker{admin: a, change: c, selected: slices.Concat(entries, c.selected)}
+	checker := replayChecker{admin: a, change: c, selected: entries}
+	if len(c.selected) > 1 { // They include the entry that a Checker is trying.
+		checker.selected = c.selected
+	}
 	left := len(entries)
 	for part := range slices.Chunk(entries, pageSize) {
 		changes, err := a.plan(ctx, c, part)

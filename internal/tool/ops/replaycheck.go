@@ -317,7 +317,7 @@ func (l *deadLetter) tracks(m *inspect.Message) bool {
 
 // withKeyOf returns the dead letter's entry with the key and the fingerprint that its message has now.
 func (l *deadLetter) withKeyOf(m *inspect.Message) status.Failure {
-	e := l.Failure
+	e := *l.Failure
 	e.Key = m.Key
 	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)
 	e.Conflict = e.Conflict && l.Fingerprint != 0 // Without a fingerprint, the conflict was only assumed.

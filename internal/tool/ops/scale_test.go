@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -164,4 +166,50 @@ func TestAReplayDoesNotReadTheProcessesForEachKey(t *testing.T) {
 			s.Errorf("got %d messages and %d reads, want %d and only a few", len(s.sent), reads, keys)
 		}
 	})
+}
+
+// allocated returns how many bytes do allocates. The test must not be parallel.
+func allocated(do func()) int {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	do()
+	runtime.ReadMemStats(&after)
+	return int(after.TotalAlloc - before.TotalAlloc)
+}
+
+func TestDeadLettersAreNotCopiedAgainAndAgain(t *testing.T) {
+	const n = 3000
+	ctx := t.Context()
+	s := newShop(t)
+	var failures []status.Failure
+	for i := range n {
+		k := key(fmt.Sprint("A", i))
+		number := uint64(i + 1)
+		text := fmt.Sprintf("order %s: the bank returned %d", k.ID, 401+i%3)
+		failures = append(failures, status.Failure{Key: k, Number: number, Error: "bank", ErrorText: text})
+		s.messages = append(s.messages, inspect.Message{
+			Key: k, Number: number, ID: fmt.Sprint("m", i), Topic: inspect.DeadLetterTopic, Dead: true,
+		})
+	}
+	s.check(status.SaveDeadLetters(ctx, s.records, failures...))
+	inventory := allocated(func() {
+		_, err := status.ReadInventory(ctx, s.records, "billing")
+		s.check(err)
+	})
+	var d ops.DeadLetters
+	var groups []ops.Group
+	var err error
+	listing := allocated(func() { d, err = s.DeadLetters(ctx, everything) }) - inventory
+	grouping := allocated(func() { groups = d.Groups() })
+	checking := allocated(func() { s.check(s.Checker(d).Check(ctx, replay, d.Open...).Err) })
+	if err != nil || d.Unseen != nil || len(d.Open) != n || len(groups) != 3 {
+		t.Fatalf("got %d dead letters in %d groups (%v, %v), want %d in 3", len(d.Open), len(groups), err, d.Unseen, n)
+	}
+	for step, bytes := range map[string]struct{ got, most int }{
+		"listing": {listing / n, 7000}, "grouping": {grouping / n, 1600}, "checking": {checking / n, 300},
+	} {
+		if bytes.got > bytes.most {
+			t.Errorf("%s: got %d bytes for each dead letter, want at most %d", step, bytes.got, bytes.most)
+		}
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -20,16 +19,16 @@ import (
 type surveyor struct {
 	Survey
 	reader    reader
-	selection Selection                            // only Topic and OlderThan
-	nodes     map[string]*status.Process           // by node ID
-	listed    map[string]bool                      // the keys that are in the survey
-	dead      map[status.FailureID]inspect.Message // the messages in the dead-letter queue
-	failed    []Entry                              // all retrying messages that consumers have listed
+	selection Selection                  // only Topic and OlderThan
+	nodes     map[string]*status.Process // by node ID
+	listed    map[string]bool            // the keys that are in the survey
+	dead      queuedMessages
+	failed    []Entry // all retrying messages that consumers have listed
 }
 
 // survey returns the running and retrying keys that a selection's Topic and OlderThan select.
 func (rd reader) survey(
-	ctx context.Context, selection Selection, dead map[status.FailureID]inspect.Message,
+	ctx context.Context, selection Selection, dead queuedMessages,
 ) (Survey, error) {
 	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}, dead: dead}
 	s.Started = localtime.Of(time.Now())
@@ -78,7 +77,7 @@ func (s *surveyor) addRuns(ctx context.Context, n *status.Process) error {
 		}
 		owned := e.Record.Owner.Node() == n.Node
 		switch {
-		case !n.Alive() && s.dead[status.FailureIDOf(k, e.Record.Owner.Message())].Dead:
+		case !n.Alive() && s.dead.get(status.FailureIDOf(k, e.Record.Owner.Message())).Dead:
 		case owned && e.Status == Running:
 			s.add(&s.Running, e)
 		case n.Alive() && e.Status == Absent: // The record of a transaction is invisible until its commit.
@@ -117,7 +116,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 		case m.State != status.Open:
 		case m.Dead():
 			deadLetters[m.ID()] = true
-		case !s.dead[m.ID()].Dead:
+		case !s.dead.get(m.ID()).Dead:
 			messages = append(messages, m)
 		}
 	}

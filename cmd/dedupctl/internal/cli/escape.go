@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -36,9 +38,42 @@ func Unescaped(w io.Writer) io.Writer {
 // WriteJSON writes a value as one line. It also escapes the invisible characters that JSON allows, such as U+009B and
 // U+202E, because a terminal interprets them.
 func WriteJSON(w io.Writer, v any) error {
-	text, err := json.Marshal(v)
+	line, err := escapedJSON(v)
 	if err != nil {
 		return err
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
+}
+
+// WriteJSONWithList is like [WriteJSON] for a value with a long list, which it encodes one item at a time. In v, that
+// list must be empty, and no other field may have its name.
+func WriteJSONWithList[T any](w io.Writer, v any, name string, list []T) error {
+	line, err := escapedJSON(v)
+	if err != nil {
+		return err
+	}
+	opening := []byte(`"` + name + `":[`)
+	before, after, _ := bytes.Cut(line, opening)
+	out := bufio.NewWriter(Unescaped(w)) // Its first error is also the result of Flush.
+	fmt.Fprintf(out, "%s%s", before, opening)
+	separator := ""
+	for _, item := range list {
+		text, err := escapedJSON(item)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%s%s", separator, text)
+		separator = ","
+	}
+	fmt.Fprintf(out, "%s\n", after)
+	return out.Flush()
+}
+
+func escapedJSON(v any) ([]byte, error) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
 	}
 	line := make([]byte, 0, len(text)+1)
 	for _, r := range string(text) {
@@ -50,6 +85,5 @@ func WriteJSON(w io.Writer, v any) error {
 			line = fmt.Appendf(line, `\u%04x`, unit)
 		}
 	}
-	_, err = w.Write(append(line, '\n'))
-	return err
+	return line, nil
 }

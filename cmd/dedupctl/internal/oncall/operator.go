@@ -162,17 +162,30 @@ func (op *operator) admin(ctx context.Context) (*ops.Admin, error) {
 
 // deadLetters lists the open dead letters. It reads the dead-letter queue too, if it can reach the broker.
 func (op *operator) deadLetters(ctx context.Context, s ops.Selection) (*ops.Admin, ops.DeadLetters, error) {
-	errBroker := op.session.WhyNoBroker()
-	if errBroker == nil && !op.session.SelectsOwnKeys() {
-		errBroker = errors.New("--application does not match the group's application")
-	}
-	if errBroker == nil {
-		errBroker = op.session.OpenBroker(ctx)
-	}
+	errBroker := op.tryBroker(ctx)
 	a, err := op.admin(ctx)
 	if err != nil {
 		return nil, ops.DeadLetters{}, err
 	}
+	dead, err := op.readDeadLetters(ctx, a, s, errBroker)
+	return a, dead, err
+}
+
+// tryBroker opens the broker, or returns why the dead-letter queue cannot be read.
+func (op *operator) tryBroker(ctx context.Context) error {
+	if err := op.session.WhyNoBroker(); err != nil {
+		return err
+	}
+	if !op.session.SelectsOwnKeys() {
+		return errors.New("--application does not match the group's application")
+	}
+	return op.session.OpenBroker(ctx)
+}
+
+// readDeadLetters is the last step of deadLetters. errBroker is the result of tryBroker.
+func (op *operator) readDeadLetters(
+	ctx context.Context, a *ops.Admin, s ops.Selection, errBroker error,
+) (ops.DeadLetters, error) {
 	dead, err := a.DeadLetters(ctx, s)
 	op.checker = a.Checker(dead)
 	for _, group := range dead.OtherGroups {
@@ -183,7 +196,7 @@ func (op *operator) deadLetters(ctx context.Context, s ops.Selection) (*ops.Admi
 		// The error is not wrapped, because a wrapped configuration error would change the exit code.
 		dead.Unseen = errors.Join(dead.Unseen, errors.New(catalog.Tool.Text(errBroker)))
 	}
-	return a, dead, err
+	return dead, err
 }
 
 func (op *operator) close() (err error) {

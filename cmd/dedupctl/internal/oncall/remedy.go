@@ -111,14 +111,23 @@ var plainMessageID = regexp.MustCompile(`^[\w@-]+$`)
 // deadLetterArgument returns the argument that selects only this one of the open dead letters. That is its message ID,
 // unless the ID is ambiguous or a producer has chosen an odd one.
 func deadLetterArgument(e ops.Entry, open []ops.Entry) string {
-	id := e.Message.ID
-	alsoSelected := func(other ops.Entry) bool {
-		return other.Message.Name != e.Message.Name && (other.Message.ID == id || other.Key.ID == id)
-	}
-	if !plainMessageID.MatchString(id) || slices.ContainsFunc(open, alsoSelected) {
+	if !plainMessageID.MatchString(e.Message.ID) || len(confusedWith(e, open)) > 0 {
 		return e.Message.Name
 	}
-	return id
+	return e.Message.ID
+}
+
+// confusedWith returns the other dead letters in the lists that the message ID of e also selects.
+func confusedWith(e ops.Entry, lists ...[]ops.Entry) (others []ops.Entry) {
+	id := e.Message.ID
+	for _, list := range lists {
+		for _, other := range list {
+			if other.Message.Name != e.Message.Name && (other.Message.ID == id || other.Key.ID == id) {
+				others = append(others, other)
+			}
+		}
+	}
+	return others
 }
 
 // scope returns the flags that make another command select within an application, and within a topic unless that is "".

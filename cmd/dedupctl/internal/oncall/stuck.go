@@ -114,11 +114,12 @@ func (r *stuckReport) problems() string {
 
 // read finds the messages that need attention. It returns an error only if the store fails.
 func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuckReport, error) {
-	a, dead, err := op.deadLetters(ctx, ops.Selection{Topic: o.topic})
+	errBroker := op.tryBroker(ctx)
+	a, err := op.admin(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &stuckReport{DeadLetters: dead.Open, RetryingDeadLetters: dead.Retrying, dead: dead}
+	r := new(stuckReport)
 	r.Survey, err = a.Survey(ctx, o.topic, o.olderThan)
 	if err != nil {
 		return nil, nil, err
@@ -129,6 +130,13 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuck
 	}
 	r.errList = errors.Join(unlistedQueues(r.Blocked), errors.Join(r.Unseen...))
 	r.errLag = o.readLag(ctx, op, a, r)
+	// The dead letters come last, so that they are not in memory while the steps above read the inventory.
+	r.dead, err = op.readDeadLetters(ctx, a, ops.Selection{Topic: o.topic}, errBroker)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.DeadLetters = r.dead.Open
+	r.RetryingDeadLetters = r.dead.Retrying
 	return a, r, nil
 }
 
@@ -163,6 +171,11 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 	if op.session.OtherClient && !a.HasBroker() {
 		op.Note(errors.New("the consumers use another client, so messages waiting in the broker are not visible"))
 	}
+	if op.format == "json" {
+		op.checker = nil // It refers to all that was read about the dead letters, and so does r.dead.
+		r.dead = ops.DeadLetters{}
+		return op.verdictAfterTable(r.problems(), unseen, r.writeJSON(op.Stdout))
+	}
 	err = op.print(r, func(w io.Writer) {
 		o.printVerdict(w, op, r)
 		if len(r.Silent) > 0 {
@@ -179,6 +192,13 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 		o.printDeadLetters(ctx, w, op, r.dead)
 	})
 	return op.verdictAfterTable(r.problems(), unseen, err)
+}
+
+// writeJSON writes the report as one line. It encodes one dead letter at a time, because there can be 100,000.
+func (r *stuckReport) writeJSON(w io.Writer) error {
+	rest := *r
+	rest.DeadLetters = []ops.Entry{}
+	return cli.WriteJSONWithList(w, rest, "dead_letters", r.DeadLetters)
 }
 
 func (o *stuckCommand) printVerdict(w io.Writer, op *operator, r *stuckReport) {
@@ -278,7 +298,7 @@ func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *op
 		scope := op.scope(cmp.Or(op.session.Application, example.Key.Application), o.topic)
 		return op.Suggest(verb, slices.Concat([]string{"--status", "dead"}, flags, scope, []string{"--reason", "WHY"})...)
 	}
-	for _, g := range dead.Groups() {
+	for _, g := range dead.GroupInPlace() {
 		oldest := g.Oldest[0]
 		shown := g.Oldest
 		if !op.verbose() {
@@ -292,6 +312,7 @@ func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *op
 		if hint := errorTextHint(oldest); hint != "" {
 			fmt.Fprintln(w, "  error text:", hint)
 		}
+		similar := confusedWith(oldest, dead.Retrying, dead.Open)
 		several := g.Count > 1 && g.Error != ""
 		replayable := op.session.CanReplay() && slices.ContainsFunc(g.Oldest, canRun)
 		switch {
@@ -300,9 +321,9 @@ func (o *stuckCommand) printDeadLetters(ctx context.Context, w io.Writer, op *op
 			replay := forAll("replay", oldest, "--error", g.Error)
 			op.offer(ctx, w, "to run all when the cause is fixed", replay, ops.Replay, g.Oldest...)
 		default:
-			op.printHowToRun(ctx, w, oldest, dead.All(), o.topic)
+			op.printHowToRun(ctx, w, oldest, similar, o.topic)
 		}
-		dismiss := op.suggestDismissal(oldest, dead.All(), o.topic)
+		dismiss := op.suggestDismissal(oldest, similar, o.topic)
 		switch {
 		case several:
 			op.offer(ctx, w, "if they do not need to run",
