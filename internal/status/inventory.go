@@ -46,6 +46,7 @@ func ReadInventory(ctx context.Context, s store.Store, application string) (Inve
 				list.addMissing(pages[item.Group], 1)
 			}
 		}
+		list.reserve(min(len(groups)*pageSize, maxRead))
 	}
 	slices.SortFunc(list.Entries, byFirstFailure)
 	list.separate()
@@ -103,6 +104,14 @@ func (l *Inventory) add(text string, savedAt time.Time, positions map[FailureID]
 	positions[e.FullID()] = len(l.Entries)
 	l.Entries = append(l.Entries, e)
 	return true
+}
+
+// reserve makes room for n entries once the list has proved to be long, because growing it step by step takes five
+// times its memory.
+func (l *Inventory) reserve(n int) {
+	if len(l.Entries) >= maxRead/10 {
+		l.Entries = slices.Grow(l.Entries, max(n-len(l.Entries), 0))
+	}
 }
 
 func (l *Inventory) addMissing(page indexItem, n int) {
