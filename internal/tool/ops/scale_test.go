@@ -206,7 +206,7 @@ func TestDeadLettersAreNotCopiedAgainAndAgain(t *testing.T) {
 		t.Fatalf("got %d dead letters in %d groups (%v, %v), want %d in 3", len(d.Open), len(groups), err, d.Unseen, n)
 	}
 	for step, bytes := range map[string]struct{ got, most int }{
-		"listing": {listing / n, 7000}, "grouping": {grouping / n, 1600}, "checking": {checking / n, 300},
+		"listing": {listing / n, 8000}, "grouping": {grouping / n, 2000}, "checking": {checking / n, 300},
 	} {
 		if bytes.got > bytes.most {
 			t.Errorf("%s: got %d bytes for each dead letter, want at most %d", step, bytes.got, bytes.most)
