@@ -4,7 +4,7 @@
 #   scripts/bench.sh [PART...]          print them
 #   scripts/bench.sh -write [PART...]   and put them into the pages
 #
-# With no arguments it runs all parts, which takes about 45 minutes on two cores. The parts use the servers in the
+# With no arguments it runs all parts, which takes about 50 minutes on two cores. The parts use the servers in the
 # DEDUP_TEST_ variables, or else the ones from scripts/services.sh. Some start their own servers.
 #
 #   far-redis far-mariadb far-postgres        default settings and twice the goroutines, with the store 1 ms away
@@ -21,16 +21,19 @@
 #   filters                                   transactions with no filter and with each of the three
 #   full-mariadb full-redis                   an empty store and one with millions of records
 #   comparison                                failures, round trips and sizes, against SETNX and a unique index
+#   tool                                      the commands and pages of dedupctl after an incident
 #
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, and DEDUP_BENCH_SECONDS (2) the shortest time of a run.
 # DEDUP_BENCH_PERCENT (100) scales the records of the full stores; below 5, MariaDB has too few expired records.
+# DEDUP_BENCH_BEFORE is the absolute path of another dedupctl, which the part "tool" measures on the same data. Its
+# time limit for each command or page is five times DEDUP_BENCH_SECONDS.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
 [ $# != 0 ] || set -- far-redis far-mariadb far-mysql far-postgres orderly latency cpu peak-redis inbox-mariadb \
-  inbox-mysql inbox-postgres batch-tx kafka grpc layers one-of-many filters full-mariadb full-redis comparison
+  inbox-mysql inbox-postgres batch-tx kafka grpc layers one-of-many filters full-mariadb full-redis comparison tool
 
 mysql='mysql-8.4' grpc='grpc-5.5.0' # entries of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-2} percent=${DEDUP_BENCH_PERCENT:-100}
@@ -171,6 +174,14 @@ part_one-of-many() {
 part_comparison() {
   shared
   go test -count=1 -run '^TestComparison' ./test/dedupbench ${write:+-update}
+}
+
+part_tool() {
+  shared
+  go build -o "$work/dedupctl" ./cmd/dedupctl
+  "$work/dedupbench" tool -dedupctl "$work/dedupctl" -before "${DEDUP_BENCH_BEFORE:-}" -timeout "$((5 * seconds))s" \
+    >"$work/rows"
+  publish <"$work/rows"
 }
 
 part_kafka() {

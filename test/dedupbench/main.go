@@ -9,6 +9,7 @@
 // "dedupbench consume -h" lists the flags.
 //
 // "dedupbench full" compares an empty store with a prefilled one, and needs no broker.
+// "dedupbench tool" measures the commands and pages of dedupctl after an incident.
 // "dedupbench proxy HOST:PORT 1ms" prints an address at which that server is 1 ms further away.
 //
 // The exit code is 1 if a consumer lost a message or ran one twice, and 2 for wrong flags.
@@ -38,6 +39,7 @@ func main() {
 const (
 	consumeCommand = "consume"
 	fullCommand    = "full"
+	toolCommand    = "tool"
 	proxyCommand   = "proxy"
 )
 
@@ -49,8 +51,11 @@ func run(ctx context.Context, args []string, out, log io.Writer) int {
 	if len(args) == 3 && args[0] == proxyCommand {
 		return runProxy(ctx, args[1], args[2], out, log)
 	}
+	if len(args) > 0 && args[0] == toolCommand {
+		return runTool(ctx, args[1:], out, log)
+	}
 	if len(args) == 0 || (args[0] != consumeCommand && args[0] != fullCommand) {
-		fmt.Fprintln(log, "usage: dedupbench consume|full -h\n       dedupbench proxy HOST:PORT DISTANCE")
+		fmt.Fprintln(log, "usage: dedupbench consume|full|tool -h\n       dedupbench proxy HOST:PORT DISTANCE")
 		return 2
 	}
 	s, err := parse(args[0], args[1:], log)

@@ -6,6 +6,8 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -233,5 +235,22 @@ func TestBadUseExitsWith2(t *testing.T) {
 		if code := run(t.Context(), args, &out, &log); code != 2 || !strings.Contains(log.String(), want) {
 			t.Errorf("%v: got exit code %d and %q, want 2 and %q", args, code, log.String(), want)
 		}
+	}
+}
+
+func TestEveryCommandAndPageOfTheToolIsMeasured(t *testing.T) {
+	nameServer := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
+	stores := []string{"-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"), "-mysql", testserver.SharedSQL(t)}
+	tool := filepath.Join(t.TempDir(), "dedupctl")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", tool, "../../cmd/dedupctl")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, output)
+	}
+	var out, log bytes.Buffer
+	args := []string{"tool", "-namesrv", nameServer, "-dedupctl", tool, "-records", "400", "-factor", "1", "-timeout", "2m"}
+	code := run(t.Context(), append(args, stores...), &out, &log)
+	replays := regexp.MustCompile(`replay a tenth *\| *[\d,.]+ *\| *\d+ *\|`).FindAllString(out.String(), -1)
+	if code != 0 || len(replays) != 2 || strings.Contains(out.String(), "over the limit") {
+		t.Errorf("got exit code %d, want 0 and figures for both stores\n%s\n%s", code, &out, &log)
 	}
 }

@@ -24,7 +24,7 @@ type workload struct {
 	Prefix, Table            string // the Redis key prefix and the table of this run
 	Candidate, Profile       string
 
-	// Only "dedupbench full" sets the following fields. They have no environment variables.
+	// Only "dedupbench full" and "tool" set the following fields. They have no environment variables.
 	RedisDatabase int    // 0 except for a prefilled store
 	Keys          string // risingKeys or randomKeys
 	Prefill       int    // the records of a prefilled store

@@ -16,6 +16,14 @@ import (
 // Start returns a loopback address that forwards TCP connections to target, and adds delay to each round trip.
 // Requests are delayed independently, also on one connection. The proxy closes all connections when ctx ends.
 func Start(ctx context.Context, target string, delay time.Duration) (address string, err error) {
+	return StartWith(ctx, new(net.Dialer).DialContext, target, delay)
+}
+
+// Dial opens a connection, as [net.Dialer.DialContext] does.
+type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+// StartWith is like [Start], but connects to target with dial, which can count the traffic.
+func StartWith(ctx context.Context, dial Dial, target string, delay time.Duration) (address string, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", fmt.Errorf("delayproxy: %w", err)
@@ -27,7 +35,7 @@ func Start(ctx context.Context, target string, delay time.Duration) (address str
 			if err != nil {
 				return
 			}
-			go forward(ctx, client, target, delay)
+			go forward(ctx, client, dial, target, delay)
 		}
 	}()
 	return l.Addr().String(), nil
@@ -41,11 +49,11 @@ type chunk struct {
 
 // forward serves one connection. Requests get the whole delay and replies none, which needs only one timer for a
 // round trip. The client sees every error as a closed connection.
-func forward(ctx context.Context, client net.Conn, target string, delay time.Duration) {
+func forward(ctx context.Context, client net.Conn, dial Dial, target string, delay time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = client.Close() })
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", target)
+	server, err := dial(ctx, "tcp", target)
 	if err != nil {
 		return
 	}
