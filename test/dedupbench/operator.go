@@ -57,9 +57,9 @@ func (op *operator) command(code int, check func([]byte) bool, args ...string) t
 		if err := cmd.Start(); err != nil {
 			return cost{}, err
 		}
-		c, err := op.measure(cmd.Process.Pid, cmd.Wait)
+		c, _ := op.measure(cmd.Process.Pid, cmd.Wait) // The exit code is checked below.
 		if cmd.ProcessState.ExitCode() != code || !check(stdout.Bytes()) {
-			return c, fmt.Errorf("unexpected output or exit code (%v)\n%.1000s\n%.1000s", err, &stdout, &stderr)
+			return c, fmt.Errorf("unexpected result (%v)\n%.1000s\n%.1000s", cmd.ProcessState, &stdout, &stderr)
 		}
 		return c, nil
 	}

@@ -52,7 +52,7 @@ func runTool(ctx context.Context, args []string, out, log io.Writer) int {
 		rows = append(rows, more...)
 	}
 	printTable(out, rows)
-	fmt.Fprintf(out, "\nOne run of each, with a time limit of %v and %v added to each round trip.\n", b.Timeout, b.Distance)
+	fmt.Fprintf(out, "\nOne run of each, of at most %v. The proxy adds %v to each round trip.\n", b.Timeout, b.Distance)
 	if b.failed {
 		return 1
 	}

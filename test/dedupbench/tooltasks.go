@@ -50,7 +50,7 @@ func (op *operator) tasks(n int) []task {
 		{"ls --status retrying", op.command(0, lists(op.retrying), "ls", "--status", "retrying")},
 		{"stuck", op.command(1, says(`open dead letters: %d\b`, op.dead), "stuck")},
 		{"stuck -o json", op.command(1, says(`"dead_letters":\[.*%s"`, dead), "stuck", "-o", "json")},
-		{"stats", op.command(0, says(op.Topic), "stats")},
+		{"stats", op.command(0, says("%s", op.Topic), "stats")},
 		{"doctor", op.command(1, says(`open dead letters: %d\b`, op.dead), "doctor")},
 		{"audit", op.command(1, says(`done: +%d\b`, op.Messages-op.dead), "audit")},
 
