@@ -26,7 +26,7 @@
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, and DEDUP_BENCH_SECONDS (2) the shortest time of a run.
 # DEDUP_BENCH_PERCENT (100) scales the records of the full stores; below 5, MariaDB has too few expired records.
 # DEDUP_BENCH_BEFORE is the absolute path of another dedupctl, which the part "tool" measures on the same data. Its
-# time limit for each command or page is five times DEDUP_BENCH_SECONDS.
+# time limit for each command or page is five times DEDUP_BENCH_SECONDS, and DEDUP_BENCH_PERCENT scales its records.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -180,7 +180,7 @@ part_tool() {
   shared
   go build -o "$work/dedupctl" ./cmd/dedupctl
   "$work/dedupbench" tool -dedupctl "$work/dedupctl" -before "${DEDUP_BENCH_BEFORE:-}" -timeout "$((5 * seconds))s" \
-    >"$work/rows"
+    -records $((200 * percent)) >"$work/rows"
   publish <"$work/rows"
 }
 
