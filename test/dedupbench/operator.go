@@ -142,7 +142,7 @@ func (s site) load(ctx context.Context, path string, form url.Values, want ...st
 	if err != nil {
 		return "", err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // All that matters has been read.
 	var page strings.Builder
 	for lines := bufio.NewReader(response.Body); len(want) > 0 && err == nil; {
 		var line string
