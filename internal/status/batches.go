@@ -78,6 +78,7 @@ func (r *batchReader) read(ctx context.Context, batch int) (Inventory, error) {
 				list.merge(e, positions)
 			}
 		}
+		list.reserve(min(len(r.pages[batch])*pageSize, r.size))
 	}
 	slices.SortFunc(list.Entries, byFirstFailure)
 	list.separate()

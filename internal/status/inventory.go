@@ -101,6 +101,14 @@ func (l *Inventory) merge(e Failure, positions map[FailureID]int) {
 	l.Entries = append(l.Entries, e)
 }
 
+// reserve makes room for n entries once the list has proved to be long, because growing it step by step takes five
+// times its memory.
+func (l *Inventory) reserve(n int) {
+	if len(l.Entries) >= maxRead/10 {
+		l.Entries = slices.Grow(l.Entries, max(n-len(l.Entries), 0))
+	}
+}
+
 func (l *Inventory) addMissing(page indexItem, n int) {
 	if page.Dead {
 		l.MissingDead += n

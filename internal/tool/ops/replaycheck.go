@@ -176,13 +176,13 @@ func (rc *replayChecker) readPresent(ctx context.Context, changes []*keyChange) 
 	}
 	states := make([]status.Failure, len(deadLetters))
 	for i, l := range deadLetters {
-		states[i] = l.Failure
+		states[i] = *l.Failure
 	}
 	if err := status.FillStates(ctx, rc.admin.store, states); err != nil {
 		return nil, err
 	}
 	for i, l := range deadLetters {
-		l.Failure = states[i]
+		l.Failure = &states[i]
 	}
 	return rc.getAll(ctx, changes)
 }
@@ -365,7 +365,7 @@ func (l *deadLetter) tracks(m *inspect.Message) bool {
 
 // withKeyOf returns the dead letter's entry with the key and the fingerprint that its message has now.
 func (l *deadLetter) withKeyOf(m *inspect.Message) status.Failure {
-	e := l.Failure
+	e := *l.Failure
 	e.Key = m.Key
 	e.Fingerprint = cmp.Or(m.Fingerprint, e.Fingerprint)
 	e.Conflict = e.Conflict && l.Fingerprint != 0 // Without a fingerprint, the conflict was only assumed.
