@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -107,10 +106,12 @@ func (rc *replayChecker) resume(ctx context.Context, changes []*keyChange) ([]En
 	}
 	var replayed []*keyChange
 	var before []*Entry
+	var mayBeNewer bool // Another command may have sent a message since the retry topic was read.
 	for i, s := range changes {
 		if e := &entries[i]; e.reopened() || s.wasSent(*e) || s.deadLetter.replayInterrupted(*e) {
 			replayed = append(replayed, s)
 			before = append(before, e)
+			mayBeNewer = mayBeNewer || e.replayInterrupted() || (s.wasSent(*e) && e.replay.at.After(rc.retriesAt))
 		}
 	}
 	if len(replayed) == 0 {
@@ -122,8 +123,7 @@ func (rc *replayChecker) resume(ctx context.Context, changes []*keyChange) ([]En
 		}
 		return nil
 	})
-	mayBeNewer := func(e *Entry) bool { return e.replayInterrupted() || e.replay.at.After(rc.retriesAt) }
-	if rc.retries == nil || slices.ContainsFunc(before, mayBeNewer) { // Another command may have sent it since.
+	if rc.retries == nil || mayBeNewer {
 		rc.retriesAt = time.Now()
 		rc.retries = rc.admin.finder.readRetries(ctx)
 	}

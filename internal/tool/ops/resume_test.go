@@ -233,6 +233,39 @@ func (b guardedBroker) Read(ctx context.Context, ranges []inspect.Range, visit f
 	return b.Broker.Read(ctx, ranges, visit)
 }
 
+// retryReadCounter is a broker that counts the reads of its retry topic.
+type retryReadCounter struct {
+	inspect.Broker
+	reads int
+}
+
+func (b *retryReadCounter) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
+	if topic == inspect.RetryTopic {
+		b.reads++
+	}
+	return b.Broker.Queues(ctx, topic)
+}
+
+func TestAReplayDoesNotReadTheRetryTopicForEachRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		f.watch(time.Time{})
+		for range 20 { // Each message of one key needs a round of its own.
+			f.addSlow("A", inspect.Message{Dead: true}, &status.Failure{})
+		}
+		time.Sleep(time.Minute)
+		entries := f.selectAll()
+		broker := &retryReadCounter{Broker: &f.broker}
+		f.admin, _ = ops.New(f.store, ops.Options{
+			Application: "g", Topics: []string{"t"}, Broker: broker, ChangeLog: slog.New(slog.DiscardHandler),
+		})
+		f.replay(t.Context(), ops.Change{Wait: -1, NeverRan: true}, entries)
+		if len(f.sent) != 20 || broker.reads > 1 {
+			t.Errorf("got %d sends and %d reads of the retry topic, want 20 and at most 1", len(f.sent), broker.reads)
+		}
+	})
+}
+
 func TestALongWaitFindsTheOutcomeOfEveryKey(t *testing.T) {
 	const keys = 350
 	for _, wait := range []time.Duration{time.Millisecond, time.Minute} {
