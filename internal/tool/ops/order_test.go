@@ -145,3 +145,17 @@ func TestClassesAreReplayedTogetherOnlyIfTheyMayShareAQueue(t *testing.T) {
 		})
 	}
 }
+
+func TestThePhasesOfAnOrderedReplayCountTheLaterRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		f.watch(time.Time{})
+		f.addOrdered("a a a b")
+		got := map[ops.Phase][]int{}
+		c := ops.Change{OnPhase: func(p ops.Phase, left int) { got[p] = append(got[p], left) }}
+		f.replay(t.Context(), c, f.selectAll())
+		if want := []int{4, 2, 1}; !slices.Equal(got[ops.Checking], want) || !slices.Equal(got[ops.Waiting], want) {
+			t.Errorf("got %v keys left, want %v in each phase of the rounds", got, want)
+		}
+	})
+}

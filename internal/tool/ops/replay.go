@@ -23,13 +23,15 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 	if err != nil {
 		return err
 	}
+	left := len(entries) // the keys of the rounds that have not started
+	onPhase := c.OnPhase
+	c.OnPhase = func(p Phase, inRound int) { onPhase(p, inRound+left) }
 	checker := replayChecker{admin: a, change: c, selected: entries}
 	if len(c.selected) > 1 { // They include the entry that a Checker is trying.
 		checker.selected = c.selected
 	}
-	left := len(entries)
 	for part := range slices.Chunk(entries, pageSize) {
-		c.OnPhase(Finding, left)
+		onPhase(Finding, left)
 		changes, err := a.plan(ctx, c, part)
 		if err != nil {
 			return err
@@ -38,6 +40,7 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 			return err
 		}
 		for round := range rounds(changes) {
+			left -= len(round)
 			if err := checker.checkAll(ctx, round); err != nil {
 				return err
 			}
@@ -47,7 +50,6 @@ func (a *Admin) replayAll(ctx, waiting context.Context, c Change, entries []Entr
 				return err
 			}
 			checker.order.addFailed(round)
-			left -= len(round)
 			if noneRan && left > 0 && c.Wait >= 0 {
 				return catalog.NoneRan
 			}
