@@ -298,6 +298,36 @@ func TestALongWaitFindsTheOutcomeOfEveryKey(t *testing.T) {
 	}
 }
 
+// slowMetadata is a store that needs a millisecond for each group of metadata.
+type slowMetadata struct{ store.Store }
+
+func (s slowMetadata) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	time.Sleep(time.Duration(len(groups)) * time.Millisecond)
+	return s.Store.GetMetadata(ctx, groups)
+}
+
+func TestALargeReplayFindsTheTransactionsThatFailedQuickly(t *testing.T) {
+	const keys = 100
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		f.watch(time.Time{})
+		for i := range keys {
+			m := f.add(fmt.Sprint(i), inspect.Message{Dead: true}, &status.Failure{})
+			failure := store.Metadata{Group: status.KeyGroup(m.Key), Name: status.MetaError, Text: "bug", Retention: day}
+			f.broker.Messages[i].Send = func(ctx context.Context) error {
+				time.Sleep(20 * time.Millisecond)
+				return f.store.PutMetadata(ctx, []store.Metadata{failure})
+			}
+		}
+		time.Sleep(time.Minute)
+		f.use(slowMetadata{f.store})
+		got := f.replay(t.Context(), ops.Change{Wait: time.Second}, f.selectAll())
+		if failed := strings.Count(got, catalog.RunRetried.Error()); failed != keys {
+			t.Errorf("got %d failed runs, want %d", failed, keys)
+		}
+	})
+}
+
 func TestNeverRanDoesNotRepeatReplayConsumedWithoutRecord(t *testing.T) {
 	for name, stage := range startingPoints {
 		for _, pause := range []time.Duration{time.Minute, 5 * time.Hour} {

@@ -239,8 +239,8 @@ func TestChangesOfManyKeysMakeFewCallsInARow(t *testing.T) {
 		calls, waits float64 // for each key
 	}{
 		"replay":               {change: ops.Change{Action: ops.Replay}, calls: 14.5, waits: 1},
-		"replay without a run": {change: ops.Change{Action: ops.Replay}, slow: true, calls: 17, waits: 1.3},
-		"repeated replay":      {change: ops.Change{Action: ops.Replay}, slow: true, repeat: true, calls: 6, waits: 1},
+		"replay without a run": {change: ops.Change{Action: ops.Replay}, slow: true, calls: 18, waits: 1.3},
+		"repeated replay":      {change: ops.Change{Action: ops.Replay}, slow: true, repeat: true, calls: 7, waits: 1.2},
 		"dry run of replay":    {change: ops.Change{Action: ops.Replay, DryRun: true}, calls: 4.5, waits: 1},
 		"dry run of dismiss":   {change: ops.Change{Action: ops.Dismiss, DryRun: true}, calls: 3.5, waits: 0.5},
 		"dry run of mark-done": {change: ops.Change{Action: ops.MarkDone, DryRun: true}, calls: 1.5, waits: 0.5},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -42,10 +41,14 @@ func (w replayWaiter) waitForRuns(ctx context.Context, c Change, sent []*keyChan
 			return true
 		})
 	}
-	if c.Wait >= 0 && w.findFailedRuns(ctx, sent) {
-		ended = true
-	}
+	_ = readEach(len(sent), func(i int) error { // It returns no error.
+		if c.Wait >= 0 && w.failedSince(ctx, sent[i]) {
+			sent[i].Err = catalog.RunRetried
+		}
+		return nil
+	})
 	for _, s := range sent {
+		ended = ended || errors.Is(s.Err, catalog.RunRetried)
 		finish(s.Result)
 	}
 	return ended
@@ -112,28 +115,18 @@ func (w replayWaiter) pollRun(ctx context.Context, s *keyChange) {
 	}
 }
 
-// findFailedRuns sets catalog.RunRetried where a consumer has saved a handler error in the key's metadata since the
-// replay, and reports whether it found any. A failed transaction rolls the record back, so that metadata is the only
-// trace of the failure.
-func (w replayWaiter) findFailedRuns(ctx context.Context, sent []*keyChange) (found bool) {
-	pending := map[string]*keyChange{}
-	for _, s := range sent {
-		if errors.Is(s.Err, catalog.RunPending) { // Otherwise the key is running or the store is down.
-			pending[status.KeyGroup(s.Entry.Key)] = s
-		}
-	}
-	if len(pending) == 0 {
-		return false
-	}
+// failedSince reports whether a consumer has saved a handler error in the key's metadata since the replay. A failed
+// transaction rolls the record back, so that metadata is the only trace of the failure. Each key has a call of its own,
+// because an age is only as exact as its call is short.
+func (w replayWaiter) failedSince(ctx context.Context, s *keyChange) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	asked := time.Now()
-	metadata, _ := w.store.GetMetadata(ctx, slices.Collect(maps.Keys(pending))) // after an error, assume no run
-	for _, n := range metadata {
-		if s := pending[n.Group]; n.Name == status.MetaError && n.Age < asked.Sub(s.sent) {
-			s.Err = catalog.RunRetried
-			found = true
-		}
+	if !errors.Is(s.Err, catalog.RunPending) { // Otherwise the key is running or the store is down.
+		return false
 	}
-	return found
+	since := time.Since(s.sent)
+	metadata, _ := w.store.GetMetadata(ctx, []string{status.KeyGroup(s.Entry.Key)}) // after an error, assume no run
+	return slices.ContainsFunc(metadata, func(n store.Metadata) bool {
+		return n.Name == status.MetaError && n.Age < since
+	})
 }
