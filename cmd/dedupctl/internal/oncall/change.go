@@ -159,11 +159,12 @@ func (o *changeCommand) apply(
 	ctx, stop := untilHangup(ctx)
 	defer stop()
 	many := len(entries) > examplesShown
+	bar.SetStatus("") // A few keys are not counted, because each gets a line.
 	if many {
 		o.Progress = bar.Counter(string(o.Action), len(entries))
+		bar.SetStatus("%s: at 0 of %d", o.Action, len(entries))
 	}
 	o.OnPhase = func(p ops.Phase, left int) { bar.SetStatus("%s: %s, %d left", o.Action, p, left) }
-	bar.SetStatus("%s: at 0 of %d", o.Action, len(entries))
 	stopWatch := bar.Watch(many)
 	sum := outcomes{total: len(entries)}
 	var groups resultGroups
