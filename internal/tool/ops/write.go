@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -74,7 +75,9 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 		Group: status.KeyGroup(e.Key), Name: status.MetaOperator, Text: text,
 		Retention: max(settings.ChangeRetention, c.Retention, e.Record.Retention),
 	}})
-	if e.Status == Absent { // Find needs the key's tag, which no consumer may have reported; Get works without it.
+	// Find needs the key's scope, which no consumer may have reported; Get works without it. The settings already give
+	// Find the scope without a tag, and saving that one would turn off missingTag.
+	if e.Status == Absent && (!c.Force || !slices.Contains(c.known.Topics(), status.ScopeOf(e.Key))) {
 		_ = w.store.PutMetadata(ctx, []store.Metadata{
 			status.ScopeOf(e.Key).Metadata(c.Retention), status.ApplicationEntry(e.Key.Application),
 		})
