@@ -234,7 +234,6 @@ func TestTypedTextGetsNoFalseAnswer(t *testing.T) {
 		{"keys", order(urn), "/find", "q=" + urn, "(?s)matched a business ID.*::" + urn + "</h2>.*skipped", 200},
 		{"keys", order(urn), "/find", "q=billing:orders::" + urn, "will be skipped", 200},
 		{"keys", order(urn), "/find", "q=urn:shop:order:2", "treated as a business ID", 200},
-		{"keys", order(urn), "/change", "action=forget&key=" + urn, "q=billing%3aorders%3a%3aurn", 200},
 		{"keys", order("task:email#1"), "/find", "q=task:email%231", "::task:email#1</h2>", 200},
 		{"keys", order("a%20b"), "/find", "q=a%2520b", "::a%2520b</h2>", 200},
 		{"keys", oddTag, "/find", "q=billing:orders:a%2520b:" + urn, "will be skipped", 200},

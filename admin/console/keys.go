@@ -36,31 +36,8 @@ func (c *console) find(ctx context.Context, v *view) (err error) {
 	return c.explainAbsence(ctx, v)
 }
 
-// asBusinessID returns the entry of the only key that has a text as its ID, unless the text is also a full key.
-func (c *console) asBusinessID(ctx context.Context, text string) ([]ops.Entry, error) {
-	meaning, err := c.admin.Interpret(ctx, "", text)
-	if err != nil || meaning.IsKey() || len(meaning.IDOf) != 1 {
-		return nil, err
-	}
-	return c.one(ctx, meaning.IDOf[0].String())
-}
-
-func (c *console) one(ctx context.Context, name string) ([]ops.Entry, error) {
-	k, err := store.ParseKey(name)
-	if err != nil {
-		return nil, err
-	}
-	e, err := c.admin.Get(ctx, k)
-	return []ops.Entry{e}, err
-}
-
 // several returns the entries of the named keys, without duplicates.
 func (c *console) several(ctx context.Context, names []string) ([]ops.Entry, error) {
-	if len(names) == 1 { // It may have been typed into the address.
-		if found, err := c.asBusinessID(ctx, names[0]); err != nil || found != nil {
-			return found, err
-		}
-	}
 	var keys []store.Key
 	for _, name := range names {
 		k, err := store.ParseKey(name)

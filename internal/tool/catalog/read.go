@@ -54,10 +54,6 @@ var (
 		en: "nothing matches the text; if it is a full key, escape its ID as the log does: $1",
 		zh: "没有匹配的记录；如果输入的是完整的幂等键，请像日志里那样转义业务键：$1",
 	}
-	OnlyAnID = &Code{
-		en: "the key has no record, but the same text is the business ID of $1: use that full key",
-		zh: "这个幂等键没有记录，但同样的内容是 $1 的业务键：请使用那个完整的幂等键",
-	}
 	RepeatedParameter = &Code{
 		en: "the parameter $1 has different values, but takes only one: remove the others from the address",
 		zh: "参数 $1 只能有一个值：请从地址里删掉多余的值",

@@ -165,14 +165,8 @@ func (a *Admin) CheckChange(ctx context.Context, c Change, e Entry) (reason cata
 	if e.Status != Absent || e.Message != nil || e.Cached == CachedDone || e.Cached == CachedInMemory {
 		return nil, nil
 	}
-	if m, err := a.CheckID(ctx, e.Key); err != nil || m.Reason != nil || c.Action != MarkDone {
+	if m, err := a.CheckID(ctx, e.Key); err != nil || m.Reason != nil || c.Action != MarkDone || c.Force {
 		return m.Reason, err
-	}
-	if keys, err := a.keysWithID(ctx, "", e.Key.String()); err != nil || len(keys) > 0 {
-		return catalog.OnlyAnID.With(joinKeys(keys)), err
-	}
-	if c.Force {
-		return nil, nil
 	}
 	reason, err := a.missingTag(ctx, e.Key)
 	if reason != nil {
