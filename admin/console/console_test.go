@@ -249,6 +249,16 @@ func TestTypedTextGetsNoFalseAnswer(t *testing.T) {
 	}
 }
 
+func TestAFullKeyWithARecordIsShownWithoutReadingTheInventory(t *testing.T) {
+	s := &site{}
+	s.consumeWith(t, "keys", order("A1"), nil)
+	for path, form := range map[string]string{"/find": "q=", "/change": "action=forget&key="} {
+		if code, _ := s.ask(t.Context(), "GET", path, form+order("A1").String()); code != 200 || s.scans.Swap(0) != 0 {
+			t.Errorf("%s: got %d or a scan, want 200 and no scan", path, code)
+		}
+	}
+}
+
 func TestEveryPageIsTranslatedAndEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, hostile)

@@ -41,7 +41,7 @@ func (a *Admin) Interpret(ctx context.Context, topic, text string) (Meaning, err
 	if topic != "" && topic != k.Topic && k.Application != a.Application() {
 		return Meaning{}, nil
 	}
-	isKey, idOf, err := a.findBoth(ctx, k, topic, text)
+	isKey, idOf, err := a.findBoth(ctx, k, errSyntax == nil, topic, text)
 	switch {
 	case err != nil:
 		return Meaning{}, err
@@ -76,15 +76,25 @@ func unescapedKey(parts []string) store.Key {
 	return k
 }
 
-// findBoth reports whether k has a record or an open message, and returns the keys with the ID that have one.
-func (a *Admin) findBoth(ctx context.Context, k store.Key, topic, id string) (isKey bool, idOf []store.Key, err error) {
+// findBoth reports whether k has a record or an open message, and returns the keys with the ID that have one. The
+// inventory can be large, so it is read only if the records leave a doubt.
+func (a *Admin) findBoth(
+	ctx context.Context, k store.Key, wellFormed bool, topic, id string,
+) (isKey bool, idOf []store.Key, _ error) {
 	anyApplication := a.reader
 	anyApplication.application = ""
-	if isKey, err = anyApplication.exists(ctx, k); err != nil {
+	isKey, err := anyApplication.exists(ctx, k)
+	if err != nil {
 		return false, nil, err
 	}
-	if idOf, err = a.keysWithID(ctx, topic, id); err != nil {
+	scopes, err := a.scopes(ctx, a.Application(), topic)
+	if err != nil {
 		return false, nil, err
+	}
+	idOf, err = withRecord(a.getEach(ctx, keysOf(scopes, id)))
+	ownTopic := slices.Contains(scopes, status.Scope{Application: k.Application, Topic: k.Topic})
+	if err != nil || isKey || (wellFormed && ownTopic && len(idOf) == 0) {
+		return isKey, idOf, err
 	}
 	open, err := a.reader.openMessages(ctx, Selection{Topic: topic})
 	boundedID := store.Key{ID: id}.Bounded().ID
@@ -97,34 +107,18 @@ func (a *Admin) findBoth(ctx context.Context, k store.Key, topic, id string) (is
 	if err != nil || isKey || len(idOf) > 0 {
 		return isKey, idOf, err
 	}
-	found, err := a.Find(ctx, topic, id) // It is slower, but also finds tags that no consumer has reported.
-	for _, e := range slices.DeleteFunc(found, func(e Entry) bool { return !hasRecord(e) }) {
-		idOf = append(idOf, e.Key)
-	}
-	return false, idOf, unlessUnreadable(err)
+	idOf, err = withRecord(a.Find(ctx, topic, id)) // It is slower, but also finds tags that no consumer has reported.
+	return false, idOf, err
 }
 
-// keysWithID returns the keys with this ID that have a record, in the scopes that the consumers have reported.
-func (a *Admin) keysWithID(ctx context.Context, topic, id string) (keys []store.Key, _ error) {
-	scopes, err := a.scopes(ctx, a.Application(), topic)
-	if err != nil {
-		return nil, err
-	}
-	asked := map[store.Key]bool{}
-	for _, k := range keysOf(scopes, id) {
-		if asked[k] {
-			continue
-		}
-		asked[k] = true
-		exists, err := a.reader.exists(ctx, k)
-		if err != nil {
-			return nil, err
-		}
-		if exists {
-			keys = append(keys, k)
+// withRecord returns the keys of those entries that have a record.
+func withRecord(entries []Entry, err error) (keys []store.Key, _ error) {
+	for _, e := range entries {
+		if hasRecord(e) {
+			keys = append(keys, e.Key)
 		}
 	}
-	return keys, nil
+	return keys, unlessUnreadable(err)
 }
 
 // exists reports whether a key has a record that can be read.
