@@ -259,6 +259,25 @@ func TestAFullKeyWithARecordIsShownWithoutReadingTheInventory(t *testing.T) {
 	}
 }
 
+func TestTheLookupSaysThatRetryingKeysAreUnlisted(t *testing.T) {
+	s := &site{}
+	s.consumeWith(t, "keys", order("A1"), nil)
+	w := status.NewWriter(s, "billing", store.NewOwner())
+	for n := range uint64(status.MaxFailures + 1) { // They fill the list, and are not saved because their key is done.
+		w.AddRetrying(status.Failure{Key: order("A1"), Number: n}, time.Hour)
+	}
+	w.Timeout = time.Minute
+	if err := w.Send(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]bool{"A1": false, "A2": true, order("A2").String(): true} {
+		_, page := s.ask(t.Context(), "GET", "/find", "q="+text)
+		if strings.Contains(page, "more messages failed than the consumers could list") != want {
+			t.Errorf("%s: want the notice: %v, got\n%s", text, want, page)
+		}
+	}
+}
+
 func TestEveryPageIsTranslatedAndEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, hostile)

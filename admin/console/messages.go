@@ -30,6 +30,7 @@ type messages struct {
 
 	Meaning  ops.Meaning  // of the text in the search box
 	Mismatch ops.Mismatch // why that text may have no record
+	Unseen   error        // why it may be retrying although it has no record
 
 	// Listed has the open dead letters whose keys have no record. Unlisted has those that only the broker knows.
 	Listed, Unlisted []ops.Entry
@@ -60,12 +61,20 @@ func (c *console) lookUp(w http.ResponseWriter, r *http.Request) {
 
 // explainAbsence looks for the dead letters of keys without a record, which replace their entries. If nothing is
 // found at all, it compares the text with the key settings.
-func (c *console) explainAbsence(ctx context.Context, v *view) (err error) {
+func (c *console) explainAbsence(ctx context.Context, v *view) error {
 	if len(v.Entries) > 0 && !slices.ContainsFunc(v.Entries, isAbsent) {
 		return nil
 	}
 	k := v.wanted()
-	if v.DeadLetters, err = c.admin.ListedDeadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID}); err != nil {
+	k.Application = cmp.Or(k.Application, c.admin.Application())
+	isDeadLetter, err := c.admin.CheckAbsent(ctx, k)
+	if errors.Is(err, catalog.RecordlessUnlisted) {
+		v.Messages.Unseen, err = catalog.RecordlessUnlisted, nil
+	}
+	if err == nil && isDeadLetter {
+		v.DeadLetters, err = c.admin.ListedDeadLetters(ctx, ops.Selection{Topic: k.Topic, ID: k.ID})
+	}
+	if err != nil {
 		return err
 	}
 	v.Messages.Listed = v.withoutRecord(v.DeadLetters.Open)

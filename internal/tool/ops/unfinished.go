@@ -252,13 +252,13 @@ func (rd reader) retrying(ctx context.Context) (status.Inventory, error) {
 	return list, err
 }
 
-// CheckAbsent reports whether the inventory lists an open dead letter for a key without a record, with any tag. It
-// returns an error if the key may be retrying although it is not listed.
+// CheckAbsent reports whether the inventory lists an open dead letter for a key without a record, with any tag, or
+// with k.ID as its message ID. It returns an error if the key may be retrying although it is not listed.
 func (a *Admin) CheckAbsent(ctx context.Context, k store.Key) (isDeadLetter bool, _ error) {
 	list, err := status.ReadInventory(ctx, a.store, k.Application)
 	s := Selection{Topic: k.Topic, ID: k.ID}
 	isDeadLetter = slices.ContainsFunc(list.Entries, func(m status.Failure) bool {
-		return m.OpenDeadLetter() && s.matches(&Entry{Key: m.Key})
+		return m.OpenDeadLetter() && (m.MessageID == k.ID || s.matches(&Entry{Key: m.Key}))
 	})
 	return isDeadLetter, cmp.Or(err, checkRecordless(list))
 }
