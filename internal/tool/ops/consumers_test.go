@@ -3,6 +3,7 @@
 package ops_test
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -199,5 +200,32 @@ func TestAForcedKeyWithoutATagDoesNotExcuseTheNext(t *testing.T) {
 	}
 	if found, err := f.admin.Find(t.Context(), "", "B"); err != nil || len(found) != 1 {
 		t.Errorf("got %v, %v, want the forced key", found, err)
+	}
+}
+
+// oneShardUp can read only the record of one key.
+type oneShardUp struct {
+	store.Store
+	up store.Key
+}
+
+func (s oneShardUp) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	if k != s.up {
+		return store.Record{}, errors.New("connection refused")
+	}
+	return s.Store.Get(ctx, k)
+}
+
+func TestAFullKeyWorksWhileAnotherShardIsDown(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	f.complete(inspect.Message{Key: keyWithID("done")}, 0)
+	for _, k := range []store.Key{keyWithID("done"), keyWithID("absent")} {
+		f.use(oneShardUp{f.store, k})
+		if m, err := f.admin.Interpret(t.Context(), "", k.String()); err != nil || m.Key != k {
+			t.Errorf("got %v, %v, want %v", m, err, k)
+		}
+	}
+	if m, err := f.admin.Interpret(t.Context(), "", "urn:shop:order:1"); err == nil {
+		t.Errorf("an ID: got %v, want an error", m)
 	}
 }

@@ -93,8 +93,11 @@ func (a *Admin) findBoth(
 	}
 	idOf, err = withRecord(a.getEach(ctx, keysOf(scopes, id)))
 	ownTopic := slices.Contains(scopes, status.Scope{Application: k.Application, Topic: k.Topic})
-	if err != nil || isKey || (wellFormed && ownTopic && len(idOf) == 0) {
-		return isKey, idOf, err
+	if isKey || (wellFormed && ownTopic && len(idOf) == 0) {
+		return isKey, idOf, nil // The key must work while the shard of the ID is down.
+	}
+	if err != nil {
+		return false, nil, err
 	}
 	open, err := a.reader.openMessages(ctx, Selection{Topic: topic})
 	boundedID := store.Key{ID: id}.Bounded().ID
