@@ -189,13 +189,15 @@ func TestAnIDThatOnlySomeTopicsCanHaveGetsANote(t *testing.T) {
 	}
 }
 
-func TestAForcedKeyWithoutATagDoesNotExcuseTheNext(t *testing.T) {
+func TestAMarkedKeyWithoutATagDoesNotExcuseTheNext(t *testing.T) {
 	f := newDeadLetterFixture(t)
 	f.run(status.Values{"key": "keys"})
+	f.check(f.apply(ops.MarkDone, false, f.get(inspect.Message{Key: keyWithID("before any message")})))
 	tagged := store.Key{Application: "g", Topic: "t", Tag: "paid", ID: "A"}
 	f.check(f.store.PutMetadata(t.Context(), []store.Metadata{status.ScopeOf(tagged).Metadata(day)}))
 	f.check(f.apply(ops.MarkDone, true, f.get(inspect.Message{Key: keyWithID("B")})))
-	if err := f.apply(ops.MarkDone, false, f.get(inspect.Message{Key: keyWithID("C")})); !errors.Is(err, catalog.MissingTag) {
+	err := f.apply(ops.MarkDone, false, f.get(inspect.Message{Key: keyWithID("C")}))
+	if !errors.Is(err, catalog.MissingTag) {
 		t.Errorf("got %v, want %v", err, catalog.MissingTag)
 	}
 	if found, err := f.admin.Find(t.Context(), "", "B"); err != nil || len(found) != 1 {

@@ -77,7 +77,7 @@ func (w writer) write(ctx context.Context, c Change, s *keyChange) error {
 	}})
 	// Find needs the key's scope, which no consumer may have reported; Get works without it. The settings already give
 	// Find the scope without a tag, and saving that one would turn off missingTag.
-	if e.Status == Absent && (!c.Force || !slices.Contains(c.known.Topics(), status.ScopeOf(e.Key))) {
+	if e.Status == Absent && !slices.Contains(c.known.Topics(), status.ScopeOf(e.Key)) {
 		_ = w.store.PutMetadata(ctx, []store.Metadata{
 			status.ScopeOf(e.Key).Metadata(c.Retention), status.ApplicationEntry(e.Key.Application),
 		})
