@@ -29,6 +29,7 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			writeStatus(t, r)
 			writeShard(t, r)
 			writeTotal(t, r)
+			writeRenewal(t, r)
 			dump = strings.Join(slices.Sorted(maps.Values(r.lines)), "")
 		})
 		return dump
@@ -46,6 +47,9 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			readQueues(t, s)
 			readShard(t, s)
 			readTotal(t, s)
+			if !strings.HasSuffix(t.Name(), "/format-1") { // It has no renewals.
+				readRenewal(t, s)
+			}
 		})
 	})
 }
@@ -163,6 +167,27 @@ func readTotal(t *testing.T, s store.Store) {
 		t.Fatalf("got %+v and %v, want one total", reports, err)
 	}
 	expect(t, "the total, which has no process", []any{reports[0].Node == "", reports[0].Topics["orders"].Ran}, "[true 7]")
+}
+
+const untilRenewal = 8 * 24 * time.Hour
+
+// writeRenewal records only the copy of a dead letter, as if its first entry had expired.
+func writeRenewal(t *testing.T, r *recorder) {
+	dead := status.Failure{Key: store.Key{Application: "refunds", Topic: "orders", ID: "A1"}, Number: 1, Error: "bank"}
+	must(t, status.SaveDeadLetters(t.Context(), r.Store, dead))
+	time.Sleep(untilRenewal)
+	_, err := status.NewWriter(r, "refunds", owner).Resolve(t.Context())
+	must(t, err)
+}
+
+func readRenewal(t *testing.T, s store.Store) {
+	time.Sleep(untilRenewal)
+	list, err := status.ReadInventory(t.Context(), s, "refunds")
+	if len(list.Entries) != 1 {
+		t.Fatalf("got %+v and %v, want one dead letter", list, err)
+	}
+	e := list.Entries[0]
+	expect(t, "renewal", []any{e.Key, e.Error, e.OpenDeadLetter(), e.StepsUnknown}, "[refunds:orders::A1 bank true true]")
 }
 
 func readSettings(t *testing.T, s store.Store) status.Settings {
