@@ -136,6 +136,31 @@ func TestGetShowsADeadLetterThatHasOutlivedItsRecord(t *testing.T) {
 	}
 }
 
+func TestAChangeByFilterSaysThatItOmitsDeadLettersWithoutARecord(t *testing.T) {
+	t.Parallel()
+	f, records := inUse(t, "type: sqlite, sqlite: {file: '"+t.TempDir()+"/records.db'}")
+	reportFirstStart(t, records)
+	order := func(id string) store.Key { return store.Key{Application: "g", Topic: "t", ID: id} }
+	owner := store.NewOwner().For(1)
+	claim := store.Claim{Key: order("A1"), Owner: owner, Lease: time.Hour, AttemptRetention: time.Hour}
+	_, errClaim := contract.Single(records).Claim(t.Context(), claim)
+	errDead := contract.Single(records).DeadLetter(t.Context(), order("A1"), owner, time.Hour)
+	errList := status.SaveDeadLetters(t.Context(), records,
+		status.Failure{Key: order("A1"), Number: 1}, status.Failure{Key: order("expired"), Number: 2})
+	if err := errors.Join(errClaim, errDead, errList); err != nil {
+		t.Fatal(err)
+	}
+	const markDone = "mark-done --application g -y --reason=r "
+	for _, line := range []string{"--topic t --dry-run", "--status dead --dry-run"} {
+		p := call(t, nil, append(strings.Fields(markDone+line), "-c", f)...)
+		p.exits(t, 4)
+		matches(t, p.stderr.String(), `left out open dead letters.*\(1, such as .*expired`)
+	}
+	s := fixture{file: f}
+	s.says(t, 0, markDone+"--force g:t::expired", "1 of 1 changed")
+	s.says(t, 0, markDone+"--status dead", "1 of 1 changed")
+}
+
 func TestAWrongNameIsNotMistakenForAnEmptyResult(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)

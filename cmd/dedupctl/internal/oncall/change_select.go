@@ -47,7 +47,10 @@ func (o *changeCommand) selectTargets(
 		if len(entries) == 0 {
 			return a, nil, verdict("", o.unseen)
 		}
-		return a, entries, nil
+		err = nil
+	}
+	if err == nil && len(entries) > 0 && len(args) == 0 && o.keys.ID == "" {
+		o.unseen = errors.Join(o.unseen, checkUnselected(ctx, op, a, o.keys.Selection, entries))
 	}
 	noRecord := len(entries) == 0 && (err == nil || errors.Is(err, errors.ErrUnsupported))
 	if !noRecord || !replays || o.MessageID != "" || !o.keys.byID() {
@@ -59,6 +62,25 @@ func (o *changeCommand) selectTargets(
 		return a, nil, err
 	}
 	return withBroker, dead, errDead
+}
+
+// checkUnselected returns an error if a filter matches open dead letters whose keys it has not selected. It selects
+// records, and a dead letter can outlive its record.
+func checkUnselected(ctx context.Context, op *operator, a *ops.Admin, s ops.Selection, selected []ops.Entry) error {
+	if s.Status != "" && s.Status != ops.Dead {
+		return nil
+	}
+	dead, err := a.DeadLetters(ctx, s)
+	keys := map[store.Key]bool{}
+	for _, e := range selected {
+		keys[e.Key.Bounded()] = true
+	}
+	left := slices.DeleteFunc(dead.Open, func(e ops.Entry) bool { return keys[e.Key.Bounded()] })
+	if err != nil || len(left) == 0 {
+		return err
+	}
+	return fmt.Errorf("the filter left out open dead letters that have no matching record (%d, such as %s): pass the "+
+		"full key of each, or dismiss them; see %s", len(left), nameOf(left[0]), op.Suggest("ls", "--status", "dead"))
 }
 
 // checkTyped returns an error if the argument has no record, and seems not to be the key of the order that was meant.
