@@ -63,6 +63,51 @@ func TestTheAgeOfARetryingKeyCountsFromItsFirstFailure(t *testing.T) {
 	})
 }
 
+func TestAFullListOfRetriesHidesNoKeyThatHasARecord(t *testing.T) {
+	inShop(t, func(s *shop) {
+		for n := range status.MaxFailures + 1 {
+			s.guard.Deliver(s.Context(), dedup.Delivery{Key: key(fmt.Sprint(n))}, func(context.Context) error { return errDown })
+		}
+		time.Sleep(2 * time.Second)
+		entries, _, err := s.Select(s.Context(), ops.Selection{Status: ops.Retrying})
+		if len(entries) != status.MaxFailures+1 || err != nil {
+			s.Errorf("got %d keys, %v, want all and no error", len(entries), err)
+		}
+		if list, err := status.ReadInventory(s.Context(), s.records, ""); list.MissingRetrying != 1 {
+			s.Errorf("got %d omitted messages, %v, want 1", list.MissingRetrying, err)
+		}
+	})
+}
+
+func TestUnlistedKeysAreNoLongerReportedOnceTheyHaveBeenRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		w := status.NewWriter(s.records, "billing", store.NewOwner())
+		for n := range uint64(status.MaxFailures + 1) {
+			w.AddRetrying(status.Failure{Key: key("1"), Number: n}, 14*24*time.Hour)
+		}
+		s.deliver("1", 1, nil)
+		w.Send(t.Context())
+		for _, step := range []struct {
+			after time.Duration
+			ended bool
+			want  error
+		}{
+			{2 * time.Hour, false, inspect.ErrIncomplete},
+			{time.Hour, true, inspect.ErrIncomplete},
+			{time.Second, false, nil},
+		} {
+			time.Sleep(step.after)
+			w.SendReport(t.Context(), status.ProcessState{Ended: step.ended})
+			_, _, errSelect := s.Select(t.Context(), ops.Selection{})
+			_, errAbsent := s.CheckAbsent(t.Context(), key("2"))
+			if !errors.Is(errSelect, step.want) || !errors.Is(errAbsent, step.want) {
+				t.Errorf("%+v: got %v and %v", step, errSelect, errAbsent)
+			}
+		}
+	})
+}
+
 func TestTheSurveyMentionsAMessageWithoutAKeyThatKeepsFailing(t *testing.T) {
 	inShop(t, func(s *shop) {
 		synctest.Wait()
