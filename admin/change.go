@@ -33,8 +33,9 @@ type Change struct {
 	Depth     int           // Replay: how many of the latest messages to search in each queue; 0 means 100,000
 	Wait      time.Duration // Replay: how long to wait for the runs; 0 means 45 seconds, negative means no wait
 
-	// Force allows risky changes that would otherwise be rejected, such as forgetting a done key. It also
-	// lets a Replay rerun done keys, but only if every entry is a done key.
+	// Force allows risky changes that would otherwise be rejected, such as forgetting a done key, or marking a key
+	// without a tag as done if its topic's records all have one. It also lets a Replay rerun done keys, but only if
+	// every entry is a done key.
 	Force bool
 
 	// NeverRan confirms that no consumer without this library handled the messages being replayed. Either NeverRan or

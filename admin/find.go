@@ -28,8 +28,9 @@ func (a *Admin) Get(ctx context.Context, k store.Key) (Entry, error) {
 // incomplete. Find then returns the entries it found with an error that wraps inspect.ErrIncomplete. If it found none,
 // the error wraps [errors.ErrUnsupported] instead; pass the full key to [Admin.Get].
 //
-// The id is the whole business key, such as "v2:A42" for the key setting "v2:{json:no}". If nothing has the id and the
-// consumers' key settings cannot produce it, the error names those settings and wraps [store.ErrInvalid].
+// The id is the whole business key, such as "v2:A42" for the key setting "v2:{json:no}". If no record or open dead
+// letter has it, and the consumers' key settings cannot produce it, the error names those settings and wraps
+// [store.ErrInvalid].
 func (a *Admin) Find(ctx context.Context, topic, id string) ([]Entry, error) {
 	found, err := a.ops().Find(ctx, topic, id)
 	if err != nil || len(found) > 0 {
@@ -67,8 +68,9 @@ func (s Selection) internal() ops.Selection {
 // Error and Operator are not set in done entries. A store with compact records lists only those done keys that
 // completed in the last 30 seconds.
 //
-// A retrying key without a record, as after a failed transaction, is known only from its consumer, which lists at most
-// 10,000. If the selection may be missing such keys, List ends with an error that wraps inspect.ErrIncomplete.
+// A retrying key without a record, as after a failed transaction, is known only if a consumer lists it, and each
+// process lists at most 10,000 retrying messages. If such keys may be missing, List ends with an error that wraps
+// inspect.ErrIncomplete.
 func (a *Admin) List(ctx context.Context, s Selection) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for e, err := range a.ops().List(ctx, s.internal()) {

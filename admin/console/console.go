@@ -70,7 +70,7 @@ const (
 // The handler is safe for concurrent use, and queries the store only while someone is viewing a page.
 //
 // A confirmed change runs in the background, and only this handler knows its result. With several instances, send each
-// visitor to the same one. http.Server.Shutdown does not wait for a change; repeat one that an exit has interrupted.
+// visitor to the same one. http.Server.Shutdown does not wait for a change, so an exit can interrupt it.
 func New(a *admin.Admin, o Options) http.Handler { return newConsole((*ops.Admin)(a), o) }
 
 func newConsole(a *ops.Admin, o Options) http.Handler {

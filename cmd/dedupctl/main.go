@@ -30,7 +30,7 @@
 //	   replay: a run failed, or did not finish within --wait
 //	2  invalid usage or configuration; nothing was changed
 //	3  stopped, but commands were still running when drain_timeout expired
-//	4  a read-only command found no problem, but its results are incomplete
+//	4  no problem was found, but the results are incomplete; a change: its filter may have missed orders
 //
 // # Testing a key
 //

@@ -21,5 +21,5 @@ const (
 	SuspectedLossRetention = 31 * 24 * time.Hour
 )
 
-// DeadLetterRetention is how long a dead letter is listed for operators, and the minimum retention of its steps.
+// DeadLetterRetention is how long a dead letter stays listed without a renewal, and the minimum retention of its steps.
 const DeadLetterRetention = 14 * 24 * time.Hour
