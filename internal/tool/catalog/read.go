@@ -27,11 +27,11 @@ var (
 	ImpossibleID = &Code{
 		en: "the key setting ($1) cannot produce this ID, so the order has a different key: use the whole ID that the " +
 			"setting builds, or copy the key from the log",
-		zh: "幂等键配置（$1）不会生成这个 ID，所以订单的幂等键不是它：请使用按该配置生成的完整 ID，或从日志里复制幂等键",
+		zh: "幂等键配置（$1）不会生成这个业务键，订单用的是另一个键：请按该配置写全业务键，或从日志里复制完整的幂等键",
 	}
 	ImpossibleInSome = &Code{
 		en: "this says nothing about the orders of topics whose key setting cannot produce this ID: $1",
-		zh: "以下幂等键配置不会生成这个 ID，所以这个结果不适用于这些 Topic 的订单：$1",
+		zh: "以下幂等键配置不会生成这个业务键，所以这个结果不适用于这些 Topic 的订单：$1",
 	}
 	MissingTag = &Code{
 		en: "the key has no tag, but all known records of its topic have one: add the message's tag, as in $1",

@@ -219,8 +219,9 @@ func (o *changeCommand) prepare(ctx context.Context, op *operator, args []string
 	case o.EffectsLost && o.from == "":
 		return cli.UsageError("--lost requires --from: see docs/runbook.md#a-database-failover-has-lost-orders")
 	case op.meaning.IsAmbiguous():
-		return cli.UsageError("nothing was changed, because the argument is ambiguous: for the business ID, pass its " +
-			"full key; for the key, pass only its ID, with --application and --topic")
+		return cli.UsageError("nothing was changed, because the argument is ambiguous: to change the order with this " +
+			"business ID, pass the full key shown above; to change the key that you typed, pass its last part with " +
+			"--application and --topic")
 	case o.takesOneKey() && len(args) == 0 && o.keys.ID == "":
 		return errNoKeyGiven
 	case len(args) == 0 && o.keys != keySelector{} && op.session.Application == "":
