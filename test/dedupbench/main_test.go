@@ -254,3 +254,33 @@ func TestEveryCommandAndPageOfTheToolIsMeasured(t *testing.T) {
 		t.Errorf("got exit code %d, want 0 and figures for both stores\n%s\n%s", code, &out, &log)
 	}
 }
+
+func TestACommandThatFailsOrMissesASourceGetsNoFigure(t *testing.T) {
+	op := &operator{incident: &incident{workload: workload{Messages: 390}, dead: 10, retrying: 10}}
+	tasks := op.tasks(0)
+	const found = `echo 'open dead letters: 10'; `
+	for _, c := range []struct {
+		task, script string
+		fails        bool
+	}{
+		{"stuck", found + "exit 1", false},
+		{"stuck", found + "exit 3", true},
+		{"stuck", "exit 1", true},
+		{"stuck", found + "echo 'dedupctl: the results are incomplete: no broker' >&2; exit 1", true},
+		{"doctor", found + "echo 'some messages may be missing: no broker'; exit 1", true},
+		{"ls", "exit 0", true},
+		{"page: overview", "exit 0", true},
+	} {
+		tool := filepath.Join(t.TempDir(), "dedupctl")
+		if err := os.WriteFile(tool, []byte("#!/bin/sh\n"+c.script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		var log bytes.Buffer
+		b := toolBench{log: &log}
+		b.Timeout = time.Hour
+		i := slices.IndexFunc(tasks, func(t task) bool { return t.name == c.task })
+		if cells := b.measureTask(t.Context(), op, tool, tasks[i]); b.failed != c.fails || (cells[0] == "failed") != c.fails {
+			t.Errorf("%s as %q: got %q, want a failure: %t\n%s", c.task, c.script, cells, c.fails, &log)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func newOperator(ctx context.Context, in *incident, distance time.Duration) (*op
 	return op, err
 }
 
-// command returns the run of a task that calls dedupctl, and checks its exit code and its standard output.
+// command returns the run of a task that calls dedupctl, and checks its exit code and its output.
 func (op *operator) command(code int, check func([]byte) bool, args ...string) taskRun {
 	return func(ctx context.Context, build string) (cost, error) {
 		var stdout, stderr bytes.Buffer
@@ -58,7 +58,7 @@ func (op *operator) command(code int, check func([]byte) bool, args ...string) t
 			return cost{}, err
 		}
 		c, _ := op.measure(cmd.Process.Pid, cmd.Wait) // The exit code is checked below.
-		if cmd.ProcessState.ExitCode() != code || !check(stdout.Bytes()) {
+		if cmd.ProcessState.ExitCode() != code || !check(slices.Concat(stdout.Bytes(), stderr.Bytes())) {
 			return c, fmt.Errorf("unexpected result (%v)\n%.1000s\n%.1000s", cmd.ProcessState, &stdout, &stderr)
 		}
 		return c, nil

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"html"
 	"net/url"
@@ -48,10 +49,10 @@ func (op *operator) tasks(n int) []task {
 		{"ls", op.command(0, lists(records), "ls")},
 		{"ls --status dead", op.command(0, lists(op.dead), "ls", "--status", "dead")},
 		{"ls --status retrying", op.command(0, lists(op.retrying), "ls", "--status", "retrying")},
-		{"stuck", op.command(1, says(`open dead letters: %d\b`, op.dead), "stuck")},
-		{"stuck -o json", op.command(1, says(`"dead_letters":\[.*%s"`, dead), "stuck", "-o", "json")},
+		{"stuck", op.command(1, finds(`open dead letters: %d\b`, op.dead), "stuck")},
+		{"stuck -o json", op.command(1, finds(`"dead_letters":\[.*%s"`, dead), "stuck", "-o", "json")},
 		{"stats", op.command(0, says("%s", op.Topic), "stats")},
-		{"doctor", op.command(1, says(`open dead letters: %d\b`, op.dead), "doctor")},
+		{"doctor", op.command(1, finds(`open dead letters: %d\b`, op.dead), "doctor")},
 		{"audit", op.command(1, says(`done: +%d\b`, op.Messages-op.dead), "audit")},
 
 		{"page: overview", op.page(func(ctx context.Context, s site) error {
@@ -63,7 +64,13 @@ func (op *operator) tasks(n int) []task {
 		})},
 		{"page: keys", op.page(shows("keys", "order-"))},
 		{"page: retrying keys", op.page(shows("keys?status=retrying", retriedClass))},
-		{"page: dead letters", op.page(shows("letters", deadClass))},
+		{"page: dead letters", op.page(func(ctx context.Context, s site) error {
+			page, err := s.load(ctx, "letters", nil, deadClass, "</html>")
+			if incomplete.MatchString(page) {
+				return errors.New("the list is incomplete")
+			}
+			return err
+		})},
 		{"page: lookup", op.page(shows("find?q="+dead, "the bank returned"))},
 		{"page: configuration", op.page(shows("configuration", op.Topic))},
 		{"page: confirm 200 keys", op.page(func(ctx context.Context, s site) error {
@@ -88,6 +95,15 @@ const pageOfKeys = 200
 // says returns a check that a command's output matches a regular expression.
 func says(format string, args ...any) func([]byte) bool {
 	return regexp.MustCompile(fmt.Sprintf(format, args...)).Match
+}
+
+// incomplete matches how the tool says that it could not read a source, such as the broker.
+var incomplete = regexp.MustCompile(`the results are incomplete|(messages|letters) may be missing( here)?:`)
+
+// finds is like says, and also checks that every source was read. Exit code 1 does not tell that.
+func finds(format string, args ...any) func([]byte) bool {
+	found := says(format, args...)
+	return func(output []byte) bool { return found(output) && !incomplete.Match(output) }
 }
 
 // lists returns a check that a command's output has n keys.
