@@ -239,6 +239,7 @@ func TestBadUseExitsWith2(t *testing.T) {
 }
 
 func TestEveryCommandAndPageOfTheToolIsMeasured(t *testing.T) {
+	tier.Require(t, tier.Long)
 	nameServer := testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	stores := []string{"-redis", testserver.Shared(t, "DEDUP_TEST_REDIS"), "-mysql", testserver.SharedSQL(t)}
 	tool := filepath.Join(t.TempDir(), "dedupctl")
