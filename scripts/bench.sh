@@ -26,7 +26,8 @@
 # DEDUP_BENCH_RUNS (5) is the number of runs of each consumer, and DEDUP_BENCH_SECONDS (2) the shortest time of a run.
 # DEDUP_BENCH_PERCENT (100) scales the records of the full stores; below 5, MariaDB has too few expired records.
 # DEDUP_BENCH_BEFORE is the absolute path of another dedupctl, which the part "tool" measures on the same data. Its
-# time limit for each command or page is five times DEDUP_BENCH_SECONDS, and DEDUP_BENCH_PERCENT scales its records.
+# time limit for each command or page is five times DEDUP_BENCH_SECONDS. DEDUP_BENCH_PERCENT scales its records, and
+# must be at least 2.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
