@@ -31,9 +31,10 @@ const (
 	maxConfirmed = 100_000
 )
 
-// digestOf identifies an entry in its current state. A dead letter that has died again has a new digest.
+// digestOf identifies an entry in its current state. A dead letter that has died again has a new digest. So has a done
+// key that an operator has made run again, even if its record is compact and has no owner.
 func digestOf(e ops.Entry) string {
-	state := fmt.Sprintln(e.Key, e.Status, e.Record.Owner)
+	state := fmt.Sprintln(e.Key, e.Status, e.Record.Owner, e.Operator, e.LastReplay())
 	if e.Message != nil {
 		state += e.Message.Name
 	}

@@ -52,6 +52,9 @@ func (l *deadLetter) replayInterrupted(e Entry) bool {
 	return l.diedBefore(l.Replayed) && e.OperatorAt.Before(l.Replayed.Add(-retrySkew))
 }
 
+// LastReplay identifies the key's last change by an operator if that was a replay. Otherwise it returns zero.
+func (e Entry) LastReplay() store.Owner { return e.replay.owner }
+
 // ReplaySent returns when the key's pending replay was sent, or the zero time if there is none. A replay is pending
 // until a consumer reports running it.
 func (e Entry) ReplaySent() time.Time {

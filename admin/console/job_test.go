@@ -1,0 +1,64 @@
+//go:build go1.26
+
+package console_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+// doneOrder is a site with the done order A1. Its record has the same owner after every run, as a compact record has
+// none.
+type doneOrder struct {
+	*site
+	fakebroker.Broker
+	runs atomic.Int64
+}
+
+const replayA1 = "action=replay&key=billing:orders::A1"
+
+func newDoneOrder(t *testing.T) *doneOrder {
+	o := &doneOrder{}
+	owner := store.NewOwner()
+	run := func(ctx context.Context) error {
+		o.runs.Add(1)
+		return contract.Single(o.site).CompleteWith(ctx, order("A1"), owner, 100*time.Hour, 0)
+	}
+	o.Messages = []inspect.Message{{Key: order("A1"), Number: 1, ID: "m1", Send: run}}
+	o.site = newEmptySite(ops.Options{Broker: &o.Broker, ChangeLog: slog.New(slog.DiscardHandler)})
+	if err := run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// submit sends a confirmation form, and wants a text on the result page and a total number of runs.
+func (o *doneOrder) submit(t *testing.T, form, want string, wantRuns int64) {
+	t.Helper()
+	if _, page := o.ask(t.Context(), "POST", "/change", form); !strings.Contains(page, want) || o.runs.Load() != wantRuns {
+		t.Errorf("got %d runs, want %d and %q in\n%s", o.runs.Load(), wantRuns, want, page)
+	}
+}
+
+func TestAForgottenFormDoesNotForceADoneOrderAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newDoneOrder(t)
+		for _, runs := range []int64{2, 3} {
+			form := o.confirmation(t, "/change", replayA1) + "&force=1"
+			o.submit(t, form, "1 of 1 done", runs)
+			time.Sleep(25 * time.Hour) // The page forgets the change, as in a restart.
+			o.submit(t, form, "cannot tell", runs)
+		}
+	})
+}
