@@ -81,6 +81,15 @@ func (*view) NewJobID() string { return rand.Text() }
 
 const maxJobID = 64 // bytes
 
+// jobID returns the ID of a form's job. A visitor who goes back to the form and chooses Force starts another job.
+func jobID(form url.Values) string {
+	id := form.Get("job") + form.Get("force")
+	if form.Get("job") == "" || len(id) > maxJobID {
+		return rand.Text()
+	}
+	return strings.Clone(id) // A substring would keep the whole form in memory.
+}
+
 func (c *console) runner(r *http.Request) *background.Runner {
 	return cmp.Or(background.FromContext(r.Context()), &c.jobs)
 }
@@ -89,10 +98,7 @@ func (c *console) runner(r *http.Request) *background.Runner {
 // redirects to the job's page. prepare checks the form. run returns an error if it has not tried to change anything.
 func (c *console) starts(prepare func(*view, *job) error, run func(context.Context, *job) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		id := strings.Clone(r.Form.Get("job")) // A substring would keep the whole form in memory.
-		if id == "" || len(id) > maxJobID {
-			id = rand.Text()
-		}
+		id := jobID(r.Form)
 		if known, _ := c.runner(r).Find(id); known == nil {
 			if err := c.start(r, id, prepare, run); err != nil {
 				c.respond(w, r, "error", func(*view) error { return err })

@@ -62,3 +62,13 @@ func TestAForgottenFormDoesNotForceADoneOrderAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestAVisitorCanGoBackAndChooseForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newDoneOrder(t)
+		form := o.confirmation(t, "/change", replayA1)
+		o.submit(t, form, "not sent, because the key is already done", 1)
+		o.submit(t, form+"&force=1", "1 of 1 done", 2)
+		o.submit(t, strings.Replace(form, "checked", "edited", 1)+"&force=1", "1 of 1 done", 2)
+	})
+}
