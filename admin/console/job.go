@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
@@ -129,7 +131,7 @@ func (c *console) start(
 	}
 	j.outcome.Running = true
 	j.work = func() {
-		err := run(ctx, j)
+		err := j.protect(ctx, run)
 		c.expireCaches()
 		j.form = nil // It can have a megabyte.
 		j.update(func(o *outcome) {
@@ -138,6 +140,17 @@ func (c *console) start(
 		})
 	}
 	return c.runner(r).Start(id, j)
+}
+
+// protect calls run. It logs a panic as an HTTP server does, because the panic would otherwise crash the process.
+func (j *job) protect(ctx context.Context, run func(context.Context, *job) error) error {
+	defer func() {
+		if v := recover(); v != nil {
+			slog.ErrorContext(ctx, "dedup: a change panicked", "panic", v, "stack", string(debug.Stack()))
+			j.update(func(o *outcome) { o.Err = catalog.ChangePanicked })
+		}
+	}()
+	return run(ctx, j)
 }
 
 // resultWait is how long the page of a job waits for its end, so that a quick change shows its result immediately.

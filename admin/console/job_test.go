@@ -72,3 +72,17 @@ func TestAVisitorCanGoBackAndChooseForce(t *testing.T) {
 		o.submit(t, strings.Replace(form, "checked", "edited", 1)+"&force=1", "1 of 1 done", 2)
 	})
 }
+
+// panickingBroker panics when it is read.
+type panickingBroker struct{ fakebroker.Broker }
+
+func (*panickingBroker) Queues(context.Context, string) ([]inspect.Queue, error) { panic("a secret") }
+
+func TestAPanicInAChangeDoesNotEndTheProcess(t *testing.T) {
+	s := newEmptySite(ops.Options{Broker: &panickingBroker{}})
+	s.add(t, store.StatusDead, order("A1"))
+	_, page := s.ask(t.Context(), "POST", "/change", s.confirmation(t, "/change", replayA1))
+	if !strings.Contains(page, "internal error") || strings.Contains(page, "secret") {
+		t.Errorf("got\n%s\nwant an internal error without the value of the panic", page)
+	}
+}

@@ -269,7 +269,7 @@ var (
 // StillReading is why a page of the web UI may lack dead letters.
 var StillReading = &Code{en: "they are still being read", zh: "死信仍在读取中"}
 
-// The web UI cannot start or find a change.
+// The web UI cannot start, finish or find a change.
 var (
 	NoneSelected = &Code{
 		en: "no open dead letter matches this selection any longer: see the overview",
@@ -279,6 +279,10 @@ var (
 		en: "this page cannot tell how far this change has got: the server was restarted, another instance runs it, or " +
 			"its result is too old. Check the keys and the change log before you act again",
 		zh: "本页无法得知这次操作的进度和结果：可能是服务重启过、操作由另一个实例执行，或者结果已过期。请先核对幂等键和变更日志，再继续操作",
+	}
+	ChangePanicked = &Code{
+		en: "an internal error has stopped this change: see the server's log, and check the keys before you act again",
+		zh: "内部错误导致本次操作中断：请查看服务日志，核对幂等键后再继续操作",
 	}
 	TooManyChanges = &Code{
 		en: "too many changes are running: reload the page to try again",
