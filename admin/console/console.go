@@ -101,6 +101,7 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 	mux.Handle("GET /keys", c.page("keys", c.withCoverage(c.keys)))
 	mux.Handle("GET /change", confirm)
 	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
+	mux.Handle("GET /confirm", confirm)  // the further pages of a selection
 	mux.Handle("POST /change", c.starts(prepareChange, c.change))
 	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.confirmUnblock)))
 	mux.Handle("POST /unblock", c.starts(prepareUnblock, c.unblock))

@@ -4,7 +4,10 @@ package console_test
 
 import (
 	"context"
+	"fmt"
+	"html"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -84,5 +88,21 @@ func TestAPanicInAChangeDoesNotEndTheProcess(t *testing.T) {
 	_, page := s.ask(t.Context(), "POST", "/change", s.confirmation(t, "/change", replayA1))
 	if !strings.Contains(page, "internal error") || strings.Contains(page, "secret") {
 		t.Errorf("got\n%s\nwant an internal error without the value of the panic", page)
+	}
+}
+
+func TestALongSelectionThatIsReviewedAgainHasPages(t *testing.T) {
+	s := newEmptySite(ops.Options{})
+	var deadLetters []status.Failure
+	for i := range 201 {
+		deadLetters = append(deadLetters, status.Failure{Key: order(fmt.Sprint("A", i)), Number: uint64(i + 1)})
+	}
+	if err := status.SaveDeadLetters(t.Context(), s, deadLetters...); err != nil {
+		t.Fatal(err)
+	}
+	_, page := s.ask(t.Context(), "POST", "/confirm", "action=dismiss&message=all")
+	next := regexp.MustCompile(`rel="next" href="\?([^"]*)"`).FindStringSubmatch(page)[1]
+	if code, page := s.ask(t.Context(), "GET", "/confirm", html.UnescapeString(next)); !strings.Contains(page, "201 to 201") {
+		t.Errorf("got %d, want the last row in\n%s", code, page)
 	}
 }
