@@ -12,10 +12,11 @@ type cache[T any] struct {
 	stale  atomic.Bool
 	latest atomic.Pointer[reading[T]] // the last good value, for callers that cannot wait; nil at first
 
-	lock  chan struct{} // a lock for the fields below; a channel, so that waiting can be canceled
-	value T
-	err   error
-	until time.Time
+	lock   chan struct{} // a lock for the fields below; a channel, so that waiting can be canceled
+	value  T
+	err    error
+	until  time.Time
+	waited time.Duration // how long load waited for another cache, which costs the store nothing; set by load
 }
 
 // reading is the result of a query, and when the query ended.
@@ -50,7 +51,7 @@ func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 		}
 		c.value = value
 		c.err = err
-		c.until = time.Now().Add(max(refresh/2, cacheFactor*time.Since(start)))
+		c.until = time.Now().Add(max(refresh/2, cacheFactor*(time.Since(start)-c.waited)))
 	}
 	return c.value, c.err
 }

@@ -106,3 +106,30 @@ func TestALongSelectionThatIsReviewedAgainHasPages(t *testing.T) {
 		t.Errorf("got %d, want the last row in\n%s", code, page)
 	}
 }
+
+// stalledBroker does not respond until its channel is closed.
+type stalledBroker struct {
+	fakebroker.Broker
+	resumed chan struct{}
+}
+
+func (b *stalledBroker) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
+	<-b.resumed
+	return b.Broker.Queues(ctx, topic)
+}
+
+func TestTheWaitForDeadLettersDoesNotExtendTheCachingOfKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker := &stalledBroker{resumed: make(chan struct{})}
+		s := newEmptySite(ops.Options{Broker: broker})
+		if _, page := s.ask(t.Context(), "GET", "/keys", ""); !strings.Contains(page, "still being read") {
+			t.Errorf("want a notice in\n%s", page)
+		}
+		close(broker.resumed)
+		s.add(t, store.StatusDone, order("A1"))
+		time.Sleep(2 * time.Second)
+		if _, page := s.ask(t.Context(), "GET", "/keys", ""); strings.Contains(page, "still being read") || !strings.Contains(page, "A1") {
+			t.Errorf("want the new key and no notice in\n%s", page)
+		}
+	})
+}

@@ -168,8 +168,11 @@ func (c *console) listCache(q listQuery) *cache[list] {
 	if c.lists.byQuery == nil || len(c.lists.byQuery) == maxLists {
 		c.lists.byQuery = map[listQuery]*cache[list]{}
 	}
-	c.lists.byQuery[q] = newCache(func(ctx context.Context) (l list, err error) {
+	var cached *cache[list]
+	cached = newCache(func(ctx context.Context) (l list, err error) {
+		start := time.Now()
 		letters, err := c.deadLettersFor(ctx, q)
+		cached.waited = time.Since(start)
 		if err != nil {
 			return list{}, err
 		}
@@ -179,7 +182,8 @@ func (c *console) listCache(q listQuery) *cache[list] {
 		})
 		return l, err
 	})
-	return c.lists.byQuery[q]
+	c.lists.byQuery[q] = cached
+	return cached
 }
 
 // deadLettersFor returns the dead letters that the other pages show, unless they cannot affect the list. It does not
