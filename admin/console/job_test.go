@@ -50,7 +50,8 @@ func newDoneOrder(t *testing.T) *doneOrder {
 // submit sends a confirmation form, and wants a text on the result page and a total number of runs.
 func (o *doneOrder) submit(t *testing.T, form, want string, wantRuns int64) {
 	t.Helper()
-	if _, page := o.ask(t.Context(), "POST", "/change", form); !strings.Contains(page, want) || o.runs.Load() != wantRuns {
+	_, page := o.ask(t.Context(), "POST", "/change", form)
+	if !strings.Contains(page, want) || o.runs.Load() != wantRuns {
 		t.Errorf("got %d runs, want %d and %q in\n%s", o.runs.Load(), wantRuns, want, page)
 	}
 }
@@ -74,6 +75,19 @@ func TestAVisitorCanGoBackAndChooseForce(t *testing.T) {
 		o.submit(t, form, "not sent, because the key is already done", 1)
 		o.submit(t, form+"&force=1", "1 of 1 done", 2)
 		o.submit(t, strings.Replace(form, "checked", "edited", 1)+"&force=1", "1 of 1 done", 2)
+	})
+}
+
+func TestAFormThatHasChangedNothingCanBeSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newDoneOrder(t)
+		form := o.confirmation(t, "/change", replayA1) + "&force=1"
+		messages := o.Messages
+		o.Messages = nil
+		o.submit(t, form, "0 of 1 done", 1)
+		o.Messages = messages
+		o.submit(t, form, "1 of 1 done", 2)
+		o.submit(t, form, "1 of 1 done", 2)
 	})
 }
 
@@ -102,7 +116,8 @@ func TestALongSelectionThatIsReviewedAgainHasPages(t *testing.T) {
 	}
 	_, page := s.ask(t.Context(), "POST", "/confirm", "action=dismiss&message=all")
 	next := regexp.MustCompile(`rel="next" href="\?([^"]*)"`).FindStringSubmatch(page)[1]
-	if code, page := s.ask(t.Context(), "GET", "/confirm", html.UnescapeString(next)); !strings.Contains(page, "201 to 201") {
+	code, page := s.ask(t.Context(), "GET", "/confirm", html.UnescapeString(next))
+	if !strings.Contains(page, "201 to 201") {
 		t.Errorf("got %d, want the last row in\n%s", code, page)
 	}
 }
@@ -128,7 +143,8 @@ func TestTheWaitForDeadLettersDoesNotExtendTheCachingOfKeys(t *testing.T) {
 		close(broker.resumed)
 		s.add(t, store.StatusDone, order("A1"))
 		time.Sleep(2 * time.Second)
-		if _, page := s.ask(t.Context(), "GET", "/keys", ""); strings.Contains(page, "still being read") || !strings.Contains(page, "A1") {
+		_, page := s.ask(t.Context(), "GET", "/keys", "")
+		if strings.Contains(page, "still being read") || !strings.Contains(page, "A1") {
 			t.Errorf("want the new key and no notice in\n%s", page)
 		}
 	})
