@@ -133,7 +133,6 @@ func readIndex(ctx context.Context, m store.Monitor, application string) ([]stri
 	ages := map[string]time.Duration{}
 	for _, item := range items {
 		page := item.value
-		page.savedAt = now.Add(-item.Age)
 		pages[pageGroup(item.Name)] = page
 		ages[pageGroup(item.Name)] = item.Age
 		if !page.Dead {

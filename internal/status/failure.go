@@ -51,9 +51,6 @@ type Failure struct {
 	HandlerFailed bool `json:"-"`
 	DeadBefore    bool `json:"-"` // the store has rejected it as a dead letter, under a key that no other message has
 
-	// HasRecord tells the [Writer] that the delivery has left a record, through which tools find its key.
-	HasRecord bool `json:"-"`
-
 	// Groups are the consumer groups in which the message has failed. Several groups can share one application.
 	Groups []string `json:"groups,omitempty"`
 
@@ -219,10 +216,6 @@ type indexItem struct {
 	Dead    bool `json:"dead,omitempty"`
 	Renewal bool `json:"renewal,omitempty"`
 	Dropped int  `json:"dropped,omitempty"` // how many entries the writer had no space for
-
-	HasRecord bool `json:"has_record,omitempty"` // the keys of those entries have records
-
-	savedAt time.Time // set by readers
 }
 
 // indexGroup returns the index of a day. Renewals have their own, which the readers of format 1 do not know. They would

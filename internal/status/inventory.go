@@ -18,9 +18,6 @@ type Inventory struct {
 	// These count the entries that were omitted because they are corrupt, because a writer was full, or because the list
 	// was full of open messages. A message may be counted several times.
 	MissingDead, MissingRetrying int
-
-	// RecordlessOmitted is when a retrying message whose key may have no record was last omitted, or zero.
-	RecordlessOmitted time.Time
 }
 
 // ReadInventory returns up to 100,000 of an application's messages; "" means all applications. If there are more, it
@@ -40,7 +37,6 @@ func ReadInventory(ctx context.Context, s store.Store, application string) (Inve
 func (l *Inventory) add(batch Inventory) {
 	l.MissingDead += batch.MissingDead
 	l.MissingRetrying += batch.MissingRetrying
-	l.RecordlessOmitted = cmp.Or(l.RecordlessOmitted, batch.RecordlessOmitted) // Only the first batch has it.
 	if len(l.Entries) == 0 {
 		l.Entries = batch.Entries
 		return
@@ -49,7 +45,7 @@ func (l *Inventory) add(batch Inventory) {
 	slices.SortFunc(l.Entries, byFirstFailure)
 	l.omit(func(e Failure) bool { return e.State == Resolved })
 	l.omit(func(e Failure) bool { return e.State == Dismissed })
-	l.addMissing(indexItem{savedAt: time.Now()}, l.omit(func(e Failure) bool { return !e.Dead() }))
+	l.MissingRetrying += l.omit(func(e Failure) bool { return !e.Dead() })
 	l.MissingDead += l.omit(func(Failure) bool { return true })
 }
 
@@ -116,10 +112,7 @@ func (l *Inventory) reserve(n int) {
 func (l *Inventory) addMissing(page indexItem, n int) {
 	if page.Dead {
 		l.MissingDead += n
-		return
-	}
-	l.MissingRetrying += n
-	if n > 0 && !page.HasRecord && page.savedAt.After(l.RecordlessOmitted) {
-		l.RecordlessOmitted = page.savedAt
+	} else {
+		l.MissingRetrying += n
 	}
 }

@@ -54,7 +54,7 @@ type table struct {
 	created   time.Time
 	used      int           // how many slots were ever taken
 	free      []int         // are used again first, so that there are few pages
-	dropped   map[bool]int  // by Failure.HasRecord: how many messages found all slots taken
+	dropped   int           // how many messages were not listed, because all slots were taken
 	retention time.Duration // the longest retention of its entries
 }
 
@@ -87,7 +87,7 @@ func (s *slots) addDead(e Failure) {
 		s.remove(r)
 	}
 	t := s.table(tableKey{application: e.Key.Application, dead: true})
-	if slot, ok := s.takeSlot(t, e.HasRecord, DeadLetterRetention); ok {
+	if slot, ok := s.takeSlot(t, DeadLetterRetention); ok {
 		s.queueEntry(t, slot, e, DeadLetterRetention)
 	}
 }
@@ -97,8 +97,8 @@ func (s *slots) addRenewal(e Failure) {
 	e.LastFailed = e.Died // A later time would say for as long as it is renewed that a replay is being retried.
 	e.Expires = time.Now().Add(DeadLetterRetention)
 	t := s.table(tableKey{application: e.Key.Application, dead: true, renewal: true})
-	if slot, ok := s.takeSlot(t, e.HasRecord, DeadLetterRetention); ok {
-		s.queueIndex(t, t.page(slot), indexItem{})
+	if slot, ok := s.takeSlot(t, DeadLetterRetention); ok {
+		s.queueIndex(t, t.page(slot), 0)
 		s.queue.add(inventorySection, t.item(slot, encode(e), DeadLetterRetention))
 	}
 }
@@ -120,7 +120,7 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 		return
 	}
 	t := s.table(tableKey{application: e.Key.Application})
-	if slot, ok := s.takeSlot(t, e.HasRecord, retention); ok {
+	if slot, ok := s.takeSlot(t, retention); ok {
 		s.retrying[id] = &retryingEntry{Failure: e, table: t, slot: slot, retention: retention}
 	}
 }
@@ -159,14 +159,14 @@ func (s *slots) applyChecks(checked []Failure) {
 func (s *slots) table(k tableKey) *table {
 	t := s.tables[k]
 	if t == nil || (k.dead && time.Since(t.created) >= day) {
-		t = &table{tableKey: k, name: store.NewOwner().String()[:16], created: time.Now(), dropped: map[bool]int{}}
+		t = &table{tableKey: k, name: store.NewOwner().String()[:16], created: time.Now()}
 		s.tables[k] = t
 	}
 	return t
 }
 
 // takeSlot returns an unused slot. If the table is full, it counts a dropped entry in the index instead.
-func (s *slots) takeSlot(t *table, hasRecord bool, retention time.Duration) (slot int, ok bool) {
+func (s *slots) takeSlot(t *table, retention time.Duration) (slot int, ok bool) {
 	t.retention = max(t.retention, retention)
 	switch {
 	case len(t.free) > 0:
@@ -177,12 +177,8 @@ func (s *slots) takeSlot(t *table, hasRecord bool, retention time.Duration) (slo
 		t.used++
 		return t.used - 1, true
 	}
-	t.dropped[hasRecord]++
-	name := t.name + "dropped"
-	if hasRecord {
-		name += "withrecord"
-	}
-	s.queueIndex(t, name, indexItem{Dropped: t.dropped[hasRecord], HasRecord: hasRecord})
+	t.dropped++
+	s.queueIndex(t, t.name+"dropped", t.dropped)
 	return 0, false
 }
 
@@ -206,16 +202,14 @@ func (s *slots) remove(r *retryingEntry) {
 // readers can find its page, and no older note marks the message as resolved or dismissed.
 func (s *slots) queueEntry(t *table, slot int, e Failure, retention time.Duration) {
 	e.Expires = time.Now().Add(retention)
-	s.queueIndex(t, t.page(slot), indexItem{})
+	s.queueIndex(t, t.page(slot), 0)
 	notes := notesOf(e.FullID(), Open, "", settings.MinDuration) // They only have to replace earlier ones.
 	s.queue.add(inventorySection, append(notes, t.item(slot, encode(e), retention))...)
 }
 
-func (s *slots) queueIndex(t *table, page string, item indexItem) {
-	item.Dead = t.dead
-	item.Renewal = t.renewal
+func (s *slots) queueIndex(t *table, page string, dropped int) {
 	group := indexGroup(t.application, time.Now(), t.renewal)
-	text := encodeJSON(item)
+	text := encodeJSON(indexItem{Dead: t.dead, Renewal: t.renewal, Dropped: dropped})
 	s.queue.add(inventorySection, store.Metadata{Group: group, Name: page, Text: text, Retention: t.retention})
 	// Tools, and consumers without Run or Attach, save no settings that would put the application into the index.
 	s.queue.addLast(inventorySection, ApplicationEntry(t.application))

@@ -121,7 +121,7 @@ func (t *Tracker) entryOf(f *dedup.Failure) status.Failure {
 		DeadBefore: wasDeadBefore(&f.Result) && !settings.IsChecksumFingerprint(uint64(f.Fingerprint)),
 		Conflict:   f.Result.Conflict || f.Rejected, Error: resultClass(&f.Result), ErrorText: t.errorText(f.Result.Err),
 		Process: t.Writer.Process(), Steps: f.HasSteps, StepsUnknown: f.StepsUnknown,
-		Groups: []string{t.options.Group}, HasRecord: f.Result.Attempt > 0,
+		Groups: []string{t.options.Group},
 	}
 }
 

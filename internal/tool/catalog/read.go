@@ -133,11 +133,9 @@ var (
 	RecordlessUnlisted = &Code{
 		en: "more messages failed than the consumers could list (10,000 for each process), so retrying keys without a " +
 			"record may be missing, such as those of a transaction handler: handle the listed ones, and look again after " +
-			"the next retry, which lists more; to change an unlisted key, pass it in full. While the consumers run, this " +
-			"warning ends 2.5 hours after the last unlisted failure",
+			"the next retry, which lists more; to change an unlisted key, pass it in full",
 		zh: "失败的消息太多，消费者无法全部登记（每个进程最多 10,000 条），没有记录的待重试幂等键可能未列出，" +
-			"例如事务处理函数的幂等键：请先处理已列出的，其余的会在之后重试时登记；要修改未列出的幂等键，请输入完整的幂等键。" +
-			"只要消费者在运行，此提示会在最后一次未登记的失败过去 2.5 小时后消失",
+			"例如事务处理函数的幂等键：请先处理已列出的，其余的会在之后重试时登记；要修改未列出的幂等键，请输入完整的幂等键",
 	}
 )
 

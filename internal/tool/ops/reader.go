@@ -98,7 +98,7 @@ func (rd reader) scan(ctx context.Context, s Selection, visit func(Entry) bool, 
 	var errUnlisted error
 	retrying := sync.OnceValues(func() (retries, error) {
 		list, err := rd.retrying(ctx)
-		errUnlisted = rd.checkRecordless(ctx, list)
+		errUnlisted = checkRecordless(list)
 		return retriesOf(list.Entries), err
 	})
 	shadow := shadowTopics(nodes)

@@ -260,31 +260,15 @@ func (a *Admin) CheckAbsent(ctx context.Context, k store.Key) (isDeadLetter bool
 	isDeadLetter = slices.ContainsFunc(list.Entries, func(m status.Failure) bool {
 		return m.OpenDeadLetter() && (m.MessageID == k.ID || s.matches(&Entry{Key: m.Key}))
 	})
-	return isDeadLetter, cmp.Or(err, a.reader.checkRecordless(ctx, list))
+	return isDeadLetter, cmp.Or(err, checkRecordless(list))
 }
 
-// retriedWithin is the time in which running consumers receive a failed message again.
-const retriedWithin = settings.MaxRetryAfter + 30*time.Minute
-
-// checkRecordless returns an error that wraps [inspect.ErrIncomplete] if the inventory may omit retrying keys that have
-// no record. At its next retry, an omitted message finishes, is listed, or is omitted again.
-func (rd reader) checkRecordless(ctx context.Context, list status.Inventory) error {
-	omitted := list.RecordlessOmitted
-	if omitted.IsZero() || (time.Since(omitted) > retriedWithin && rd.allGroupsRun(ctx)) {
+// checkRecordless returns an error that wraps [inspect.ErrIncomplete] if the inventory omits retrying messages.
+func checkRecordless(list status.Inventory) error {
+	if list.MissingRetrying == 0 {
 		return nil
 	}
 	return catalog.Detail.With(inspect.ErrIncomplete, catalog.RecordlessUnlisted)
-}
-
-// allGroupsRun reports whether each consumer group is known to have a running process.
-func (rd reader) allGroupsRun(ctx context.Context) bool {
-	nodes, err := rd.processes(ctx)
-	runs := map[[2]string]bool{}
-	for _, p := range nodes {
-		group := [2]string{p.Application, p.Group}
-		runs[group] = runs[group] || (p.Alive() && !p.Starting)
-	}
-	return err == nil && len(runs) > 0 && !slices.Contains(slices.Collect(maps.Values(runs)), false)
 }
 
 // agesTimeout limits inventory reads that only serve to refine ages.

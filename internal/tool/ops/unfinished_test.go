@@ -63,47 +63,26 @@ func TestTheAgeOfARetryingKeyCountsFromItsFirstFailure(t *testing.T) {
 	})
 }
 
-func TestAFullListOfRetriesHidesNoKeyThatHasARecord(t *testing.T) {
-	inShop(t, func(s *shop) {
-		for n := range status.MaxFailures + 1 {
-			s.guard.Deliver(s.Context(), dedup.Delivery{Key: key(fmt.Sprint(n))}, func(context.Context) error { return errDown })
-		}
-		time.Sleep(2 * time.Second)
-		entries, _, err := s.Select(s.Context(), ops.Selection{Status: ops.Retrying})
-		if len(entries) != status.MaxFailures+1 || err != nil {
-			s.Errorf("got %d keys, %v, want all and no error", len(entries), err)
-		}
-		if list, err := status.ReadInventory(s.Context(), s.records, ""); list.MissingRetrying != 1 {
-			s.Errorf("got %d omitted messages, %v, want 1", list.MissingRetrying, err)
-		}
-	})
-}
-
-func TestUnlistedKeysAreNoLongerReportedOnceTheyHaveBeenRetried(t *testing.T) {
+// A transaction has an attempt number although it leaves no record, and its retry can be many hours away.
+func TestUnlistedTransactionsAreReportedUntilTheirEntriesWouldExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
-		w := status.NewWriter(s.records, "billing", store.NewOwner())
-		for n := range uint64(status.MaxFailures + 1) {
-			w.AddRetrying(status.Failure{Key: key("1"), Number: n}, 14*24*time.Hour)
+		f := dedup.Failure{
+			Key: key("1"), AttemptRetention: 6 * time.Hour, Result: dedup.Result{Outcome: dedup.Deferred, Attempt: 1},
 		}
-		s.deliver("1", 1, nil)
-		w.Send(t.Context())
-		for _, step := range []struct {
-			after time.Duration
-			ended bool
-			want  error
-		}{
-			{2 * time.Hour, false, inspect.ErrIncomplete},
-			{time.Hour, true, inspect.ErrIncomplete},
-			{time.Second, false, nil},
-		} {
-			time.Sleep(step.after)
-			w.SendReport(t.Context(), status.ProcessState{Ended: step.ended})
+		for f.Message = range uint64(status.MaxFailures + 1) {
+			s.tracker.TrackFailure(t.Context(), f)
+		}
+		s.deliver("1", 1, nil) // The listed messages need not be saved if their key is done.
+		s.tracker.Writer.Send(t.Context())
+		for i, want := range []error{inspect.ErrIncomplete, inspect.ErrIncomplete, nil} {
+			s.tracker.Writer.SendReport(t.Context(), status.ProcessState{})
 			_, _, errSelect := s.Select(t.Context(), ops.Selection{})
 			_, errAbsent := s.CheckAbsent(t.Context(), key("2"))
-			if !errors.Is(errSelect, step.want) || !errors.Is(errAbsent, step.want) {
-				t.Errorf("%+v: got %v and %v", step, errSelect, errAbsent)
+			if !errors.Is(errSelect, want) || !errors.Is(errAbsent, want) {
+				t.Errorf("after %d hours: got %v and %v, want %v", 5*i, errSelect, errAbsent, want)
 			}
+			time.Sleep(5 * time.Hour)
 		}
 	})
 }
