@@ -61,7 +61,6 @@ func (c *console) unblock(ctx context.Context, j *job) error {
 	}
 	status, err := c.admin.Unblock(ctx, j.wanted, q)
 	j.update(func(o *outcome) {
-		o.Acted = true
 		o.Queue = q
 		o.Status = status
 		o.Err = err

@@ -175,7 +175,6 @@ func (c *console) change(ctx context.Context, j *job) error {
 
 // add counts the result for one entry.
 func (o *outcome) add(r ops.Result) {
-	o.Acted = o.Acted || r.Changed || r.Err == nil
 	if r.Err == nil || errors.Is(r.Err, catalog.StillBlocked) { // The key has changed even if its queue still waits.
 		o.Changed++
 	}

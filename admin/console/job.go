@@ -37,7 +37,6 @@ type outcome struct {
 	Running  bool
 	Rejected error // why the job has not tried to change anything
 	Err      error // why it has stopped early
-	Acted    bool  // it has changed an entry, or has asked a consumer to free a queue
 
 	Count, Handled, Changed int
 	Skipped                 int            // how many of Changed were not replayed, because they were already done
@@ -65,13 +64,6 @@ func (j *job) String() string {
 		text += ": " + catalog.Tool.Text(err)
 	}
 	return text
-}
-
-// MayRepeat reports whether the job has ended without an effect. Its form can then be sent again, for example after a
-// consumer has been started.
-func (j *job) MayRepeat() bool {
-	o := j.read()
-	return !o.Running && !o.Acted
 }
 
 func (j *job) read() outcome {
@@ -109,7 +101,7 @@ func (c *console) runner(r *http.Request) *background.Runner {
 func (c *console) starts(prepare func(*view, *job) error, run func(context.Context, *job) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := jobID(r.Form)
-		if known, _ := c.runner(r).Find(id); known == nil || known.MayRepeat() {
+		if known, _ := c.runner(r).Find(id); known == nil {
 			if err := c.start(r, id, prepare, run); err != nil {
 				c.respond(w, r, "error", func(*view) error { return err })
 				return

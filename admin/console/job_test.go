@@ -4,6 +4,7 @@ package console_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"html"
 	"log/slog"
@@ -78,16 +79,16 @@ func TestAVisitorCanGoBackAndChooseForce(t *testing.T) {
 	})
 }
 
-func TestAFormThatHasChangedNothingCanBeSentAgain(t *testing.T) {
+func TestAFormDoesNotForceADoneOrderAgainAfterItsSendHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newDoneOrder(t)
+		send := o.Messages[0].Send
+		o.Messages[0].Send = func(ctx context.Context) error {
+			return errors.Join(send(ctx), errors.New("the response was lost"))
+		}
 		form := o.confirmation(t, "/change", replayA1) + "&force=1"
-		messages := o.Messages
-		o.Messages = nil
-		o.submit(t, form, "0 of 1 done", 1)
-		o.Messages = messages
-		o.submit(t, form, "1 of 1 done", 2)
-		o.submit(t, form, "1 of 1 done", 2)
+		o.submit(t, form, "0 of 1 done", 2)
+		o.submit(t, form, "0 of 1 done", 2)
 	})
 }
 

@@ -21,8 +21,7 @@ const (
 // Task is one change.
 type Task interface {
 	Run()
-	String() string  // describes the task and its result in one line
-	MayRepeat() bool // reports whether the task has ended without an effect
+	String() string // describes the task and its result in one line
 }
 
 // Runner runs each task once, and remembers it under its ID. The zero value is ready to use. It is safe for concurrent
@@ -40,11 +39,10 @@ type run struct {
 	ended time.Time // zero while the task runs
 }
 
-// Start runs a task in a new goroutine. It does nothing if the ID is known, unless that task had no effect.
+// Start runs a task in a new goroutine. It does nothing if the ID is known.
 func (r *Runner) Start(id string, task Task) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.runs = slices.DeleteFunc(r.runs, func(x *run) bool { return x.id == id && x.task.MayRepeat() })
 	switch {
 	case r.find(id) != nil:
 		return nil

@@ -12,9 +12,8 @@ import (
 // task runs until it is closed.
 type task chan struct{}
 
-func (t task) Run()          { <-t }
-func (task) String() string  { return "task" }
-func (task) MayRepeat() bool { return false }
+func (t task) Run()         { <-t }
+func (task) String() string { return "task" }
 
 func TestARunnerIsBoundedAndNeverForgetsARunningTask(t *testing.T) {
 	t.Parallel()
