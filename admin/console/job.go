@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/background"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -146,7 +147,8 @@ func (c *console) start(
 func (j *job) protect(ctx context.Context, run func(context.Context, *job) error) error {
 	defer func() {
 		if v := recover(); v != nil {
-			slog.ErrorContext(ctx, "dedup: a change panicked", "panic", v, "stack", string(debug.Stack()))
+			slog.ErrorContext(ctx, "dedup: a change panicked",
+				"error", &dedup.PanicError{Value: v}, "stack", string(debug.Stack()))
 			j.update(func(o *outcome) { o.Err = catalog.ChangePanicked })
 		}
 	}()

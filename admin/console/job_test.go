@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"html"
+	"log"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -95,14 +96,24 @@ func TestAFormDoesNotForceADoneOrderAgainAfterItsSendHasFailed(t *testing.T) {
 // panickingBroker panics when it is read.
 type panickingBroker struct{ fakebroker.Broker }
 
-func (*panickingBroker) Queues(context.Context, string) ([]inspect.Queue, error) { panic("a secret") }
+func (*panickingBroker) Queues(context.Context, string) ([]inspect.Queue, error) {
+	panic("cannot reach https://user:secret@broker")
+}
 
 func TestAPanicInAChangeDoesNotEndTheProcess(t *testing.T) {
-	s := newEmptySite(ops.Options{Broker: &panickingBroker{}})
-	s.add(t, store.StatusDead, order("A1"))
-	_, page := s.ask(t.Context(), "POST", "/change", s.confirmation(t, "/change", replayA1))
-	if !strings.Contains(page, "internal error") || strings.Contains(page, "secret") {
-		t.Errorf("got\n%s\nwant an internal error without the value of the panic", page)
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	synctest.Test(t, func(t *testing.T) {
+		s := newEmptySite(ops.Options{Broker: &panickingBroker{}})
+		s.add(t, store.StatusDead, order("A1"))
+		_, page := s.ask(t.Context(), "POST", "/change", s.confirmation(t, "/change", replayA1))
+		if !strings.Contains(page, "internal error") || strings.Contains(page, "secret") {
+			t.Errorf("got\n%s\nwant an internal error without the value of the panic", page)
+		}
+	})
+	if text := logged.String(); !strings.Contains(text, "cannot reach") || strings.Contains(text, "secret") {
+		t.Errorf("got the log\n%s\nwant the panic without its password", text)
 	}
 }
 
