@@ -11,10 +11,11 @@ type GroupError struct {
 
 // The values of GroupError.Reason. In each, $1 stands for the group and $2 for the topic.
 const (
-	NoMembers        = "the group $1 has no members: start a consumer"
-	NotSubscribed    = "no member of $1 subscribes to $2: start a consumer that does"
-	NoHeartbeat      = "no running consumer in $1 subscribes to $2: start one"
-	PullConsumers    = "the members of $1 are pull consumers, which do not read its retry topic: resend the message instead"
+	NoMembers     = "the group $1 has no members: start a consumer"
+	NotSubscribed = "no member of $1 subscribes to $2: start a consumer that does"
+	NoHeartbeat   = "no running consumer in $1 subscribes to $2: start one"
+	PullConsumers = "the members of $1 are pull consumers, which do not read its retry topic: " +
+		"resend the message instead"
 	RetryTopicUnread = "no member of $1 reads $2: check kafka.retry_topic; if the consumers use another client, " +
 		"publish the record again"
 )

@@ -30,7 +30,7 @@ func TestDeadLetterFreesTheQueueThatStuckShows(t *testing.T) {
 			line := "dead-letter " + strings.NewReplacer("'", "", "WHY", "test").Replace(hint.FindStringSubmatch(listed)[1])
 			s.says(t, 2, line, "pass --yes")
 			s.says(t, 0, line+" --dry-run", why)
-			s.says(t, 1, line+" -y --queue other", "nothing was changed")
+			s.says(t, 1, regexp.MustCompile(` --queue \S+`).ReplaceAllString(line, "")+" -y --queue other", "nothing was changed")
 			s.says(t, 0, line+" -y --wait 2m", "is a dead letter")
 			s.says(t, 1, line+" -y", "nothing was changed")
 		}
