@@ -179,8 +179,12 @@ part_comparison() {
 
 part_tool() {
   shared
-  go build -o "$work/dedupctl" ./cmd/dedupctl
-  "$work/dedupbench" tool -dedupctl "$work/dedupctl" -before "${DEDUP_BENCH_BEFORE:-}" -timeout "$((5 * seconds))s" \
+  go build -o "$work/linked" ./cmd/dedupctl
+  # A file that the linker has just written shows about 10 MB more resident memory than its copy, so both are copied.
+  cp "$work/linked" "$work/dedupctl"
+  local before=${DEDUP_BENCH_BEFORE:+$work/before}
+  [ -z "$before" ] || cp "$DEDUP_BENCH_BEFORE" "$before"
+  "$work/dedupbench" tool -dedupctl "$work/dedupctl" -before "$before" -timeout "$((5 * seconds))s" \
     -records $((200 * percent)) >"$work/rows"
   publish <"$work/rows"
 }
