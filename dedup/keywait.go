@@ -107,7 +107,7 @@ var permanentErrors = []error{
 func (d *Delivery) waitLimit(err error) time.Duration {
 	permanent := slices.ContainsFunc(permanentErrors, func(reason error) bool { return errors.Is(err, reason) })
 	switch {
-	case d.Err != nil, permanent:
+	case d.Err != nil, permanent, hasMark[notStarted](err):
 		return 0
 	case d.MaxWait == 0 && inGracePeriod(err): // The state machine ends this wait with a takeover.
 		return protocol.Never

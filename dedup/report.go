@@ -113,7 +113,7 @@ func (a *attempt) event() Event {
 		e.RetryAfter = a.cappedDelay(e.Err)
 	}
 	if e.Outcome == Deferred && e.Attempt > 0 && hasMark[notStarted](e.Err) {
-		e.Err = NotStarted(e.Err) // The guard may have joined the handler's error with a reason such as ErrDraining.
+		e.Err = NotStarted(e.Err) // The guard may have joined the handler's error with a reason such as ErrLeaseLost.
 	}
 	e.Prevented = e.Duplicate()
 	return e

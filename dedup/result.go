@@ -130,8 +130,8 @@ var (
 	ErrDraining = protocol.ErrDraining
 	// ErrNested means that a handler delivered its own key again.
 	ErrNested = errors.New("dedup: key is already claimed by the surrounding handler")
-	// ErrExhausted is wrapped when a message is dead-lettered because deferrals used up its retries.
-	ErrExhausted = errors.New("dedup: no retries left, moving the message to the dead-letter queue")
+	// ErrExhausted is wrapped when a message that is running out of retries has waited for [Delivery].MaxWait.
+	ErrExhausted = errors.New("dedup: the message is running out of retries and cannot wait any longer")
 	// ErrGoexit means that the handler called runtime.Goexit instead of returning.
 	ErrGoexit = errors.New("dedup: handler called runtime.Goexit")
 )

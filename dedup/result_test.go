@@ -62,12 +62,16 @@ func TestAMarkDoesNotHideAJoinedFailure(t *testing.T) {
 	}
 }
 
-func TestNotStartedStaysVisibleWhenTheGuardAddsAReason(t *testing.T) {
+func TestNotStartedIsNotRepeatedDuringMaxWait(t *testing.T) {
 	withOrder(t, func(o *order) {
-		d := dedup.Delivery{Key: key("1"), MaxWait: time.Second}
-		r := o.Deliver(o.t.Context(), d, func(context.Context) error { return dedup.NotStarted(errBoom) })
-		if !errors.Is(r.Err, dedup.ErrExhausted) || !dedup.IsNotStarted(r.Err) {
-			t.Errorf("got %v, want ErrExhausted with the mark", r.Err)
+		d := dedup.Delivery{Key: key("1"), MaxWait: time.Minute}
+		calls := 0
+		r := o.Deliver(o.t.Context(), d, func(context.Context) error {
+			calls++
+			return dedup.NotStarted(errBoom)
+		})
+		if calls != 1 || errors.Is(r.Err, dedup.ErrExhausted) || !dedup.IsNotStarted(r.Err) {
+			t.Errorf("got %d calls and %v, want one call and only the handler's error", calls, r.Err)
 		}
 	})
 }

@@ -272,7 +272,8 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 		pauses = nil
 	}
 	var failed int
-	action, pause := core.NextAction(&it.Result, l.core.Interrupted(l.handlerContext, it), pauses, &failed)
+	interrupted := l.core.Interrupted(l.handlerContext, it)
+	action, pause := core.NextAction(&it.Result, interrupted, pauses, &failed, &h.notStarted)
 	h.action = action
 	h.due = time.Now().Add(pause)
 	h.Pause(pause, nil)

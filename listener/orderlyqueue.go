@@ -48,6 +48,8 @@ type head struct {
 	published bool // it is in the dead-letter queue, but the store may not know that yet
 	logged    bool
 
+	notStarted int // see core.NextAction
+
 	next      *primitive.MessageExt              // the following message of the queue; nil if it is not known
 	nextBatch *core.Batch[*primitive.MessageExt] // that message with its early claim, once the handler has succeeded
 }

@@ -68,7 +68,8 @@ type rescuePlan struct {
 // another member can choose its callback.
 //
 // A message whose last retry hit a busy key or an outage is republished, or else runs here. It never runs here if
-// [dedup.RetryAfter] has delayed it.
+// [dedup.RetryAfter] has delayed it, or after [dedup.NotStarted]: that can last for hours, and each waiting message
+// would take a goroutine from the retries of all topics.
 func planRescue(b batchState, m messageState) rescuePlan {
 	if errors.Is(m.deliveryErr, core.ErrNoHandler) {
 		if !b.mayMove {
@@ -80,7 +81,7 @@ func planRescue(b batchState, m messageState) rescuePlan {
 	if !blameless || !b.isLast(m) {
 		return rescuePlan{}
 	}
-	p := rescuePlan{runHere: !m.isDelayed()}
+	p := rescuePlan{runHere: !m.isDelayed() && !dedup.IsNotStarted(m.result.Err)}
 	if b.mayMove && m.republished < maxRepublished {
 		p.action = republish
 		p.level = b.delays.forRetry(&m.result, 0)

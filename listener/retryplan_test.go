@@ -55,6 +55,9 @@ func TestWhichMessagesAreRescued(t *testing.T) {
 		"a delayed message is republished with its delay, and never runs here": {
 			batchOf(delayedTo(7).inOutage().onRetry(testRetries)), rescuePlan{action: republish, level: 7},
 		},
+		"a message that has not started is republished, and never runs here": {
+			lastWith(dedup.NotStarted(errors.New("down"))), rescuePlan{action: republish, level: 3},
+		},
 		"a message is republished a third time": {
 			batchOf(lastBusy.timesRepublished(2)), rescuePlan{action: republish, level: 3, runHere: true},
 		},

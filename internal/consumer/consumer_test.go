@@ -189,7 +189,7 @@ func TestAMessageWhoseFingerprintIsEmptyOrFails(t *testing.T) {
 		f := newFixture(t, consumer.Options{Topics: []key.Topic{c.topic}})
 		f.process(message{id: "m1", topic: "orders", keys: "A1", body: c.first})
 		got := f.process(message{id: "m2", topic: "orders", keys: "A1", body: c.second})
-		action, _ := consumer.NextAction(&got, false, []time.Duration{time.Second}, new(int))
+		action, _ := consumer.NextAction(&got, false, []time.Duration{time.Second}, new(int), new(int))
 		if action != c.action || f.runs.Load() != c.runs {
 			t.Errorf("%s: got action %d after %d runs: %+v; want %d after %d", name, action, f.runs.Load(), got, c.action, c.runs)
 		}

@@ -61,7 +61,7 @@ func TestOutcomeOfFailedKeyOrFingerprint(t *testing.T) {
 				topic.Policy.Mode = c.mode
 				for _, it := range processUnreadable(t, b, topic) {
 					var retries int
-					action, pause := consumer.NextAction(&it.Result, false, []time.Duration{usual}, &retries)
+					action, pause := consumer.NextAction(&it.Result, false, []time.Duration{usual}, &retries, new(int))
 					if action != c.action || pause != c.pause || (retries == 1) != (action == retry) {
 						t.Errorf("got action %d, %v and %d retries, want %d and %v", action, pause, retries, c.action, c.pause)
 					}

@@ -62,7 +62,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 		}
 	}
 	// Without pauses, NextAction returns DeadLetter for every failure that uses up an attempt.
-	action, pause := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int))
+	action, pause := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int), &it.notStarted)
 	if t.commitWasRejected(ctx, it) {
 		action = DeadLetter
 	}

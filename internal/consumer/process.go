@@ -23,6 +23,8 @@ type Item[M any] struct {
 	message Message // It is part of the item so that decoding allocates nothing.
 	handler *Handler[M]
 	event   dedup.PendingEvent
+
+	notStarted int // see NextAction; only for a OneTry
 }
 
 // Finished reports whether the message may be acknowledged.

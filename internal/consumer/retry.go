@@ -29,10 +29,16 @@ const (
 	longPause  = time.Second
 )
 
+// maxNotStartedPause is the limit of the pause after [dedup.NotStarted], which doubles each time.
+const maxNotStartedPause = 30 * time.Second
+
 // NextAction returns the action to take after a delivery and how long to wait first. pauses has one entry per allowed
-// retry. A failure increments *retries, unless interrupted is true, meaning that an outage or shutdown caused it. The
-// pause is never shorter than the capped [dedup.RetryAfter] delay.
-func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retries *int) (Action, time.Duration) {
+// retry. A failure increments *retries, unless interrupted is true, meaning that an outage or shutdown caused it.
+// [dedup.NotStarted] increments *notStarted instead. The pause is never shorter than the capped [dedup.RetryAfter]
+// delay.
+func NextAction(
+	r *dedup.Result, interrupted bool, pauses []time.Duration, retries, notStarted *int,
+) (Action, time.Duration) {
 	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, errFingerprint) ||
 		errors.Is(r.Err, dedup.ErrCorrupt)
 	switch {
@@ -42,18 +48,27 @@ func NextAction(r *dedup.Result, interrupted bool, pauses []time.Duration, retri
 		return Acknowledge, 0
 	case r.Outcome == dedup.Dead:
 		return DeadLetter, 0
-	case interrupted, r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err), !countsAsFailure && r.Attempt > 0:
-		// The handler or the Verifier may have been called.
+	case r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err):
+		return Wait, max(notStartedPause(notStarted), RequestedDelay(r))
+	case interrupted, !countsAsFailure && r.Attempt > 0: // The handler or the Verifier may have been called.
 		return Wait, max(retry.FailurePause, RequestedDelay(r))
 	case !countsAsFailure:
 		return Wait, max(min(r.RetryAfter, longPause), shortPause, RequestedDelay(r))
 	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0 && !r.Shadow && !r.Unprotected:
-		return Retry, retry.FailurePause // The earlier steps are saved, so another run repeats nothing.
+		// The earlier steps are saved, so another run repeats nothing. Only the record's count survives a retry topic.
+		*notStarted = max(*notStarted, r.Attempt-1)
+		return Retry, notStartedPause(notStarted)
 	case *retries >= len(pauses):
 		return DeadLetter, 0
 	}
 	*retries++
 	return Retry, max(pauses[*retries-1], RequestedDelay(r))
+}
+
+// notStartedPause counts a delivery that has returned [dedup.NotStarted], and returns the pause that follows it.
+func notStartedPause(count *int) time.Duration {
+	*count++
+	return retry.Backoff(*count-1, retry.FailurePause, maxNotStartedPause)
 }
 
 // RequestedDelay returns the capped delay that a handler requested with [dedup.RetryAfter], or 0. The delay also

@@ -49,9 +49,29 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 		},
 	} {
 		retries := c.before
-		action, pause := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries)
+		action, pause := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries, new(int))
 		if action != c.action || pause != c.pause || retries != c.after {
 			t.Errorf("%s: got action %d, %v and %d retries, want %d, %v and %d", name, action, pause, retries, c.action, c.pause, c.after)
+		}
+	}
+}
+
+func TestThePauseAfterNotStartedDoublesUpTo30Seconds(t *testing.T) {
+	refused := dedup.NotStarted(errors.New("refused"))
+	for name, next := range map[string]func(run int, count *int) (dedup.Result, *int){
+		"in place": func(_ int, count *int) (dedup.Result, *int) {
+			return dedup.Result{Outcome: dedup.Deferred, Err: refused, Attempt: 1}, count
+		},
+		"after a step, through a retry topic": func(run int, _ *int) (dedup.Result, *int) {
+			return dedup.Result{Outcome: dedup.Failed, Err: refused, Attempt: run + 1}, new(int)
+		},
+	} {
+		var retries, inPlace int
+		for run, want := range []time.Duration{1, 2, 4, 8, 16, 30, 30} {
+			r, count := next(run, &inPlace)
+			if _, got := consumer.NextAction(&r, false, nil, &retries, count); got != want*time.Second || retries != 0 {
+				t.Errorf("%s, run %d: got %v and %d retries, want %ds and none", name, run, got, retries, want)
+			}
 		}
 	}
 }

@@ -18,11 +18,12 @@ const runWarningDelay = 5 * time.Second
 
 // call is the state of one call to Handle or HandleTx.
 type call struct {
-	message   Message
-	original  Message // a deep copy of message, which the handler cannot change
-	retries   int
-	head      *consumer.Head
-	deadEvent *consumer.DeadEvent
+	message    Message
+	original   Message // a deep copy of message, which the handler cannot change
+	retries    int
+	notStarted int // see consumer.NextAction
+	head       *consumer.Head
+	deadEvent  *consumer.DeadEvent
 
 	handler   func(context.Context) error
 	txHandler func(context.Context, *sql.Tx) error

@@ -84,7 +84,7 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 	l.consumer.Process(ctx, batch.Items, 1)
 	it.AfterDelivery(c.head)
 	interrupted := l.consumer.Interrupted(ctx, it)
-	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries)
+	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries, &c.notStarted)
 	if action == consumer.Acknowledge || action == consumer.DeadLetter {
 		l.closeOriginal(it)
 	}

@@ -54,7 +54,7 @@ func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (actio
 	if errors.Is(r.Err, consumer.ErrNoHandler) { // Waiting for a process with a handler could hold the offset forever.
 		r = &dedup.Result{Outcome: dedup.Failed, Err: r.Err}
 	}
-	next, pause := consumer.NextAction(r, interrupted, o.Retries, &it.retries)
+	next, pause := consumer.NextAction(r, interrupted, o.Retries, &it.retries, &it.notStarted)
 	switch {
 	case next == consumer.Acknowledge:
 		return acknowledge, 0

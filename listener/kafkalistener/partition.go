@@ -37,6 +37,8 @@ type item struct {
 	retries int           // the number of retries so far
 	pause   time.Duration // the delay before the first run
 
+	notStarted int // see consumer.NextAction
+
 	partition *partition
 	size      int64
 	key       string
