@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -178,7 +179,7 @@ func (g *Guard) handlerReturned(r *run, err error, shared bool) {
 	}
 	in := protocol.Input{Kind: protocol.Returned, Now: g.now(), Err: err}
 	if err != nil {
-		in.ErrorKind = errorKind(err, shared)
+		in.ErrorKind = errorKind(err, shared || contract.IsProbe(r.ctx.parent, r.key))
 		in.Aborted = r.interruption(in.Now)
 	}
 	if errors.Is(in.Aborted, retry.ErrLateStart) {

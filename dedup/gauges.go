@@ -30,7 +30,7 @@ func (g *Guard) Stats() Stats {
 }
 
 // Gauges returns the values from [Guard.Stats], plus the gauges of the store and of [Options].Gaugers, for use in
-// metrics and tools. If two gauges have the same name, the first one wins.
+// metrics and tools. If two gauges have the same name and topic, the first one wins.
 func (g *Guard) Gauges() []store.Gauge {
 	s := g.Stats()
 	longest := time.Duration(0)
@@ -49,7 +49,8 @@ func (g *Guard) Gauges() []store.Gauge {
 	all = append(all, g.reporter.tracker.Gauges()...)
 	for _, part := range g.options.Gaugers {
 		for _, gauge := range part.Gauges() {
-			if !slices.ContainsFunc(all, func(other store.Gauge) bool { return other.Name == gauge.Name }) {
+			isSame := func(other store.Gauge) bool { return other.Name == gauge.Name && other.Topic == gauge.Topic }
+			if !slices.ContainsFunc(all, isSame) {
 				all = append(all, gauge)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/deadline"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -155,9 +156,9 @@ func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAtt
 	defer cancel()
 	// If the store does not respond, the count is 0, because the outage has then probably caused the failure.
 	count, _ := contract.Single(l.store).Increment(ctx, a.key.OfMessage(a.message), a.machine.Config.AttemptRetention)
-	if count >= maxAttempts {
+	if count >= maxAttempts && !IsPermanent(result.Err) {
 		result.Outcome = protocol.Failed
-		result.Err = Permanent(fmt.Errorf("dedup: MaxAttempts reached: %w", result.Err))
+		result.Err = Permanent(fmt.Errorf("%w: %w", retry.ErrMaxAttempts, result.Err))
 	}
 	if IsPermanent(result.Err) {
 		// If this fails, the permanent error still makes the message a dead letter.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/keywait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -209,6 +210,8 @@ func (rp *reporter) logEvent(ctx context.Context, e *Event) {
 func (e *Event) level() slog.Level {
 	notRun := !e.Outcome.Finished() && !e.HandlerFailed
 	switch {
+	case errors.Is(e.Err, retry.ErrPaused):
+		return slog.LevelDebug
 	case notRun && e.Err != nil && store.ErrorClassOf(e.Err) == store.NotRetryable:
 		return slog.LevelError
 	case e.Conflict && e.isFinal():

@@ -247,8 +247,9 @@ func RetryAfter(err error, d time.Duration) error {
 	return &retry.DelayedError{Err: err, Delay: d}
 }
 
-// errorKind classifies a handler's error, for example as permanent. shared says that one call had several messages.
-func errorKind(err error, shared bool) protocol.ErrorKind {
+// errorKind classifies a handler's error, for example as permanent. blameless says that the message is not at fault
+// for an ordinary error, because one call had several messages, or because it was a probe.
+func errorKind(err error, blameless bool) protocol.ErrorKind {
 	switch {
 	case contract.IsDropped(err):
 		return protocol.Dropped
@@ -258,7 +259,7 @@ func errorKind(err error, shared bool) protocol.ErrorKind {
 		return protocol.PermanentError
 	case IsNotStarted(err) && retry.RequestedDelay(err) == 0:
 		return protocol.NotStarted
-	case shared:
+	case blameless:
 		return protocol.NotAtFault
 	}
 	return 0

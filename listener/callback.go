@@ -153,10 +153,15 @@ type route struct {
 	retrier     *push.Retrier
 	clientQueue push.Queue // nil if it is unknown
 
+	clientsBatch []*primitive.MessageExt // the messages that the client passed to its callback; nil if unknown
+
 	// regrouped means that a framework's middleware has split or filtered the client's batch. The client's result and
 	// delay level then also apply to messages that this call did not receive.
 	regrouped bool
 }
+
+// isAbandoned reports whether the client is known to have lost the queue. It then ignores the callback's result.
+func (r *route) isAbandoned() bool { return r.clientQueue != nil && r.clientQueue.IsDroppd() }
 
 // routeOf returns the route of a call with at least one message. The client chooses the callback by the first
 // message, so routeOf also records that its topic belongs to h.
@@ -169,6 +174,7 @@ func (l *base) routeOf(
 	r.simulation = simulation
 	if c, _ := primitive.GetConsumerCtx(ctx); c != nil {
 		r.err = l.checkGroup(c.ConsumerGroup)
+		r.clientsBatch = c.Msgs
 		r.regrouped = len(c.Msgs) > len(msgs)
 		if simulation == nil {
 			l.warnAboutMissingProtection()

@@ -80,7 +80,9 @@ func (l *DedupConcurrentListener) consume(
 	if r.err != nil {
 		l.core.Reject(items, r.err)
 	}
-	l.core.Process(ctx, items, l.options.BatchParallel)
+	if !l.process(ctx, r, items) || (!allFinished(items) && !l.rescueAll(ctx, r, items)) {
+		return consumer.ConsumeRetryLater, l.core.Pauses.IsStopped()
+	}
 	if allFinished(items) {
 		return consumer.ConsumeSuccess, false
 	}

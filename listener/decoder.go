@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -31,7 +32,12 @@ func (d decoder) decode(m *primitive.MessageExt, to *core.Message) {
 	to.Number = messageNumber(m)
 	to.Properties = m
 	to.Redelivered = m.ReconsumeTimes > 0
+	to.Tried = isFromRetryTopic(m) // A probe keeps a count of 0.
 	to.Last = !d.options.orderly && m.ReconsumeTimes >= d.options.MaxReconsumeTimes
+}
+
+func isFromRetryTopic(m *primitive.MessageExt) bool {
+	return m.Queue != nil && strings.HasPrefix(m.Queue.Topic, rmq.RetryPrefix)
 }
 
 // restore decompresses a message's body in place. If a retry carries oversized properties in its body, restore turns

@@ -81,6 +81,8 @@ type Listener interface {
 	Start(context.Context) error
 	Close() error
 	Attach(context.Context, Stopper) error
+	Pause(topic string) error
+	Resume(topic string) error
 	Ready() <-chan struct{}
 	Probes() http.Handler
 	Healthy() error
@@ -206,7 +208,7 @@ func (l *base) broker() core.Broker[*primitive.MessageExt] {
 		Name: "listener", DefaultKey: DefaultKey(), Decode: l.decoder().decode, FitPolicy: o.fitPolicy,
 		MaxRetryAfter: o.shared(l.group).MaxRetryAfter(o.DelayLevels, o.DelayLevels, o.retains), Ordered: o.orderly,
 		CopyFields: cloneFields, LongestDelay: o.longestDelay(), NoBatches: o.noBatches(), KeyAlias: keycheck.RocketMQAlias,
-		Kind: status.RocketMQ, Settings: o.forTools(),
+		Kind: status.RocketMQ, Settings: o.forTools(), LongestRetry: o.longestRetry,
 	}
 }
 

@@ -69,6 +69,11 @@ type Options struct {
 	NoSweep       bool            // stops Run from deleting expired records from a database
 	Sweep         sweep.Options   // how Run deletes expired records
 
+	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
+	// never. One message then runs at intervals as a probe, and keeps its retries. A success or a permanent error resumes
+	// the topic. An orderly listener rejects it. See docs/handlers.md#what-if-the-bank-is-down.
+	PauseAfter int
+
 	// Decompress optionally decompresses message bodies that a Java producer compressed with "lz4" (frame format) or
 	// "zstd"; the client only supports zlib. If Decompress is nil or fails, such a message is retried and eventually
 	// dead-lettered without being processed. Decompress must be safe for concurrent use.
@@ -86,7 +91,7 @@ func (o Options) shared(group string) core.Options {
 		Group: group, Application: o.Application, Namespace: o.Namespace,
 		Key: o.Key, Fingerprint: o.Fingerprint, KeyWithoutTag: o.KeyWithoutTag, MissingKey: o.MissingKey,
 		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
-		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+		PauseAfter: o.PauseAfter, DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
 
@@ -156,7 +161,7 @@ func (o Options) validate(group string) error {
 	if o.orderly {
 		check(o.BatchParallel <= 1, "Options.BatchParallel", o.BatchParallel, "an orderly consumer processes one "+
 			"message at a time per queue: leave this field unset, and add queues to the topic for more throughput")
-		errs = append(errs, o.shared(group).ValidateOrder("listener"))
+		errs = append(errs, o.shared(group).ValidateOrder("listener"), o.shared(group).ValidateNoPauseAfter("listener"))
 	}
 	o.eachConflict(true, func(c conflict) {
 		if c.fatal {
@@ -192,6 +197,14 @@ func (o Options) longestDelay() time.Duration {
 		return 0
 	}
 	return slices.Max(o.DelayLevels)
+}
+
+// longestRetry returns the longest delay that the listener chooses for a retry.
+func (o Options) longestRetry(p dedup.Policy) time.Duration {
+	if o.orderly {
+		return maxPause
+	}
+	return levels(o.DelayLevels).longestRetryDelay(p.Lease, o.MaxReconsumeTimes)
 }
 
 // noBatches returns the reason or the remedy if the listener cannot pass several messages to a handler, or else "".

@@ -121,6 +121,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler, _ bool) Callback {
 			ctx = primitive.WithOrderlyCtx(ctx, c)
 		}
 		r.queue = queueOf(msgs[0], simulation)
+		l.readPausesBeforeStart(r)
 		return l.consume(ctx, c, r, msgs), nil
 	}
 }
@@ -224,7 +225,7 @@ func (l *DedupOrderlyListener) advance(
 	// Reuse the batch, so that every attempt has the same key. Build a new one if the body differs, because middleware
 	// may split a message and pass each part on separately.
 	isStale := h.batch.Items[0].Delivery.Err != nil || !bytes.Equal(m.Body, h.body)
-	if h.action != 0 && h.action != core.DeadLetter && isStale {
+	if (h.action != 0 || h.batch.Items[0].Paused) && h.action != core.DeadLetter && isStale {
 		h.batch = l.core.NewRoutedBatch(r.Route, []*primitive.MessageExt{m})
 		h.body = m.Body
 	}
@@ -253,6 +254,10 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 	}
 	it.AfterDelivery(h.Head)
 	it.Source.ReconsumeTimes = reconsumed
+	if it.Paused { // The client sleeps outside the callback, where it renews and can release the queue's lock.
+		h.due = time.Now().Add(pausePoll)
+		return
+	}
 
 	pauses := []time.Duration{retry.Backoff(h.failures, firstPause, maxPause)}
 	if managed := l.consumers.Current(); managed != nil && managed.SuspendTime() > 0 {

@@ -17,23 +17,35 @@ import (
 )
 
 // retryUnfinished ensures that each unfinished message in a batch is retried or dead-lettered, and returns
-// the result for the client. The functions in retryplan.go make the decisions.
+// the result for the client. Call it after rescueAll. The functions in retryplan.go make the decisions.
 func (l *DedupConcurrentListener) retryUnfinished(ctx context.Context, r route, items []*item) consumer.ConsumeResult {
-	for left := items; r.err == nil && len(left) > 0; { // Another group's messages must not reach our retry topic.
-		left = l.rescue(ctx, r, left)
-	}
 	plan := l.sendBackAlone(ctx, r, items)
 	l.markDead(ctx, items, plan.dead)
 	l.publishRetries(ctx, r, items, plan)
 	return l.batchResult(ctx, r, items, plan.level)
 }
 
-// rescue carries out planRescue's decision for each message. It returns the messages whose wait ended in the grace
-// period before a takeover. They need another call, in which they wait longer, so that they eventually outlast that
-// period.
-func (l *DedupConcurrentListener) rescue(ctx context.Context, r route, items []*item) []*item {
+// rescueAll carries out planRescue's decision for each message. A message whose wait ends in the grace period before a
+// takeover waits again and longer, so that it eventually outlasts that period. The result is that of process.
+func (l *DedupConcurrentListener) rescueAll(ctx context.Context, r route, items []*item) bool {
+	for r.err == nil && len(items) > 0 { // Another group's messages must not reach our retry topic.
+		items = l.rescue(ctx, r, items)
+		if slices.ContainsFunc(items, func(it *item) bool { return it.Result.Attempt > 0 }) {
+			sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
+		}
+		if !l.process(ctx, r, items) {
+			return false
+		}
+		items = slices.DeleteFunc(items, func(it *item) bool {
+			return ctx.Err() != nil || !errors.Is(it.Result.Err, retry.ErrGracePeriod)
+		})
+	}
+	return true
+}
+
+// rescue sends the messages that planRescue wants sent, and returns those that must be processed again here.
+func (l *DedupConcurrentListener) rescue(ctx context.Context, r route, items []*item) (waiting []*item) {
 	b := l.stateOf(ctx, r, items)
-	var waiting []*item
 	for i, it := range items {
 		m := b.messages[i]
 		m.failedInOutage = b.isLast(m) && l.core.FailedInOutage(l.handlerContext, it) // This may query the store.
@@ -50,15 +62,7 @@ func (l *DedupConcurrentListener) rescue(ctx context.Context, r route, items []*
 			waiting = append(waiting, it)
 		}
 	}
-	if slices.ContainsFunc(waiting, func(it *item) bool { return it.Result.Attempt > 0 }) {
-		sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
-	}
-	if len(waiting) > 0 {
-		l.core.Process(ctx, waiting, l.options.BatchParallel)
-	}
-	return slices.DeleteFunc(waiting, func(it *item) bool {
-		return ctx.Err() != nil || !errors.Is(it.Result.Err, retry.ErrGracePeriod)
-	})
+	return waiting
 }
 
 // sendBackAlone sends the messages back that planRetry takes out of their batch, and returns the final plan.
@@ -90,7 +94,7 @@ func (l *DedupConcurrentListener) sendAlone(ctx context.Context, r route, m push
 // publishRetries sends the unfinished messages back in place of the client, unless the [push.Retrier] leaves them to
 // it. After shutdown has interrupted the batch, or a rebalance has moved its queue, another member gets the originals.
 func (l *DedupConcurrentListener) publishRetries(ctx context.Context, r route, items []*item, plan retryPlan) {
-	abandoned := func() bool { return l.draining(items) || (r.clientQueue != nil && r.clientQueue.IsDroppd()) }
+	abandoned := func() bool { return l.draining(items) || r.isAbandoned() }
 	if r.retrier == nil || allFinished(items) || abandoned() {
 		return
 	}

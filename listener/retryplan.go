@@ -71,6 +71,9 @@ type rescuePlan struct {
 // [dedup.RetryAfter] has delayed it, or after [dedup.NotStarted]: that can last for hours, and each waiting message
 // would take a goroutine from the retries of all topics.
 func planRescue(b batchState, m messageState) rescuePlan {
+	if m.moved { // Its topic is paused.
+		return rescuePlan{}
+	}
 	if errors.Is(m.deliveryErr, core.ErrNoHandler) {
 		if !b.mayMove {
 			return rescuePlan{}

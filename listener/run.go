@@ -76,6 +76,9 @@ func (l *base) run(ctx context.Context, c Stopper, start func(context.Context) e
 	if l.gate.isStopped() {
 		return errors.New("listener: run: the listener has been shut down: create a new one")
 	}
+	if err := l.core.CheckPaused(l.knownTopics()); err != nil {
+		return err
+	}
 	topics := slices.Sorted(maps.Keys(l.subscribedTopics(c)))
 	l.reportSelectors(c)
 	l.warnAboutClientLogger(c)

@@ -23,13 +23,13 @@ func (c *Consumer[M]) MayClaimEarly(topic string) bool {
 }
 
 // ClaimEarly claims the keys of messages that are waiting for a concurrent listener's handler; see
-// [dedup.ListenerGuard.ClaimEarly]. It skips retries and topics for which MayClaimEarly is false.
+// [dedup.ListenerGuard.ClaimEarly]. It skips retries, paused topics, and topics for which MayClaimEarly is false.
 func (c *Consumer[M]) ClaimEarly(ctx context.Context, pace *Pace, messages []M) (release func()) {
 	batch := c.NewRoutedBatch(Route[M]{Preview: true}, messages)
 	defer c.Release(batch)
 	deliveries := make([]*dedup.Delivery, 0, len(messages))
 	for _, it := range batch.Items {
-		if d := &it.Delivery; !d.Redelivered && c.MayClaimEarly(d.Key.Topic) {
+		if d := &it.Delivery; !d.Redelivered && c.MayClaimEarly(d.Key.Topic) && !c.Pauses.IsPaused(d.Key.Topic) {
 			deliveries = append(deliveries, d)
 		}
 	}

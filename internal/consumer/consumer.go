@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pool"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -54,6 +55,9 @@ type Broker[M any] struct {
 	// LongestDelay is the longest time for which the broker holds a retry outside the retry topic; 0 if it never does.
 	LongestDelay time.Duration
 
+	// LongestRetry is optional. It returns the longest delay before a retry, apart from dedup.RetryAfter.
+	LongestRetry func(dedup.Policy) time.Duration
+
 	// Ordered is true if the listener preserves order, so a dead letter must not run after a rewind. See also [Head].
 	Ordered bool
 
@@ -81,6 +85,7 @@ type Consumer[M any] struct {
 	Lifecycle *Lifecycle
 	Keys      *keycheck.Checker
 	Health    *health.Reporter
+	Pauses    *pause.Topics
 	Log       *slog.Logger
 
 	store      store.Store
@@ -109,6 +114,7 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 			return nil, err
 		}
 	}
+	c.Pauses = pause.New(s, c.Log.With("consumerGroup", o.Group), c.Rules.pauseOptions())
 	keySetting := func(topic string) keycheck.Setting { return c.Rules.keySetting(topic) }
 	c.Keys = keycheck.New(s, o.Application, keySetting, c.Log.With("consumerGroup", o.Group))
 	o.Guard.Gaugers = append(slices.Clip(o.Guard.Gaugers), gaugerFunc(c.gauges))
@@ -118,10 +124,10 @@ func New[M any](b Broker[M], s store.Store, o Options) (*Consumer[M], error) {
 	}
 	tracked := tracker.Options{
 		Application: o.Application, Group: o.Group, Guard: o.Guard,
-		Settings: c.settingsForTools, History: c.auditSettings, Command: c.command,
+		Settings: c.settingsForTools, History: c.auditSettings, Command: c.command, Paused: c.Pauses.List,
 	}
 	if b.Ordered {
-		c.heads = &heads{group: o.Group, guard: c.Guard, finished: map[string]finishedHead{}}
+		c.heads = &heads{group: o.Group, guard: c.Guard, pauses: c.Pauses, finished: map[string]finishedHead{}}
 		tracked.Queues = c.heads
 	}
 	c.tracker = tracker.New(c.Guard, s, tracked)
@@ -144,7 +150,7 @@ func (f gaugerFunc) Gauges() []store.Gauge { return f() }
 
 // gauges returns the gauges of the consumer's parts, which the guard adds to its own.
 func (c *Consumer[M]) gauges() []store.Gauge {
-	all := c.Health.Gauges()
+	all := append(c.Health.Gauges(), c.pauseGauges()...)
 	if c.heads != nil {
 		all = append(all, c.heads.Gauges()...)
 	}
@@ -158,6 +164,7 @@ func (c *Consumer[M]) gauges() []store.Gauge {
 // before Run and before the first message.
 func (c *Consumer[M]) Reconfigure(b Broker[M], o Options) {
 	c.Rules = newRules(b, o.withDefaults(c.store, b.DefaultKey), c.Rules.once)
+	c.Pauses.Reconfigure(c.Rules.pauseOptions())
 	c.Keys.SetApplication(c.Rules.Options.Application)
 	c.tracker.Writer.SetApplication(c.Rules.Options.Application)
 }

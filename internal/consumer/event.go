@@ -12,13 +12,16 @@ func (it *Item[M]) Report(dead bool) { it.event.Report(dead) }
 
 // nextDelivery returns the delivery to pass to the guard. If a listener processes one delivery of the broker twice, the
 // first try counts only if it has claimed the key or run the handler.
-func (it *Item[M]) nextDelivery() dedup.Delivery {
+func (c *Consumer[M]) nextDelivery(it *Item[M]) dedup.Delivery {
 	if it.Result.Attempt > 0 || it.Result.Unprotected {
 		it.Report(false)
 	}
 	it.event = dedup.PendingEvent{}
 	d := it.Delivery
 	d.Pending = &it.event
+	if d.Tx != nil {
+		d.Tx = c.unlessPaused(it, d.Tx)
+	}
 	return d
 }
 

@@ -126,6 +126,11 @@ func (it *Item[M]) AfterDelivery(h *Head) {
 		}
 		h.started = time.Time{}
 		h.canceled = false
+		if it.Paused && !r.HandlerFailed { // The time of the pause does not count as blocking.
+			h.since = time.Now()
+			h.aloneUntil = h.since
+			why, class = "", ""
+		}
 		h.succeeded = r.Outcome.Finished()
 		h.why = why
 		h.class = class
@@ -233,9 +238,14 @@ func (h *Head) ensureName() string {
 
 func (h *Head) expired(now time.Time) bool { return !h.expires.IsZero() && now.After(h.expires) }
 
-// checkBacklog records whether a later message waits for the head. The caller holds the lock.
+// isPaused reports whether the head is only waiting for its topic to resume. The caller holds the lock.
+func (h *Head) isPaused() bool {
+	return h.started.IsZero() && h.why != status.WhyPublishing && h.heads.pauses.IsPaused(h.key.Topic)
+}
+
+// checkBacklog records whether a later message waits for the head, and not for a pause. The caller holds the lock.
 func (h *Head) checkBacklog(now time.Time) {
-	h.alone = !h.backlog.WaitsFor(h.position)
+	h.alone = h.isPaused() || !h.backlog.WaitsFor(h.position)
 	if h.alone {
 		h.aloneUntil = now
 	}
@@ -247,7 +257,7 @@ const slowDelivery = 3 * time.Second
 // reason returns why the head is still in its queue, or "" if it is not reported. The caller holds the lock.
 func (h *Head) reason(now time.Time) string {
 	switch {
-	case h.expired(now):
+	case h.expired(now), h.isPaused():
 		return ""
 	case h.canceled:
 		return status.WhyCanceled

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -20,8 +21,9 @@ const (
 // messages that block their queues, and passes requests of operators on to them. A request asks to retry a message
 // immediately, or to move it to the dead-letter queue. heads implements tracker.Queues.
 type heads struct {
-	group string
-	guard dedup.ListenerGuard
+	group  string
+	guard  dedup.ListenerGuard
+	pauses *pause.Topics
 
 	mu       sync.Mutex // guards the fields below, and those of each Head
 	all      []*Head

@@ -37,6 +37,7 @@ type Message struct {
 	Number      uint64                                       // identifies the message across its deliveries
 	Properties  interface{ GetProperty(name string) string } // for tracing
 	Redelivered bool
+	Tried       bool  // see [Item].Tried; Redelivered implies it
 	Deliveries  int   // number of deliveries so far, including this one; only for a [OneTry]
 	Last        bool  // the broker has no retry left for it
 	Tombstone   bool  // it is a Kafka record with a nil value

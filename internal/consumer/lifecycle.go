@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
@@ -20,6 +21,7 @@ type Lifecycle struct {
 	log     *slog.Logger
 	guard   dedup.ListenerGuard
 	tracker *tracker.Tracker
+	pauses  *pause.Topics
 	sweeper *sweep.Loop // may be nil
 	check   func(ctx context.Context, topics []string) error
 	drained func() // called at the end of Drain
@@ -41,16 +43,16 @@ type Lifecycle struct {
 func (c *Consumer[M]) newLifecycle() *Lifecycle {
 	l := &Lifecycle{
 		name: c.Rules.broker.Name, log: c.Log.With("consumerGroup", c.Rules.Options.Group),
-		guard: c.Guard, tracker: c.tracker, sweeper: c.sweeper, drained: c.reportUnstored,
+		guard: c.Guard, tracker: c.tracker, pauses: c.Pauses, sweeper: c.sweeper, drained: c.reportUnstored,
 		check: func(ctx context.Context, topics []string) error { return checkStart(ctx, c, topics) },
 	}
 	l.handlerContext, l.cancelHandlers = context.WithCancelCause(context.Background())
 	return l
 }
 
-// Run checks the store and the key settings of the topics, saves the consumer's settings, and then calls consume. That
-// function must receive messages until ctx is done, and then drain. The loss detector, tracker and sweeper run until it
-// returns. Run returns nil if ctx is canceled during the checks.
+// Run checks the store and the key settings of the topics, reads the group's pauses, saves the consumer's settings, and
+// then calls consume. That function must receive messages until ctx is done, and then drain. The background tasks run
+// until it returns. Run returns nil if ctx is canceled during the checks.
 func (l *Lifecycle) Run(ctx context.Context, topics []string, consume func() error) error {
 	if !l.running.CompareAndSwap(false, true) {
 		return fmt.Errorf("%s: run: already running", l.name)
@@ -63,12 +65,14 @@ func (l *Lifecycle) Run(ctx context.Context, topics []string, consume func() err
 	if err != nil {
 		return fmt.Errorf("%s: run: %w", l.name, err)
 	}
+	l.pauses.Load(ctx)
 	l.tracker.Start(ctx)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks backport.WaitGroup
 	defer tasks.Wait()
 	defer stop()
 	tasks.Go(func() { l.tracker.Run(background) })
+	tasks.Go(func() { l.pauses.Follow(background) })
 	if l.sweeper != nil {
 		tasks.Go(func() { _ = l.sweeper.Run(background) }) // It fails only if it is running already.
 	}
@@ -82,11 +86,12 @@ func (l *Lifecycle) Run(ctx context.Context, topics []string, consume func() err
 // HandlerContext returns the parent context for handlers. It is canceled when Drain times out.
 func (l *Lifecycle) HandlerContext() context.Context { return l.handlerContext }
 
-// Drain interrupts all waits for the store, then blocks until every idle channel is closed. If ctx is done first, it
-// cancels the handlers' contexts with [dedup.ErrDraining]; running reports how many are affected.
+// Drain interrupts all waits for the store and for paused topics, then blocks until every idle channel is closed. If
+// ctx is done first, it cancels the handlers' contexts with [dedup.ErrDraining]; running reports how many are affected.
 func (l *Lifecycle) Drain(ctx context.Context, running func() int, idle ...<-chan struct{}) error {
 	l.consuming.Store(false)
 	l.guard.StopWaiting()
+	l.pauses.Stop()
 	defer l.drained()
 	for _, done := range idle {
 		select {

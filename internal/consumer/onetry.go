@@ -29,7 +29,7 @@ func NewOneTry[M any](c *Consumer[M], pauses []time.Duration) *OneTry[M] {
 }
 
 // Try delivers a message once. It returns the broker's next action and how long to wait before it. The item's Result
-// holds the reason.
+// holds the reason. If the item is Paused, the action is Wait.
 //
 // If a dead letter arrives with Redelivered set, the broker missed its rejection, so Try returns DeadLetter again.
 // Without that flag, someone moved the message back into its queue, so its attempts are reset.
@@ -60,6 +60,9 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 			}
 			t.consumer.Process(ctx, []*Item[M]{it}, 1)
 		}
+	}
+	if it.Paused {
+		return Wait, max(RedeliveryPause, RequestedDelay(r)), nil
 	}
 	// Without pauses, NextAction returns DeadLetter for every failure that uses up an attempt.
 	action, pause := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int), &it.notStarted)

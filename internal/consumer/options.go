@@ -16,6 +16,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
+// maxPauseAfter bounds the memory for the keys that have failed in a row.
+const maxPauseAfter = 10_000
+
 // Options are the settings common to all listeners. listener.Options documents the fields.
 type Options struct {
 	Group       string
@@ -30,6 +33,7 @@ type Options struct {
 	Topics        []key.Topic
 	Logger        *slog.Logger
 
+	PauseAfter   int
 	DrainTimeout time.Duration
 	NoSweep      bool
 	Sweep        sweep.Options
@@ -54,6 +58,8 @@ func (o Options) Validate(listener string, s store.Store) error {
 	drain := cmp.Or(o.DrainTimeout, settings.DrainTimeout)
 	reject(drain < time.Millisecond || drain > store.MaxDuration, "%w",
 		settings.Invalid("Options.DrainTimeout", drain, "must be between 1ms and %v", store.MaxDuration))
+	reject(o.PauseAfter < 0 || o.PauseAfter > maxPauseAfter, "%w",
+		settings.Invalid("Options.PauseAfter", o.PauseAfter, "must be between 0 (off) and %d", maxPauseAfter))
 	reject(o.Logger != nil && o.Guard.Logger != nil && o.Logger != o.Guard.Logger,
 		"Options.Logger and Options.Guard.Logger differ: set only Options.Logger")
 	validateTopic := func(where string, t key.Topic) {

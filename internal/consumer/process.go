@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
@@ -20,12 +21,23 @@ type Item[M any] struct {
 	Result   dedup.Result
 	Moved    bool // The listener sets it after it has published the message to a retry or dead-letter topic.
 
+	// Paused means that the message must wait for [Consumer.AwaitResume] and be processed again, without using up a
+	// retry. Ignore its Result, which is zero unless it was delivered, for example as a probe.
+	Paused bool
+	// Tried means that the message has been delivered before, so that others are preferred as probes.
+	Tried bool
+
 	message Message // It is part of the item so that decoding allocates nothing.
 	handler *Handler[M]
 	event   dedup.PendingEvent
 
-	notStarted int // see NextAction; only for a OneTry
+	notStarted int       // see NextAction; only for a OneTry
+	probe      bool      // the latest delivery was admitted although its topic is paused
+	notBefore  time.Time // when the delay ends that a probe has requested with dedup.RetryAfter
 }
+
+// Topic returns the topic that the message was first sent to, without a namespace.
+func (it *Item[M]) Topic() string { return it.message.Topic }
 
 // Finished reports whether the message may be acknowledged.
 func (it *Item[M]) Finished() bool { return it.Result.Outcome.Finished() || it.Moved }
@@ -58,6 +70,7 @@ func (c *Consumer[M]) NewRoutedBatch(route Route[M], messages []M) *Batch[M] {
 		d := &it.Delivery
 		rules.broker.Decode(source, m)
 		m.preview = route.Preview
+		it.Tried = m.Redelivered || m.Tried
 		t := rules.of(m.Topic)
 		d.Err = rules.fillDelivery(d, m, t)
 		it.handler = c.Handlers.find(m.Topic, route)
@@ -90,28 +103,39 @@ func (c *Consumer[M]) Release(b *Batch[M]) {
 	c.batches.Put(b)
 }
 
-// Process runs the handlers of items, skips duplicates, and sets each item's Result. Up to parallel handlers run
-// concurrently. A duplicate of an earlier item waits for the result of that item.
+// Process runs the handlers of items, skips duplicates, and sets each item's Result and Paused. Up to parallel handlers
+// run concurrently. A duplicate of an earlier item waits for the result of that item.
 func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel int) {
-	if len(items) == 1 {
-		it := items[0]
-		handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
-		it.Result = c.Guard.Deliver(ctx, it.nextDelivery(), handle)
-		return
+	switch items = c.admitAll(items, nil); len(items) {
+	case 0:
+	case 1:
+		c.deliverOne(ctx, items[0])
+	default:
+		c.processGroups(ctx, items, parallel)
 	}
-	c.processGroups(ctx, items, parallel)
+}
+
+func (c *Consumer[M]) deliverOne(ctx context.Context, it *Item[M]) {
+	handle := func(ctx context.Context) error { return c.callOne(ctx, it) }
+	c.conclude(it, c.Guard.Deliver(it.withProbe(ctx), c.nextDelivery(it), handle))
 }
 
 // ProcessAndClaimNext is Process for the first message of an ordered queue. If its handler succeeds, it decodes the
 // next message and claims its key; see [dedup.ListenerGuard.DeliverAndClaimNext]. It returns a batch containing only
 // that message, or nil. Process that batch when the message is due, or discard it.
 func (c *Consumer[M]) ProcessAndClaimNext(ctx context.Context, it *Item[M], route Route[M], next M) *Batch[M] {
+	if !c.admit(it) {
+		return nil
+	}
 	var following *Batch[M]
-	handle := func(ctx context.Context) error { return it.handler.One(ctx, it.Source) }
-	it.Result = c.Guard.DeliverAndClaimNext(ctx, it.nextDelivery(), handle, func() *dedup.Delivery {
+	handle := func(ctx context.Context) error { return c.callOne(ctx, it) }
+	c.conclude(it, c.Guard.DeliverAndClaimNext(it.withProbe(ctx), c.nextDelivery(it), handle, func() *dedup.Delivery {
 		following = c.NewRoutedBatch(route, []M{next})
+		if c.Pauses.IsPaused(following.Items[0].Topic()) {
+			return nil
+		}
 		return &following.Items[0].Delivery
-	})
+	}))
 	return following
 }
 
@@ -137,8 +161,11 @@ func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], paral
 // concurrently, and report is called for each item as soon as it has its Result, so that no message waits for the
 // slowest one. A duplicate of an earlier item is reported immediately with a zero Result; process it again later.
 func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], parallel int, report func(*Item[M])) {
-	if len(items) == 1 {
-		c.Process(ctx, items, 1)
+	switch items = c.admitAll(items, report); len(items) {
+	case 0:
+		return
+	case 1:
+		c.deliverOne(ctx, items[0])
 		report(items[0])
 		return
 	}
@@ -155,7 +182,7 @@ func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], paralle
 	c.deliver(ctx, distinct, dedup.BatchOptions{
 		Parallel: parallel,
 		OnResult: func(i int, r dedup.Result) {
-			distinct[i].Result = r
+			c.conclude(distinct[i], r)
 			report(distinct[i])
 		},
 	})
@@ -195,20 +222,31 @@ func (c *Consumer[M]) deliver(ctx context.Context, items []*Item[M], o dedup.Bat
 	deliveries := c.deliveries.Take(len(items))
 	defer c.deliveries.Give(deliveries)
 	for i, it := range items {
-		(*deliveries)[i] = it.nextDelivery()
+		(*deliveries)[i] = c.nextDelivery(it)
+		ctx = it.withProbe(ctx)
 	}
 	switch h := items[0].batchHandler(); {
 	case h == nil:
-		o.Handler = func(ctx context.Context, i int) error { return items[i].handler.One(ctx, items[i].Source) }
+		o.Handler = func(ctx context.Context, i int) error { return c.callOne(ctx, items[i]) }
 	case h.TxBatch != nil:
 		o.TxBatchHandler = func(ctx context.Context, tx *sql.Tx, indices []int) error {
+			if !c.mayStartAll(items, indices) {
+				return errPaused
+			}
 			return h.TxBatch(ctx, tx, sources(items, indices))
 		}
 	default:
-		o.BatchHandler = func(ctx context.Context, indices []int) error { return callBatch(ctx, h, items, indices) }
+		o.BatchHandler = func(ctx context.Context, indices []int) error {
+			if !c.mayStartAll(items, indices) {
+				return errPaused
+			}
+			return callBatch(ctx, h, items, indices)
+		}
 	}
 	for i, result := range c.Guard.DeliverBatch(ctx, *deliveries, o) {
-		items[i].Result = result
+		if o.OnResult == nil {
+			c.conclude(items[i], result)
+		}
 	}
 }
 

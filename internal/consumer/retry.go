@@ -112,6 +112,12 @@ func (o Options) MaxPause(pauses []time.Duration) time.Duration {
 	})
 }
 
+// LongestOf returns a [Broker].LongestRetry for a listener with fixed pauses.
+func LongestOf(pauses []time.Duration) func(dedup.Policy) time.Duration {
+	longest := slices.Max(append([]time.Duration{maxNotStartedPause}, pauses...))
+	return func(dedup.Policy) time.Duration { return longest }
+}
+
 // ValidateRetries reports negative pauses, and retention times that are too short for the pauses or for a takeover.
 // Each error is prefixed with the listener's package name.
 func (o Options) ValidateRetries(listener string, pauses []time.Duration) error {
@@ -179,6 +185,15 @@ func (o Options) ValidateTakeOver(listener string) error {
 		check("AttemptRetention", p.AttemptRetention, "finished steps")
 	}
 	return errors.Join(errs...)
+}
+
+// ValidateNoPauseAfter reports a PauseAfter for a listener that handles one message of a queue at a time.
+func (o Options) ValidateNoPauseAfter(listener string) error {
+	if o.PauseAfter == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", listener, settings.Invalid("Options.PauseAfter", o.PauseAfter, "must not be set, because "+
+		"a failing message already blocks its queue: return dedup.NotStarted to wait without using up retries"))
 }
 
 // ValidateOrder reports the policies that would prevent a listener from preserving order. Each error is prefixed with

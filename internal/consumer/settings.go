@@ -33,6 +33,7 @@ func (c *Consumer[M]) settingsForTools() (_ status.Settings, retention time.Dura
 			t = o.Topics[i]
 		}
 		s.Topics[name] = topicValues(o.inherit(t), selector, c.Rules.broker.DefaultKey)
+		s.Topics[name][status.PauseLimit] = status.Text(c.Rules.pauseLimit(name))
 		retention = max(retention, c.Rules.of(name).Policy.Retention)
 	}
 	return s, retention

@@ -85,7 +85,8 @@ func whileRunning(t *testing.T, s store.Store, ordered bool, consume func(*testi
 func TestAnIdleConsumerSendsTheStoreLittle(t *testing.T) {
 	t.Parallel()
 	const maxEntries = 1267
-	for ordered, maxCalls := range map[bool]int64{false: 5470, true: 9073} {
+	const readsOfPauses = int64(time.Hour/status.PauseInterval) + 1
+	for ordered, maxCalls := range map[bool]int64{false: 5470 + readsOfPauses, true: 9073 + readsOfPauses} {
 		s := newMonitored()
 		whileRunning(t, s, ordered, func(t *testing.T, _ *consumer.Consumer[message]) {
 			time.Sleep(time.Hour + 3*time.Second/2)

@@ -1,5 +1,5 @@
 // Package status defines the metadata that consumers save in their store for operators, and the [Writer] that saves it.
-// The metadata never affects whether a message runs. To read it, use the functions whose names start with Read.
+// Only a [Pause] affects whether a message runs. To read it, use the functions whose names start with Read.
 //
 // Anyone who can write to the store can forge an entry, so readers escape human-readable text and skip settings that no
 // consumer would save.
@@ -36,6 +36,7 @@
 //	BlockedReport            ordered consumer   tools                       20 seconds
 //	Request                  tools              ordered consumers           an hour
 //	Request with an Outcome  ordered consumer   tools                       2 minutes
+//	Pause                    tools              consumers, tools            a day longer than the pause
 //
 // Each listener defines the text of a topic's state. Heartbeats, the sweeper's progress and the key settings of package
 // keycheck are not here, because they must not wait in a queue.

@@ -20,6 +20,7 @@ type ProcessState struct {
 	Starting bool                     // the process has not finished starting
 	Ended    bool                     // the process has shut down cleanly
 	Cache    store.Cache              // zero if the store has no cache
+	Paused   []PausedTopic
 }
 
 // Process is the latest state of a consumer process. Nearly every command reads all processes of its application, so
@@ -35,6 +36,9 @@ type Process struct {
 	Longest map[string]time.Duration `json:"longest,omitempty"` // the oldest of them, by key
 	Shadow  map[string]bool          `json:"shadow,omitempty"`  // by topic: whether it runs in shadow mode
 	Ordered bool                     `json:"ordered,omitempty"` // it has ordered queues
+
+	Paused     []PausedTopic `json:"paused,omitempty"`
+	MorePaused int           `json:"more_paused,omitempty"` // how many paused topics did not fit into the entry
 
 	Starting bool        `json:"starting,omitempty"` // see ProcessState
 	Ended    bool        `json:"ended,omitempty"`
@@ -63,7 +67,7 @@ const (
 )
 
 // Metadata returns the entry that saves the process under a name. If the text would be too long for the store, it
-// omits the running keys.
+// omits the running keys, and then paused topics.
 func (p Process) Metadata(name string) store.Metadata {
 	entry := store.Metadata{
 		Group: processGroup.of(p.Application), Name: name, Text: encodeJSON(p), Retention: reportRetention,
@@ -73,6 +77,11 @@ func (p Process) Metadata(name string) store.Metadata {
 	}
 	if len(entry.Text) > settings.MaxMetadata {
 		p.Longest = nil
+		entry.Text = encodeJSON(p)
+	}
+	for len(entry.Text) > settings.MaxMetadata && len(p.Paused) > 0 {
+		p.MorePaused += len(p.Paused) - len(p.Paused)/2
+		p.Paused = p.Paused[:len(p.Paused)/2]
 		entry.Text = encodeJSON(p)
 	}
 	return entry
@@ -97,6 +106,9 @@ func byNode(entries []decoded[Process]) map[string]*Process {
 		p := &entry.value
 		p.Age = entry.Age
 		escape(&p.Process)
+		for i := range p.Paused {
+			escape(&p.Paused[i].Topic, &p.Paused[i].Group)
+		}
 		latest := own
 		if strings.HasPrefix(entry.Name, copyPrefix) {
 			p.Ended = true
@@ -117,7 +129,7 @@ func (w *Writer) queueProcess(s ProcessState) {
 	entry := Process{
 		Application: w.application, Node: w.node, Process: w.process, Settings: w.digest, Group: w.group.Name,
 		Running: int(s.Gauges["running"]), Longest: s.Longest, Shadow: w.counter.shadow, Ordered: ordered,
-		Starting: s.Starting, Ended: s.Ended, Cache: s.Cache,
+		Starting: s.Starting, Ended: s.Ended, Cache: s.Cache, Paused: s.Paused,
 	}.Metadata(w.name)
 	if entry == w.queued.process && time.Since(w.queued.at) < idleEvery {
 		return

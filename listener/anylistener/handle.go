@@ -19,8 +19,8 @@ const deadLetterPause = time.Second
 // If Handle returns an error, stop: do not acknowledge this message or any later one in its partition. Handle fails
 // only if ctx is done, [Listener.Run] is stopping, or an argument is invalid (which also stops Run). Handler errors are
 // never returned: the message is retried according to Options.Retries, unless the error is [dedup.Permanent]. Waiting
-// for a busy key or for the store does not use up a retry and has no time limit. Handle also blocks until Run has
-// started.
+// for a busy key, the store or a paused topic does not use up a retry and has no time limit. Handle also blocks until
+// Run has started.
 //
 // The handler's context carries the values of ctx. If ctx is canceled, for example by a rebalance, a running handler
 // continues and its result is recorded. The handler's context is canceled only when another consumer could take over
@@ -75,14 +75,23 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	return context.Cause(ctx)
 }
 
-// process passes a message to the engine once, and counts the retries in memory. It returns what to do next, and after
-// which pause.
+// process waits while the topic is paused, passes a message to the engine once, and counts the retries in memory. It
+// returns what to do next, and after which pause.
 func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (consumer.Action, time.Duration) {
 	it := batch.Items[0]
 	c := it.Source
-	it.BeforeDelivery(c.head)
-	l.consumer.Process(ctx, batch.Items, 1)
-	it.AfterDelivery(c.head)
+	for {
+		it.BeforeDelivery(c.head)
+		l.consumer.Process(ctx, batch.Items, 1)
+		it.AfterDelivery(c.head)
+		if !it.Paused {
+			break
+		}
+		if !l.consumer.AwaitResume(ctx, it) {
+			<-ctx.Done() // The drain ends it, too.
+			return consumer.Wait, 0
+		}
+	}
 	interrupted := l.consumer.Interrupted(ctx, it)
 	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries, &c.notStarted)
 	if action == consumer.Acknowledge || action == consumer.DeadLetter {

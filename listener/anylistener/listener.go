@@ -62,7 +62,8 @@ func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) 
 	l := &Listener{options: o, saveDeadLetter: saveDeadLetter, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
 		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: true, ReusesIDs: true,
+		MaxRetryAfter: shared.MaxPause(o.Retries), LongestRetry: consumer.LongestOf(o.Retries), Ordered: true,
+		ReusesIDs: true,
 	}, s, shared)
 	if err != nil {
 		return nil, err
@@ -175,6 +176,16 @@ func (l *Listener) stopCalls(failure error) {
 		close(l.idle)
 	}
 }
+
+// Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
+// them. For the topic's other messages, Handle blocks, so other topics go on only if your client calls it from separate
+// goroutines. Pause may be called before Run. The listener does not know your subscriptions, so it accepts any topic.
+//
+// A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
+func (l *Listener) Pause(topic string) error { return l.consumer.SetPaused(topic, true, nil) }
+
+// Resume undoes Pause. The topic stays paused if an operator has paused it.
+func (l *Listener) Resume(topic string) error { return l.consumer.SetPaused(topic, false, nil) }
 
 // Ready returns a channel that is closed when Run has checked the store and messages can be processed.
 func (l *Listener) Ready() <-chan struct{} { return l.ready }

@@ -75,18 +75,59 @@ func (d *delivery) awaitWorker() bool {
 
 // finish processes the message if it has a worker, and settles it with the broker.
 func (d *delivery) finish(hasWorker bool) {
-	if !hasWorker {
-		d.settle(consumer.Wait, consumer.RedeliveryPause)
-		return
+	pool.Stack()
+	var it *consumer.Item[*delivery]
+	for hasWorker {
+		if !d.endWait() {
+			d.freeWorker()
+			return
+		}
+		if it == nil {
+			batch := d.newBatch()
+			defer d.consumer.Release(batch)
+			it = batch.Items[0]
+		}
+		action, pause := d.process(it)
+		if !it.Paused {
+			<-d.workers.slots
+			d.settle(action, pause)
+			<-d.unsettled
+			return
+		}
+		hasWorker = d.awaitResume(it)
 	}
-	defer func() { <-d.unsettled }()
-	if !d.endWait() {
-		<-d.workers.slots
-		return
+	pause := consumer.RedeliveryPause
+	if it != nil {
+		pause = max(pause, consumer.RequestedDelay(&it.Result))
 	}
-	action, pause := d.process()
+	d.settle(consumer.Wait, pause)
+}
+
+// freeWorker undoes awaitWorker.
+func (d *delivery) freeWorker() {
 	<-d.workers.slots
-	d.settle(action, pause)
+	<-d.unsettled
+}
+
+// awaitResume keeps a paused message until it should be processed again, because the proxy may count every delivery.
+// It reports whether the message has a worker then, which is false if the listener stops first.
+//
+// A message that has been tried gives its worker up meanwhile, so that untried ones are received and become probes.
+func (d *delivery) awaitResume(it *consumer.Item[*delivery]) (hasWorker bool) {
+	if it.Tried {
+		select {
+		case d.workers.aside <- struct{}{}:
+			defer func() { <-d.workers.aside }()
+			d.freeWorker()
+			return d.consumer.AwaitResume(d.stopping, it) && d.awaitWorker()
+		default:
+		}
+	}
+	resumed := d.consumer.AwaitResume(d.stopping, it)
+	if !resumed {
+		d.freeWorker()
+	}
+	return resumed
 }
 
 // endWait records that the message has a worker. It returns false if the message must not run here any more.
@@ -104,17 +145,10 @@ func (d *delivery) endWait() bool {
 // to the broker again. The caller holds mu.
 func (d *delivery) isAbandoned() bool { return d.paused && time.Now().After(d.expires) }
 
-// process tries the message until the broker has to act, or the listener stops. While the store is down, the message
-// stays here, because the proxy may count every delivery and would dead-letter it unprocessed.
-//
-// A message whose key is busy goes back to the broker, so that the duplicates of one hung order do not take all
-// workers. It stays here if it would otherwise have no more than half of its deliveries left.
-func (d *delivery) process() (consumer.Action, time.Duration) {
-	pool.Stack()
+// newBatch returns a batch of only this message. The workers watch its Verifier.
+func (d *delivery) newBatch() *consumer.Batch[*delivery] {
 	batch := d.consumer.NewBatch([]*delivery{d})
-	defer d.consumer.Release(batch)
-	it := batch.Items[0]
-	policy := &it.Delivery.Policy
+	policy := &batch.Items[0].Delivery.Policy
 	d.maxConsumeTime = policy.MaxConsumeTime
 	if verify := policy.Verifier; verify != nil {
 		policy.Verifier = func(ctx context.Context, k dedup.Key) (dedup.Verdict, error) {
@@ -122,9 +156,21 @@ func (d *delivery) process() (consumer.Action, time.Duration) {
 			return verify(ctx, k)
 		}
 	}
+	return batch
+}
+
+// process tries the message until the broker has to act, its topic is paused, or the listener stops. While the store is
+// down, the message stays here, because the proxy may count every delivery and would dead-letter it unprocessed.
+//
+// A message whose key is busy goes back to the broker, so that the duplicates of one hung order do not take all
+// workers. It stays here if it would otherwise have no more than half of its deliveries left.
+func (d *delivery) process(it *consumer.Item[*delivery]) (consumer.Action, time.Duration) {
 	warned := false
 	for {
 		action, pause := d.try(it)
+		if it.Paused {
+			return action, pause
+		}
 		r := &it.Result
 		busy := action == consumer.Wait && r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded
 		if attempt := max(d.message.DeliveryAttempt, 1); busy && 2*attempt < d.settings.deliveries {

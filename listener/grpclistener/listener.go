@@ -101,7 +101,7 @@ func (l *Listener) broker(g groupSettings) consumer.Broker[*delivery] {
 	return consumer.Broker[*delivery]{
 		Name: name, Kind: status.RocketMQGRPC, DefaultKey: defaultKey, Decode: l.options.decode, CopyFields: copyFields,
 		FitPolicy: g.fitPolicy, MaxRetryAfter: g.maxRetryAfter(l.options.shared(l.group)), OneTry: true,
-		KeyAlias: keycheck.RocketMQAlias,
+		KeyAlias: keycheck.RocketMQAlias, LongestRetry: consumer.LongestOf(append(slices.Clip(g.pauses), l.options.Invisible)),
 	}
 }
 
@@ -200,6 +200,20 @@ func (l *Listener) Start(ctx context.Context, server Server) error {
 // If you called Run yourself, that call returns the error instead. Close may be called at any time and more than once,
 // but not from a handler. It does not close the store.
 func (l *Listener) Close() error { return l.consumer.Lifecycle.Close() }
+
+// Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
+// them. The topic's other messages wait without using up retries, while other topics go on. Pause may be called before
+// Run. It returns an error if the listener has subscriptions, but none to the topic.
+//
+// A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
+func (l *Listener) Pause(topic string) error {
+	return l.consumer.SetPaused(topic, true, l.consumer.Handlers.Topics())
+}
+
+// Resume undoes Pause. The topic stays paused if an operator has paused it, or if it has paused automatically.
+func (l *Listener) Resume(topic string) error {
+	return l.consumer.SetPaused(topic, false, l.consumer.Handlers.Topics())
+}
 
 // Ready returns a channel that is closed once the brokers have responded to the first poll for each topic. A new group
 // receives every message sent after that. Polling an empty topic takes five seconds, but messages that arrive in the

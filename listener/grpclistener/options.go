@@ -70,13 +70,19 @@ type Options struct {
 	Namespace string
 
 	// Parallel is the number of messages processed concurrently per topic (default 20). Different topics are handled
-	// concurrently even if it is 1. At most three times this many messages are held in memory per topic and broker.
+	// concurrently even if it is 1. At most three times this many messages are held in memory per topic and broker,
+	// and during a pause up to 256 more per topic.
 	Parallel int
 
 	// Invisible is how long the broker hides a received message from other consumers, from 10 s to 12 h (default 30 s).
 	// The listener keeps extending this time, so handlers may run longer. After a crash, messages are redelivered when it
 	// runs out.
 	Invisible time.Duration
+
+	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
+	// never. One message then runs at intervals as a probe, and keeps its retries. A success or a permanent error resumes
+	// the topic. See docs/handlers.md#what-if-the-bank-is-down.
+	PauseAfter int
 
 	DrainTimeout time.Duration // how long Run waits for handlers on shutdown; default 30 seconds
 	NoSweep      bool          // stops Run from deleting expired records from a database
@@ -97,7 +103,7 @@ func (o Options) shared(group string) consumer.Options {
 		Group: group, Application: o.Application, Namespace: o.Namespace,
 		Key: o.Key, Fingerprint: o.Fingerprint, KeyWithoutTag: o.KeyWithoutTag, MissingKey: o.MissingKey,
 		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
-		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+		PauseAfter: o.PauseAfter, DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
 

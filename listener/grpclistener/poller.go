@@ -21,6 +21,8 @@ const (
 	// allows, because the start and the stop of a listener wait for such a request.
 	pollTime = 5 * time.Second
 
+	pausePoll = 100 * time.Millisecond // how often a poller checks whether its topic has resumed
+
 	maxBatch = 32 // the most messages that the proxy returns for one request
 )
 
@@ -90,6 +92,11 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 	defer p.polling.Done()
 	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
 	for ctx.Err() == nil {
+		if p.consumer.Pauses.IsPausedManually(p.topic) {
+			p.report(nil) // Neither the start nor an earlier problem waits for the next poll.
+			sleep.For(ctx, pausePoll)
+			continue
+		}
 		if p.workers.checkAllHung() {
 			sleep.For(ctx, failurePause)
 			continue

@@ -32,6 +32,9 @@ const flushTimeout = 10 * time.Second
 func (l *Listener) Run(ctx context.Context, server Server) error {
 	ctx, finished := l.consumer.Lifecycle.UntilClosed(ctx)
 	defer finished()
+	if err := l.consumer.CheckPaused(l.consumer.Handlers.Topics()); err != nil {
+		return err
+	}
 	if err := l.setRunning(); err != nil {
 		return fmt.Errorf("%s: run: %w", name, err)
 	}

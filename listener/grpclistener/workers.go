@@ -6,10 +6,14 @@ import (
 	"time"
 )
 
+// maxAside is how many paused messages of a topic may wait without a worker.
+const maxAside = 256
+
 // workers limits a topic's running handlers to Options.Parallel, and notices when all of them hang. It is safe for
 // concurrent use.
 type workers struct {
 	slots       chan struct{} // a semaphore
+	aside       chan struct{} // a semaphore for the paused messages that wait without a worker
 	log         *slog.Logger
 	storeIsDown func() bool
 
@@ -20,6 +24,7 @@ type workers struct {
 func (r *run) newWorkers(topic string) *workers {
 	return &workers{
 		slots:       make(chan struct{}, r.options.Parallel),
+		aside:       make(chan struct{}, maxAside),
 		log:         r.consumer.Log.With("consumerGroup", r.group, "topic", topic),
 		storeIsDown: func() bool { return r.consumer.Health.StoreIsDown(r.closing) },
 	}

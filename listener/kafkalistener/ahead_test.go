@@ -10,7 +10,7 @@ func TestRevokedPartitionIsIdleAfterEarlyClaimsAreReleased(t *testing.T) {
 	for name, respondedFirst := range map[string]bool{"returned": true, "in flight": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScheduler(Options{Parallel: 2})
+				s := newScheduler(Options{Parallel: 2}, neverPaused)
 				s.assign(nil, map[string][]int32{"orders": {0}})
 				s.ready.push(&item{partition: s.partitions[topicPartition{"orders", 0}]})
 				s.ahead++

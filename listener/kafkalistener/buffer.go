@@ -29,10 +29,12 @@ type buffer struct {
 
 // pauseAt returns the size at which a partition is paused.
 func (b *buffer) pauseAt(partitions int) int64 {
-	reserved := b.limit / 4
-	free := b.limit - reserved - b.used
-	return max(free/2, reserved/int64(max(partitions, 1)))
+	free := b.limit - b.limit/4 - b.used
+	return max(free/2, b.reservedShare(partitions))
 }
+
+// reservedShare returns the size that a partition may always have.
+func (b *buffer) reservedShare(partitions int) int64 { return b.limit / 4 / int64(max(partitions, 1)) }
 
 // resumeAt returns the size at which a paused partition is fetched again: half of pauseAt, rounded down to a power of
 // two. The rounding makes changes rare, because all partitions must be checked after each increase.

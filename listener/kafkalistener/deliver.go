@@ -20,6 +20,7 @@ func (l *Listener) decode(it *item, to *consumer.Message) {
 	to.Origin = r.origin()
 	to.Tombstone = r.Value == nil
 	to.Redelivered = it.retries > 0
+	to.Tried = it.tried
 	to.Last = it.retries >= len(l.options.Retries)
 	if r.Topic == l.options.RetryTopic {
 		to.Err = dedup.Permanent(errors.New("kafkalistener: a record in the retry topic is missing the header " +

@@ -70,6 +70,9 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	if o.Order != OrderNone {
 		err = errors.Join(err, shared.ValidateOrder("kafkalistener"))
 	}
+	if o.Order == OrderPartition {
+		err = errors.Join(err, shared.ValidateNoPauseAfter("kafkalistener"))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +80,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
 		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
 		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone, NoBatches: o.noBatches(),
-		Kind: status.Kafka, Settings: o.forTools(), MessageID: messageID,
+		Kind: status.Kafka, Settings: o.forTools(), MessageID: messageID, LongestRetry: consumer.LongestOf(o.Retries),
 	}, s, shared)
 	if err != nil {
 		return nil, err
@@ -129,6 +132,20 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 	l.consumer.Handlers.Set(topic, h)
 	l.usesTx = l.usesTx || h.Tx != nil
 	return nil
+}
+
+// Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
+// them. The topic's other records wait without using up retries, while other topics go on. Pause may be called before
+// Run. It returns an error if the listener has subscriptions, but none to the topic.
+//
+// A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
+func (l *Listener) Pause(topic string) error {
+	return l.consumer.SetPaused(topic, true, l.consumer.Handlers.Topics())
+}
+
+// Resume undoes Pause. The topic stays paused if an operator has paused it, or if it has paused automatically.
+func (l *Listener) Resume(topic string) error {
+	return l.consumer.SetPaused(topic, false, l.consumer.Handlers.Topics())
 }
 
 // Ready returns a channel that is closed when Run has joined the group and can read all subscribed topics.

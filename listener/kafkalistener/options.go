@@ -95,6 +95,11 @@ type Options struct {
 	// dead-letter topic. nil means 8 retries from 1s to 10m, 19 minutes in total; an empty slice disables retries.
 	Retries []time.Duration
 
+	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
+	// never. One message then runs at intervals as a probe, and keeps its retries. A success or a permanent error resumes
+	// the topic. OrderPartition rejects it. See docs/handlers.md#what-if-the-bank-is-down.
+	PauseAfter int
+
 	RetryTopic      string // for OrderNone and replays; defaults to the group name plus "-retry"
 	DeadLetterTopic string // defaults to the group name plus "-dead"
 
@@ -112,7 +117,7 @@ func (o Options) shared(group string) consumer.Options {
 		Group: group, Application: o.Application,
 		Key: o.Key, Fingerprint: o.Fingerprint, MissingKey: o.MissingKey,
 		Policy: o.Policy, Topics: o.Topics, Logger: o.Logger,
-		DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
+		PauseAfter: o.PauseAfter, DrainTimeout: o.DrainTimeout, NoSweep: o.NoSweep, Sweep: o.Sweep, Guard: o.Guard,
 	}
 }
 

@@ -33,6 +33,7 @@ type item struct {
 	record  *kgo.Record   // the record as it was stored; nil once the item is finished
 	offset  int64         // the offset at which the record was fetched
 	epoch   int32         // the leader epoch at which the record was fetched
+	tried   bool          // see consumer.Item.Tried
 	recheck bool          // see run.mustRecheck
 	retries int           // the number of retries so far
 	pause   time.Duration // the delay before the first run

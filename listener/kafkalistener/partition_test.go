@@ -32,7 +32,7 @@ func TestARecordBlocksOnlyIfALaterOneWaitsForIt(t *testing.T) {
 		"it is alone in its partition":      {OrderPartition, "a", false},
 		"its partition has another key":     {OrderPartition, "ab", true},
 	} {
-		s := newScheduler(Options{Order: c.order, Window: 4, Parallel: 1, BufferMB: 1})
+		s := newScheduler(Options{Order: c.order, Window: 4, Parallel: 1, BufferMB: 1}, neverPaused)
 		var items []*item
 		for _, key := range []byte(c.keys) {
 			it := &item{record: &kgo.Record{Key: []byte{key}}}
@@ -72,3 +72,5 @@ func TestTheReplicationFactorIgnoresAReassignment(t *testing.T) {
 		}
 	}
 }
+
+func neverPaused(string) bool { return false }

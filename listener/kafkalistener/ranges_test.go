@@ -44,7 +44,7 @@ func (s *rangeSimulation) owner() string { return rangesOwner("billing", "billin
 
 func (s *rangeSimulation) start() {
 	at := topicPartition{"orders", 0}
-	s.scheduler = newScheduler(Options{Order: OrderNone, Window: 1000, Parallel: 1000, BufferMB: 1})
+	s.scheduler = newScheduler(Options{Order: OrderNone, Window: 1000, Parallel: 1000, BufferMB: 1}, neverPaused)
 	s.scheduler.assign(s.client, map[string][]int32{"orders": {0}})
 	s.scheduler.setFinished(at, s.owner(), decodeRanges(s.metadata, s.owner(), s.committed))
 	s.partition = s.scheduler.partitions[at]

@@ -77,6 +77,7 @@ func (s *scheduler) release(p *partition) <-chan struct{} {
 	}
 	s.ready.items = slices.DeleteFunc(s.ready.items, func(it *item) bool { return it.partition == p })
 	s.dropClaimed()
+	s.dropHeld(p)
 	s.needMore.Signal()
 	return p.idle
 }

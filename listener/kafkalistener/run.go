@@ -50,10 +50,13 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 	if len(topics) == 0 {
 		return errors.New("kafkalistener: run: call Subscribe first")
 	}
+	if err := l.consumer.CheckPaused(topics); err != nil {
+		return err
+	}
 	if !l.started.CompareAndSwap(false, true) {
 		return errors.New("kafkalistener: Run has already been called")
 	}
-	r := &run{Listener: l, scheduler: newScheduler(l.options), drained: make(chan struct{})}
+	r := &run{Listener: l, scheduler: newScheduler(l.options, l.consumer.Pauses.IsPaused), drained: make(chan struct{})}
 	r.fetchSizer = newFetchSizer(r.scheduler.buffer.limit / 4)
 	l.consumer.SelectAll(topics)
 	return l.consumer.Lifecycle.Run(ctx, topics, func() error { return r.consume(ctx, topics, o) })
@@ -136,6 +139,7 @@ func (r *run) newItem(raw *kgo.Record) *item {
 	it.size = memorySize(raw)
 	if raw.Topic == r.options.RetryTopic {
 		it.record, it.retries, it.pause = parseRetry(it.record)
+		it.tried = true
 	}
 	it.recheck = r.mustRecheck(it.record.Topic, raw.Timestamp)
 	return it
@@ -256,8 +260,13 @@ func (r *run) settle(ctx context.Context, delivered *consumer.Item[*item]) {
 // act acts on the result of handling a record: it lets the offset be committed, schedules a retry in this
 // process, or sends the record to the retry or dead-letter topic in the background.
 func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
+	if delivered.Paused {
+		r.keepPaused(delivered)
+		return
+	}
 	it := delivered.Source
 	result := &delivered.Result
+	it.tried = delivered.Tried
 	next, pause := r.options.nextAction(result, it, interrupted)
 	if next != deadLetter {
 		delivered.Report(false)

@@ -18,14 +18,16 @@ type scheduler struct {
 	window   int
 	parallel int // how many items may run concurrently
 	pace     consumer.Pace
+	isPaused func(topic string) bool
 
 	mu         sync.Mutex // guards the fields below, and the fields of partitions and items
 	wake       sync.Cond  // signaled when an item is ready, a worker is free, or the scheduler is closed
 	needMore   sync.Cond  // signaled when hasRoom becomes true
 	allBusy    sync.Cond  // signaled when shouldClaimAhead may have become true, or the scheduler is closed
 	ready      queue
-	claimed    []claimedItem // items that were ready, and wait for a worker with an early claim
-	ahead      int           // the number of those items, and of the items whose early claim is in flight
+	claimed    []claimedItem         // items that were ready, and wait for a worker with an early claim
+	ahead      int                   // the number of those items, and of the items whose early claim is in flight
+	held       map[string]*heldItems // by paused topic
 	buffer     buffer
 	partitions map[topicPartition]*partition
 	running    int // the number of items that occupy a worker
@@ -37,8 +39,10 @@ type topicPartition struct {
 	partition int32
 }
 
-func newScheduler(o Options) *scheduler {
+func newScheduler(o Options, isPaused func(topic string) bool) *scheduler {
 	s := &scheduler{order: o.Order, window: o.Window, parallel: o.Parallel, partitions: map[topicPartition]*partition{}}
+	s.isPaused = isPaused
+	s.held = map[string]*heldItems{}
 	s.buffer.limit = int64(o.BufferMB) << 20
 	s.wake.L = &s.mu
 	s.needMore.L = &s.mu
@@ -82,7 +86,7 @@ func (s *scheduler) reserve(client *kgo.Client, at topicPartition, it *item) boo
 	}
 	p.bytes += itemBytes + it.size
 	s.buffer.used += itemBytes + it.size
-	if p.bytes >= s.buffer.pauseAt(len(s.partitions)) {
+	if p.bytes >= s.buffer.pauseAt(len(s.partitions)) || s.holdsEnough(p, 1) {
 		p.pause()
 	}
 	return !s.buffer.full()
@@ -124,7 +128,8 @@ func (s *scheduler) resumeAllWithRoom() {
 }
 
 func (s *scheduler) resumeIfRoom(p *partition) {
-	if p.paused && p.window.size() <= s.window/2 && p.bytes <= s.buffer.resumeAt(len(s.partitions)) {
+	if p.paused && p.window.size() <= s.window/2 && p.bytes <= s.buffer.resumeAt(len(s.partitions)) &&
+		!s.holdsEnough(p, 2) {
 		p.resume()
 	}
 }

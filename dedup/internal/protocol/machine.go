@@ -161,7 +161,7 @@ const (
 	PermanentError ErrorKind = iota + 1 // no retry can help
 	NotStarted                          // the handler did not start its work
 	AlreadyDone                         // the handler found that its work was done before
-	NotAtFault                          // the handler ran, but the cause may be another message of its batch, or the store
+	NotAtFault                          // the handler ran, but the cause may be another message of its batch, or an outage
 	Dropped                             // an interceptor dropped the message: acknowledge it without a done record
 )
 

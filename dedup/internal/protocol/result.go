@@ -59,7 +59,7 @@ var (
 	ErrConflict       = errors.New("dedup: conflict: another message with this key has a different fingerprint")
 	ErrCorrupt        = errors.New("dedup: the record is damaged: remove it, or the message will be dead-lettered")
 	ErrDraining       = errors.New("dedup: draining")
-	ErrUnverified     = errors.New("dedup: the Verifier could not determine whether the work is done")
+	ErrUnverified     = retry.ErrUnverified
 	ErrNoResult       = errors.New("dedup: the store returned neither a result nor an error")
 	ErrTooLate        = errors.New("dedup: the store was too slow: two thirds of the lease had already elapsed")
 	ErrGrace          = fmt.Errorf("%w: %w", ErrBusy, retry.ErrGracePeriod)

@@ -12,3 +12,12 @@ var ErrLateStart = errors.New("dedup: the handler started shortly before its con
 // ErrGracePeriod is wrapped in the error of a delivery that ended while it was waiting to take over an expired claim.
 var ErrGracePeriod = errors.New("the previous owner's lease expired, but a takeover takes about five seconds after " +
 	"startup, idle time or an outage: use a longer deadline or run Guard.Watch")
+
+// ErrUnverified is wrapped when a Verifier fails or cannot tell whether the work is done.
+var ErrUnverified = errors.New("dedup: the Verifier could not determine whether the work is done")
+
+// ErrMaxAttempts is wrapped when the guard has made the error of a transaction handler permanent.
+var ErrMaxAttempts = errors.New("dedup: MaxAttempts reached")
+
+// ErrPaused is wrapped when a key was claimed, but its handler did not start because its topic had been paused.
+var ErrPaused = errors.New("dedup: the topic is paused")

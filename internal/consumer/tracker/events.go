@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -34,6 +35,9 @@ func (t *Tracker) TrackDelivery(e dedup.Event, retention time.Duration) {
 func (t *Tracker) TrackFailure(ctx context.Context, f dedup.Failure) {
 	if f.Result.Outcome.Finished() && contract.IsDropped(f.Result.Err) {
 		t.Writer.Dismiss(status.FailureIDOf(f.Key, f.Message), "an interceptor dropped it")
+		return
+	}
+	if errors.Is(f.Result.Err, retry.ErrPaused) {
 		return
 	}
 	t.addCause(&f)

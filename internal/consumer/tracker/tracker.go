@@ -54,6 +54,9 @@ type Options struct {
 	// History returns the current settings for audits, by topic.
 	History func() map[string]status.AuditSettings
 
+	// Paused returns the topics that the consumer has paused.
+	Paused func() []status.PausedTopic
+
 	// Command returns a dedupctl command line for this consumer, or "" if the tool cannot open its store.
 	Command func(verb string, arguments ...string) string
 }
@@ -235,9 +238,31 @@ func (t *Tracker) state(ended bool) status.ProcessState {
 		Cache: t.store.Traits().Cache, Starting: t.starting.Load(),
 	}
 	for _, gauge := range t.guard.Gauges() {
-		s.Gauges[gauge.Name] = gauge.Value
+		if gauge.Topic == "" {
+			s.Gauges[gauge.Name] = gauge.Value
+		}
+	}
+	if t.options.Paused != nil && !ended {
+		s.Paused = t.countRunning(t.options.Paused())
 	}
 	return s
+}
+
+// countRunning sets the number of running handlers of each paused topic.
+func (t *Tracker) countRunning(paused []status.PausedTopic) []status.PausedTopic {
+	if len(paused) == 0 {
+		return nil
+	}
+	running := map[string]int{}
+	for name := range t.guard.Longest(t.guard.Stats().Running) {
+		if k, err := store.ParseKey(name); err == nil {
+			running[k.Topic]++
+		}
+	}
+	for i := range paused {
+		paused[i].Running = running[paused[i].Topic]
+	}
+	return paused
 }
 
 // countDeadLetters keeps openDead up to date until ctx ends. It has its own goroutine, as it may read a long list.

@@ -84,7 +84,32 @@ type Queue interface {
 
 // Queue returns the client's state for a queue, or nil if it is unknown. It must only be called after Start.
 func (c *Consumer) Queue(q primitive.MessageQueue) Queue {
-	queues := c.monitor.activity.processQueues
+	return queueIn(c.monitor.activity.processQueues, q)
+}
+
+// QueueOf is [Consumer.Queue] for a push consumer that a framework has created. c may be nil.
+func QueueOf(c any, q primitive.MessageQueue) Queue { return queueIn(processQueuesOf(c), q) }
+
+// KeepQueues keeps a push consumer from dropping the queues of a topic for two minutes. c may be nil.
+//
+// Client bug: it drops a queue whose callbacks have blocked its pulls for that long, and pulls the messages again. The
+// old ones stay in memory while the callbacks of another queue take all goroutines.
+func KeepQueues(c any, topic string) {
+	queues := processQueuesOf(c)
+	if queues == nil {
+		return
+	}
+	for name, state := range queues.Range {
+		if q, _ := name.(primitive.MessageQueue); q.Topic != topic {
+			continue
+		}
+		if pulled := lastPullTimeOf(state); pulled != nil {
+			pulled.Store(time.Now())
+		}
+	}
+}
+
+func queueIn(queues *sync.Map, q primitive.MessageQueue) Queue {
 	if queues == nil {
 		return nil
 	}

@@ -33,17 +33,22 @@ func DisabledWorkarounds(c any) (missing []string) {
 	hasOffsets := storageOf(c).IsValid() && offsets != nil && mu != nil
 	client := sharedClientOf(c)
 	needs("checking the consumer's settings and subscriptions", hasGroup, optionsOf(c).IsValid(), Subscriptions(c) != nil)
-	needs("noticing lost queues and rebalancing early", newRebalancer(c) != nil, hasQueueMethods())
+	needs("noticing lost queues and rebalancing early", newRebalancer(c) != nil, emptyQueue() != nil)
+	needs("keeping the queues of a paused topic", hasQueues, lastPullTimeOf(emptyQueue()) != nil)
 	needs("committing the last offsets on shutdown", hasGroup, hasDone, hasQueues, hasOffsets, routesOf(client) != nil)
 	needs("leaving the group on shutdown", hasGroup, hasDone, brokersOf(client) != nil, heartbeatSenderOf(c) != nil)
 	return missing
 }
 
-// hasQueueMethods reports whether the client's unexported queue type is a processQueue. A new consumer has no queues,
-// so it looks for that type among the fields of a pull request.
-func hasQueueMethods() bool {
-	isQueue := func(f reflect.StructField) bool { return f.Type.Implements(reflect.TypeFor[processQueue]()) }
-	return slices.ContainsFunc(reflect.VisibleFields(reflect.TypeFor[consumer.PullRequest]()), isQueue)
+// emptyQueue returns a value of the client's unexported queue type, or nil if that is not a processQueue. A new
+// consumer has no queues, so it looks for that type among the fields of a pull request.
+func emptyQueue() any {
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[consumer.PullRequest]()) {
+		if f.Type.Kind() == reflect.Pointer && f.Type.Implements(reflect.TypeFor[processQueue]()) {
+			return reflect.New(f.Type.Elem()).Interface()
+		}
+	}
+	return nil
 }
 
 // heartbeatSenderOf returns the shared client of a push consumer, or nil for other types.
@@ -103,6 +108,16 @@ func doneOf(c any) *chan struct{} { return pointerTo[chan struct{}](privateField
 // processQueuesOf returns the table of a push consumer's queues, or nil for other types.
 func processQueuesOf(c any) *sync.Map {
 	return pointerTo[sync.Map](privateField(c, "defaultConsumer", "processQueueTable"))
+}
+
+// lastPullTimeOf returns the field in which a value of that table has the time of its latest pull, or nil.
+func lastPullTimeOf(queue any) interface{ Store(any) } {
+	field := privateField(queue, "lastPullTime")
+	if !field.IsValid() {
+		return nil
+	}
+	value, _ := field.Addr().Interface().(interface{ Store(any) })
+	return value
 }
 
 // cachedOffsetsOf returns the offsets that a started push consumer will commit, and the mutex that guards them. Both

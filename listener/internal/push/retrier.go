@@ -120,12 +120,12 @@ func needsCorrection(r Retry) bool {
 
 func isWorthPublishing(batch []Retry) bool {
 	return slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && !r.InFlight }) &&
-		!slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && prefersBrokersCopy(r.Message) })
+		!slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && PrefersBrokersCopy(r.Message) })
 }
 
-// prefersBrokersCopy reports whether our copy of m would have no transaction ID, or a body that other clients cannot
+// PrefersBrokersCopy reports whether our copy of m would have no transaction ID, or a body that other clients cannot
 // read. A broker may reject a retry with so many properties, though, and client v2.1.2 would then lose it.
-func prefersBrokersCopy(m *primitive.MessageExt) bool {
+func PrefersBrokersCopy(m *primitive.MessageExt) bool {
 	return m.TransactionId != "" || m.GetProperty(rmq.CodecProperty) != "" || (rmq.Overflows(m) && !IsOldClient())
 }
 
