@@ -222,14 +222,7 @@ func TestADeadLetterWithoutAChecksumCanBeDismissedAfterItsCopy(t *testing.T) {
 // fillRecreated recreates the topic, and sends five records with the timestamp.
 func (r *fixture) fillRecreated(prefix string, timestamp time.Time) {
 	r.Helper()
-	kafka := kadm.NewClient(r.client)
-	_, err := kafka.DeleteTopic(r.Context(), r.orders)
-	r.must(err)
-	r.eventually("the topic is created", func() bool {
-		_, err := kafka.CreateTopic(r.Context(), 1, 1, nil, r.orders)
-		return err == nil
-	})
-	r.client.PurgeTopicsFromClient(r.orders)
+	r.recreateOrders()
 	for _, body := range numbered(prefix, 5) {
 		r.produce(&kgo.Record{Topic: r.orders, Key: []byte(body), Value: []byte(body), Timestamp: timestamp})
 	}

@@ -96,6 +96,29 @@ func newFixture(t *testing.T, partitions int32, kafka ...kgo.Opt) *fixture {
 	return r
 }
 
+// recreateOrders replaces the topic with an empty one that has one partition.
+//
+// Kafka responds before its broker has applied the change. Until then, even a new client gets the old topic's ID, and
+// its records are rejected or deleted with that topic. The group's old offset is deleted later still.
+func (r *fixture) recreateOrders() {
+	r.Helper()
+	admin := kadm.NewClient(r.client)
+	_, err := admin.DeleteTopic(r.Context(), r.orders)
+	r.must(err)
+	var created kadm.CreateTopicResponse
+	r.eventually("the topic is created", func() bool {
+		created, err = admin.CreateTopic(r.Context(), 1, 1, nil, r.orders)
+		return err == nil
+	})
+	r.eventually("the broker has the new topic", func() bool {
+		topics, err := admin.ListTopics(kadm.WithAuthorizedOps(r.Context()), r.orders) // This skips the cache.
+		r.must(err)
+		return topics[r.orders].ID == created.ID
+	})
+	r.eventually("the old offset is deleted", func() bool { return r.committed() == kadm.Offset{} })
+	r.client.PurgeTopicsFromClient(r.orders)
+}
+
 // send publishes records with these bodies. The Kafka key is the part before a colon.
 func (r *fixture) send(bodies ...string) {
 	r.Helper()
