@@ -189,6 +189,28 @@ func Example_rateLimit() {
 	// Output: acknowledged
 }
 
+func Example_pause() {
+	records, err := memstore.New(memstore.Options{})
+	check(err)
+	options := listener.Options{Key: key.JSON("order.no"), PauseAfter: 10} // pause_after: 10
+	options.Logger = slog.New(slog.DiscardHandler)
+	l, err := listener.NewDedupConcurrentListener("billing", records, options)
+	check(err)
+	c := new(listenertest.Consumer)
+	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(context.Context, *primitive.MessageExt) error {
+		fmt.Println("charged")
+		return nil
+	})))
+	check(l.Pause("orders"))
+	c.Deliver(orderA1(c))
+	fmt.Println("resuming")
+	check(l.Resume("orders"))
+	c.Deliver(orderA1(c))
+	// Output:
+	// resuming
+	// charged
+}
+
 func withTimeout(next listener.Handler) listener.Handler {
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)

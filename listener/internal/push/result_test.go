@@ -35,6 +35,24 @@ func TestTheConsumeTimeoutCanBeStoppedAndStarted(t *testing.T) {
 	wait.Until(t, "the client sends the message back", sentBack)
 }
 
+func TestTheQueuesOfAPausedTopicStayFresh(t *testing.T) {
+	tier.Require(t, tier.Full)
+	f := newFixture(t, "a")
+	queues := make(chan primitive.MessageQueue, 1)
+	c := f.start(func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		queues <- *msgs[0].Queue
+		<-t.Context().Done()
+		return consumer.ConsumeSuccess, nil
+	})
+	f.wantCalls("a")
+	queue := push.QueueOf(c, <-queues).(interface{ LastPullTime() time.Time })
+	before := time.Now()
+	push.KeepQueues(c, "orders")
+	if got := queue.LastPullTime(); got.Before(before) {
+		t.Errorf("got a last pull at %v, want %v or later", got, before)
+	}
+}
+
 func TestAPauseIsRoundedUpToMilliseconds(t *testing.T) {
 	queue := primitive.NewConsumeOrderlyContext()
 	push.Suspend(queue, nil, time.Millisecond+1)

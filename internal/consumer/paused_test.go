@@ -1,0 +1,499 @@
+//go:build go1.26
+
+package consumer_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
+)
+
+var errBank = errors.New("the bank is down")
+
+// pausing is a running consumer of "orders" and "mails" whose safe limit is an hour, in a bubble.
+type pausing struct {
+	*testing.T
+	*consumer.Consumer[message]
+	store *flakyMetadata
+
+	mu     sync.Mutex // guards the fields below
+	handle func(ctx context.Context, m message) error
+	calls  []string
+	log    strings.Builder
+}
+
+// flakyMetadata is a store whose metadata can be unreachable.
+type flakyMetadata struct {
+	*monitored
+	down atomic.Bool
+}
+
+func (s *flakyMetadata) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if s.down.Load() {
+		return nil, errors.New("connection refused")
+	}
+	return s.monitored.GetMetadata(ctx, groups)
+}
+
+func (p *pausing) Write(line []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.log.Write(line)
+}
+
+// withPauses calls before, which may be nil, and then test while the consumer runs.
+func withPauses(t *testing.T, o consumer.Options, before, test func(*pausing)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := &pausing{T: t, store: &flakyMetadata{monitored: newMonitored()}}
+		b := broker
+		b.Ordered = o.PauseAfter == 0
+		b.Decode = func(m message, to *consumer.Message) {
+			broker.Decode(m, to)
+			to.Number = uint64(crc32.ChecksumIEEE([]byte(m.keys)))
+		}
+		o.Group = "billing"
+		o.Key = key.Keys()
+		o.Policy.Retention = 2 * time.Hour
+		o.Logger = slog.New(slog.NewTextHandler(p, nil))
+		p.Consumer = must(consumer.New(b, p.store, o))
+		for _, topic := range []string{"orders", "mails"} {
+			p.Handlers.Set(topic, &consumer.Handler[message]{One: p.call})
+		}
+		if before != nil {
+			before(p)
+		}
+		if err := p.Lifecycle.Run(t.Context(), nil, func() error { test(p); return nil }); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func (p *pausing) call(ctx context.Context, m message) error {
+	p.mu.Lock()
+	p.calls = append(p.calls, m.keys)
+	handle := p.handle
+	p.mu.Unlock()
+	if handle == nil {
+		return nil
+	}
+	return handle(ctx, m)
+}
+
+func (p *pausing) setHandler(handle func(context.Context, message) error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.handle = handle
+}
+
+func (p *pausing) failWith(err error) {
+	p.setHandler(func(context.Context, message) error { return err })
+}
+
+func (p *pausing) called() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.calls)
+}
+
+func (p *pausing) wantLogged(n int, text string) {
+	p.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if got := strings.Count(p.log.String(), text); got != n {
+		p.Errorf("got %d lines with %q, want %d:\n%s", got, text, n, &p.log)
+	}
+}
+
+func (p *pausing) item(topic, id string) *consumer.Item[message] {
+	return p.NewBatch([]message{{id: id, topic: topic, keys: id}}).Items[0]
+}
+
+// try processes a new order once.
+func (p *pausing) try(id string) *consumer.Item[message] {
+	it := p.item("orders", id)
+	p.Process(p.Context(), []*consumer.Item[message]{it}, 1)
+	return it
+}
+
+// deliver processes an item as a listener does, until it is no longer paused.
+func (p *pausing) deliver(ctx context.Context, it *consumer.Item[message]) {
+	p.Process(ctx, []*consumer.Item[message]{it}, 1)
+	for it.Paused && p.AwaitResume(ctx, it) {
+		p.Process(ctx, []*consumer.Item[message]{it}, 1)
+	}
+}
+
+func (p *pausing) wantPaused(when string, want bool) {
+	p.Helper()
+	synctest.Wait()
+	if got := p.gauge("paused") == 1; got != want {
+		p.Fatalf("%s: got paused %t, want %t", when, got, want)
+	}
+}
+
+func (p *pausing) gauge(name string) float64 {
+	all := p.Guard.Gauges()
+	return all[slices.IndexFunc(all, func(g store.Gauge) bool { return g.Name == name && g.Topic != "mails" })].Value
+}
+
+func (p *pausing) setLocal(paused bool) {
+	if err := p.SetPaused("orders", paused, nil); err != nil {
+		p.Fatal(err)
+	}
+}
+
+func (p *pausing) savePause(before, length time.Duration) {
+	entry := status.Pause{
+		Topic: "orders", ID: store.NewOwner().String(), By: "ann", Reason: "bank", Before: before, For: length,
+	}.Metadata(status.GroupName{Name: "billing"})
+	if err := p.store.PutMetadata(p.Context(), []store.Metadata{entry}); err != nil {
+		p.Fatal(err)
+	}
+}
+
+// trip makes the topic pause itself.
+func (p *pausing) trip() {
+	p.failWith(errBank)
+	for i := range p.Rules.Options.PauseAfter {
+		p.try(fmt.Sprint("failed-", i, "-", len(p.called())))
+	}
+	p.wantPaused("after the failures", true)
+}
+
+func TestAPausedMessageWaitsBeforeItsClaim(t *testing.T) {
+	withPauses(t, consumer.Options{}, func(p *pausing) { p.setLocal(true) }, func(p *pausing) {
+		order, mail := p.item("orders", "A"), p.item("mails", "M")
+		p.Process(p.Context(), []*consumer.Item[message]{order, mail}, 2)
+		_, err := p.store.Get(p.Context(), order.Delivery.Key)
+		if !order.Paused || mail.Result.Outcome != dedup.Ran || !errors.Is(err, store.ErrNoRecord) {
+			p.Errorf("got paused %t, %v and %v, want a paused order without a record", order.Paused, mail.Result, err)
+		}
+		time.AfterFunc(time.Minute, func() { p.setLocal(false) })
+		p.deliver(p.Context(), order)
+		if r := order.Result; r.Outcome != dedup.Ran || r.Attempt != 1 {
+			p.Errorf("got %+v after the resume, want a first attempt", r)
+		}
+		p.wantLogged(1, "a topic is paused")
+		p.wantLogged(1, "a topic has resumed")
+	})
+}
+
+func TestAMessageThatWaitedForItsKeyDoesNotStartInAPause(t *testing.T) {
+	withPauses(t, consumer.Options{Policy: dedup.Policy{BusyWait: time.Minute, MaxAttempts: 5}}, nil, func(p *pausing) {
+		p.setHandler(func(context.Context, message) error {
+			time.Sleep(time.Second)
+			p.setLocal(true)
+			return errBank
+		})
+		go p.try("A")
+		synctest.Wait()
+		if duplicate := p.try("A"); !duplicate.Paused || len(p.called()) != 1 {
+			p.Errorf("got paused %t and the calls %v, want only the first call", duplicate.Paused, p.called())
+		}
+	})
+}
+
+func TestAPauseDoesNotCountAsBlockingAndEndsWithTheDrain(t *testing.T) {
+	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
+		p.failWith(errBank)
+		it := p.item("orders", "A")
+		head := p.NewHead(consumer.Position{Topic: "orders"}, waitingBacklog{})
+		it.BeforeDelivery(head)
+		p.deliver(p.Context(), it)
+		it.AfterDelivery(head)
+		p.setLocal(true)
+		time.Sleep(10 * time.Minute)
+		reports := must(status.ReadBlocked(p.Context(), p.store, "billing"))
+		p.setLocal(false)
+		if got := p.gauge("queue_blocked_seconds"); got > 2 || len(reports) > 0 {
+			p.Errorf("got %v s and the reports %v after a pause, want no blocked queue", got, reports)
+		}
+		p.setLocal(true)
+		time.AfterFunc(time.Second, func() { _ = p.Lifecycle.Drain(p.Context(), nil) })
+		if p.deliver(p.Context(), it); !it.Paused {
+			p.Error("the message ran during the drain")
+		}
+	})
+}
+
+type waitingBacklog struct{}
+
+func (waitingBacklog) WaitsFor(consumer.Position) bool { return true }
+
+func TestOnlyASubscribedTopicCanBePaused(t *testing.T) {
+	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
+		subscribed := []string{"mails", "orders"}
+		for _, topic := range []string{"", "order"} {
+			if p.SetPaused(topic, true, subscribed) == nil || p.SetPaused(topic, false, subscribed) == nil {
+				p.Errorf("%q was accepted", topic)
+			}
+		}
+		if err := p.SetPaused("order", true, nil); err != nil || p.CheckPaused(subscribed) == nil {
+			p.Errorf("got %v, want an error only once the subscriptions are known", err)
+		}
+		if err := errors.Join(p.SetPaused("order", false, subscribed), p.CheckPaused(subscribed)); err != nil {
+			p.Errorf("got %v, want that mistake to be undone by Resume", err)
+		}
+	})
+}
+
+func TestTheGroupsPause(t *testing.T) {
+	t.Parallel()
+	const follow = 5 * time.Second
+	for name, test := range map[string]func(*pausing){
+		"a resume ends it": func(p *pausing) {
+			p.savePause(0, 0)
+			time.Sleep(follow)
+			p.wantPaused("after the resume", false)
+			p.wantLogged(2, "by=ann reason=bank")
+		},
+		"it ends while the store is down": func(p *pausing) {
+			p.store.down.Store(true)
+			time.Sleep(9 * time.Minute)
+			p.wantPaused("before its end", true)
+			time.Sleep(time.Minute)
+			p.wantPaused("at its end", false)
+		},
+		"it outlasts the loss of its entry": func(p *pausing) {
+			p.store.empty()
+			time.Sleep(9 * time.Minute)
+			p.wantPaused("after the loss", true)
+		},
+		"the program cannot resume it": func(p *pausing) {
+			p.setLocal(true)
+			p.setLocal(false)
+			p.wantPaused("after Resume", true)
+			p.wantLogged(1, "still paused")
+		},
+		"a renewal passes the safe limit": func(p *pausing) {
+			p.savePause(55*time.Minute, time.Hour)
+			time.Sleep(4 * time.Minute)
+			p.wantLogged(0, "level=ERROR")
+			time.Sleep(2 * time.Minute)
+			p.wantLogged(1, "level=ERROR")
+			processes := must(status.ReadProcesses(p.Context(), p.store, "billing"))
+			paused := processes[p.Guard.Node().Node()].Paused
+			if p.gauge("pause_overdue") != 1 || len(paused) != 1 || !paused[0].Overdue || paused[0].Group == "" {
+				p.Errorf("got the gauge %v and %+v, want an overdue pause of the group", p.gauge("pause_overdue"), paused)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPauses(t, consumer.Options{}, func(p *pausing) { p.savePause(0, 10*time.Minute) }, func(p *pausing) {
+				if !p.try("A").Paused {
+					p.Fatal("the first message ran")
+				}
+				test(p)
+			})
+		})
+	}
+}
+
+func TestTheSafeLimit(t *testing.T) {
+	t.Parallel()
+	const h = time.Hour
+	for name, c := range map[string]struct{ retention, attempts, retry, retryAfter, want time.Duration }{
+		"the defaults of RocketMQ": {0, 0, 2 * h, 2 * h, 11 * h},
+		"a short Retention":        {h, 0, h / 6, h / 6, h / 2},
+		"a long retry":             {24 * h, 3 * h, 2 * h, h, h / 2},
+		"a long RetryAfter":        {24 * h, 3 * h, h, 2 * h, h / 2},
+	} {
+		b := broker
+		b.MaxRetryAfter = c.retryAfter
+		b.LongestRetry = consumer.LongestOf([]time.Duration{time.Second, c.retry})
+		s := must(memstore.New(memstore.Options{}))
+		o := consumer.Options{Group: "billing", Key: key.Keys(), Logger: slog.New(slog.DiscardHandler)}
+		o.Policy = dedup.Policy{Retention: c.retention, AttemptRetention: c.attempts}
+		synctest.Test(t, func(t *testing.T) {
+			pauses := must(consumer.New(b, s, o)).Pauses
+			pauses.SetLocal("orders", true)
+			time.Sleep(c.want - time.Second)
+			early := pauses.List()[0].Overdue
+			time.Sleep(2 * time.Second)
+			if early || !pauses.List()[0].Overdue {
+				t.Errorf("%s: the limit is not %v", name, c.want)
+			}
+		})
+	}
+}
+
+func TestWhatPausesATopicAutomatically(t *testing.T) {
+	t.Parallel()
+	unverified := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, errBank }
+	results := map[byte]error{
+		'f': errBank, 'n': dedup.NotStarted(errBank), 'r': dedup.RetryAfter(errBank, time.Minute),
+		'p': dedup.Permanent(errBank), 'd': dedup.AlreadyDone(errBank), 's': nil,
+	}
+	for name, c := range map[string]struct {
+		orders string // the first letter of each key selects its result
+		paused bool
+	}{
+		"three keys fail":                {"f1 n2 r3", true},
+		"one key fails three times":      {"n1 n1 n1", false},
+		"a success is between them":      {"f1 f2 s1 f3", false},
+		"a permanent error is an answer": {"f1 f2 p1 f3", false},
+		"duplicates are neither":         {"s1 f1 f2 s1 d1 f3", true},
+		"duplicates alone":               {"d1 d2 d3", false},
+		"the Verifier fails":             {"f1 f2 s1 f1 f2 f3", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPauses(t, consumer.Options{PauseAfter: 3, Policy: dedup.Policy{Verifier: unverified}}, nil, func(p *pausing) {
+				p.setHandler(func(_ context.Context, m message) error { return results[m.keys[0]] })
+				for id := range strings.FieldsSeq(c.orders) {
+					p.try(id)
+				}
+				p.wantPaused("after "+c.orders, c.paused)
+			})
+		})
+	}
+}
+
+func TestTheAutomaticPause(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*pausing){
+		"an outage costs few calls and no attempts": func(p *pausing) {
+			const outage = 200 * time.Second
+			start := time.Now()
+			time.AfterFunc(outage, func() { p.failWith(nil) })
+			var orders sync.WaitGroup
+			for i := range 5 {
+				orders.Go(func() {
+					it := p.item("orders", fmt.Sprint(i))
+					if p.deliver(p.Context(), it); it.Result.Outcome != dedup.Ran {
+						p.Errorf("got %+v, want a success", it.Result)
+					}
+				})
+			}
+			orders.Wait()
+			if calls, took := len(p.called()), time.Since(start); calls < 50 || calls > 150 || took > outage+5*time.Second {
+				p.Errorf("got %d calls in %v, want 50 to 150, and the end within 5 s of the outage's", calls, took)
+			}
+		},
+		"an untried message is the next probe": func(p *pausing) {
+			ctx, cancel := context.WithCancel(p.Context())
+			defer cancel()
+			for i := range 60 {
+				go p.deliver(ctx, p.item("orders", fmt.Sprint(i)))
+			}
+			time.Sleep(10 * time.Minute)
+			before := len(p.called())
+			it := p.item("orders", "new")
+			go p.deliver(ctx, it)
+			time.Sleep(5 * time.Second)
+			if got := p.called()[before:]; got[0] != "new" {
+				p.Errorf("got the probes %v, want the new message first", got)
+			}
+		},
+		"a permanent error resumes": func(p *pausing) {
+			p.failWith(dedup.Permanent(errBank))
+			it := p.item("orders", "A")
+			p.deliver(p.Context(), it)
+			p.wantPaused("after a dead letter", it.Result.Outcome != dedup.Dead)
+		},
+		"a probe's RetryAfter outlasts the pause": func(p *pausing) {
+			p.failWith(dedup.RetryAfter(errBank, time.Minute))
+			time.Sleep(time.Second)
+			start := time.Now()
+			it := p.try("A")
+			p.failWith(nil)
+			p.deliver(p.Context(), p.item("orders", "B"))
+			if p.deliver(p.Context(), it); time.Since(start) < time.Minute || it.Result.Outcome != dedup.Ran {
+				p.Errorf("got %v after %v, want a run after a minute", it.Result.Outcome, time.Since(start))
+			}
+		},
+		"a probe that hangs is followed by another": func(p *pausing) {
+			p.setHandler(func(ctx context.Context, m message) error {
+				if m.keys == "hangs" {
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			})
+			time.Sleep(time.Second)
+			var hung sync.WaitGroup
+			defer hung.Wait()
+			hung.Go(func() { p.try("hangs") })
+			synctest.Wait()
+			start := time.Now()
+			if p.deliver(p.Context(), p.item("orders", "A")); time.Since(start) != 30*time.Second {
+				p.Errorf("the next probe came after %v, want 30s", time.Since(start))
+			}
+		},
+		"no probe runs during a manual pause": func(p *pausing) {
+			p.setLocal(true)
+			ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
+			defer cancel()
+			if p.deliver(ctx, p.item("orders", "A")); slices.Contains(p.called(), "A") {
+				p.Error("a probe ran")
+			}
+		},
+		"it ends at the safe limit, and returns only after a success": func(p *pausing) {
+			time.Sleep(time.Hour)
+			p.wantPaused("at the limit", false)
+			p.wantLogged(1, "level=ERROR")
+			for i := range 10 {
+				p.failWith([]error{dedup.Permanent(errBank), errBank}[min(i, 1)])
+				p.try(fmt.Sprint(i))
+			}
+			p.wantPaused("after more failures", false)
+			p.failWith(nil)
+			p.try("healthy")
+			p.trip()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPauses(t, consumer.Options{PauseAfter: 3, Policy: dedup.Policy{MaxAttempts: 3}}, nil, func(p *pausing) {
+				p.trip()
+				test(p)
+			})
+		})
+	}
+}
+
+func TestAProbeThatChargesAndFailsIsVerified(t *testing.T) {
+	var charges atomic.Int64
+	verify := func(context.Context, store.Key) (dedup.Verdict, error) {
+		return []dedup.Verdict{dedup.NotHappened, dedup.Happened}[min(charges.Load(), 1)], nil
+	}
+	withPauses(t, consumer.Options{PauseAfter: 1, Policy: dedup.Policy{Verifier: verify}}, nil, func(p *pausing) {
+		p.trip()
+		p.setHandler(func(context.Context, message) error {
+			charges.Add(1)
+			return context.DeadlineExceeded
+		})
+		it := p.item("orders", "A")
+		if p.deliver(p.Context(), it); charges.Load() != 1 || it.Result.Outcome != dedup.Skipped {
+			p.Errorf("got %d charges and %v, want one charge that the Verifier finds", charges.Load(), it.Result.Outcome)
+		}
+	})
+}
+
+func TestManyPausedRetriesArePublishedLessOften(t *testing.T) {
+	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
+		it := p.item("orders", "A")
+		var delays []time.Duration
+		for range 100_000 {
+			delays = append(delays, p.RetryDelay(it))
+		}
+		got := []time.Duration{delays[0], delays[199], delays[5999], delays[99_999]}
+		if want := []time.Duration{2 * time.Second, 2 * time.Second, time.Minute, 5 * time.Minute}; !slices.Equal(got, want) {
+			p.Errorf("got the delays %v, want %v", got, want)
+		}
+	})
+}
