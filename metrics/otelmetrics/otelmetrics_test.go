@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/otelmetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -79,6 +80,8 @@ func TestEachDeliveryHasOneSpanWithALinkAndAnHonestStatus(t *testing.T) {
 
 	var inHandler trace.SpanContext
 	g.Deliver(t.Context(), d, func(context.Context) error { return errors.New("secret-body") })
+	g.Deliver(t.Context(), d, func(context.Context) error { return dedup.NotStarted(errors.New("secret-body")) })
+	g.Deliver(t.Context(), d, func(context.Context) error { return dedup.NotStarted(retry.ErrPaused) })
 	g.Deliver(t.Context(), d, func(ctx context.Context) error {
 		inHandler = trace.SpanContextFromContext(ctx)
 		g.Deliver(t.Context(), d, succeed)
@@ -87,14 +90,14 @@ func TestEachDeliveryHasOneSpanWithALinkAndAnHonestStatus(t *testing.T) {
 	g.Deliver(t.Context(), d, succeed)
 
 	ended := spans.Ended()
-	if len(ended) != 4 || len(spans.Started()) != 5 || !ended[2].SpanContext().Equal(inHandler) {
-		t.Fatalf("got %d spans, want 4, the third in the handler's context", len(ended))
+	if len(ended) != 6 || len(spans.Started()) != 7 || !ended[4].SpanContext().Equal(inHandler) {
+		t.Fatalf("got %d spans, want 6, the fifth in the handler's context", len(ended))
 	}
-	for i, outcome := range []string{"failed", "deferred", "ran", "skipped"} {
+	for i, outcome := range []string{"failed", "deferred", "deferred", "deferred", "ran", "skipped"} {
 		s := ended[i]
 		text := fmt.Sprint(s.Name(), s.Attributes(), s.Status())
-		if !strings.Contains(text, outcome) || strings.Contains(text, "secret") || (s.Status().Code == codes.Error) != (i == 0) {
-			t.Errorf("got %s, want %s, no secret, and an error for the failure only", text, outcome)
+		if !strings.Contains(text, outcome) || strings.Contains(text, "secret") || (s.Status().Code == codes.Error) != (i < 2) {
+			t.Errorf("got %s, want %s, no secret, and an error for the first two only", text, outcome)
 		}
 		if len(s.Links()) != 1 || s.Links()[0].SpanContext.SpanID() != sender.SpanContext().SpanID() {
 			t.Errorf("%s: got the links %v, want one to the sender", outcome, s.Links())

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -25,8 +26,8 @@ func Inject(ctx context.Context, set func(name, value string)) {
 // handlers receive the span in their context, and each step gets a "step NAME" child span. A Tracer is safe for
 // concurrent use.
 //
-// The dedup.outcome attribute records how the delivery ended. A skipped or deferred duplicate is not an error. Only an
-// error's class is recorded, never its message.
+// The dedup.outcome attribute records how the delivery ended. A skipped or deferred duplicate is not an error, nor is a
+// handler that a pause has held back. Only an error's class is recorded, never its message.
 type Tracer struct {
 	tracer trace.Tracer
 	common []trace.SpanStartOption
@@ -81,7 +82,7 @@ func (t *Tracer) Observe(ctx context.Context, e dedup.Event) {
 		span.SetAttributes(attribute.Bool("dedup.conflict", true))
 	}
 	waits := e.Outcome == dedup.Deferred && errors.Is(e.Err, dedup.ErrBusy) && !errors.Is(e.Err, dedup.ErrExhausted)
-	if !e.Outcome.Finished() && !waits {
+	if !e.Outcome.Finished() && !waits && !errors.Is(e.Err, retry.ErrPaused) {
 		setError(span, e.Err)
 	}
 }

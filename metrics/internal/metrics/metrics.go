@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -38,6 +39,7 @@ const (
 	canceled
 	keyless
 	conflicts
+	notStarted
 )
 
 // deliveries returns the counter of the deliveries with one outcome.
@@ -58,6 +60,7 @@ var counters = [...]Counter{
 	canceled:    {Name: "cancelled_total", Help: "Runs that lost their lease or exceeded the max consume time."},
 	keyless:     {Name: "keyless_total", Help: "Deliveries without a business key."},
 	conflicts:   {Name: "conflicts_total", Help: "Deliveries whose key was recorded with a different fingerprint."},
+	notStarted:  {Name: "not_started_total", Help: "Deliveries that were deferred because of dedup.NotStarted."},
 }
 
 // Counters returns the counters of a [Table]. Counters with the same name are adjacent.
@@ -127,6 +130,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	if e.Err != nil {
 		_, ofStore := backport.AsType[*store.Error](e.Err)
 		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
+		count(notStarted, e.Outcome == dedup.Deferred && dedup.IsNotStarted(e.Err) && !errors.Is(e.Err, retry.ErrPaused))
 	}
 	return &r.own
 }

@@ -9,9 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/metrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -40,6 +42,9 @@ func TestEachEventHasItsCounters(t *testing.T) {
 		"ran unrecorded_total":        {Outcome: dedup.Ran, Unrecorded: true},
 		"skipped":                     {Outcome: dedup.Skipped},
 		"deferred":                    {Outcome: dedup.Deferred, Err: dedup.ErrBusy},
+		"deferred not_started_total":  {Outcome: dedup.Deferred, Err: dedup.NotStarted(nil)},
+		"deferred (held back)":        {Outcome: dedup.Deferred, Err: dedup.NotStarted(retry.ErrPaused)},
+		"failed (with a delay)":       {Outcome: dedup.Failed, Err: dedup.RetryAfter(dedup.NotStarted(nil), time.Second)},
 		"deferred store_errors_total": {Outcome: dedup.Deferred, Err: &store.Error{}},
 		"dead":                        {Outcome: dedup.Dead},
 		"failed":                      {Outcome: dedup.Failed},
@@ -56,7 +61,7 @@ func TestEachEventHasItsCounters(t *testing.T) {
 				got = append(got, cmp.Or(c.Outcome, c.Name))
 			}
 		})
-		if strings.Join(got, " ") != want {
+		if counters, _, _ := strings.Cut(want, " ("); strings.Join(got, " ") != counters {
 			t.Errorf("got %v, want %s", got, want)
 		}
 	}
