@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
@@ -151,6 +152,7 @@ func (f gaugerFunc) Gauges() []store.Gauge { return f() }
 // gauges returns the gauges of the consumer's parts, which the guard adds to its own.
 func (c *Consumer[M]) gauges() []store.Gauge {
 	all := append(c.Health.Gauges(), c.pauseGauges()...)
+	all = append(all, contract.StoppedGauge(c.Lifecycle.hasStopped()))
 	if c.heads != nil {
 		all = append(all, c.heads.Gauges()...)
 	}

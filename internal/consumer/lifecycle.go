@@ -184,6 +184,13 @@ func (l *Lifecycle) reportEnd(ctx context.Context, err error) {
 	l.err = err
 }
 
+// hasStopped reports whether the listener was closed or has started to drain. It takes no new messages after either.
+func (l *Lifecycle) hasStopped() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closed || l.pauses.IsStopped()
+}
+
 // Close stops the listener and waits for Run to return. Later calls to Run return immediately. If Run was launched by
 // Start, Close returns its error.
 func (l *Lifecycle) Close() error {
