@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -28,6 +27,7 @@ type Observer struct {
 	group        attribute.KeyValue
 	claims, runs metric.Float64Histogram
 	table        *metrics.Table[[]metric.RecordOption]
+	source       metrics.Source
 }
 
 // New creates the instruments for a consumer group. Pass its topics so that their counters start at zero.
@@ -59,12 +59,21 @@ func (o *Observer) Observe(ctx context.Context, e dedup.Event) {
 	}
 }
 
-// Gauges registers the gauges of a listener or guard, including its store's gauges. Call it once.
+// Gauges exports the gauges of a listener or guard, including its store's gauges. After a listener has stopped, call
+// it again for the one that replaces it. It returns an error, and keeps the earlier one, if that has not stopped.
 func (o *Observer) Gauges(of store.Gauger) error {
-	err := o.register(of.Gauges(), func(observe observation) {
-		for _, g := range of.Gauges() {
-			observe(g.Name, g.Value)
+	read := func(observe observation) {
+		for _, g := range o.table.Gauges(of) {
+			if g.Topic == "" {
+				observe(g.Name, g.Value)
+			} else {
+				observe(g.Name, g.Value, attribute.String("topic", g.Topic))
+			}
 		}
+	}
+	err := o.source.Replace(of, func() (func(), error) {
+		r, err := o.register(metrics.Declared(of), read)
+		return func() { _ = r.Unregister() }, err // The SDK never returns an error here.
 	})
 	if err != nil {
 		return fmt.Errorf("otelmetrics: gauges: %w", err)
@@ -77,7 +86,7 @@ func (o *Observer) counters() error {
 	for _, c := range metrics.Counters() {
 		all = append(all, store.Gauge{Name: c.Name, Help: c.Help})
 	}
-	return o.register(slices.Compact(all), func(observe observation) {
+	_, err := o.register(all, func(observe observation) {
 		o.table.Each(func(topic string, c metrics.Counter, n int64) {
 			labels := []attribute.KeyValue{attribute.String("topic", topic)}
 			if c.Outcome != "" {
@@ -86,32 +95,37 @@ func (o *Observer) counters() error {
 			observe(c.Name, float64(n), labels...)
 		})
 	})
+	return err
 }
 
 type observation func(name string, value float64, labels ...attribute.KeyValue)
 
-// register creates an observable instrument for each gauge, and calls read whenever metrics are collected.
-func (o *Observer) register(all []store.Gauge, read func(observation)) (err error) {
+// register creates an observable instrument for each name, and calls read whenever metrics are collected.
+func (o *Observer) register(all []store.Gauge, read func(observation)) (_ metric.Registration, err error) {
 	var instruments []metric.Observable
 	byName := map[string]metric.Float64Observable{}
 	for _, g := range all {
+		if byName[g.Name] != nil {
+			continue
+		}
 		if name, grows := strings.CutSuffix(metrics.Prefix+g.Name, "_total"); grows {
 			byName[g.Name], err = o.meter.Float64ObservableCounter(name, metric.WithDescription(g.Help))
 		} else {
 			byName[g.Name], err = o.meter.Float64ObservableGauge(name, metric.WithDescription(g.Help))
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		instruments = append(instruments, byName[g.Name])
 	}
-	_, err = o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
+	return o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		read(func(name string, value float64, labels ...attribute.KeyValue) {
-			to.ObserveFloat64(byName[name], value, metric.WithAttributes(append(labels, o.group)...))
+			if instrument := byName[name]; instrument != nil { // A callback must not create an instrument.
+				to.ObserveFloat64(instrument, value, metric.WithAttributes(append(labels, o.group)...))
+			}
 		})
 		return nil
 	}, instruments...)
-	return err
 }
 
 func (o *Observer) histogram(name, help string) (metric.Float64Histogram, error) {

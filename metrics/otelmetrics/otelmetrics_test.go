@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/exportertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/otelmetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -61,6 +62,26 @@ func Example() {
 	// Output:
 	// dedup_duplicates_prevented 2
 	// dedup_losses 0
+}
+
+func TestGaugesFollowTopicsAndListeners(t *testing.T) {
+	reader := metric.NewManualReader()
+	o, _ := otelmetrics.New(metric.NewMeterProvider(metric.WithReader(reader)), "billing", "orders")
+	exportertest.Gauges(t, o.Gauges, func() map[string]float64 {
+		var all metricdata.ResourceMetrics
+		check(reader.Collect(t.Context(), &all))
+		paused := map[string]float64{}
+		for _, m := range all.ScopeMetrics[0].Metrics {
+			if m.Name != "dedup_paused" {
+				continue
+			}
+			for _, p := range m.Data.(metricdata.Gauge[float64]).DataPoints {
+				topic, _ := p.Attributes.Value("topic")
+				paused[topic.AsString()] = p.Value
+			}
+		}
+		return paused
+	})
 }
 
 type properties map[string]string

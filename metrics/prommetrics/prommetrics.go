@@ -22,12 +22,14 @@ import (
 type Observer struct {
 	registry prometheus.Registerer
 	table    *metrics.Table[times]
+	source   metrics.Source
 }
 
 type times struct{ claim, run prometheus.Observer }
 
 // New registers metrics for a consumer group. Pass its topics so that their counters start at zero and the very first
-// failure can fire an alert. It returns an error if the group's metrics are already registered with r.
+// failure can fire an alert. It returns an error if the group's metrics are already registered with r, so keep the
+// Observer when you replace a listener.
 func New(r prometheus.Registerer, group string, topics ...string) (*Observer, error) {
 	if r == nil || group == "" {
 		return nil, errors.New("prommetrics: a registry and a consumer group are required")
@@ -41,7 +43,11 @@ func New(r prometheus.Registerer, group string, topics ...string) (*Observer, er
 		}, topics...),
 	}
 	for _, c := range []prometheus.Collector{claims, runs, prometheus.CollectorFunc(o.collect)} {
-		if err := o.registry.Register(c); err != nil {
+		err := o.registry.Register(c)
+		if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
+			return nil, fmt.Errorf("prommetrics: group %s: reuse the Observer that New returned before: %w", group, err)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("prommetrics: group %s: %w", group, err)
 		}
 	}
@@ -59,14 +65,13 @@ func (o *Observer) Observe(_ context.Context, e dedup.Event) {
 	}
 }
 
-// Gauges registers the gauges of a listener or guard, including its store's gauges. It returns an
-// error if they are already registered.
+// Gauges exports the gauges of a listener or guard, including its store's gauges. After a listener has stopped, call
+// it again for the one that replaces it. It returns an error, and keeps the earlier one, if that has not stopped.
 func (o *Observer) Gauges(of store.Gauger) error {
-	err := o.registry.Register(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
-		for _, g := range of.Gauges() {
-			out <- sample(g, nil)
-		}
-	}))
+	c := &gauges{of: of, declared: metrics.Declared(of), table: o.table}
+	err := o.source.Replace(of, func() (func(), error) {
+		return func() { o.registry.Unregister(c) }, o.registry.Register(c)
+	})
 	if err != nil {
 		return fmt.Errorf("prommetrics: gauges: %w", err)
 	}
@@ -82,6 +87,32 @@ func (o *Observer) collect(out chan<- prometheus.Metric) {
 			out <- sample(g, []string{"topic", "outcome"}, topic, c.Outcome)
 		}
 	})
+}
+
+// gauges is the collector of a listener's or guard's gauges.
+type gauges struct {
+	of       store.Gauger
+	declared []store.Gauge
+	table    *metrics.Table[times]
+}
+
+func (c *gauges) Describe(out chan<- *prometheus.Desc) {
+	for _, g := range c.declared {
+		out <- sampleOf(g).Desc()
+	}
+}
+
+func (c *gauges) Collect(out chan<- prometheus.Metric) {
+	for _, g := range c.table.Gauges(c.of) {
+		out <- sampleOf(g)
+	}
+}
+
+func sampleOf(g store.Gauge) prometheus.Metric {
+	if g.Topic == "" {
+		return sample(g, nil)
+	}
+	return sample(g, []string{"topic"}, g.Topic)
 }
 
 func sample(g store.Gauge, labels []string, values ...string) prometheus.Metric {

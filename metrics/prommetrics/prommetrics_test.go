@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/exportertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -49,14 +50,34 @@ func TestGroupsShareARegistryAndShowNoKey(t *testing.T) {
 		if n := testing.AllocsPerRun(100, func() { o.Observe(t.Context(), event) }); n != 0 {
 			t.Errorf("got %v allocations, want none", n)
 		}
-		if _, err := prommetrics.New(registry, group); err == nil {
-			t.Errorf("%s was registered twice", group)
+		if _, err := prommetrics.New(registry, group); !strings.Contains(fmt.Sprint(err), "reuse the Observer") {
+			t.Errorf("%s a second time: got %v, want the advice to reuse the observer", group, err)
 		}
 	}
 	families, err := registry.Gather()
 	if text := fmt.Sprint(families); err != nil || strings.Contains(text, event.Key.ID) || !strings.Contains(text, "parcels") {
 		t.Errorf("got %v, %s, want all topics and no key", err, text)
 	}
+}
+
+func TestGaugesFollowTopicsAndListeners(t *testing.T) {
+	registry := prometheus.NewPedanticRegistry()
+	o, _ := prommetrics.New(registry, "billing", "orders")
+	exportertest.Gauges(t, o.Gauges, func() map[string]float64 {
+		families, err := registry.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		paused := map[string]float64{}
+		for _, f := range families {
+			for _, m := range f.Metric {
+				if f.GetName() == "dedup_paused" {
+					paused[m.Label[1].GetValue()] = m.Gauge.GetValue()
+				}
+			}
+		}
+		return paused
+	})
 }
 
 func BenchmarkObserve(b *testing.B) {

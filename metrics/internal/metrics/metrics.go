@@ -83,6 +83,8 @@ func Buckets() []float64 {
 // MaxTopics is the maximum number of topics that a [Table] tracks. Any others are counted under "(others)".
 const MaxTopics = 1000
 
+const otherTopics = "(others)"
+
 // Table counts events by topic. T is the adapter's per-topic state. It is safe for concurrent use.
 type Table[T any] struct {
 	prepare func(topic string) T
@@ -91,6 +93,7 @@ type Table[T any] struct {
 }
 
 type row[T any] struct {
+	topic  string // its label
 	counts [len(counters)]atomic.Int64
 	own    T
 }
@@ -141,11 +144,11 @@ func (t *Table[T]) add(topic string) *row[T] {
 	rows := *t.rows.Load()
 	topic = strings.ToValidUTF8(topic, "?")
 	if rows[topic] == nil && len(rows) >= MaxTopics {
-		topic = "(others)"
+		topic = otherTopics
 	}
 	if rows[topic] == nil {
 		rows = maps.Clone(rows)
-		rows[topic] = &row[T]{own: t.prepare(topic)}
+		rows[topic] = &row[T]{topic: topic, own: t.prepare(topic)}
 		t.rows.Store(&rows)
 	}
 	return rows[topic]

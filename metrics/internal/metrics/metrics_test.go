@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/internal/metrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -80,6 +81,26 @@ func TestTopicsAreBoundedAndValidText(t *testing.T) {
 	}
 	if topics != metrics.MaxTopics+1 {
 		t.Errorf("got %d topics, want MaxTopics and one for the others", topics)
+	}
+}
+
+type gauges []store.Gauge
+
+func (g gauges) Gauges() []store.Gauge { return g }
+
+func TestTopicsOfGaugesAreBoundedAndValidText(t *testing.T) {
+	var all gauges
+	for i := range 2 * metrics.MaxTopics {
+		all = append(all, contract.PauseGauges(fmt.Sprint("\xff", i), i == metrics.MaxTopics+1, false)...)
+	}
+	got := metrics.NewTable(nothing).Gauges(all)
+	if len(got) != 2*(metrics.MaxTopics+1) {
+		t.Errorf("got %d gauges, want two each for MaxTopics and for the others", len(got))
+	}
+	for _, g := range got {
+		if !utf8.ValidString(g.Topic) || (g.Value == 1) != (g.Name == "paused" && g.Topic == "(others)") {
+			t.Errorf("got %+v, want a valid label, and only the others to be paused", g)
+		}
 	}
 }
 
