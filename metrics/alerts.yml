@@ -59,6 +59,21 @@ groups:
           summary: Messages are running without deduplication or finishing without being recorded
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupunprotected
 
+      - alert: DedupPausedTooLong
+        expr: max by (consumer_group, topic) (dedup_pause_overdue) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A pause has passed its safe limit, so finished work may be repeated
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#deduppausedtoolong
+
+      - alert: DedupPaused
+        expr: max by (consumer_group, topic) (dedup_paused) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A topic is paused, and its messages are waiting
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#deduppaused
+
       - alert: DedupDeadLetters
         expr: >-
           sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="dead"}[10m])) > 0
@@ -68,15 +83,31 @@ groups:
           summary: Messages are being moved to the dead-letter queue
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupdeadletters
 
+      # This rule and the next ignore the probes of a process that stays paused, because DedupPaused reports it.
       - alert: DedupFailing
         expr: >-
-          sum by (consumer_group, topic) (rate(dedup_deliveries_total{outcome="failed"}[5m]))
+          sum by (consumer_group, topic) (
+            rate(dedup_deliveries_total{outcome="failed"}[5m])
+            unless ignoring (outcome) min_over_time(dedup_paused[5m]) > 0
+          )
           / sum by (consumer_group, topic) (rate(dedup_deliveries_total[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: More than 10% of deliveries are failing
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupfailing
+
+      # A ratio would miss a message that returns NotStarted every 30 seconds in a busy topic, possibly forever.
+      - alert: DedupNotStarted
+        expr: >-
+          sum by (consumer_group, topic) (
+            increase(dedup_not_started_total[5m]) unless min_over_time(dedup_paused[5m]) > 0
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Handlers keep returning NotStarted, and their messages are waiting
+          runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupnotstarted
 
       - alert: DedupStuck
         expr: >-
@@ -93,6 +124,7 @@ groups:
         expr: >-
           sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
           unless sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="ran"}[10m])) > 0
+          unless max by (consumer_group, topic) (max_over_time(dedup_paused[10m])) > 0
         labels: {severity: critical}
         annotations:
           summary: Messages have no business key, and nothing in the topic runs
@@ -101,7 +133,10 @@ groups:
       - alert: DedupKeyMissing
         expr: >-
           sum by (consumer_group, topic) (increase(dedup_keyless_total[10m])) > 0
-          and sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="ran"}[10m])) > 0
+          and (
+            sum by (consumer_group, topic) (increase(dedup_deliveries_total{outcome="ran"}[10m])) > 0
+            or max by (consumer_group, topic) (max_over_time(dedup_paused[10m])) > 0
+          )
         labels: {severity: warning}
         annotations:
           summary: Messages have no business key
@@ -148,9 +183,11 @@ groups:
           summary: Expired records are being removed too slowly or not at all
           runbook_url: https://github.com/rocketmq-dedup/rocketmq-dedup-go/blob/main/docs/runbook.md#dedupsweeperbehind
 
+      # A message that the reconciler sends again waits for the end of a pause, and then for the backlog.
       - alert: DedupReconcilerStalled
         expr: >-
           max by (consumer_group) (dedup_reconcile_oldest_seconds) > 900
+          unless max by (consumer_group) (max_over_time(dedup_paused[15m])) > 0
           or sum by (consumer_group) (increase(dedup_reconcile_failures_total[10m])) > 0
         for: 15m
         labels: {severity: warning}
