@@ -97,7 +97,7 @@ func (t *Tracker) Remedy(k dedup.Key) string {
 	return "for details and next steps, run: " + command
 }
 
-// addCause records the kind of failure for a key after a conflict, a failure or too many crashes.
+// addCause records the kind of failure for a key after a conflict, a failure, NotStarted or too many crashes.
 func (t *Tracker) addCause(f *dedup.Failure) {
 	r := &f.Result
 	switch {
@@ -106,7 +106,7 @@ func (t *Tracker) addCause(f *dedup.Failure) {
 	case r.Conflict:
 		t.Writer.AddMetadata(f.Key, status.MetaError, dedup.ClassOf(dedup.ErrConflict), f.Retention)
 	case r.Err == nil:
-	case r.Outcome == dedup.Failed:
+	case r.Outcome == dedup.Failed, dedup.IsNotStarted(r.Err):
 		t.addError(f)
 	case r.Attempt > 0 && errors.Is(r.Err, dedup.ErrDeadLettered):
 		t.Writer.AddMetadata(f.Key, status.MetaDead, resultClass(r), f.Retention)
