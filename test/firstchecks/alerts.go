@@ -35,6 +35,23 @@ func NewMetrics(t *testing.T, group string, topics ...string) *Metrics {
 	return &Metrics{observer, registry}
 }
 
+// Gauge returns the highest current value of a gauge, such as "dedup_paused", or 0 if it is not exported.
+func (m *Metrics) Gauge(t *testing.T, name string) (highest float64) {
+	t.Helper()
+	families, err := m.registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range families {
+		for _, sample := range f.GetMetric() {
+			if f.GetName() == name {
+				highest = max(highest, sample.GetGauge().GetValue())
+			}
+		}
+	}
+	return highest
+}
+
 // object is a mapping in a test file of promtool, which reads JSON as YAML.
 type object = map[string]any
 
@@ -51,7 +68,7 @@ func (m *Metrics) hourOfSeries(instance int) (all []object) {
 			isGauge = strings.HasSuffix(line, " gauge")
 		}
 		name, value, isSample := strings.Cut(line, "} ")
-		if !isSample || strings.HasPrefix(line, "#") {
+		if !isSample || strings.HasPrefix(line, "#") || strings.Contains(name, "_bucket{") { // No rule reads a bucket.
 			continue
 		}
 		values := "0+" + value + "x60"
@@ -63,8 +80,8 @@ func (m *Metrics) hourOfSeries(instance int) (all []object) {
 	return all
 }
 
-// checkAlerts has promtool evaluate all rules for an hour. Exactly the wanted alerts must fire in that time.
-func checkAlerts(t *testing.T, consumers []*Metrics, want []string) {
+// CheckAlerts has promtool evaluate all rules for an hour. Exactly the wanted alerts must fire in that time.
+func CheckAlerts(t *testing.T, consumers []*Metrics, want []string) {
 	promtool := filepath.Join(testserver.Shared(t, "DEDUP_TEST_PROMETHEUS"), "promtool")
 	var series, samples []object
 	for i, m := range consumers {

@@ -49,7 +49,7 @@ func Run(t *testing.T, tool Tool, want Want, consumers ...*Metrics) {
 	checkStuck(t, run, want)
 	checkDoctor(t, run, want.Findings)
 	checkAudit(t, run, want.Audit)
-	checkAlerts(t, consumers, want.Alerts)
+	CheckAlerts(t, consumers, want.Alerts)
 }
 
 func checkStuck(t *testing.T, tool Tool, want Want) {
