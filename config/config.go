@@ -24,6 +24,7 @@ type Config struct {
 	Defaults     Policy        `yaml:"defaults"`      // for all topics that do not set their own
 	Topics       []Topic       `yaml:"topics"`        // to subscribe to
 	DrainTimeout time.Duration `yaml:"drain_timeout"` // how long shutdown waits for running handlers
+	PauseAfter   int           `yaml:"pause_after"`   // failed keys in a row that pause a topic; 0: off
 	Log          Log           `yaml:"log"`
 
 	file         string          // the file that the settings came from, or ""

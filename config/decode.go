@@ -100,6 +100,11 @@ func meansZero(path string, raw any) bool {
 	return slices.Contains(zeroWords[path], strings.ToLower(fmt.Sprint(raw)))
 }
 
+// typeHints completes the error about a wrong type, for the keys whose name suggests another type.
+var typeHints = map[string]string{
+	"pause_after": ": how many keys must fail in a row to pause a topic, such as 20, or 0 for never",
+}
+
 // reportMismatches adds each placeholder and each value of the wrong type in the decoder's error to r. It returns the
 // remaining errors, which are not the file's fault.
 //
@@ -111,7 +116,7 @@ func reportMismatches(err error, r *report) error {
 			return nil
 		}
 		if why, ok := field.Unwrap().(*mismatch); ok {
-			r.wrong(field.Name(), why.value, "%s", why.want)
+			r.wrong(field.Name(), why.value, "%s%s", why.want, typeHints[field.Name()])
 			return nil
 		}
 		return err

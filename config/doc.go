@@ -44,6 +44,8 @@
 //	application         the group  first part of every key; set it only if several groups should share the work, because
 //	                               they then skip each other's messages
 //	drain_timeout       30s        how long shutdown waits for running handlers and their records
+//	pause_after         0          pause a topic when this many different keys have failed in a row; 0 is off; not with
+//	                               rocketmq.orderly or kafka.order: partition
 //
 //	rocketmq.name_servers                    required        list of host:port or http://host:port
 //	rocketmq.group                           required        consumer group

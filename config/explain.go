@@ -36,6 +36,7 @@ func (c Config) optionKeys() map[string]string {
 		"the consumer group": c.groupField(),
 		"Application":        "application",
 		"DrainTimeout":       "drain_timeout",
+		"PauseAfter":         "pause_after",
 		"RetryLater":         "on_store_down: retry",
 		"RunUnprotected":     "on_store_down: run",
 

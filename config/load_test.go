@@ -26,7 +26,9 @@ func TestEnvironmentSetsKeysMissingFromTheFile(t *testing.T) {
 	t.Setenv("DEDUP_ROCKETMQ_DELAY_LEVELS", "1s 2s 1m, 1h")
 	t.Setenv("DEDUP_ROCKETMQ_GROUP", "refunds")
 	t.Setenv("DEDUP_LOG_LEVEL", "debug")
+	t.Setenv("DEDUP_PAUSE_AFTER", "20")
 	c := load(t, minimal)
+	want.PauseAfter = 20
 	want.Application = "refunds"
 	want.RocketMQ.Group = "refunds"
 	want.Log.Level = "debug"

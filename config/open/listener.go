@@ -48,7 +48,7 @@ func listenerOptions(c config.Config, o Options) (listener.Options, error) {
 	m := c.RocketMQ
 	out := listener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
-		DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
+		PauseAfter: shared.PauseAfter, DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Namespace:         m.Namespace,
 		MaxReconsumeTimes: int32(m.MaxReconsumeTimes),
 		ConsumeTimeout:    m.ConsumeTimeout,

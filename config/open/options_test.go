@@ -300,11 +300,12 @@ func TestTheFileControlsTheBackgroundTasks(t *testing.T) {
 	t.Parallel()
 	c := configured()
 	c.DrainTimeout = time.Minute
+	c.PauseAfter = 20
 	c.Store.NoErrorText = true
 	c.Store.Sweep = config.Sweep{Batch: 7}
 	o, err := open.ListenerOptions(c, open.Options{})
 	must(t, err)
-	if !o.NoSweep || o.DrainTimeout != time.Minute || o.Sweep.Batch != 7 || !o.Guard.NoErrorText {
+	if !o.NoSweep || o.DrainTimeout != time.Minute || o.PauseAfter != 20 || o.Sweep.Batch != 7 || !o.Guard.NoErrorText {
 		t.Errorf("got %+v, want the settings of the file", o)
 	}
 }

@@ -64,7 +64,7 @@ func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) 
 	k := c.Kafka
 	out := kafkalistener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,
-		DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
+		PauseAfter: shared.PauseAfter, DrainTimeout: shared.DrainTimeout, NoSweep: shared.NoSweep, Sweep: shared.Sweep,
 		Parallel: k.Parallel, Window: k.Window, BufferMB: k.BufferMB, Retries: k.Retries,
 		RetryTopic: k.RetryTopic, DeadLetterTopic: k.DeadLetterTopic, Logger: o.Logger,
 	}

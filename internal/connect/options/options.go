@@ -21,7 +21,7 @@ func Shared(
 	guard.NoErrorText = guard.NoErrorText || c.Store.NoErrorText
 	o := consumer.Options{
 		Application: c.Application, Policy: c.PolicyOf(config.Topic{}), Guard: guard,
-		DrainTimeout: c.DrainTimeout, NoSweep: !c.Store.Sweep.Enabled,
+		PauseAfter: c.PauseAfter, DrainTimeout: c.DrainTimeout, NoSweep: !c.Store.Sweep.Enabled,
 		Sweep: sweep.Options{Batch: c.Store.Sweep.Batch},
 	}
 	// Each topic gets a complete policy, in which 0 turns these two off. The default policy must not fill them in.

@@ -77,6 +77,7 @@ var noConcern = map[string]string{
 	"Gaugers":      "their numbers are in the consumers' reports",
 	"CallTimeout":  "the tool has its own time limits",
 	"DrainTimeout": "it affects only how a consumer stops",
+	"PauseAfter":   "the consumers' reports show which topics are paused",
 	"NoSweep":      "the consumers' reports show whether a sweeper runs",
 	"Sweep":        "the consumers' reports show whether the sweeper keeps up",
 	"Parallel":     "it affects only the speed",
