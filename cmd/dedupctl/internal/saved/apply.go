@@ -27,6 +27,7 @@ type Functions struct{ Key, Fingerprint bool }
 func Apply(c config.Config, s status.Settings, other []string) (config.Config, map[string]Functions, error) {
 	errs := []error{consumerFields(&c).parse(s.Values)}
 	c.RocketMQ.Namespace = s.Namespace
+	c.PauseAfter = 0 // The tool does not need it, and a listener would reject it if the consumers turn out to be ordered.
 	c.Defaults = config.Policy{}
 	c.Topics = nil
 	functions := map[string]Functions{}

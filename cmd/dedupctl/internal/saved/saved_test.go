@@ -233,6 +233,24 @@ func TestExpressionThatOnlyAnOlderConsumerAcceptsIsShownAsAFunction(t *testing.T
 	check(t, err)
 }
 
+func TestPauseSettingsAreNeitherAppliedNorCompared(t *testing.T) {
+	t.Setenv("DEDUP_PAUSE_AFTER", "20")
+	t.Setenv("DEDUP_DEFAULTS_RETENTION", "48h")
+	given, _ := config.Load("") // It lacks a broker and a store.
+	s := status.Settings{
+		Values: status.Values{"rocketmq.orderly": "true"},
+		Topics: map[string]status.Values{"orders": {status.PauseLimit: "not a duration"}},
+	}
+	c, _, err := saved.Apply(given, s, nil)
+	if given.PauseAfter != 20 || c.PauseAfter != 0 || err != nil {
+		t.Errorf("pause_after was %d and is %d (%v), want 20 and 0", given.PauseAfter, c.PauseAfter, err)
+	}
+	e := saved.Expected(given)
+	if got, want := fmt.Sprint(e.Values, e.Topics), "map[] map[*:map[retention:48h0m0s]]"; got != want {
+		t.Errorf("the tool compares %s, want %s", got, want)
+	}
+}
+
 // These are the settings in test/formats/testdata/format-1, whose names and values every later version must understand.
 func TestSettingsOfTheFirstVersionAreApplied(t *testing.T) {
 	var s status.Settings
