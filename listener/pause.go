@@ -101,7 +101,11 @@ func (l *DedupConcurrentListener) stepAside(ctx context.Context, r route, it *it
 // awaitResume waits in the callback until the paused items should be processed again, but at most for pausePoll. It
 // returns false if the listener is stopping or has lost the queue, and for a call that cannot wait.
 func (l *DedupConcurrentListener) awaitResume(ctx context.Context, r *route, items []*item) bool {
-	if r.simulation != nil || isDirect(items[0].Source) {
+	if r.simulation != nil {
+		r.simulation.Paused = true
+		return false
+	}
+	if isDirect(items[0].Source) {
 		return false
 	}
 	if c, _ := primitive.GetConcurrentlyCtx(ctx); c != nil {

@@ -12,6 +12,7 @@ type Simulation struct {
 	Queue   primitive.MessageQueue // differs for each batch, because a test may deliver several concurrently
 	Orderly bool                   // set by the orderly listener when it receives the batch
 	Dead    bool                   // set by the orderly listener when a message is dead-lettered
+	Paused  bool                   // set by the concurrent listener when a message would wait for its paused topic
 }
 
 type simulationKey struct{}
