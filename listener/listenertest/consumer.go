@@ -121,7 +121,7 @@ func (c *Consumer) deliver(ctx context.Context, msgs []*primitive.MessageExt) Re
 	if returned {
 		a.Disposition = c.disposition(a, b)
 	}
-	if a.Disposition == Suspended {
+	if a.Disposition == Suspended && b.Orderly {
 		c.suspend(b)
 	}
 	return a
@@ -194,7 +194,7 @@ func (c *Consumer) disposition(a Response, b *batch) Disposition {
 	switch {
 	case stopped:
 		return NoResponse
-	case b.Orderly && a.Result != consumer.ConsumeSuccess:
+	case (b.Orderly || b.Paused) && a.Result != consumer.ConsumeSuccess:
 		return Suspended
 	case b.Dead:
 		return DeadLettered

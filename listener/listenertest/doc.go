@@ -35,6 +35,11 @@
 // [Consumer.Retry] and without waiting. Each batch counts as a separate queue, so order is preserved only within a
 // batch.
 //
+// # With a paused topic
+//
+// A real listener keeps the messages until their topic resumes, and they use up no retry. Deliver returns [Suspended]
+// immediately instead, also after a failed probe. Deliver the same messages again, without [Consumer.Retry].
+//
 // # With testing/synctest
 //
 // Everything works inside a bubble, with memstore or any other store that does not use the network.

@@ -19,7 +19,7 @@ const (
 	Acknowledged                    // the broker does not deliver the message again
 	SentBack                        // redelivered through the retry topic; [Consumer.Retry] builds that message
 	DeadLettered                    // the message, or at least one in the batch, goes to the dead-letter queue
-	Suspended                       // the orderly listener blocks its queue; deliver the same messages again
+	Suspended                       // an ordered queue or a paused topic waits; deliver the same messages again
 )
 
 var dispositionNames = [...]string{"no response", "acknowledged", "sent back", "dead", "suspended"}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -17,6 +18,9 @@ import (
 
 // maxDeliveries stops a run whose message is never acknowledged, for example because the callback always panics.
 const maxDeliveries = 40
+
+// probeWait is how long a run waits before it delivers to a paused topic again. It exceeds the first probe intervals.
+const probeWait = 400 * time.Millisecond
 
 // Run is one run of [TestCrashes]. Only Effect and String are safe for concurrent use. The
 // zero Run injects no faults, so other tests can use it with the same fakes.
@@ -109,6 +113,9 @@ func (r *Run) finish(copies []*primitive.MessageExt) (a Response) {
 			p.expireClaims() // a real retry delay is longer than the rest of the lease
 		case Suspended:
 			p.expireClaims()
+			if a.Result == consumer.ConsumeRetryLater { // The topic is paused, and only time makes a probe due.
+				time.Sleep(probeWait)
+			}
 		default:
 			r.restart()
 		}
