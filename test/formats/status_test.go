@@ -28,6 +28,7 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			r := newRecorder(newMemory(t))
 			writeStatus(t, r)
 			writeShard(t, r)
+			writePause(t, r)
 			writeTotal(t, r)
 			writeRenewal(t, r)
 			dump = strings.Join(slices.Sorted(maps.Values(r.lines)), "")
@@ -47,9 +48,12 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			readQueues(t, s)
 			readShard(t, s)
 			readTotal(t, s)
-			if !strings.HasSuffix(t.Name(), "/format-1") { // It has no renewals.
-				readRenewal(t, s)
+			if strings.HasSuffix(t.Name(), "/format-1") { // It has no pauses and no renewals.
+				readNoPause(t, s)
+				return
 			}
+			readPause(t, s)
+			readRenewal(t, s)
 		})
 	})
 }
@@ -149,6 +153,38 @@ func readShard(t *testing.T, s store.Store) {
 	}
 	r := all[0]
 	expect(t, "shard", []any{r.Group.Name, r.Node == owner.Node(), r.Index, r.Count}, "[billing true 0 1]")
+}
+
+// writePause saves a group's pause, and a process of another application that obeys it.
+func writePause(t *testing.T, s store.Store) {
+	p := status.Pause{Topic: "orders", ID: "p1", By: "ann", Reason: "the bank is down", Before: time.Minute, For: time.Hour}
+	since := time.Now().UTC().Truncate(time.Hour)
+	process := status.Process{Application: "payouts", Node: "n1", MorePaused: 2, Paused: []status.PausedTopic{{
+		Topic: "orders", Since: since, Local: true, Group: p.ID, Automatic: since.Add(time.Hour), Running: 3, Overdue: true,
+	}}}
+	must(t, s.PutMetadata(t.Context(), []store.Metadata{p.Metadata(status.GroupName{Name: group}), process.Metadata("n1")}))
+}
+
+func readPause(t *testing.T, s store.Store) {
+	pauses, errPauses := status.ReadPauses(t.Context(), s, status.GroupName{Name: group})
+	nodes, errNodes := status.ReadProcesses(t.Context(), s, "payouts")
+	if len(pauses) != 1 || nodes["n1"] == nil || len(nodes["n1"].Paused) != 1 {
+		t.Fatalf("got %v, want a pause and a process that obeys it", []any{pauses, errPauses, nodes, errNodes})
+	}
+	p := pauses[0]
+	expect(t, "pause", []any{p.Topic, p.ID, p.By, p.Reason, p.Before, p.For}, "[orders p1 ann the bank is down 1m0s 1h0m0s]")
+	topic := nodes["n1"].Paused[0]
+	expect(t, "paused topic", []any{topic.Topic, topic.Local, topic.Group, topic.Running, topic.Overdue, nodes["n1"].MorePaused},
+		"[orders true p1 3 true 2]")
+	expect(t, "its times", []any{topic.Since.UTC().Year(), topic.Automatic.Sub(topic.Since)}, "[2000 1h0m0s]")
+	expect(t, "safe limit", readSettings(t, s).Topic("orders")[status.PauseLimit], "11h0m0s")
+}
+
+// readNoPause checks that nothing in the data of a consumer which cannot pause is taken for a pause or a safe limit.
+func readNoPause(t *testing.T, s store.Store) {
+	pauses, err := status.ReadPauses(t.Context(), s, status.GroupName{Name: group})
+	expect(t, "pauses", []any{pauses, err}, "[[] <nil>]")
+	expect(t, "safe limit", readSettings(t, s).Topic("orders")[status.PauseLimit], "")
 }
 
 // writeTotal uses another application, because the total of an hour hides the reports of that hour.
