@@ -56,7 +56,7 @@ func (b *pairsBroker) Send(m pairs.Message) {
 func (b *pairsBroker) Consume(ctx context.Context, m pairs.Member) error {
 	l, err := grpclistener.New(b.d.Group, m.Store, grpclistener.Options{
 		Topics: m.Topics, Fingerprint: m.Fingerprint, KeyWithoutTag: m.KeyWithoutTag, Logger: m.Logger, Guard: m.Guard,
-		NoSweep: true,
+		PauseAfter: m.PauseAfter, NoSweep: true,
 	})
 	if err != nil {
 		return err
@@ -80,6 +80,7 @@ func (b *pairsBroker) Consume(ctx context.Context, m pairs.Member) error {
 			return err
 		}
 	}
+	m.Created(l)
 	return l.Run(ctx, b.d.server)
 }
 

@@ -66,7 +66,7 @@ func (b *rocketMQ) send(messages ...message) {
 func (b *rocketMQ) listener(topics []string) (listener.Listener, error) {
 	o := listener.Options{
 		Fingerprint: b.s.fingerprint(), KeyWithoutTag: b.s.withoutTag(), Logger: b.s.logger(),
-		DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoSweep: true,
+		DelayLevels: b.server.DelayLevels(), Guard: b.s.guard(), NoSweep: true, PauseAfter: b.s.pauseAfter(),
 	}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
@@ -117,6 +117,7 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
+	b.s.created(l)
 	return l.Run(ctx)
 }
 
@@ -230,6 +231,7 @@ func (b *kafka) consume(ctx context.Context, topics []string) error {
 	o := kafkalistener.Options{
 		Fingerprint: b.s.fingerprint(), Logger: b.s.logger(),
 		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
+		PauseAfter: b.s.pauseAfter(),
 	}
 	for _, topic := range topics {
 		o.Topics = append(o.Topics, b.s.topic(topic))
@@ -246,6 +248,7 @@ func (b *kafka) consume(ctx context.Context, topics []string) error {
 			return err
 		}
 	}
+	b.s.created(l)
 	return l.Run(ctx, b.options...)
 }
 
@@ -308,6 +311,7 @@ func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	if err != nil {
 		return err
 	}
+	b.s.created(l)
 	return l.Run(ctx, func(ctx context.Context) (err error) {
 		for err == nil {
 			select {

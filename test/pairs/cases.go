@@ -40,6 +40,7 @@ var dimensions = space{
 	"OnStoreDown":   {"wait", "retry", "run"},
 	"BufferMB":      {"default", "1"},
 	"outage":        {"no", "yes"},
+	"pause":         {"none", "Pause", "by an operator", "PauseAfter"},
 	"Key":           {"JSON", "Keys", "custom", "custom, asks for a retry", "custom, changes the message"},
 	"MissingKey":    {"default", "retry", "dead_letter", "run"},
 	"Fingerprint":   {"none", "dead_letter", "skip", "the body, for all topics"},
@@ -180,7 +181,7 @@ func (s space) pairwiseCases() (cases []testCase) {
 
 // covers returns a function that reports whether a pair can show its effect in this case.
 func (c testCase) covers() func(pair) bool {
-	runs := len(c.remedies()) == 0 && c.expect().runs > 0
+	runs := len(c.remedies()) == 0 && c.reachesHandler()
 	inEffect := maps.Clone(c)
 	if !c.hasPrevious() || c.inTx() || c.shadow() {
 		inEffect["subject"] = "first in its queue"

@@ -42,6 +42,10 @@ type Member struct {
 	Logger        *slog.Logger
 	Guard         dedup.Options
 	InTx          bool // Handle needs a transaction
+	PauseAfter    int
+
+	// Created must be called with the listener after it has subscribed, and before it runs.
+	Created func(Listener)
 
 	// Handle is the handler of every topic. It may call change, which must overwrite the client's message.
 	Handle func(ctx context.Context, tx *sql.Tx, m Message, change func()) error
@@ -58,8 +62,9 @@ func Run(t *testing.T, limit int, newBroker func(*testing.T) Broker) {
 	r := newRunner(t, func(s *scenario) broker {
 		b := external{s, newBroker(s.t)}
 		s.group = b.Group()
-		b.Create(b.prefix() + payments)
-		b.Create(b.prefix() + refunds)
+		s.prefix = s.group + "-"
+		b.Create(s.prefix + payments)
+		b.Create(s.prefix + refunds)
 		return b
 	})
 	defer r.running.Wait()
@@ -75,15 +80,13 @@ type external struct {
 	Broker
 }
 
-func (b external) prefix() string { return b.Group() + "-" }
-
 func (b external) convert(m Message) message {
-	return message{topic: strings.TrimPrefix(m.Topic, b.prefix()), id: m.ID, body: m.Body}
+	return message{topic: strings.TrimPrefix(m.Topic, b.s.prefix), id: m.ID, body: m.Body}
 }
 
 func (b external) send(messages ...message) {
 	for _, m := range messages {
-		b.Send(Message{Topic: b.prefix() + m.topic, ID: m.id, Key: m.key, Body: m.body})
+		b.Send(Message{Topic: b.s.prefix + m.topic, ID: m.id, Key: m.key, Body: m.body})
 	}
 }
 
@@ -91,13 +94,13 @@ func (b external) consume(ctx context.Context, topics []string) error {
 	s := b.s
 	member := Member{
 		Store: s.records, Fingerprint: s.fingerprint(), KeyWithoutTag: s.withoutTag(), Logger: s.logger(), Guard: s.guard(),
-		InTx: s.inTx(),
+		InTx: s.inTx(), PauseAfter: s.pauseAfter(), Created: s.created,
 		Handle: func(ctx context.Context, tx *sql.Tx, m Message, change func()) error {
 			return s.handle(ctx, tx, b.convert(m), change)
 		},
 	}
 	for _, topic := range topics {
-		member.Topics = append(member.Topics, s.topic(b.prefix()+topic))
+		member.Topics = append(member.Topics, s.topic(s.prefix+topic))
 	}
 	return b.Consume(ctx, member)
 }

@@ -40,6 +40,14 @@ var rejections = []struct {
 		},
 	},
 	{
+		"the orderly listener or Kafka's order by partition, and `pause_after`",
+		"顺序监听器或 Kafka 按分区保序，搭配 `pause_after`",
+		"return dedup.NotStarted to wait",
+		func(c testCase) bool {
+			return c.pauseAfter() > 0 && (c.orderly() || c.is("listener", "Kafka by partition"))
+		},
+	},
+	{
 		"`KeyWithoutTag`, and records that are shared with Java", "`KeyWithoutTag`，搭配与 Java 共用的记录",
 		"KeyWithoutTag: must not be set",
 		func(c testCase) bool { return c.withoutTag() && c.is("store", "Redis with Java") },

@@ -51,9 +51,12 @@ func (c testCase) expectWithoutKey(retried bool) expectation {
 }
 
 func (c testCase) expectOfHandler() expectation {
-	// A transaction that was rolled back has had no effect, so the Verifier is not asked.
-	verified := c.is("Verifier", "happened") && !c.shadow() && !c.inTx()
+	verified := c.verified()
 	switch {
+	case c.endsAsProbe() && c.is("handler", "undecodable Step"):
+		return expectation{dead, 0}
+	case c.endsAsProbe():
+		return expectation{done, 0}
 	case c.stepIsUnsupported(): // The value of "code" has no effect.
 	case c.is("handler", "undecodable Step") && !c.shadow(), c.is("code", "Permanent"):
 		return expectation{dead, 1}
@@ -73,6 +76,15 @@ func (c testCase) expectOfHandler() expectation {
 		return expectation{blocked, retries + 1}
 	}
 	return expectation{dead, retries + 1}
+}
+
+// verified reports whether the Verifier ends the subject after a failure. A transaction that was rolled back has had no
+// effect, so the Verifier is not asked.
+func (c testCase) verified() bool { return c.is("Verifier", "happened") && !c.shadow() && !c.inTx() }
+
+// endsAsProbe reports whether a subject that reaches its handler runs only once, as a probe.
+func (c testCase) endsAsProbe() bool {
+	return c.pauseAfter() > 0 && (c.verified() || (c.is("handler", "undecodable Step") && !c.shadow()))
 }
 
 // stepIsUnsupported reports whether every run fails at its step. A listener cannot know at its start which steps a
@@ -110,6 +122,7 @@ func (s *scenario) checkUnchanged(receiver string, got message) {
 func (s *scenario) check(end ending) {
 	s.checkSubject(end)
 	s.checkOthers(end)
+	s.checkProbes()
 	s.checkEffects(end)
 	s.checkSettings()
 	s.checkPauses()
@@ -163,7 +176,7 @@ func (s *scenario) checkSubject(end ending) {
 	fewest := want.runs
 	most := want.runs
 	if want.runs == retries+1 { // A delivery that fails before the handler may use up a retry.
-		fewest -= s.count(failed+subject) - got + s.count(outageAction+"retry")
+		fewest -= s.count(failed+subject) - s.count(probes+subject) - got + s.count(outageAction+"retry")
 		if s.is("client hook", "fails once") {
 			fewest--
 		}
@@ -217,12 +230,13 @@ func (s *scenario) checkEffects(end ending) {
 	if s.inTx() && s.count(commits) < got {
 		s.t.Error("AfterTx has not reported the commit")
 	}
-	want := min(s.count(runs+subject), 1)
+	allRuns := s.count(runs+subject) + s.count(probes+subject)
+	want := min(allRuns, 1)
 	switch {
 	case s.is("handler", "single", "batch"), s.stepIsUnsupported(), s.inTx() && end != done:
 		want = 0
 	case s.shadow():
-		want = s.count(runs + subject)
+		want = allRuns
 	case s.unprotected() && s.is("handler", "StepOnce", "StepTx"): // They do not run without a record.
 		want = min(got, 1)
 	case s.unprotected(): // Each unprotected run calls a plain step.
@@ -260,11 +274,12 @@ func (s *scenario) checkPauses() {
 	}
 	checkFirst := func(kind string, want time.Duration) { check(kind, s.times(kind)[:min(s.count(kind), 2)], want) }
 	check(runs+subject, s.times(runs+subject), usual)
+	check(probes+subject, s.times(probes+subject), probeSpacing)
 	check(verifierCalls, s.times(verifierCalls), usual)
 	if s.is("code", "RetryAfter once") && s.expect().runs == 2 && !s.stepIsUnsupported() && !s.unprotected() {
 		checkFirst(runs+subject, requestedPause)
 	}
-	if !s.shadow() {
+	if !s.shadow() && s.is("pause", "none") { // A listener may compute the key of a paused message and discard it.
 		checkFirst(keyCalls, requestedPause)
 	}
 }

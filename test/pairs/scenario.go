@@ -54,9 +54,14 @@ type scenario struct {
 	backend
 	t      *testing.T
 	group  string
+	prefix string // of the topics' names on the broker
 	broker broker
 	sent   sync.Map    // the messages by ID
 	down   atomic.Bool // the store rejects claims
+
+	listener atomic.Pointer[Listener] // of the running member
+	paused   atomic.Bool              // the program or an operator has paused the payments
+	bankDown atomic.Bool              // all payments fail
 
 	member context.Context // ends with the error of the running member of the group
 	stop   func()          // stops that member and waits for it
@@ -79,6 +84,9 @@ func newScenario(t *testing.T, c testCase, b backend, newBroker func(*scenario) 
 }
 
 func (s *scenario) run() {
+	if s.startsPaused() {
+		s.pause()
+	}
 	if s.is("topics", "two") {
 		s.start(payments, refunds)
 	} else {
@@ -93,16 +101,22 @@ func (s *scenario) run() {
 		s.send(order(payments, earlier, "7"))
 		s.awaitDone(earlier)
 	}
-	if !s.is("topics", "one") && s.hasRetryTopic() {
+	if s.mixesRetries() {
 		s.mixRetries()
 	}
 	messages := []message{s.subjectMessage(), order(payments, next, "B"), order(refunds, refund, "7")}
 	if s.hasPrevious() {
-		messages = slices.Insert(messages, 0, order(payments, previous, "P")) // Its handler starts the outage.
-	} else {
-		s.down.Store(s.is("outage", "yes"))
+		messages = slices.Insert(messages, 0, order(payments, previous, "P"))
 	}
-	s.send(messages...)
+	switch {
+	case s.pausesManually():
+		s.sendDuringPause(messages)
+	case s.pauseAfter() > 0:
+		s.sendAsProbes(messages)
+	default:
+		s.startOutage()
+		s.send(messages...)
+	}
 	end := s.awaitSubject()
 	if end != blocked {
 		s.awaitDone(next)
@@ -117,7 +131,13 @@ func (s *scenario) run() {
 	}
 }
 
-func (c testCase) hasRetryTopic() bool { return c.rocketMQ() || c.is("listener", "Kafka unordered") }
+// startOutage starts the store's outage, if the case has one. If the subject follows a message, that handler does it.
+func (s *scenario) startOutage() { s.down.Store(s.is("outage", "yes") && !s.hasPrevious()) }
+
+func (c testCase) mixesRetries() bool {
+	hasRetryTopic := c.rocketMQ() || c.is("listener", "Kafka unordered")
+	return hasRetryTopic && !c.is("topics", "one")
+}
 
 // mixRetries sends the retries that a member with both topics leaves. The running member may lack one of the topics.
 func (s *scenario) mixRetries() {
@@ -125,8 +145,22 @@ func (s *scenario) mixRetries() {
 	own.retry = true
 	other := order(refunds, refundRetry, "C")
 	other.retry = true
+	if s.is("pause", "Pause") { // An operator's pause would hold them in the same way, and takes seconds longer.
+		s.pause()
+	}
 	s.send(own, other)
+	if s.paused.Load() {
+		if !s.orderly() { // There, the other topic's retry waits behind the paused one.
+			s.awaitRefundRetry()
+		}
+		s.stayPaused()
+		s.resume()
+	}
 	s.awaitDone(paymentRetry)
+	s.awaitRefundRetry()
+}
+
+func (s *scenario) awaitRefundRetry() {
 	if s.is("topics", "two") {
 		s.awaitDone(refundRetry)
 		return
@@ -217,6 +251,7 @@ func (s *scenario) isDead(id string) bool {
 // These are the kinds of events. Those that end with a blank are followed by the ID of a message, or by an action.
 const (
 	runs           = "runs of "
+	probes         = "runs as a probe of "
 	batchTxRuns    = "runs in the transaction of a batch of "
 	failedInBatch  = "failures in a call with several messages of "
 	finished       = "finished deliveries of "

@@ -89,6 +89,7 @@ func (s *scenario) guard() dedup.Options {
 
 // observe records a delivery. An outage ends with the first delivery that has not waited for the store.
 func (s *scenario) observe(_ context.Context, e dedup.Event) {
+	s.checkNotPaused("a delivery", e.Key.Topic)
 	if e.Outcome == dedup.Deferred && errors.Is(e.Err, errOutage) {
 		s.record(outageAction + "retry")
 		s.down.Store(false)
@@ -110,6 +111,7 @@ func (s *scenario) observe(_ context.Context, e dedup.Event) {
 
 // storeIsDown is called for each claim. If messages are to wait, the outage ends some time after their claim timeout.
 func (s *scenario) storeIsDown(k store.Key) bool {
+	s.checkNotPaused("a claim", k.Topic)
 	if !s.down.Load() {
 		return false
 	}
@@ -139,7 +141,7 @@ func (s *scenario) customKey(m *key.Message) (string, error) {
 
 // verify returns the result that the case specifies for the subject. The work of the other messages has not happened.
 func (s *scenario) verify(_ context.Context, k store.Key) (dedup.Verdict, error) {
-	if !strings.HasSuffix(k.Topic, payments) || k.ID == "B" || k.ID == "C" {
+	if !strings.HasSuffix(k.Topic, payments) || k.ID == "B" || k.ID == "C" || slices.Contains(triggers, k.ID) {
 		return dedup.NotHappened, nil
 	}
 	call := s.record(verifierCalls)
@@ -156,6 +158,12 @@ func (s *scenario) verify(_ context.Context, k store.Key) (dedup.Verdict, error)
 // client's message.
 func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change func()) error {
 	s.checkUnchanged("a handler", m)
+	s.checkNotPaused("a run", m.topic)
+	if m.topic == payments && s.pauseAfter() > 0 {
+		if err := s.callBank(ctx, tx, m.id); err != nil {
+			return err
+		}
+	}
 	first := s.recordRun(ctx, m.id)
 	if m.id == paymentRetry && first {
 		return errFailure
