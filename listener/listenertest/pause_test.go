@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -25,8 +24,10 @@ func TestABatchOfAPausedTopicIsSuspendedAndKeepsItsRetries(t *testing.T) {
 	t.Parallel()
 	o := listener.Options{BatchParallel: 1, Logger: slog.New(slog.DiscardHandler)}
 	for name, newListener := range map[string]func(store.Store) (listener.Listener, error){
-		"concurrent": func(s store.Store) (listener.Listener, error) { return listener.NewDedupConcurrentListener("g", s, o) },
-		"orderly":    func(s store.Store) (listener.Listener, error) { return listener.NewDedupOrderlyListener("g", s, o) },
+		"concurrent": func(s store.Store) (listener.Listener, error) {
+			return listener.NewDedupConcurrentListener("g", s, o)
+		},
+		"orderly": func(s store.Store) (listener.Listener, error) { return listener.NewDedupOrderlyListener("g", s, o) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			records, err := memstore.New(memstore.Options{})
@@ -39,7 +40,8 @@ func TestABatchOfAPausedTopicIsSuspendedAndKeepsItsRetries(t *testing.T) {
 				return nil
 			})
 			c := listenertest.Consumer{MaxReconsumeTimes: 1}
-			must(t, errors.Join(c.Subscribe("orders", listener.Tags(), callback), c.Subscribe("refunds", listener.Tags(), callback)))
+			must(t, c.Subscribe("orders", listener.Tags(), callback))
+			must(t, c.Subscribe("refunds", listener.Tags(), callback))
 			message := func(topic, body string) *primitive.MessageExt {
 				return c.Message(primitive.NewMessage(topic, []byte(body)))
 			}
@@ -76,7 +78,7 @@ func TestARunDeliversProbesUntilOneSucceeds(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return c.Subscribe("orders", consumer.MessageSelector{}, l.Each(func(_ context.Context, m *primitive.MessageExt) error {
+			return c.Subscribe("orders", listener.Tags(), l.Each(func(_ context.Context, m *primitive.MessageExt) error {
 				counts = append(counts, m.ReconsumeTimes)
 				if len(counts) < 5 {
 					return errors.New("the bank is down")

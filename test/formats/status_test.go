@@ -157,12 +157,13 @@ func readShard(t *testing.T, s store.Store) {
 
 // writePause saves a group's pause, and a process of another application that obeys it.
 func writePause(t *testing.T, s store.Store) {
-	p := status.Pause{Topic: "orders", ID: "p1", By: "ann", Reason: "the bank is down", Before: time.Minute, For: time.Hour}
+	p := status.Pause{Topic: "orders", ID: "p1", By: "ann", Reason: "an outage", Before: time.Minute, For: time.Hour}
 	since := time.Now().UTC().Truncate(time.Hour)
 	process := status.Process{Application: "payouts", Node: "n1", MorePaused: 2, Paused: []status.PausedTopic{{
 		Topic: "orders", Since: since, Local: true, Group: p.ID, Automatic: since.Add(time.Hour), Running: 3, Overdue: true,
 	}}}
-	must(t, s.PutMetadata(t.Context(), []store.Metadata{p.Metadata(status.GroupName{Name: group}), process.Metadata("n1")}))
+	entries := []store.Metadata{p.Metadata(status.GroupName{Name: group}), process.Metadata("n1")}
+	must(t, s.PutMetadata(t.Context(), entries))
 }
 
 func readPause(t *testing.T, s store.Store) {
@@ -172,10 +173,11 @@ func readPause(t *testing.T, s store.Store) {
 		t.Fatalf("got %v, want a pause and a process that obeys it", []any{pauses, errPauses, nodes, errNodes})
 	}
 	p := pauses[0]
-	expect(t, "pause", []any{p.Topic, p.ID, p.By, p.Reason, p.Before, p.For}, "[orders p1 ann the bank is down 1m0s 1h0m0s]")
+	expect(t, "pause", []any{p.Topic, p.ID, p.By, p.Reason, p.Before, p.For}, "[orders p1 ann an outage 1m0s 1h0m0s]")
 	topic := nodes["n1"].Paused[0]
-	expect(t, "paused topic", []any{topic.Topic, topic.Local, topic.Group, topic.Running, topic.Overdue, nodes["n1"].MorePaused},
-		"[orders true p1 3 true 2]")
+	expect(t, "paused topic", []any{topic.Topic, topic.Local, topic.Group, topic.Running, topic.Overdue},
+		"[orders true p1 3 true]")
+	expect(t, "other paused topics", nodes["n1"].MorePaused, "2")
 	expect(t, "its times", []any{topic.Since.UTC().Year(), topic.Automatic.Sub(topic.Since)}, "[2000 1h0m0s]")
 	expect(t, "safe limit", readSettings(t, s).Topic("orders")[status.PauseLimit], "11h0m0s")
 }
