@@ -32,8 +32,8 @@ type Options struct {
 	// anyone with write access could forge them to expose another topic's messages.
 	Topics []string
 
-	// ReadOnly, if non-nil, disables changes. Apply and Unblock return this error, even for a dry run, and the web UI
-	// shows it to every visitor.
+	// ReadOnly, if non-nil, disables changes. Every change returns this error, even for a dry run, and the web UI shows
+	// it to every visitor.
 	ReadOnly error
 }
 

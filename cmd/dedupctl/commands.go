@@ -26,7 +26,7 @@ func newRoot(t *cli.Tool) *cobra.Command {
 		oncall.NewChangeCommand(t, ops.Replay, "Resend a key's message so that it runs"),
 		oncall.NewChangeCommand(t, ops.Dismiss, "Remove a dead letter from the list without running it"),
 		oncall.NewChangeCommand(t, ops.Release, "Release a running key from its consumer"),
-		oncall.NewDeadLetterCommand(t),
+		oncall.NewDeadLetterCommand(t), oncall.NewPauseCommand(t), oncall.NewResumeCommand(t),
 		oncall.NewChangeCommand(t, ops.MarkDone, "Record a key as done without running it"),
 		oncall.NewChangeCommand(t, ops.Forget, "Remove a key's record"),
 		consume.NewConsumeCommand(t), consume.NewProduceCommand(t), consume.NewDevBrokerCommand(t),

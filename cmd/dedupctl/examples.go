@@ -29,6 +29,8 @@ var examples = map[string][]string{
 	"dead-letter": {"dead-letter --group billing 0A00000700010000000045B1E2A80001 --reason 'it blocks its queue'"},
 	"mark-done":   {"mark-done --group billing A42 --reason 'charged by hand'"},
 	"forget":      {"forget --group billing billing:orders:paid:A42 --dry-run"},
+	"pause":       {"pause --group billing orders --for 2h --reason 'the bank is down'"},
+	"resume":      {"resume --group billing orders"},
 
 	"dev-broker": {"dev-broker", "dev-broker --port 19876"},
 	"produce": {

@@ -44,6 +44,9 @@ type Known struct {
 	// versions. It is nil unless the query matches exactly one group and that group has saved its settings.
 	Settings *status.Settings
 
+	// Groups has the groups that the query may mean. If it names no group and no application, that is all of them.
+	Groups []status.Group
+
 	Differences []Difference // between Query.Expected and Settings; none of them is essential
 
 	// Each of these errors forbids changes.
@@ -79,6 +82,10 @@ func Learn(ctx context.Context, s store.Store, groups []status.Group, q Query) *
 		k.earlier = append(k.earlier, q.selectable(g, g.Earlier)...)
 	}
 	name := cmp.Or(q.Expected.Group, q.Group, q.Application)
+	k.Groups = meant
+	if name == "" {
+		k.Groups = groups
+	}
 	switch {
 	case len(meant) == 1:
 		k.learnGroup(meant[0])

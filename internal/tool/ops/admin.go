@@ -42,6 +42,7 @@ type Admin struct {
 	store   store.Store
 	options Options
 	learned *atomic.Pointer[learned]
+	paused  *atomic.Pointer[recentPauses]
 
 	reader reader
 	caches caches
@@ -77,6 +78,7 @@ func newAdmin(s store.Store, o Options) *Admin {
 
 		deadLetters: deadLetterReader{store: s, broker: o.Broker, reader: rd, group: o.Group},
 	}
+	a.paused = new(atomic.Pointer[recentPauses])
 	a.finder.known = a.known
 	return a
 }

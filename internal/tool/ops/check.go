@@ -28,6 +28,7 @@ func (a *Admin) Checker(deadLetters DeadLetters) *Checker {
 	}
 	quick := newAdmin(a.store, o)
 	quick.learned = a.learned
+	quick.paused = a.paused
 	quick.deadLetters.listed = &listed.deadLetters
 	return &Checker{admin: quick, listed: listed}
 }

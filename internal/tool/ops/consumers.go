@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
-// ReadOnly returns the reason why Apply and Unblock currently reject all changes, or nil. Changes are rejected if
+// ReadOnly returns the reason why the Admin currently rejects all changes, or nil. Changes are rejected if
 // Options.ReadOnly is set, if the running consumers disagree about their keys, or if the Admin's store is missing their
 // shards or cache. Reads may then be incomplete too. The second result is non-nil if the store failed.
 func (a *Admin) ReadOnly(ctx context.Context) (reason, _ error) {

@@ -1,0 +1,105 @@
+package oncall
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+)
+
+// pauseCommand is "dedupctl pause" or "dedupctl resume".
+type pauseCommand struct {
+	ops.Change
+	verb   string
+	length time.Duration
+	yes    bool
+	given  func(flag string) bool
+}
+
+// NewPauseCommand returns "dedupctl pause".
+func NewPauseCommand(t *cli.Tool) *cobra.Command {
+	o := &pauseCommand{verb: "pause"}
+	c := o.command(t, "Pause a topic in all instances of the group", "required")
+	c.Long += "\nRunning handlers finish. Other messages wait, and use up no retries. Repeat the command to renew a pause."
+	c.Flags().DurationVar(&o.length, "for", 0,
+		"how long the pause lasts from now (default: 1h, or until the topic's safe limit if that is sooner)")
+	c.Flags().BoolVar(&o.Force, "force", false, "allow passing the safe limit, after which duplicates and steps can repeat")
+	return c
+}
+
+// NewResumeCommand returns "dedupctl resume".
+func NewResumeCommand(t *cli.Tool) *cobra.Command {
+	o := &pauseCommand{verb: "resume"}
+	return o.command(t, "End an operator's pause of a topic", "optional")
+}
+
+func (o *pauseCommand) command(t *cli.Tool, short, reasonIs string) *cobra.Command {
+	c, op := newCommand(t, command{use: o.verb + " TOPIC", short: short, run: o.run, noVerbose: true})
+	c.Long = short + ".\nIt lists the running instances, and exits with 1 unless all have followed."
+	op.changeLogFlag(c)
+	f := c.Flags()
+	o.given = f.Changed
+	f.StringVar(&o.Reason, "reason", "", "`WHY` you are making this change, for the change log; "+reasonIs)
+	f.BoolVar(&o.DryRun, "dry-run", false, "show what would change without changing anything")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
+	f.DurationVar(&o.Wait, "wait", ops.PauseWait, "how long to wait for the instances")
+	return c
+}
+
+func (o *pauseCommand) run(ctx context.Context, op *operator, args []string) error {
+	switch {
+	case len(args) == 0:
+		return cli.UsageError("TOPIC is required")
+	case o.verb == "pause" && o.Reason == "" && !o.DryRun:
+		return cli.UsageError("--reason is required for the change log")
+	case o.given("for") && o.length == 0:
+		return catalog.Invalid(catalog.PauseLength)
+	}
+	o.Who = operatorName()
+	o.Wait = cmp.Or(o.Wait, -1) // to package ops, 0 means the default
+	a, err := op.admin(ctx)
+	if err != nil {
+		return err
+	}
+	if !o.DryRun && !o.yes {
+		preview := o.Change
+		preview.DryRun = true
+		r, err := o.apply(ctx, a, preview, args[0])
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(op.Stderr, op.Text(r.Summary))
+		op.Warn(r.Warning)
+		if !op.Ask(ctx, o.verb+" "+r.Topic) {
+			return cli.UsageError("nothing was changed: confirm with y in a terminal, or pass --yes")
+		}
+	}
+	r, err := o.apply(ctx, a, o.Change, args[0])
+	if err != nil && !r.Changed {
+		return err
+	}
+	op.Warn(r.Warning)
+	return errors.Join(err, op.print(r, func(w io.Writer) {
+		for _, in := range r.Instances {
+			fmt.Fprintf(w, "%s\t%s\n", in.Process, op.Text(in.Text()))
+		}
+		if r.Summary != nil {
+			fmt.Fprintln(w, op.Text(r.Summary))
+		}
+	}))
+}
+
+func (o *pauseCommand) apply(ctx context.Context, a *ops.Admin, c ops.Change, topic string) (ops.PauseResult, error) {
+	if o.verb == "resume" {
+		return a.Resume(ctx, c, topic)
+	}
+	return a.Pause(ctx, c, topic, o.length)
+}
