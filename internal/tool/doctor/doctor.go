@@ -189,6 +189,25 @@ func Silent(processes []string) diag.Finding {
 		If(true, diag.Problem, "they are frozen, down or unable to reach the store", stalledFix)
 }
 
+// Pause returns a note about a paused topic, a warning if failures have paused it, or a problem if the pause has passed
+// its safe limit. resume is the command that ends an operator's pause.
+func Pause(p ops.Pause, w catalog.Wording, resume string) diag.Finding {
+	level := diag.Note
+	fix := "call Resume in the program when the cause is fixed"
+	if slices.ContainsFunc(p.Instances, func(in ops.Instance) bool { return !in.Automatic.IsZero() }) {
+		level = diag.Warning
+		fix = "fix what makes the handler fail; see the consumers' logs"
+	}
+	if p.ByOperator() {
+		fix = "when the cause is fixed: " + resume
+	}
+	if p.Overdue {
+		level = diag.Problem
+	}
+	return diag.Found("pause", "%s", w.Text(p.Text())).
+		If(true, level, cmp.Or(w.Text(p.Danger()), "its messages and retries wait"), fix)
+}
+
 // Lag returns a problem if messages are stalled or have no consumer, and a warning if the lag exceeds five minutes.
 func Lag(l ops.Lag) diag.Finding {
 	const check = "lag"
@@ -221,6 +240,9 @@ func Lag(l ops.Lag) diag.Finding {
 	found := diag.Found(check, "%d waiting in %s, %s", l.Messages, topic, details)
 	if l.Stalled != nil {
 		return found.If(true, diag.Problem, l.Stalled.Error(), stalledFix)
+	}
+	if l.Paused {
+		return found.If(true, diag.Note, "consumption is paused", "resume it before the broker deletes old messages")
 	}
 	if l.NoConsumer {
 		return found.If(true, diag.Problem, "no consumer is reading them, and the broker deletes old messages",

@@ -105,7 +105,7 @@ func (a *Admin) Audit(ctx context.Context, o AuditOptions) (AuditReport, error) 
 	au := auditor{
 		options: o, broker: a.options.Broker, database: a.caches.database(), reader: a.reader,
 		limiter: sleep.Limiter{PerSecond: o.Rate}, report: AuditReport{Reasons: map[string]int{}},
-		topics: map[string]*auditedTopic{},
+		topics: map[string]*auditedTopic{}, pauses: a.knownPauses,
 	}
 	au.reader.store = au.database // A cache knows only recent keys.
 	keys, err := a.finder.keysInTopics(ctx, store.Key{Application: a.options.Application, Topic: o.Topic})
@@ -141,6 +141,7 @@ type auditor struct {
 	database store.Store
 	reader   reader
 	limiter  sleep.Limiter
+	pauses   func(context.Context) Pauses
 
 	topics    map[string]*auditedTopic
 	report    AuditReport

@@ -18,6 +18,7 @@ type traces struct {
 	incomplete bool      // the retry topic or the dead-letter queue could not be read
 	overflow   bool      // the inventory is missing retrying messages
 	crash      time.Time // last report of the most recently crashed consumer; zero if none has crashed
+	pauses     Pauses
 }
 
 type messageTrace struct {
@@ -129,6 +130,8 @@ func (tr *traces) judge(it *auditItem, k *keyTrace) (verdict, reason string) {
 		return auditCannotTell, "its record is corrupt"
 	case k.changed:
 		return auditCannotTell, "an operator changed its record"
+	case (e.Status == Retrying || m.lastFailed != 0) && tr.pauses.holding(it.key) != nil:
+		return auditRetrying, "" // The broker hides a delayed retry, and a pause delays it again and again.
 	case e.Status == Retrying, m.lastFailed != 0:
 		return auditCannotTell, "it was delivered, but neither a result nor a pending retry was found"
 	}
@@ -159,6 +162,7 @@ func (au *auditor) readTraces(ctx context.Context) (*traces, error) {
 		return nil, err
 	}
 	tr := &traces{messages: make(map[status.FailureID]messageTrace, len(au.undecided)), overflow: list.MissingRetrying > 0}
+	tr.pauses = au.pauses(ctx)
 	for _, it := range au.undecided {
 		tr.messages[it.inventoryID()] = messageTrace{}
 	}

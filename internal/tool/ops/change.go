@@ -190,6 +190,9 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		}
 		r.Warning = cmp.Or(r.Warning, warningFor(r.Err))
 		r.Err = withSendTime(r.Err, r.SentBefore)
+		if errors.Is(r.Err, catalog.NotRun) { // The topic may have been paused since the message was sent.
+			r.Err = catalog.And.Join(r.Err, a.knownPauses(waiting).holding(r.Entry.Key))
+		}
 		onResult(a.writer.withShardAdvice(r))
 	}
 	switch c.Action {
@@ -282,6 +285,7 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 		return nil, err
 	}
 	a.finder.checkGroup(ctx, c, changes)
+	a.knownPauses(ctx).rejectReplays(changes)
 	sortChanges(changes)
 	return changes, a.finder.findOriginals(ctx, c, changes)
 }

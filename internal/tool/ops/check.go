@@ -62,7 +62,8 @@ func (ch *Checker) rejectsAll(ctx context.Context, c Change, cause error) bool {
 		return true
 	}
 	hasOtherTopic := func(e Entry) bool { return e.Key.Topic != c.selected[0].Key.Topic }
-	return errors.Is(cause, catalog.NoConsumer) && !slices.ContainsFunc(c.selected, hasOtherTopic)
+	forTopic := errors.Is(cause, catalog.NoConsumer) || errors.Is(cause, catalog.ResumeFirst)
+	return forTopic && !slices.ContainsFunc(c.selected, hasOtherTopic)
 }
 
 func (ch *Checker) checkOne(ctx context.Context, c Change, e Entry) (r Result) {

@@ -30,6 +30,8 @@ type Lag struct {
 
 	Slow bool `json:"slow,omitempty"` // old messages have not started yet, but the consumers are finishing others
 
+	Paused bool `json:"paused,omitempty"` // its messages wait on purpose, so it is not judged
+
 	backlogs []*backlog
 }
 
@@ -39,11 +41,12 @@ type Lag struct {
 // A backlog is stalled if it has not advanced for stalledAfter; Lag watches the offsets for a few seconds to confirm
 // this. Without Options.Broker, it does not count messages, and returns only the topics whose handlers are hanging.
 func (a *Admin) Lag(ctx context.Context, stalledAfter time.Duration) ([]Lag, error) {
-	finder := stallFinder{broker: a.options.Broker, reader: a.reader, after: stalledAfter}
+	finder := stallFinder{broker: a.options.Broker, reader: a.reader, after: stalledAfter, pauses: a.knownPauses(ctx)}
 	if !a.HasBroker() {
 		return finder.findWithoutBroker(ctx)
 	}
 	all, unseen := a.measureLag(ctx)
+	finder.markPaused(all)
 	if err := finder.find(ctx, all); err != nil {
 		unseen = errors.Join(unseen, catalog.Detail.With(catalog.StallUnknown, err))
 	}

@@ -121,6 +121,13 @@ func (p Pause) processes(matches func(Instance) bool) string {
 // Pauses is a list of paused topics.
 type Pauses []Pause
 
+// Of returns the pauses of the entries' topics, or all if there are no entries.
+func (all Pauses) Of(entries []Entry) Pauses {
+	return slices.DeleteFunc(slices.Clone(all), func(p Pause) bool {
+		return len(entries) > 0 && !slices.ContainsFunc(entries, func(e Entry) bool { return p.Covers(e.Key) })
+	})
+}
+
 // holding describes the pause that makes the messages of a key's topic wait, or returns nil if there is none. A pause
 // that all instances are too old to obey holds nothing.
 func (all Pauses) holding(k store.Key) catalog.Text {
@@ -131,6 +138,16 @@ func (all Pauses) holding(k store.Key) catalog.Text {
 		}
 	}
 	return nil
+}
+
+// rejectReplays sets an error on each message that would only wait in a paused topic.
+func (all Pauses) rejectReplays(changes []keyChange) {
+	for i := range changes {
+		s := &changes[i]
+		if pause := all.holding(s.Entry.Key); pause != nil && !s.Skipped {
+			s.Err = catalog.ResumeFirst.With(pause)
+		}
+	}
 }
 
 // Pauses returns the topics that are paused for any cause, sorted by group and topic.

@@ -40,6 +40,7 @@ type stallFinder struct {
 	broker inspect.Broker // may be nil
 	reader reader
 	after  time.Duration
+	pauses Pauses
 
 	silent   bool                        // see Admin.Silent
 	reports  map[string]*status.Report   // the latest of each live consumer
@@ -47,6 +48,24 @@ type stallFinder struct {
 	failing  map[store.Key]time.Duration // the time since the first failure of each retrying key
 	failures map[status.FailureID]status.Failure
 }
+
+// markPaused takes the paused topics out of all verdicts, and the retry topic too if all topics are paused. Otherwise
+// the retry topic is judged by the messages of the other topics.
+func (f *stallFinder) markPaused(lags []Lag) {
+	allPaused := len(lags) > 1
+	for i := range lags {
+		l := &lags[i]
+		l.Paused = f.isPaused(store.Key{Topic: l.Topic}) || (l.Topic == inspect.RetryTopic && allPaused)
+		allPaused = allPaused && l.Paused
+		if l.Paused {
+			l.NoConsumer = false
+			l.Stalled = nil
+			l.StalledQueues = nil
+		}
+	}
+}
+
+func (f *stallFinder) isPaused(k store.Key) bool { return f.pauses.holding(k) != nil }
 
 // find sets Stalled, StalledQueues and Slow in each Lag. The error says why it cannot judge all backlogs.
 func (f *stallFinder) find(ctx context.Context, lags []Lag) (unknown error) {
@@ -56,7 +75,7 @@ func (f *stallFinder) find(ctx context.Context, lags []Lag) (unknown error) {
 	var old []*backlog
 	for i := range lags {
 		l := &lags[i]
-		if l.Stalled != nil || l.NoConsumer {
+		if l.Stalled != nil || l.NoConsumer || l.Paused {
 			continue
 		}
 		judged = append(judged, l)
@@ -110,7 +129,7 @@ func (f *stallFinder) readStatus(ctx context.Context, anyBacklog bool) error {
 	f.running = map[store.Key]time.Duration{}
 	for _, n := range nodes {
 		for name, age := range n.Longest {
-			if k, err := store.ParseKey(name); err == nil && n.Alive() {
+			if k, err := store.ParseKey(name); err == nil && n.Alive() && !f.isPaused(k) {
 				f.running[k.Bounded()] = age + n.Age
 			}
 		}
@@ -215,7 +234,7 @@ func (f *stallFinder) selector(ctx context.Context, topic string) (status.Select
 
 // note adds one message's state in the store to its backlog. Messages must be passed in order.
 func (f *stallFinder) note(ctx context.Context, b *backlog, m inspect.Message, selector status.Selector) (err error) {
-	if selector.Excludes(m.Tag) || (b.waits && b.moves) {
+	if selector.Excludes(m.Tag) || (b.waits && b.moves) || f.isPaused(m.Key) {
 		return nil
 	}
 	var r store.Record

@@ -37,17 +37,23 @@ const maxOldest = 10
 // Survey returns the running and retrying keys that the consumers have reported. Keys younger than olderThan are
 // included only if the consumer that claimed them is gone. An empty topic means all topics.
 //
+// Unless olderThan is 0, it omits the retries of paused topics, because they are old on purpose.
+//
 // If any keys are retrying, Survey also reads the dead-letter queue and omits the messages found there. The store still
 // lists a message as retrying if the broker gave up on it or its consumer could not save the result.
 func (a *Admin) Survey(ctx context.Context, topic string, olderThan time.Duration) (Survey, error) {
 	selection := Selection{Topic: topic, OlderThan: olderThan}
-	s, err := a.reader.survey(ctx, selection, nil)
+	var pauses Pauses
+	if olderThan > 0 {
+		pauses = a.knownPauses(ctx)
+	}
+	s, err := a.reader.survey(ctx, selection, nil, pauses)
 	if err == nil && s.Retrying.Count > 0 {
 		reading, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		dead, _ := a.deadLetters.readQueue(reading) // DeadLetters reports a queue that cannot be read.
 		if len(dead) > 0 {
-			s, err = a.reader.survey(ctx, selection, dead)
+			s, err = a.reader.survey(ctx, selection, dead, pauses)
 		}
 	}
 	if i := slices.Index(s.Unseen, error(catalog.NoReports)); i >= 0 && a.IsStopped(ctx) { // A stopped group runs nothing.

@@ -24,14 +24,15 @@ type surveyor struct {
 	nodes     map[string]*status.Process // by node ID
 	listed    map[string]bool            // the keys that are in the survey
 	dead      queuedMessages
+	pauses    Pauses
 	failed    []Entry // all retrying messages that consumers have listed
 }
 
 // survey returns the running and retrying keys that a selection's Topic and OlderThan select.
 func (rd reader) survey(
-	ctx context.Context, selection Selection, dead queuedMessages,
+	ctx context.Context, selection Selection, dead queuedMessages, pauses Pauses,
 ) (Survey, error) {
-	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}, dead: dead}
+	s := surveyor{reader: rd, selection: selection, listed: map[string]bool{}, dead: dead, pauses: pauses}
 	s.Started = localtime.Of(time.Now())
 	var err error
 	if s.nodes, err = rd.processes(ctx); err != nil {
@@ -57,7 +58,7 @@ func (rd reader) inTransactions(ctx context.Context, s Selection) ([]Entry, erro
 	if cmp.Or(s.Status, Running) != Running || s.Error != "" {
 		return nil, nil
 	}
-	survey, err := rd.survey(ctx, Selection{Topic: s.Topic}, nil)
+	survey, err := rd.survey(ctx, Selection{Topic: s.Topic}, nil, nil)
 	other := func(e Entry) bool { return e.Record.Status != 0 || !s.matches(&e) }
 	return slices.DeleteFunc(survey.Running.Oldest, other), err
 }
@@ -117,6 +118,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 		case m.State != status.Open:
 		case m.Dead():
 			deadLetters[m.ID()] = true
+		case s.pauses.holding(m.Key) != nil:
 		case !s.dead.get(m.ID()).Dead:
 			messages = append(messages, m)
 		}

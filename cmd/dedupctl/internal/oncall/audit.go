@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // auditStatuses are the values of --list.
@@ -146,6 +147,7 @@ func (o *auditCommand) run(ctx context.Context, op *operator, _ []string) error 
 		found.Unseen = append(found.Unseen, op.session.Known.Unused)
 	}
 	errSummary := o.printSummary(op, found, first)
+	op.sayPauses(ctx, a, store.Key{Topic: o.Topic})
 	if found.Unaccounted > 0 {
 		op.Warn(errors.New(unaccountedDoubt))
 	}

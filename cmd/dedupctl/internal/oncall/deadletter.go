@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 const deadLetterEffect = "The message becomes a dead letter, and the messages behind it run. A running handler is " +
@@ -99,6 +100,7 @@ func (o *deadLetterCommand) find(ctx context.Context, op *operator, a *ops.Admin
 		return q.MessageID != id || (o.queue != "" && q.Queue != o.queue)
 	})
 	if len(found) == 0 {
+		op.sayPauses(ctx, a, store.Key{}) // Consumers do not report the queues of a paused topic.
 		return ops.BlockedQueue{}, errors.New("nothing was changed: no running consumer reports this message at the head " +
 			"of an ordered queue; see " + op.Suggest("stuck"))
 	}

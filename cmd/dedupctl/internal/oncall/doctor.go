@@ -31,7 +31,7 @@ func NewDoctorCommand(t *cli.Tool) *cobra.Command {
 	o.olderThanFlag(c)
 	c.Long = c.Short + ".\n" +
 		"It exits with 1 if there is a problem, otherwise with 4 if something could not be checked, or with 0.\n" +
-		"Everything that stuck lists counts as a problem. It writes test records, unless its account is read-only."
+		"Whatever stuck reports as stuck is a problem. It writes test records, unless its account is read-only."
 	return c
 }
 
@@ -137,6 +137,9 @@ func (o *doctorCommand) checkStuck(ctx context.Context, op *operator) (all []dia
 		all = append(all, diag.Found(check, "some messages may be missing: %s", op.findingWording().Text(unseen)).
 			If(true, diag.Unknown, "their orders would go unnoticed",
 				"correct the other findings; otherwise see the permissions in docs/rocketmq.md or docs/kafka.md"))
+	}
+	for _, p := range r.Paused {
+		all = append(all, op.pauseFinding(p))
 	}
 	if len(r.Silent) > 0 {
 		all = append(all, doctor.Silent(r.Silent))

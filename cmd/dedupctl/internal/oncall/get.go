@@ -80,6 +80,7 @@ func (g *getCommand) run(ctx context.Context, op *operator, args []string) error
 	case op.session.Application != target.EveryApplication:
 		k.Application = op.session.Application
 	}
+	op.sayPauses(ctx, a, k, entries...)
 	noted := slices.ContainsFunc(entries, hasNote)
 	if noted || slices.ContainsFunc(entries, isKnown) {
 		if err := g.printRecords(ctx, op, entries); err != nil {

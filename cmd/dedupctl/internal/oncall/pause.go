@@ -6,13 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // pauseCommand is "dedupctl pause" or "dedupctl resume".
@@ -102,4 +106,26 @@ func (o *pauseCommand) apply(ctx context.Context, a *ops.Admin, c ops.Change, to
 		return a.Resume(ctx, c, topic)
 	}
 	return a.Pause(ctx, c, topic, o.length)
+}
+
+// pausesOf returns the pauses that may apply to k, whose parts may be empty.
+func pausesOf(ctx context.Context, a *ops.Admin, k store.Key) (ops.Pauses, error) {
+	all, err := a.Pauses(ctx)
+	return slices.DeleteFunc(slices.Clone(all), func(p ops.Pause) bool { return !p.Covers(k) }), err
+}
+
+// sayPauses prints the pauses that may apply to k. If there are entries, it prints only those of their topics.
+func (op *operator) sayPauses(ctx context.Context, a *ops.Admin, k store.Key, entries ...ops.Entry) {
+	all, _ := pausesOf(ctx, a, k) // The command's own reads report a store that is down.
+	for _, p := range all.Of(entries) {
+		op.say("paused: %v", catalog.And.Join(p.Text(), p.Danger()))
+	}
+}
+
+func (op *operator) pauseFinding(p ops.Pause) diag.Finding {
+	resume := op.SuggestFor("resume", p.Topic)
+	if p.Group != op.session.Config.Group() {
+		resume = op.SuggestFor("resume", p.Topic, "--group", p.Group)
+	}
+	return doctor.Pause(p, op.findingWording(), resume)
 }

@@ -67,6 +67,7 @@ type stuckReport struct {
 	Complete            bool        `json:"complete"`         // every source was read
 	Lag                 []ops.Lag   `json:"lag"`              // of the topics in which messages wait
 	Silent              []string    `json:"silent,omitempty"` // the consumers that have stopped reporting
+	Paused              ops.Pauses  `json:"paused,omitempty"`
 
 	dead    ops.DeadLetters
 	lags    []ops.Lag // of all topics
@@ -103,8 +104,14 @@ func (r *stuckReport) problems() string {
 		}
 	}
 	silent := stuckCount{what: "consumers that have stopped reporting", n: len(r.Silent)}
+	overdue := stuckCount{what: "topics paused beyond their safe limit"}
+	for _, p := range r.Paused {
+		if p.Overdue {
+			overdue.n++
+		}
+	}
 	var parts []string
-	for _, c := range append([]stuckCount{silent, unconsumed, stalled}, r.counts()...) {
+	for _, c := range append([]stuckCount{overdue, silent, unconsumed, stalled}, r.counts()...) {
 		if c.n > 0 {
 			parts = append(parts, fmt.Sprintf("%s: %d", c.what, c.n))
 		}
@@ -120,6 +127,10 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuck
 		return nil, nil, err
 	}
 	r := new(stuckReport)
+	r.Paused, err = pausesOf(ctx, a, store.Key{Topic: o.topic})
+	if err != nil {
+		return nil, nil, err
+	}
 	r.Survey, err = a.Survey(ctx, o.topic, o.olderThan)
 	if err != nil {
 		return nil, nil, err
@@ -178,6 +189,9 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 	}
 	err = op.print(r, func(w io.Writer) {
 		o.printVerdict(w, op, r)
+		for _, p := range r.Paused {
+			printFinding(w, op.pauseFinding(p))
+		}
 		if len(r.Silent) > 0 {
 			printFinding(w, doctor.Silent(r.Silent))
 		}
@@ -208,6 +222,9 @@ func (o *stuckCommand) printVerdict(w io.Writer, op *operator, r *stuckReport) {
 		return
 	case !r.Complete:
 		fmt.Fprintln(w, "Nothing is stuck in the sources that could be read.")
+		return
+	case len(r.Paused) > 0:
+		fmt.Fprintln(w, "Nothing is stuck, but consumption is paused.")
 		return
 	}
 	fmt.Fprintf(w, "Nothing is stuck. No dead letter is open, and no key has been running or retrying for %v.\n",
