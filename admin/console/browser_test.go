@@ -276,6 +276,45 @@ func (in *outage) confirm(want string) {
 	in.shows(".next[role=status]", want)
 }
 
+func TestABrowserPausesAndResumesATopic(t *testing.T) {
+	t.Parallel()
+	for language, want := range map[string]struct{ tooLong, saved, by, resumeFirst, tooOld string }{
+		"en": {"even a StepOnce", "those that start will obey", "by ann until", "when the topic has resumed", "too old"},
+		"zh": {"StepOnce 也不例外", "之后启动的实例", "由 ann 暂停到", "恢复消费后重试", "版本过旧"},
+	} {
+		t.Run(language, func(t *testing.T) {
+			in := newOutage(t, "declined")
+			saved := status.Settings{
+				Group: "billing", Application: "billing", Topics: map[string]status.Values{"orders": {status.PauseLimit: "3h"}},
+			}
+			in.put(t, saved.Metadata(time.Hour)...)
+			submit := func(button, length string) {
+				in.Open(in.address + "?lang=" + language)
+				in.Click(button)
+				in.Type("[name=reason]", "<i>outage")
+				in.Run(`document.getElementsByName('for').forEach(e => e.value = '` + length + `')`)
+				in.Click("main .main")
+			}
+			in.Open(in.address + "pause?topic=orders&for=1d&lang=" + language)
+			in.shows("[role=alert]", want.tooLong)
+			submit(".button.pause", "2h")
+			in.shows(".next[role=status]", want.saved)
+			in.Open(in.address + "find?q=billing:orders::A0&lang=" + language)
+			in.shows(".paused", want.by)
+			in.shows(".paused", "<i>outage")
+			in.shows(".actions", want.resumeFirst)
+
+			delete(saved.Topics["orders"], status.PauseLimit)
+			in.put(t, saved.Metadata(time.Hour)...)
+			in.addProcess(t, status.Process{Application: "billing", Node: "old", Process: "old/1", Settings: saved.Digest()})
+			submit(".button.resume", "")
+			in.shows("#instances", want.tooOld)
+			in.Open(in.address + "find?q=billing:orders::A0&lang=" + language)
+			in.Await(".button.replay")
+		})
+	}
+}
+
 func TestASecondClickAndAReloadShowTheSameReplay(t *testing.T) {
 	t.Parallel()
 	in := newOutage(t, slices.Repeat([]string{"declined"}, 200)...)

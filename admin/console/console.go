@@ -50,6 +50,7 @@ type console struct {
 	blocked  *cache[ops.Blocked]
 	lag      *cache[[]ops.Lag]
 	silent   *cache[[]string]
+	pauses   *cache[topicPauses]
 	readOnly *cache[error]
 	lists    listCaches
 	actions  actionCache
@@ -87,6 +88,7 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 		}),
 	}
 	c.letters = newCache(c.readDeadLetters)
+	c.pauses = newCache(c.readPauses)
 	for _, l := range []language{english, chinese} {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
 	}
@@ -105,6 +107,8 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 	mux.Handle("POST /change", c.starts(prepareChange, c.change))
 	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.confirmUnblock)))
 	mux.Handle("POST /unblock", c.starts(prepareUnblock, c.unblock))
+	mux.Handle("GET /pause", c.page("pause", c.queued(c.confirmPause)))
+	mux.Handle("POST /pause", c.starts(preparePause, c.pause))
 	mux.Handle("GET /result", c.page("result", c.result))
 	return withOneLeadingSlash(withSecurityHeaders(rejectOtherSites(mux)))
 }
@@ -114,6 +118,7 @@ func (c *console) expireCaches() {
 	c.survey.expire()
 	c.letters.expire()
 	c.blocked.expire()
+	c.pauses.expire()
 	c.lists.expire()
 	c.actions.expire()
 }
@@ -194,6 +199,8 @@ type view struct {
 	Coverage   ops.Coverage
 	Settings   ops.Settings
 	Unblocking unblocking
+	Pauses     topicPauses
+	Pausing    ops.PauseResult // of a dry run
 }
 
 func (c *console) view(r *http.Request) *view {
@@ -287,7 +294,8 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, catalog.ReadOnly):
 		return http.StatusForbidden
-	case errors.Is(err, catalog.Stale), errors.Is(err, catalog.NotBlocked), errors.Is(err, catalog.NoneSelected):
+	case errors.Is(err, catalog.Stale), errors.Is(err, catalog.NotBlocked), errors.Is(err, catalog.NoneSelected),
+		errors.Is(err, catalog.NeedsForce):
 		return http.StatusConflict
 	case errors.Is(err, catalog.UnknownChange):
 		return http.StatusNotFound

@@ -33,7 +33,7 @@ type job struct {
 // outcome is the progress or the result of a job.
 type outcome struct {
 	Unblocks bool       // the job frees a queue, instead of applying Action to keys
-	Action   ops.Action // "" if Unblocks is set
+	Action   ops.Action // "" if Unblocks or Pauses is set
 	Selected url.Values // the fields of the form that select the keys
 	Running  bool
 	Rejected error // why the job has not tried to change anything
@@ -49,6 +49,9 @@ type outcome struct {
 
 	Queue  ops.BlockedQueue
 	Status ops.Status // of the key of the queue's first message; "" until the message has left the queue
+
+	Pauses string // "pause" or "resume" if the job does that, instead of applying Action to keys
+	Pause  ops.PauseResult
 }
 
 // Run makes the change.
@@ -60,6 +63,9 @@ func (j *job) String() string {
 	text := fmt.Sprintf("%s by %s: %d of %d succeeded", o.Action, j.wanted.Who, o.Changed, o.Count)
 	if o.Unblocks {
 		text = fmt.Sprintf("dead-letter by %s: the message is %s", j.wanted.Who, cmp.Or(o.Status, "still waiting"))
+	}
+	if o.Pauses != "" {
+		text = fmt.Sprintf("%s by %s: %s", o.Pauses, j.wanted.Who, cmp.Or(catalog.Tool.Text(o.Pause.Summary), "not confirmed"))
 	}
 	if err := cmp.Or(o.Rejected, o.Err); err != nil {
 		text += ": " + catalog.Tool.Text(err)
@@ -84,9 +90,10 @@ func (*view) NewJobID() string { return rand.Text() }
 
 const maxJobID = 64 // bytes
 
-// jobID returns the ID of a form's job. A visitor who goes back to the form and chooses Force starts another job.
+// jobID returns the ID of a form's job. A visitor who goes back to the form and chooses Force, or another length for
+// a pause, starts another job.
 func jobID(form url.Values) string {
-	id := form.Get("job") + form.Get("force")
+	id := form.Get("job") + form.Get("force") + form.Get("for")
 	if form.Get("job") == "" || len(id) > maxJobID {
 		return rand.Text()
 	}

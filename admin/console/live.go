@@ -53,7 +53,9 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 		return http.NewResponseController(w).Flush() == nil
 	}
 	var streams backport.WaitGroup
-	sources := []func(context.Context, *view) update{c.counts, c.waiting, c.blockedQueues, c.openKeys, c.deadLetterGroups}
+	sources := []func(context.Context, *view) update{
+		c.counts, c.waiting, c.blockedQueues, c.pausedTopics, c.openKeys, c.deadLetterGroups,
+	}
 	switch r.Form.Get("page") {
 	case "letters":
 		sources = []func(context.Context, *view) update{c.listedDeadLetters}

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"context"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+)
+
+// topicPauses is the data of the overview's part about pauses.
+type topicPauses struct {
+	Paused ops.Pauses
+	Topics []string // all that can be paused
+}
+
+func (c *console) readPauses(ctx context.Context) (all topicPauses, err error) {
+	if all.Paused, err = c.admin.Pauses(ctx); err != nil {
+		return all, err
+	}
+	all.Topics, err = c.admin.Topics(ctx)
+	return all, err
+}
+
+func (c *console) pausedTopics(ctx context.Context, v *view) update {
+	v.Pauses, v.Err = c.pauses.get(ctx)
+	v.readAt = c.pauses.readAt()
+	return c.parts(v, "pauses", "pausable")
+}
+
+// KeyPauses returns the pauses that may apply to the key in the search box.
+func (v *view) KeyPauses() ops.Pauses {
+	all, _ := v.admin.Pauses(v.request.Context()) // The page's own query shows a store that is down.
+	return all.Of(v.Entries)
+}
+
+// applyPause pauses or resumes the topic of a form.
+func (c *console) applyPause(ctx context.Context, change ops.Change, form url.Values) (ops.PauseResult, error) {
+	topic := strings.Clone(form.Get("topic"))
+	if form.Get("action") == "resume" {
+		return c.admin.Resume(ctx, change, topic)
+	}
+	var length time.Duration
+	if text := strings.TrimSpace(form.Get("for")); text != "" {
+		if length, _ = settings.ParseDuration(text); length <= 0 { // An error gives 0.
+			return ops.PauseResult{}, catalog.Invalid(catalog.PauseLength)
+		}
+	}
+	return c.admin.Pause(ctx, change, topic, length)
+}
+
+func (c *console) confirmPause(ctx context.Context, v *view) (err error) {
+	if err := v.rejection(); err != nil {
+		return err
+	}
+	v.Pausing, err = c.applyPause(ctx, ops.Change{DryRun: true, Force: true}, v.Form) // The visitor can choose Force.
+	return err
+}
+
+func preparePause(v *view, j *job) error {
+	j.wanted.Action = ops.Release // A pause ignores the action, but Validate requires one.
+	j.wanted.Force = v.Form.Get("force") == "1"
+	j.outcome.Pauses = "pause"
+	if v.Form.Get("action") == "resume" {
+		j.outcome.Pauses = "resume"
+	}
+	return nil
+}
+
+// pause saves a pause or a resume, and waits for the instances.
+func (c *console) pause(ctx context.Context, j *job) error {
+	r, err := c.applyPause(ctx, j.wanted, j.form)
+	if !r.Changed {
+		return err
+	}
+	j.update(func(o *outcome) {
+		o.Pause = r
+		o.Err = err
+	})
+	return nil
+}
