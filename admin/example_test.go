@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -50,6 +52,33 @@ func ExampleAdmin_List() {
 		fmt.Println(e.Key.ID, "is", e.Status)
 	}
 	// Output: order-2 is retrying
+}
+
+func ExampleAdmin_Pause() {
+	ctx := context.Background()
+	a, err := admin.New(storeOfGroup("billing"), admin.Options{Application: "billing", Group: "billing"})
+	check(err)
+
+	_, err = a.Pause(ctx, admin.Change{Who: "ann", Reason: "the bank is down"}, "orders", 2*time.Hour)
+	check(err) // It wraps admin.ErrNotObeyed if an instance has not paused.
+	paused, err := a.Pauses(ctx)
+	check(err)
+	for _, p := range paused {
+		fmt.Println(p.By, "has paused", p.Topic, "because", p.Reason)
+	}
+	_, err = a.Resume(ctx, admin.Change{Who: "ann"}, "orders")
+	check(err)
+	// Output: ann has paused orders because the bank is down
+}
+
+// storeOfGroup stands in for the store of a consumer group that reads the topic orders.
+func storeOfGroup(group string) store.Store {
+	records, err := memstore.New(memstore.Options{})
+	check(err)
+	topics := map[string]status.Values{"orders": {status.PauseLimit: "11h"}}
+	saved := status.Settings{Group: group, Application: group, Topics: topics}
+	check(records.PutMetadata(context.Background(), saved.Metadata(time.Hour)))
+	return records
 }
 
 func key(id string) store.Key { return store.Key{Application: "billing", Topic: "orders", ID: id} }

@@ -94,3 +94,8 @@ func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
 	}
 	return known, known.Rejection()
 }
+
+// Topics returns the topics that the consumers are known to read.
+func (a *Admin) Topics(ctx context.Context) ([]string, error) {
+	return a.finder.ownTopics(ctx, a.Application())
+}

@@ -1,0 +1,312 @@
+//go:build go1.26
+
+package ops_test
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+)
+
+var byAnn = ops.Change{Who: "ann", Reason: "the bank is down"}
+
+// member is a process of a consumer group. Its zero value consumes orders and refunds, and obeys.
+type member struct {
+	group, namespace string
+	limit            string // "" means 3h; "none" means that it is too old
+	anyTopic         bool
+	deaf, ended      bool
+	own              status.PausedTopic // what it reports about orders in any case
+}
+
+// join saves the settings of a member, and makes it report every second.
+func (s *shop) join(m member) {
+	name := status.GroupName{Namespace: m.namespace, Name: cmp.Or(m.group, "billing")}
+	values := status.Values{"key": "keys", status.PauseLimit: cmp.Or(m.limit, "3h")}
+	if m.limit == "none" {
+		delete(values, status.PauseLimit)
+		m.deaf = true
+	}
+	topics := map[string]status.Values{"orders": values, "refunds": values}
+	if m.anyTopic {
+		topics = map[string]status.Values{status.AnyTopic: values}
+	}
+	w := status.NewWriter(s.records, "billing", store.NewOwner())
+	w.SetSettings(status.Settings{Group: name.Name, Namespace: name.Namespace, Application: "billing", Topics: topics}, day)
+	report := func() {
+		held := m.own
+		entries, _ := status.ReadPauses(s.Context(), s.records, name) // It fails only when the test has ended.
+		for _, p := range entries {
+			if p.Topic == "orders" && !m.deaf {
+				held.Group = ""
+				if p.Left() > 0 {
+					held.Group = p.ID
+					held.Since = time.Now().Add(-p.Elapsed())
+				}
+			}
+		}
+		state := status.ProcessState{Ended: m.ended}
+		if held.Local || held.Group != "" || !held.Automatic.IsZero() {
+			held.Topic = "orders"
+			state.Paused = []status.PausedTopic{held}
+		}
+		_ = w.SendReport(s.Context(), state) // It fails only when the test has ended.
+	}
+	report()
+	go func() {
+		for !m.ended && sleep.For(s.Context(), time.Second) {
+			report()
+		}
+	}()
+}
+
+// expectTopics lets the Admin make changes although the shop's own consumer saves no settings.
+func (s *shop) expectTopics(b inspect.Broker) {
+	s.Admin, _ = ops.New(s.records, ops.Options{ // The store is valid.
+		Application: "billing", Broker: b, ChangeLog: slog.New(slog.DiscardHandler),
+		Expected: consumers.Expected{Topics: map[string]map[string]string{"orders": {}, "refunds": {}}},
+	})
+}
+
+func (s *shop) pause(length time.Duration) {
+	s.Helper()
+	_, err := s.Pause(s.Context(), byAnn, "orders", length)
+	s.check(err)
+}
+
+func (s *shop) resume() {
+	s.Helper()
+	_, err := s.Resume(s.Context(), ops.Change{Who: "ann"}, "orders")
+	s.check(err)
+}
+
+func (s *shop) savedPauses(namespace string) []status.Pause {
+	all, err := status.ReadPauses(s.Context(), s.records, status.GroupName{Namespace: namespace, Name: "billing"})
+	s.check(err)
+	return all
+}
+
+func TestAPauseStaysWithinItsSafeLimit(t *testing.T) {
+	paused := func(length, passes time.Duration) func(*shop) {
+		return func(s *shop) {
+			s.pause(length)
+			time.Sleep(passes)
+		}
+	}
+	resumed := func(ago time.Duration) func(*shop) {
+		return func(s *shop) {
+			paused(3*time.Hour, 150*time.Minute)(s)
+			s.resume()
+			time.Sleep(ago)
+		}
+	}
+	const minute = time.Minute
+	for name, c := range map[string]struct {
+		limits       []string
+		before       func(*shop)
+		length, want time.Duration // to the minute
+		risk         error
+	}{
+		"an hour by default":  {want: time.Hour},
+		"the smallest limit":  {limits: []string{"3h", "20m", "none"}, want: 20 * minute},
+		"up to the limit":     {length: 3 * time.Hour, want: 3 * time.Hour},
+		"beyond the limit":    {length: 4 * time.Hour, want: 4 * time.Hour, risk: catalog.PauseTooLong},
+		"no limit is known":   {limits: []string{"none"}, want: time.Hour, risk: catalog.PauseLimitUnknown},
+		"a renewal":           {before: paused(3*time.Hour, 150*minute), want: 30 * minute},
+		"a long renewal":      {before: paused(3*time.Hour, 150*minute), length: time.Hour, want: time.Hour, risk: catalog.PauseTooLong},
+		"just after the end":  {before: paused(3*time.Hour, 3*time.Hour+minute/2), want: time.Hour, risk: catalog.PauseTooLong},
+		"long after the end":  {before: paused(3*time.Hour, 3*time.Hour+2*minute), want: time.Hour},
+		"just after a resume": {before: resumed(10 * time.Second), want: 30 * minute},
+		"long after a resume": {before: resumed(2 * minute), want: time.Hour},
+		"the program paused first": {before: func(s *shop) {
+			s.join(member{deaf: true, own: status.PausedTopic{Local: true, Since: time.Now().Add(-170 * minute)}})
+		}, want: 10 * minute},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			if c.limits == nil {
+				s.join(member{ended: true})
+			}
+			for _, limit := range c.limits {
+				s.join(member{limit: limit})
+			}
+			if c.before != nil {
+				c.before(s)
+			}
+			change := byAnn
+			if c.risk != nil {
+				_, err := s.Pause(s.Context(), change, "orders", c.length)
+				if !errors.Is(err, c.risk) || !errors.Is(err, catalog.NeedsForce) || !errors.Is(err, catalog.PauseRepeats) {
+					s.Fatalf("got %v, want a rejection with %v", err, c.risk)
+				}
+				change.Force = true
+			}
+			r, err := s.Pause(s.Context(), change, "orders", c.length)
+			if !r.Changed || !errors.Is(r.Warning, c.risk) {
+				s.Fatalf("got %+v, %v; want a pause with the warning %v", r, err, c.risk)
+			}
+			if got := s.savedPauses("")[0]; got.For.Round(minute) != c.want {
+				s.Errorf("got %+v, want it to last %v", got, c.want)
+			}
+		})
+	}
+}
+
+func TestAPauseNeedsOneGroupAndOneOfItsTopics(t *testing.T) {
+	for name, c := range map[string]struct {
+		members          []member
+		topic, rejection string
+	}{
+		"no group":           {nil, "orders", "no consumer"},
+		"two groups":         {[]member{{}, {group: "mail"}}, "orders", "billing, mail"},
+		"another topic":      {[]member{{}}, "order", "orders, refunds"},
+		"a namespace prefix": {[]member{{namespace: "ns"}}, "ns%orders", ""},
+		"unlisted topics":    {[]member{{anyTopic: true}}, "orders", ""},
+		"the retry topic":    {[]member{{anyTopic: true}}, "%RETRY%billing", "its retries pause"},
+		"all topics":         {[]member{{anyTopic: true}}, "*", "specify one topic"},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			var namespace string
+			for _, m := range c.members {
+				s.join(m)
+				namespace = m.namespace
+			}
+			_, err := s.Pause(s.Context(), byAnn, c.topic, 0)
+			saved := s.savedPauses(namespace)
+			if c.rejection == "" && (err != nil || saved[0].Topic != "orders") {
+				s.Errorf("got %v, %v; want that orders is paused", saved, err)
+			}
+			if c.rejection != "" && (!strings.Contains(catalog.Go.Text(err), c.rejection) || len(saved) > 0) {
+				s.Errorf("got %v, %v; want only a rejection with %q", saved, err, c.rejection)
+			}
+		})
+	}
+}
+
+func TestPauseAndResumeReportEachInstance(t *testing.T) {
+	for name, c := range map[string]struct {
+		member            member
+		paused, resumed   ops.InstanceState
+		errPause, remains error
+	}{
+		"it obeys":         {member{}, ops.Paused, ops.Consuming, nil, nil},
+		"none runs":        {member{ended: true}, "", "", nil, nil},
+		"it does not read": {member{deaf: true}, ops.Unconfirmed, ops.Consuming, catalog.NotAllObey, nil},
+		"it is too old":    {member{limit: "none"}, ops.TooOld, ops.TooOld, catalog.NotAllObey, nil},
+		"it keeps another pause": {
+			member{deaf: true, own: status.PausedTopic{Group: "lost"}},
+			ops.Unconfirmed, ops.Unconfirmed, catalog.NotAllObey, catalog.PausedByLostEntry,
+		},
+		"its program has paused": {
+			member{own: status.PausedTopic{Local: true}}, ops.Paused, ops.Paused, nil, catalog.PausedByProgram,
+		},
+		"its failures have paused": {
+			member{own: status.PausedTopic{Automatic: time.Now()}}, ops.Paused, ops.Paused, nil, catalog.PausedAutomatically,
+		},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			state := func(r ops.PauseResult) ops.InstanceState { return append(r.Instances, ops.Instance{})[0].State }
+			c.member.own.Since = time.Now()
+			s.join(c.member)
+			forced := byAnn
+			forced.Force = true
+			if r, err := s.Pause(s.Context(), forced, "orders", 0); state(r) != c.paused || !errors.Is(err, c.errPause) {
+				s.Errorf("pause: got %+v, %v; want %q, %v", r, err, c.paused, c.errPause)
+			}
+			if r, err := s.Resume(s.Context(), byAnn, "orders"); state(r) != c.resumed || !errors.Is(err, c.remains) {
+				s.Errorf("resume: got %+v, %v; want %q, %v", r, err, c.resumed, c.remains)
+			}
+			all, err := s.Pauses(s.Context())
+			if err != nil || !errors.Is(append(all, ops.Pause{})[0].Text(), c.remains) {
+				s.Errorf("got the pauses %+v, %v; want %v", all, err, c.remains)
+			}
+			if log := s.changeLog.String(); !strings.Contains(log, "action=pause") || !strings.Contains(log, "action=resume") {
+				s.Errorf("got the change log %q, want both changes", log)
+			}
+		})
+	}
+}
+
+func TestAResumeEndsAPauseWhoseEntryWasLost(t *testing.T) {
+	inQuietShop(t, "lost", func(s *shop) {
+		s.join(member{own: status.PausedTopic{Group: "lost", Since: time.Now(), Overdue: true}})
+		if all, err := s.Pauses(s.Context()); err != nil || len(all) != 1 || !all[0].ByOperator() || !all[0].Overdue {
+			s.Fatalf("got %+v, %v; want an operator's overdue pause", all, err)
+		}
+		s.resume()
+		if all, err := s.Pauses(s.Context()); err != nil || len(all) > 0 {
+			s.Errorf("got %+v, %v; want no pause", all, err)
+		}
+	})
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, errDown }
+
+func TestAPauseIsNotSavedWithoutItsLogLineOrInADryRun(t *testing.T) {
+	inQuietShop(t, "log", func(s *shop) {
+		s.join(member{})
+		s.Admin, _ = ops.New(s.records, ops.Options{ChangeLog: slog.New(slog.NewTextHandler(fullDisk{}, nil))})
+		_, errDry := s.Pause(s.Context(), ops.Change{DryRun: true}, "orders", 0)
+		_, err := s.Pause(s.Context(), byAnn, "orders", 0)
+		if saved := s.savedPauses(""); errDry != nil || !errors.Is(err, catalog.Unlogged) || len(saved) > 0 {
+			s.Errorf("got %v, %v, %v; want no entry", saved, errDry, err)
+		}
+	})
+}
+
+func TestAPauseHidesOnlyTheVerdictsOfItsOwnTopic(t *testing.T) {
+	for _, failing := range []string{"orders", "refunds"} {
+		inBacklogShop(t, "retries of "+failing, func(s *backlogShop) {
+			s.join(member{})
+			s.expectTopics(&s.broker)
+			failed := s.send(failing, 3)
+			s.run(slices.Clone(failed), 0, errDown)
+			for i := range failed {
+				failed[i].Topic = inspect.RetryTopic
+			}
+			s.send("orders", 40)
+			s.send("refunds", 40)
+			s.pause(0)
+			lags, err := s.lagLater()
+			if err != nil || !lags[0].Paused || lags[0].Stalled != nil || lags[1].Stalled == nil {
+				s.Fatalf("got %+v, %v; want orders paused, and refunds stalled", lags, err)
+			}
+			survey, err := s.Survey(s.Context(), "", settings.StalledAfter)
+			if want := failing == "refunds"; err != nil || (lags[2].Stalled != nil) != want || (survey.Retrying.Count > 0) != want {
+				s.Errorf("got %+v, %+v, %v; want stuck retries: %v", lags[2], survey.Retrying, err, want)
+			}
+		})
+	}
+}
+
+func TestAReplayDoesNotWaitSilentlyInAPausedTopic(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.reach(ops.Dead)
+		s.join(member{})
+		s.expectTopics(s)
+		s.pause(0)
+		dead := s.selected(ops.Selection{Status: ops.Dead})
+		if err := s.apply(replay, dead); !errors.Is(err, catalog.ResumeFirst) || len(s.sent) > 0 {
+			s.Errorf("got %v and %d messages, want only a rejection", err, len(s.sent))
+		}
+		s.resume()
+		time.AfterFunc(5*time.Second, func() { s.pause(0) })
+		if err := s.apply(replay, dead); !errors.Is(err, catalog.NotRun) || !errors.Is(err, catalog.TopicPaused) {
+			s.Errorf("paused after the send: got %v, want the pause as the cause", err)
+		}
+	})
+}
