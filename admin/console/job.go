@@ -65,7 +65,8 @@ func (j *job) String() string {
 		text = fmt.Sprintf("dead-letter by %s: the message is %s", j.wanted.Who, cmp.Or(o.Status, "still waiting"))
 	}
 	if o.Pauses != "" {
-		text = fmt.Sprintf("%s by %s: %s", o.Pauses, j.wanted.Who, cmp.Or(catalog.Tool.Text(o.Pause.Summary), "not confirmed"))
+		summary := cmp.Or(catalog.Tool.Text(o.Pause.Summary), "not confirmed")
+		text = fmt.Sprintf("%s by %s: %s", o.Pauses, j.wanted.Who, summary)
 	}
 	if err := cmp.Or(o.Rejected, o.Err); err != nil {
 		text += ": " + catalog.Tool.Text(err)

@@ -305,7 +305,9 @@ func TestAReplayDoesNotWaitSilentlyInAPausedTopic(t *testing.T) {
 		}
 		s.resume()
 		time.AfterFunc(5*time.Second, func() { s.pause(0) })
-		if err := s.apply(replay, dead); !errors.Is(err, catalog.NotRun) || !errors.Is(err, catalog.TopicPaused) {
+		waiting := replay
+		waiting.Wait = time.Minute
+		if err := s.apply(waiting, dead); !errors.Is(err, catalog.NotRun) || !errors.Is(err, catalog.TopicPaused) {
 			s.Errorf("paused after the send: got %v, want the pause as the cause", err)
 		}
 	})

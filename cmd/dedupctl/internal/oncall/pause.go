@@ -35,7 +35,7 @@ func NewPauseCommand(t *cli.Tool) *cobra.Command {
 	c.Long += "\nRunning handlers finish. Other messages wait, and use up no retries. Repeat the command to renew a pause."
 	c.Flags().DurationVar(&o.length, "for", 0,
 		"how long the pause lasts from now (default: 1h, or until the topic's safe limit if that is sooner)")
-	c.Flags().BoolVar(&o.Force, "force", false, "allow passing the safe limit, after which duplicates and steps can repeat")
+	c.Flags().BoolVar(&o.Force, "force", false, "allow passing the safe limit; duplicates and steps can then repeat")
 	return c
 }
 
