@@ -508,6 +508,8 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 	s.addSteps(t, long, strings.Repeat("W", 199), strings.Repeat("W", 3000))
 	s.add(t, store.StatusRetrying, order(strings.Repeat("W", 255)))
 	s.add(t, store.StatusDone, order("A1"))
+	pause := status.Pause{Topic: long.Topic, ID: "1", By: hostile, Reason: strings.Repeat("W", 200), For: time.Hour}
+	s.put(t, pause.Metadata(status.GroupName{Namespace: hostile, Name: hostile}))
 	a, _ := ops.New(s, ops.Options{Application: "billing", Broker: &echoBroker{}, Topics: []string{long.Topic}})
 	s.handler = console.New((*admin.Admin)(a), console.Options{
 		ShowBodies: true, Authorize: func(*http.Request) string { return long.Topic },
@@ -521,6 +523,7 @@ func TestEveryPageFitsAPhoneAndIsLegible(t *testing.T) {
 			"change?action=release&key=" + key: ".badge", "configuration?": ".settings",
 			"unblock?" + forget: ".badge", "change?" + forget: ".forget",
 			"letters?": ".badge", "change?action=replay&message=all": ".badge", "find?q=missing": ".group",
+			"?pauses": "main:has(.pause) .resume", "pause?topic=" + long.Topic: "[name=for]",
 		} {
 			b.Open(address + path + "&lang=" + language)
 			b.Await("html[lang=" + language + "] " + last)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -311,4 +312,20 @@ func TestAReplayDoesNotWaitSilentlyInAPausedTopic(t *testing.T) {
 			s.Errorf("paused after the send: got %v, want the pause as the cause", err)
 		}
 	})
+}
+
+func TestTheAuditKnowsThatAPauseDelaysRetries(t *testing.T) {
+	for topic, want := range map[string]string{"orders": "retrying", "refunds": "cannot_tell"} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newAuditedGroup(t)
+			g.claim(g.send("A"), store.NewOwner())
+			g.consumeFor(3 * time.Hour)
+			saved := status.Settings{Group: "billing", Application: "billing"}
+			g.must(g.records.PutMetadata(t.Context(), saved.Metadata(day)))
+			g.put(status.Pause{Topic: topic, ID: "1", For: time.Hour}.Metadata(status.GroupName{Name: "billing"}))
+			if _, got := g.audit(); !strings.HasPrefix(got, want) {
+				t.Errorf("while %s is paused: got %q, want %s", topic, got, want)
+			}
+		})
+	}
 }
