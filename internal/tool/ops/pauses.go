@@ -183,7 +183,10 @@ func (a *Admin) knownPauses(ctx context.Context) Pauses {
 	if recent := a.paused.Load(); recent != nil && time.Since(recent.at) < learnedFor {
 		return recent.Pauses
 	}
-	all, _ := a.Pauses(ctx)
+	all, err := a.Pauses(ctx)
+	if err != nil && ctx.Err() == nil { // A loop must not wait for the timeout again and again.
+		a.paused.Store(&recentPauses{at: time.Now()})
+	}
 	return all
 }
 
