@@ -306,7 +306,13 @@ func TestABrowserPausesAndResumesATopic(t *testing.T) {
 
 			delete(saved.Topics["orders"], status.PauseLimit)
 			in.put(t, saved.Metadata(time.Hour)...)
-			in.addProcess(t, status.Process{Application: "billing", Node: "old", Process: "old/1", Settings: saved.Digest()})
+			old := status.Process{Application: "billing", Node: "old", Process: "old/1", Settings: saved.Digest()}.Metadata("old")
+			in.put(t, old)
+			go func() {
+				for sleep.For(t.Context(), time.Second) {
+					_ = in.PutMetadata(t.Context(), []store.Metadata{old}) // It fails only when the test has ended.
+				}
+			}()
 			submit(".button.resume", "")
 			in.shows("#instances", want.tooOld)
 			in.Open(in.address + "find?q=billing:orders::A0&lang=" + language)
