@@ -5,6 +5,7 @@ package brokertest
 
 import (
 	"context"
+	"net/http"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -27,7 +28,8 @@ const (
 
 // Message is what a scenario sends and a handler gets.
 type Message struct {
-	Queue   int // for Send only
+	Queue   int    // for Send only
+	Key     string // for Send only: the Kafka key, if it is not empty
 	Body    []byte
 	Headers map[string]string // a received message may have more than were sent
 }
@@ -46,7 +48,24 @@ type Options struct {
 	Retries     int // how often a failed message runs again, through the retry topic and after one to five seconds
 	Parallel    int // how many handlers run concurrently; 0: the listener's default
 
-	WithMails bool // the handler also gets the topic Mails; never set if Broker has UsersClient or SharedWorkers
+	PauseAfter int // never set if Broker has UsersClient
+
+	WithMails bool           // the handler also gets the topic Mails
+	BeforeRun func(Listener) // optional; see Prepare
+}
+
+// Prepare must be called by Driver.Start when the listener has its subscriptions, and before it runs.
+func (o Options) Prepare(l Listener) {
+	if o.BeforeRun != nil {
+		o.BeforeRun(l)
+	}
+}
+
+// Listener has the methods of every listener that the scenarios about pauses need.
+type Listener interface {
+	Pause(topic string) error
+	Resume(topic string) error
+	Probes() http.Handler
 }
 
 // Consumer is a running member of the group.
@@ -65,6 +84,8 @@ type Operator interface {
 // Driver is a broker and a listener for one scenario, with topics and a consumer group of its own. None of
 // the topics exists at first. A method returns when its change is visible, and fails the test on an error.
 type Driver interface {
+	// GroupName returns the name of the consumer group; see also [JoinedGroup].
+	GroupName() string
 	// Name returns the name under which the broker knows a topic.
 	Name(Topic) string
 	// Create creates a topic with that many queues or partitions.
@@ -88,7 +109,7 @@ type Driver interface {
 	Operator(store.Store, Options) Operator
 }
 
-// Broker describes a broker to [Run].
+// Broker describes a broker to [Run] and [RunPauses].
 type Broker struct {
 	// New returns the driver of a scenario. If trims is true the scenario calls Trim.
 	New func(t *testing.T, trims bool) Driver
@@ -112,6 +133,12 @@ type Broker struct {
 	// SharedWorkers says that all topics share the listener's workers, so that a slow topic holds up the others. The
 	// scenario about a slow topic is left out.
 	SharedWorkers bool
+	// SharedRetries says that all topics share the retry topic, to which a paused retry is published again.
+	SharedRetries bool
+	// LimitsNotStarted says that a message which keeps returning NotStarted becomes a dead letter in the end.
+	LimitsNotStarted bool
+	// HasPauseAfter says that the listener can pause a topic automatically.
+	HasPauseAfter bool
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

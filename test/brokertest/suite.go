@@ -49,6 +49,10 @@ func Run(t *testing.T, b Broker) {
 	if b.Ordered && !b.UsersClient {
 		all = append(all, scenario{name: "a message that fails alone blocks no queue", short: true, run: FailAlone})
 	}
+	runAll(t, b, all)
+}
+
+func runAll(t *testing.T, b Broker, all []scenario) {
 	for _, s := range all {
 		if s.short || !b.Short {
 			t.Run(s.name, func(t *testing.T) {

@@ -50,6 +50,27 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
+func TestPauses(t *testing.T) {
+	t.Parallel()
+	brokertest.RunPauses(t, brokertest.Broker{
+		New: func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) }, HasPauseAfter: true,
+	})
+}
+
+// A broker gives a new group its offsets at the first poll. It starts at the end if the first message is gone.
+// The test is not parallel, because Trim would delete the messages that other tests have on broker-b.
+func TestANewGroupThatStartsPausedSkipsNothing(t *testing.T) {
+	newDriver(t).requireSecondBroker()
+	f := brokertest.NewFixture(t, newDriverOn(t, true))
+	f.Create(orders, 1)
+	f.SendOrders("deleted", 1)
+	f.Trim(orders)
+	c := f.ConsumePausable(true)
+	waiting := f.SendOrders("waiting", 10)
+	f.Must(c.Resume(f.GroupName()))
+	f.AwaitRuns(1, waiting...)
+}
+
 // driver runs the gRPC listener on a cluster. It has a group and an account, but no topic yet.
 type driver struct {
 	*rmqcluster.Cluster
@@ -65,15 +86,20 @@ type driver struct {
 
 var proxyIsReady sync.Once
 
-func newDriver(t *testing.T) *driver {
-	proxyIsReady.Do(func() { awaitProxy(t) })
-	return newGroup(t)
+func newDriver(t *testing.T) *driver { return newDriverOn(t, false) }
+
+// newDriverOn uses the broker that supports Trim if trims is true.
+func newDriverOn(t *testing.T, trims bool) *driver {
+	if brokertest.JoinedGroup() == "" {
+		proxyIsReady.Do(func() { awaitProxy(t) })
+	}
+	return newGroup(t, trims)
 }
 
 // awaitProxy waits until the proxy lets a listener start. A new proxy loads its classes during its first requests. On a
 // busy machine, that takes longer than a listener waits for a response.
 func awaitProxy(t *testing.T) {
-	d := newGroup(t)
+	d := newGroup(t, false)
 	f := brokertest.NewFixture(t, d)
 	f.Create(orders, 1)
 	first := start{Server: d.server, group: d.Group, topic: d.Group}
@@ -86,11 +112,12 @@ func awaitProxy(t *testing.T) {
 	})
 }
 
-func newGroup(t *testing.T) *driver {
+func newGroup(t *testing.T, trims bool) *driver {
 	endpoint := testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_GRPC")
 	d := &driver{retries: -1, Cluster: rmqcluster.New(t, rmqcluster.Options{
 		NameServer: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5"),
 		Endpoint:   testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
+		Trims: trims,
 	})}
 	t.Cleanup(func() { d.DeleteTopic(d.retryTopicOf(d.Group)) })
 	account := d.Account("consumer", "*,*-mails", "*")
@@ -181,7 +208,7 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 func (d *driver) listener(s store.Store, o brokertest.Options) (*grpclistener.Listener, error) {
 	options := grpclistener.Options{
 		Topics:   []key.Topic{{Name: d.Group, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
-		Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
+		Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard, PauseAfter: o.PauseAfter,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
 	if o.WithMails {
@@ -214,6 +241,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 			return nil, err
 		}
 	}
+	o.Prepare(l)
 	if err := l.Start(d.Context(), d.server); err != nil {
 		return nil, err
 	}

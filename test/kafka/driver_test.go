@@ -38,6 +38,29 @@ func TestTheScenariosOfEveryBroker(t *testing.T) {
 	})
 }
 
+func TestPauses(t *testing.T) {
+	t.Parallel()
+	testserver.Shared(t, "DEDUP_TEST_KAFKA")
+	newOrdered := func(t *testing.T, order kafkalistener.Order) *driver {
+		d := newDriver(t)
+		d.order = order
+		return d
+	}
+	for _, order := range []kafkalistener.Order{kafkalistener.OrderNone, kafkalistener.OrderKey} {
+		t.Run(order.String(), func(t *testing.T) {
+			t.Parallel()
+			brokertest.RunPauses(t, brokertest.Broker{
+				New:     func(t *testing.T, _ bool) brokertest.Driver { return newOrdered(t, order) },
+				Ordered: order == kafkalistener.OrderKey, SharedRetries: order == kafkalistener.OrderNone,
+				HasPauseAfter: true,
+			})
+		})
+	}
+	t.Run("OrderPartition rejects PauseAfter", func(t *testing.T) {
+		brokertest.RejectPauseAfter(brokertest.NewFixture(t, newOrdered(t, kafkalistener.OrderPartition)))
+	})
+}
+
 // driver is the real Kafka for package brokertest.
 type driver struct {
 	t     *testing.T
@@ -53,7 +76,7 @@ type driver struct {
 func newDriver(t *testing.T) *driver {
 	seeds := kgo.SeedBrokers(testserver.Shared(t, "DEDUP_TEST_KAFKA"))
 	d := &driver{
-		t: t, group: "billing-" + store.NewOwner().String(), seeds: seeds,
+		t: t, group: cmp.Or(brokertest.JoinedGroup(), "billing-"+store.NewOwner().String()), seeds: seeds,
 		kafka: []kgo.Opt{
 			seeds, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()),
 			kgo.SessionTimeout(45 * time.Second), kgo.HeartbeatInterval(3 * time.Second),
@@ -84,9 +107,11 @@ func (d *driver) client(o ...kgo.Opt) *kgo.Client {
 	return c
 }
 
+func (d *driver) GroupName() string { return d.group }
+
 func (d *driver) Name(t brokertest.Topic) string {
 	return d.group + map[brokertest.Topic]string{
-		orders: "-orders", retries: "-retry", deadLetters: "-dead",
+		orders: "-orders", retries: "-retry", deadLetters: "-dead", brokertest.Mails: "-mails",
 	}[t]
 }
 
@@ -101,7 +126,7 @@ func (d *driver) Create(t brokertest.Topic, queues int) { d.createWith(t, queues
 
 func (d *driver) createWith(t brokertest.Topic, queues int, config map[string]*string) {
 	_, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, config, d.Name(t))
-	if t != orders && errors.Is(err, kerr.TopicAlreadyExists) {
+	if (t == retries || t == deadLetters) && errors.Is(err, kerr.TopicAlreadyExists) {
 		queues = 1
 		err = nil // a running consumer was quicker
 	}
@@ -116,13 +141,14 @@ func (d *driver) Resize(t brokertest.Topic, queues int) {
 }
 
 func (d *driver) Delete(t brokertest.Topic) {
+	ctx := context.Background() // A cleanup may call Delete.
 	id := func() kadm.TopicID {
-		topics, err := d.admin.ListTopics(kadm.WithAuthorizedOps(d.t.Context()), d.Name(t))
+		topics, err := d.admin.ListTopics(kadm.WithAuthorizedOps(ctx), d.Name(t))
 		d.must(err)
 		return topics[d.Name(t)].ID
 	}
 	if old := id(); old != (kadm.TopicID{}) {
-		_, err := d.admin.DeleteTopic(d.t.Context(), d.Name(t))
+		_, err := d.admin.DeleteTopic(ctx, d.Name(t))
 		d.must(err)
 		brokertest.Await(d.t, "the topic to go", func() bool { return id() != old })
 	}
@@ -145,6 +171,9 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 
 func (d *driver) record(t brokertest.Topic, m brokertest.Message) *kgo.Record {
 	r := &kgo.Record{Topic: d.Name(t), Partition: int32(m.Queue), Value: m.Body}
+	if m.Key != "" {
+		r.Key = []byte(m.Key)
+	}
 	for name, value := range m.Headers {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
@@ -197,7 +226,8 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.L
 	return kafkalistener.New(d.group, s, kafkalistener.Options{
 		Topics: []key.Topic{{Name: d.Name(orders), Fingerprint: o.Fingerprint}},
 		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard, Parallel: o.Parallel,
-		Order: d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
+		PauseAfter: o.PauseAfter,
+		Order:      d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
 	})
 }
 
@@ -249,18 +279,21 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if err != nil {
 		return nil, err
 	}
-	err = l.Subscribe(d.Name(orders), func(ctx context.Context, r *kgo.Record) error {
-		return h(ctx, messageOf(r))
-	})
+	handle := func(ctx context.Context, r *kgo.Record) error { return h(ctx, messageOf(r)) }
+	err = l.Subscribe(d.Name(orders), handle)
+	if err == nil && o.WithMails {
+		err = l.Subscribe(d.Name(brokertest.Mails), handle)
+	}
 	if err != nil {
 		return nil, err
 	}
+	o.Prepare(l)
 	c := runInBackground(func(ctx context.Context) error { return l.Run(ctx, d.kafka...) })
 	c.Gauger = l
 	return d.awaitStart(c, func() bool {
 		select {
 		case <-l.Ready():
-			return true
+			return !o.WithMails || d.hasOffsets(brokertest.Mails)
 		default:
 			return false
 		}

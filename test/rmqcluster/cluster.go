@@ -4,6 +4,7 @@ package rmqcluster
 
 import (
 	"bytes"
+	"cmp"
 	"compress/zlib"
 	"context"
 	"crypto/rand"
@@ -86,6 +87,7 @@ func New(t *testing.T, o Options) *Cluster {
 		T: t, Group: "t" + store.NewOwner().String()[:12], Masters: map[string]string{}, Broker: "broker-a",
 		NameServer: o.NameServer, Endpoint: o.Endpoint, version4: o.Version4,
 	}
+	c.Group = cmp.Or(brokertest.JoinedGroup(), c.Group)
 	if o.Trims {
 		c.Broker = "broker-b"
 		retention.Lock()
@@ -103,6 +105,9 @@ func New(t *testing.T, o Options) *Cluster {
 		c.UpdateTopic("filler", 1, 6)
 		c.SendRaw("filler", 0, 0, []byte("first"), nil)
 	}
+	if brokertest.JoinedGroup() != "" {
+		return c
+	}
 	c.UpdateGroup(nil)
 	t.Cleanup(func() {
 		for _, topic := range []brokertest.Topic{brokertest.Orders, brokertest.Retries, brokertest.DeadLetters} {
@@ -112,6 +117,9 @@ func New(t *testing.T, o Options) *Cluster {
 	})
 	return c
 }
+
+// GroupName returns the name of the consumer group.
+func (c *Cluster) GroupName() string { return c.Group }
 
 // GroupSettings are settings of a consumer group, under the broker's names for them.
 type GroupSettings = map[string]any
@@ -132,6 +140,10 @@ func (c *Cluster) Account(name, topics, groups string) primitive.Credentials {
 	c.Helper()
 	const entry = `{"resource":"%s:%s","actions":["Sub","Get"],"decision":"Allow"}`
 	user := c.Group + "-" + name
+	account := primitive.Credentials{AccessKey: user, SecretKey: SecretKey}
+	if brokertest.JoinedGroup() != "" {
+		return account
+	}
 	var entries []string
 	for group := range strings.SplitSeq(groups, ",") {
 		entries = append(entries, fmt.Sprintf(entry, "Group", group))
@@ -144,7 +156,7 @@ func (c *Cluster) Account(name, topics, groups string) primitive.Credentials {
 	c.AskAll(createACL, Fields{"subject": "User:" + user},
 		fmt.Sprintf(`{"subject":"User:%s","policies":[{"policyType":"Custom","entries":[%s]}]}`,
 			user, strings.ReplaceAll(strings.Join(entries, ","), "*", c.Group)))
-	return primitive.Credentials{AccessKey: user, SecretKey: SecretKey}
+	return account
 }
 
 // Must ends the test if err is not nil.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -103,7 +104,17 @@ type driver struct {
 	change      func(*listener.Options)
 	orderly     bool
 	fromFirst   bool
+	owner       clientOwner
 }
+
+// clientOwner says who creates the push consumer.
+type clientOwner int
+
+const (
+	own      clientOwner = iota // the listener
+	attached                    // a framework, which passes it to Attach
+	hidden                      // a framework, which passes a wrapper to Attach
+)
 
 func newDriver(t *testing.T, on deployment, trims bool) *driver {
 	d := &driver{on: on, Cluster: rmqcluster.New(t, rmqcluster.Options{
@@ -131,6 +142,7 @@ func (d *driver) listener(s store.Store, o brokertest.Options) (listener.Listene
 	options := listener.Options{
 		Topics:            []key.Topic{{Name: d.Group, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
 		MaxReconsumeTimes: int32(o.Retries), BatchParallel: o.Parallel, Policy: o.Policy, Guard: o.Guard,
+		PauseAfter: o.PauseAfter,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
 	for level := range 18 {
@@ -163,7 +175,13 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}
-	c, err := l.NewPushConsumer(append(options, d.more...)...)
+	newConsumer := l.NewPushConsumer
+	if d.owner != own {
+		newConsumer = rocketmq.NewPushConsumer
+		options = append(options, consumer.WithGroupName(d.Group), consumer.WithInstance(store.NewOwner().String()),
+			consumer.WithMaxReconsumeTimes(int32(o.Retries)), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+	}
+	c, err := newConsumer(append(options, d.more...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +196,10 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 			return nil, err
 		}
 	}
+	o.Prepare(l)
+	if d.owner != own {
+		return d.attach(l, c)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- l.Run(ctx) }()
@@ -191,6 +213,19 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 		cancel()
 		return nil, err
 	}
+}
+
+// attach starts a framework's consumer.
+func (d *driver) attach(l listener.Listener, c rocketmq.PushConsumer) (brokertest.Consumer, error) {
+	pushtest.DisableRacyShutdown(c)
+	var shown listener.Stopper = c
+	if d.owner == hidden {
+		shown = struct{ listener.Stopper }{c}
+	}
+	if err := l.Attach(d.Context(), shown); err != nil {
+		return nil, err
+	}
+	return member{l, l.Close}, c.Start()
 }
 
 type member struct {

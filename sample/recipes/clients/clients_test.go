@@ -49,6 +49,19 @@ func TestEachRecipePassesTheScenarios(t *testing.T) {
 	}
 }
 
+func TestPauses(t *testing.T) {
+	testserver.Shared(t, "DEDUP_TEST_KAFKA")
+	for client := range recipes {
+		t.Run(client, func(t *testing.T) {
+			t.Parallel()
+			brokertest.RunPauses(t, brokertest.Broker{
+				New:         func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t, client) },
+				UsersClient: true, Ordered: true,
+			})
+		})
+	}
+}
+
 func poisonRecord(f *brokertest.Fixture, d *driver) {
 	f.Handle = brokertest.FailByKey
 	f.Options.Retries = 3

@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -59,7 +60,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// recipe runs a listener on the orders of a driver with one client, until ctx ends. The client notices changes sooner
+// recipe runs a listener on the topics of a driver with one client, until ctx ends. The client notices changes sooner
 // than by default, and tolerates longer stalls. Its ID gives a single partition to the newest member.
 type recipe func(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error
 
@@ -88,13 +89,13 @@ func withSarama(ctx context.Context, d *driver, l *anylistener.Listener, h broke
 		return h(ctx, m)
 	}}
 	return l.Run(ctx, func(ctx context.Context) error {
-		return handler.Consume(ctx, client, d.group, []string{d.Name(brokertest.Orders)})
+		return handler.Consume(ctx, client, d.group, d.topics())
 	})
 }
 
 func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
 	group := kafka.ConsumerGroupConfig{
-		Brokers: []string{d.address}, Topics: []string{d.Name(brokertest.Orders)}, ID: d.group,
+		Brokers: []string{d.address}, Topics: d.topics(), ID: d.group,
 		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, Timeout: time.Minute,
 		Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	}
@@ -102,16 +103,34 @@ func withKafkaGo(ctx context.Context, d *driver, l *anylistener.Listener, h brok
 	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeKafkaGo(ctx, group, l, charge) })
 }
 
+// withReader has a reader for each topic. The first one that ends stops the others.
 func withReader(ctx context.Context, d *driver, l *anylistener.Listener, h brokertest.Handler) error {
-	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: []string{d.address}, Topic: d.Name(brokertest.Orders), GroupID: d.group, StartOffset: d.startOffset,
+	var readers []*kafka.Reader
+	for _, topic := range d.topics() {
+		reader := d.newReader(topic)
+		defer reader.Close()
+		readers = append(readers, reader)
+	}
+	charge := d.kafkaGoHandler(h)
+	return l.Run(ctx, func(ctx context.Context) error {
+		ctx, stop := context.WithCancelCause(ctx)
+		defer stop(nil)
+		var loops sync.WaitGroup
+		for _, reader := range readers {
+			loops.Go(func() { stop(clients.ConsumeReader(ctx, reader, l, charge)) })
+		}
+		loops.Wait()
+		return context.Cause(ctx)
+	})
+}
+
+func (d *driver) newReader(topic string) *kafka.Reader {
+	return kafka.NewReader(kafka.ReaderConfig{
+		Brokers: []string{d.address}, Topic: topic, GroupID: d.group, StartOffset: d.startOffset,
 		CommitInterval: time.Second, WatchPartitionChanges: true, ErrorLogger: kafka.LoggerFunc(log.Printf),
 		HeartbeatInterval: 500 * time.Millisecond, PartitionWatchInterval: time.Second, MaxWait: time.Second,
 		IsolationLevel: kafka.ReadCommitted, Dialer: &kafka.Dialer{ClientID: fmt.Sprint(100 + d.started.Add(1))},
 	})
-	defer reader.Close()
-	charge := d.kafkaGoHandler(h)
-	return l.Run(ctx, func(ctx context.Context) error { return clients.ConsumeReader(ctx, reader, l, charge) })
 }
 
 func (d *driver) kafkaGoHandler(h brokertest.Handler) clients.KafkaGoHandler {
@@ -141,6 +160,7 @@ type driver struct {
 	transactional          bool         // Send commits a transaction
 	overwrite              bool         // the handler changes its record
 	startOffset            int64        // for the Reader
+	withMails              atomic.Bool  // the consumers also read the topic Mails
 	started                atomic.Int64 // the number of clients so far
 	suspended              []*consumer  // the consumers that wait until Create has created their topic
 
@@ -149,7 +169,8 @@ type driver struct {
 }
 
 func newDriver(t *testing.T, client string) *driver {
-	d := &driver{t: t, client: client, recipe: recipes[client], group: "billing-" + store.NewOwner().String()}
+	d := &driver{t: t, client: client, recipe: recipes[client]}
+	d.group = cmp.Or(brokertest.JoinedGroup(), "billing-"+store.NewOwner().String())
 	d.address = testserver.Shared(t, "DEDUP_TEST_KAFKA")
 	d.kafka = d.newClient()
 	d.admin = kadm.NewClient(d.kafka)
@@ -176,6 +197,16 @@ func (d *driver) must(errs ...error) {
 	}
 }
 
+func (d *driver) GroupName() string { return d.group }
+
+// topics returns the names of the subscribed topics.
+func (d *driver) topics() []string {
+	if d.withMails.Load() {
+		return []string{d.Name(brokertest.Orders), d.Name(brokertest.Mails)}
+	}
+	return []string{d.Name(brokertest.Orders)}
+}
+
 func (d *driver) Name(t brokertest.Topic) string { return d.group + "-" + strings.Fields(string(t))[0] }
 
 // ends returns the end offsets of a topic's available partitions.
@@ -185,13 +216,21 @@ func (d *driver) ends(t brokertest.Topic) map[int32]kadm.ListedOffset {
 	return ends[d.Name(t)]
 }
 
+// idOf returns the ID that the broker has for a topic, or the zero ID. Kafka responds to a creation or a deletion
+// before its broker has applied the change.
+func (d *driver) idOf(t brokertest.Topic) kadm.TopicID {
+	topics, err := d.admin.ListTopics(kadm.WithAuthorizedOps(context.Background()), d.Name(t)) // This skips the cache.
+	d.must(err)
+	return topics[d.Name(t)].ID
+}
+
 func (d *driver) Create(t brokertest.Topic, queues int) {
-	_, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, nil, d.Name(t))
+	created, err := d.admin.CreateTopic(d.t.Context(), int32(queues), 1, nil, d.Name(t))
 	if t == brokertest.DeadLetters && errors.Is(err, kerr.TopicAlreadyExists) { // The hook was quicker.
 		return
 	}
 	d.must(err)
-	brokertest.Await(d.t, "the new topic", func() bool { return len(d.ends(t)) == queues })
+	brokertest.Await(d.t, "the new topic", func() bool { return d.idOf(t) == created.ID && len(d.ends(t)) == queues })
 	for _, c := range d.suspended {
 		d.must(c.start())
 	}
@@ -206,8 +245,10 @@ func (d *driver) Delete(t brokertest.Topic) {
 			d.suspended = append(d.suspended, c)
 		}
 	}
-	_, err := d.admin.DeleteTopic(d.t.Context(), d.Name(t))
+	old := d.idOf(t)
+	_, err := d.admin.DeleteTopic(context.Background(), d.Name(t)) // A cleanup may call Delete.
 	d.must(err)
+	brokertest.Await(d.t, "the old topic to go", func() bool { return d.idOf(t) != old })
 	if t == brokertest.Orders {
 		brokertest.Await(d.t, "the topic and its offsets to go", func() bool {
 			return len(d.ends(t)) == 0 && d.committed() == 0
@@ -325,6 +366,7 @@ func (c *consumer) hasEnded() bool {
 
 // Start holds a consumer of kafka-go back until its topic exists, as docs/other-clients.md tells the user to.
 func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler) (brokertest.Consumer, error) {
+	d.withMails.Store(o.WithMails)
 	c := &consumer{}
 	c.start = func() error { return d.run(c, s, o, h) }
 	if d.client != "Sarama" && len(d.ends(brokertest.Orders)) == 0 {
@@ -373,6 +415,7 @@ func (d *driver) run(c *consumer, s store.Store, o brokertest.Options, h brokert
 	if err != nil {
 		return err
 	}
+	o.Prepare(l)
 	ctx, cancel := context.WithCancel(context.Background())
 	c.Gauger = l
 	c.cancel = cancel
