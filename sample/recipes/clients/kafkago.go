@@ -22,6 +22,9 @@ import (
 //   - If it finds the group's offset past the end of a partition, it rewinds to the oldest record.
 //   - It never commits an offset for a partition that it no longer owns.
 //   - It does not panic on the empty batches of a compacted topic.
+//
+// A paused topic can wait for any time: kafka-go has no max.poll.interval.ms, and sends heartbeats in the background.
+// The topic's partitions are not fetched meanwhile, while other topics and rebalances go on.
 func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylistener.Listener, h KafkaGoHandler) error {
 	c.WatchPartitionChanges = true
 	if err := c.Validate(); err != nil { // It also sets the default Dialer.

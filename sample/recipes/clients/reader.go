@@ -18,6 +18,9 @@ type KafkaGoHandler func(context.Context, kafka.Message) error
 
 // ConsumeReader passes each order to h once, one at a time, until ctx is done or the reader is closed. The reader needs
 // a GroupID. Read the warnings in docs/other-clients.md, especially if a producer uses Kafka transactions.
+//
+// A paused topic blocks all topics of its reader, so give each topic its own. The reader stays in the group and takes
+// part in rebalances meanwhile, because kafka-go has no max.poll.interval.ms and sends heartbeats in the background.
 func ConsumeReader(ctx context.Context, reader *kafka.Reader, l *anylistener.Listener, h KafkaGoHandler) error {
 	for {
 		r, err := reader.FetchMessage(ctx)

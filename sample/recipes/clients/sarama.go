@@ -31,6 +31,9 @@ func SaramaConfig() *sarama.Config {
 
 // Consume rejoins the group after every rebalance or error, until ctx is done or the client is closed.
 // Each group needs its own client.
+//
+// A paused topic can wait for any time: Sarama has no max.poll.interval.ms, and sends heartbeats in the background. It
+// stops fetching the topic's partitions, while other topics and rebalances go on.
 func (h SaramaHandler) Consume(ctx context.Context, client sarama.Client, groupID string, topics []string) error {
 	if client.Config().Consumer.Offsets.Initial != sarama.OffsetOldest {
 		log.Print("sarama: the first records of a new partition are skipped: set Consumer.Offsets.Initial to OffsetOldest")
