@@ -91,9 +91,12 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 	defer p.deliveries.Wait()
 	defer p.polling.Done()
 	_, _ = p.session.awaitRegistration(ctx) // If it has failed, the poll fails, too.
+	// Even a paused topic is polled once. A new group gets its offsets only then, and would skip all earlier messages.
+	polled := false
 	for ctx.Err() == nil {
-		if p.consumer.Pauses.IsPausedManually(p.topic) {
-			p.report(nil) // Neither the start nor an earlier problem waits for the next poll.
+		paused := p.consumer.Pauses.IsPausedManually(p.topic)
+		if paused && polled {
+			p.report(nil) // An earlier problem does not wait for the next poll.
 			sleep.For(ctx, pausePoll)
 			continue
 		}
@@ -101,7 +104,12 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 			sleep.For(ctx, failurePause)
 			continue
 		}
-		messages, err := p.poll()
+		batch := min(p.options.Parallel, maxBatch)
+		if paused {
+			batch = 1 // The broker counts a delivery for each message that this process holds when it crashes.
+		}
+		messages, err := p.poll(batch)
+		polled = polled || err == nil
 		p.report(err)
 		p.dispatch(messages)
 		if err != nil {
@@ -124,10 +132,9 @@ func (p *poller) report(err error) {
 }
 
 // poll requests messages once. It returns the messages that it received, even on error.
-func (p *poller) poll() (messages []*pb.Message, _ error) {
+func (p *poller) poll(batch int) (messages []*pb.Message, _ error) {
 	ctx, cancel := context.WithTimeout(p.closing, pollTime+callTimeout)
 	defer cancel()
-	batch := min(p.options.Parallel, maxBatch)
 	stream, err := p.session.rpc.ReceiveMessage(ctx, &pb.ReceiveMessageRequest{
 		Group: p.session.group(), MessageQueue: p.queue, FilterExpression: p.filter, BatchSize: int32(batch),
 		InvisibleDuration: durationpb.New(p.options.Invisible), LongPollingTimeout: durationpb.New(pollTime),
