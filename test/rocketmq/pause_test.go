@@ -91,6 +91,7 @@ func waitsInPlace(owner clientOwner) func(*brokertest.Fixture, *driver) {
 	return func(f *brokertest.Fixture, d *driver) {
 		d.owner = owner
 		f.CreateWithMails(1)
+		f.Create(brokertest.Retries, 1) // The plain client takes half a minute to find a new topic.
 		f.Options.Retries = 1
 		released, release := context.WithCancel(f.Context())
 		defer release()
