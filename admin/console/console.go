@@ -104,11 +104,11 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 	mux.Handle("GET /change", confirm)
 	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
 	mux.Handle("GET /confirm", confirm)  // the further pages of a selection
-	mux.Handle("POST /change", c.starts(prepareChange, c.change))
+	mux.Handle("POST /change", c.starts((*view).rejection, prepareChange, c.change))
 	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.confirmUnblock)))
-	mux.Handle("POST /unblock", c.starts(prepareUnblock, c.unblock))
+	mux.Handle("POST /unblock", c.starts((*view).rejection, prepareUnblock, c.unblock))
 	mux.Handle("GET /pause", c.page("pause", c.queued(c.confirmPause)))
-	mux.Handle("POST /pause", c.starts(preparePause, c.pause))
+	mux.Handle("POST /pause", c.starts((*view).pauseRejection, preparePause, c.pause))
 	mux.Handle("GET /result", c.page("result", c.result))
 	return withOneLeadingSlash(withSecurityHeaders(rejectOtherSites(mux)))
 }

@@ -469,6 +469,31 @@ func TestOnlyAConfirmedPostFromThisSiteChangesRecords(t *testing.T) {
 	}
 }
 
+func TestATopicCanBePausedWhileTheConsumersDisagree(t *testing.T) {
+	for who, want := range map[string]int{"ann": http.StatusOK, "": http.StatusForbidden} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, who)
+			w := status.NewWriter(s, "billing", store.NewOwner())
+			w.SetSettings(status.Settings{
+				Group: hostile, Namespace: hostile, Application: "billing", Broker: status.Kafka,
+				Topics: map[string]status.Values{"orders": {status.PauseLimit: "3h"}},
+			}, time.Hour)
+			if err := w.SendReport(t.Context(), status.ProcessState{}); err != nil {
+				t.Fatal(err)
+			}
+			_, page := s.ask(t.Context(), "GET", "/pause", "topic=orders")
+			if got := strings.Contains(page, "You can still pause") && strings.Contains(page, `name="for"`); got != (who != "") {
+				t.Errorf("%q got %s, want the form with a warning only for an operator", who, page)
+			}
+			code, _ := s.ask(t.Context(), "POST", "/pause", "topic=orders&reason=outage")
+			saved, err := status.ReadPauses(t.Context(), s, status.GroupName{Namespace: hostile, Name: hostile})
+			if code != want || err != nil || (len(saved) > 0) != (who != "") {
+				t.Errorf("%q got %d, %v, %v; want %d, and a pause only for an operator", who, code, saved, err, want)
+			}
+		})
+	}
+}
+
 func TestARepeatedFormShowsItsResultOrSaysThatThePageCannotTell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "ann")

@@ -106,12 +106,15 @@ func (c *console) runner(r *http.Request) *background.Runner {
 }
 
 // starts returns the handler of a confirmation form. It starts the form's job unless that has been done already, and
-// redirects to the job's page. prepare checks the form. run returns an error if it has not tried to change anything.
-func (c *console) starts(prepare func(*view, *job) error, run func(context.Context, *job) error) http.Handler {
+// redirects to the job's page. rejection checks the visitor, and prepare checks the form. run returns an error if it
+// has not tried to change anything.
+func (c *console) starts(
+	rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
+) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := jobID(r.Form)
 		if known, _ := c.runner(r).Find(id); known == nil {
-			if err := c.start(r, id, prepare, run); err != nil {
+			if err := c.start(r, id, rejection, prepare, run); err != nil {
 				c.respond(w, r, "error", func(*view) error { return err })
 				return
 			}
@@ -123,12 +126,13 @@ func (c *console) starts(prepare func(*view, *job) error, run func(context.Conte
 }
 
 func (c *console) start(
-	r *http.Request, id string, prepare func(*view, *job) error, run func(context.Context, *job) error,
+	r *http.Request, id string,
+	rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
 ) error {
 	ctx := context.WithoutCancel(r.Context())
 	v := c.view(r)
 	c.readRejection(r.Context(), v)
-	if err := v.rejection(); err != nil {
+	if err := rejection(v); err != nil {
 		return err
 	}
 	j := &job{wanted: ops.Change{Who: v.Who, Reason: strings.Clone(v.Form.Get("reason"))}, form: v.Form}

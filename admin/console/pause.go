@@ -37,6 +37,17 @@ func (v *view) KeyPauses() ops.Pauses {
 	return all.Of(v.Entries)
 }
 
+// pauseRejection returns why the visitor may not pause or resume a topic, or nil if they may.
+func (v *view) pauseRejection() error {
+	if v.Who != "" && v.ReadOnly != nil && v.admin.CanPause(v.request.Context()) {
+		return nil
+	}
+	return v.rejection()
+}
+
+// MayPause reports whether the visitor may pause and resume topics.
+func (v *view) MayPause() bool { return v.pauseRejection() == nil }
+
 // applyPause pauses or resumes the topic of a form.
 func (c *console) applyPause(ctx context.Context, change ops.Change, form url.Values) (ops.PauseResult, error) {
 	topic := strings.Clone(form.Get("topic"))
@@ -53,7 +64,7 @@ func (c *console) applyPause(ctx context.Context, change ops.Change, form url.Va
 }
 
 func (c *console) confirmPause(ctx context.Context, v *view) (err error) {
-	if err := v.rejection(); err != nil {
+	if err := v.pauseRejection(); err != nil {
 		return err
 	}
 	v.Pausing, err = c.applyPause(ctx, ops.Change{DryRun: true, Force: true}, v.Form) // The visitor can choose Force.

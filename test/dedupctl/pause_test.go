@@ -59,6 +59,7 @@ func TestAPauseNamesOldInstancesAndIsAProblemBeyondItsLimit(t *testing.T) {
 	}
 	old := groups[0].Versions[0].Settings
 	delete(old.Topics[s.topic], status.PauseLimit)
+	old.Topics[s.topic]["key"] = "tag" // The instances disagree, which must not stop a pause or a resume.
 	w := status.NewWriter(records, s.topic, store.NewOwner())
 	w.SetSettings(old, time.Hour)
 	if err := w.SendReport(t.Context(), status.ProcessState{}); err != nil {

@@ -54,8 +54,8 @@ var (
 		zh: "该 Topic 累计将暂停 $1，而安全时限是 $2",
 	}
 	PauseLimitUnknown = &Code{
-		en: "the topic's safe limit is unknown, because its consumers are too old to obey a pause",
-		zh: "该 Topic 的消费者版本过旧，不支持暂停，因此无法得知安全时限",
+		en: "the topic's safe limit is unknown, because its consumers are too old, or have not saved their settings",
+		zh: "该 Topic 的消费者版本过旧，或尚未保存配置，因此无法得知安全时限",
 	}
 )
 
@@ -71,8 +71,8 @@ var (
 		zh: "消费者组 $1 将恢复消费 Topic $2；进程因其他原因所做的暂停不受影响。",
 	}
 	PauseUnlisted = &Code{
-		en: "the consumers do not list their topics, so check the spelling of $1",
-		zh: "消费者没有列出所订阅的 Topic，请核对 $1 的拼写",
+		en: "the consumers have not listed all their topics, so check the spelling of $1",
+		zh: "消费者没有列出所订阅的全部 Topic，请核对 $1 的拼写",
 	}
 	PauseUnsaved = &Code{en: "the request may not have been saved: $1", zh: "请求可能没有保存成功：$1"}
 	NotAllObey   = &Code{

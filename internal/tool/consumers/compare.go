@@ -14,13 +14,15 @@ import (
 // BrokerKey is the name under which the kind of broker is compared. It is not a configuration key.
 const BrokerKey = "broker"
 
+// identifying lists the settings that say which consumers and which store are meant.
+var identifying = []string{BrokerKey, "application", "store.redis.prefix", "store.layered.recent"}
+
 // essential lists the settings that decide which record a message has, or what a change does. The tool does not act
 // while the file or the running consumers disagree about one of them.
-var essential = []string{
-	BrokerKey, "application", "store.redis.prefix", "store.layered.recent",
+var essential = slices.Concat(identifying, []string{
 	"rocketmq.orderly", "kafka.order", "kafka.retry_topic", "kafka.dead_letter_topic",
 	"name", "key", "key_without_tag", "missing_key", "fingerprint", "mode",
-}
+})
 
 // Difference is a setting for which two sources have different values.
 type Difference struct {

@@ -59,13 +59,20 @@ type Known struct {
 	// Unused indicates that no consumer of the application has used the store, which may be emptied or the wrong one.
 	Unused error
 
-	expected Expected
-	current  []status.Version // see Affected
-	earlier  []status.Version // of the same groups
+	expected   Expected
+	current    []status.Version // see Affected
+	earlier    []status.Version // of the same groups
+	otherGroup error            // Contradiction, if it suggests that Query.Expected describes other consumers
 }
 
 // Rejection returns the reason why changes are not allowed, or nil.
 func (k *Known) Rejection() error { return cmp.Or(k.Doubt(), k.Contradiction, k.MissingCache) }
+
+// PauseRejection is Rejection for a pause or a resume. They depend on no key, and are needed most during a bad deploy,
+// so it only checks that the tool has the right store and group.
+func (k *Known) PauseRejection() error {
+	return cmp.Or(k.UnknownGroup, k.MissingShards, k.otherGroup, k.MissingCache)
+}
 
 // Doubt returns the reason why query results may be incomplete, or nil.
 func (k *Known) Doubt() error { return cmp.Or(k.UnknownGroup, k.MissingShards, k.Undecided) }
@@ -151,7 +158,8 @@ func (k *Known) learnGroup(g status.Group) {
 	}
 	source := k.expected.Source
 	var contradictions []catalog.Text
-	for _, d := range k.expected.compare(chosen) {
+	differences := k.expected.compare(chosen)
+	for _, d := range differences {
 		if d.essential() {
 			contradictions = append(contradictions, d.Describe(source, catalog.Consumers))
 		} else {
@@ -160,6 +168,9 @@ func (k *Known) learnGroup(g status.Group) {
 	}
 	if len(contradictions) > 0 {
 		k.Contradiction = catalog.SettingsConflict.With(source, catalog.And.Join(contradictions...))
+	}
+	if slices.ContainsFunc(differences, func(d Difference) bool { return slices.Contains(identifying, d.Key) }) {
+		k.otherGroup = k.Contradiction
 	}
 }
 

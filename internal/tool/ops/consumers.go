@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 )
 
-// ReadOnly returns the reason why the Admin currently rejects all changes, or nil. Changes are rejected if
+// ReadOnly returns the reason why the Admin currently rejects all changes to keys, or nil. That happens if
 // Options.ReadOnly is set, if the running consumers disagree about their keys, or if the Admin's store is missing their
 // shards or cache. Reads may then be incomplete too. The second result is non-nil if the store failed.
 func (a *Admin) ReadOnly(ctx context.Context) (reason, _ error) {
@@ -19,6 +20,12 @@ func (a *Admin) ReadOnly(ctx context.Context) (reason, _ error) {
 		return a.options.ReadOnly, err
 	}
 	return cmp.Or(a.options.ReadOnly, known.Rejection()), nil
+}
+
+// CanPause reports whether the Admin currently accepts a pause or a resume. It may do so while it is ReadOnly.
+func (a *Admin) CanPause(ctx context.Context) bool {
+	_, err := a.admitPause(ctx, Change{DryRun: true})
+	return err == nil
 }
 
 // Retentions returns each topic's retention, the age at which a done key may have expired. A non-empty topic limits the
@@ -79,7 +86,8 @@ func (a *Admin) learn(ctx context.Context) (*consumers.Known, error) {
 	return known, nil
 }
 
-// admit returns what is known about the consumers, or an error if nothing may be changed.
+// admit returns what is known about the consumers, and an error if no key may be changed. The first result is nil if
+// Options.ReadOnly is set or the store fails.
 func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
 	if a.options.ReadOnly != nil {
 		return nil, a.options.ReadOnly
@@ -93,6 +101,18 @@ func (a *Admin) admit(ctx context.Context, c Change) (*consumers.Known, error) {
 		return nil, err
 	}
 	return known, known.Rejection()
+}
+
+// admitPause is admit for a pause or a resume.
+func (a *Admin) admitPause(ctx context.Context, c Change) (*consumers.Known, error) {
+	known, err := a.admit(ctx, c)
+	if known == nil {
+		return nil, err
+	}
+	if err := known.PauseRejection(); err != nil {
+		return nil, catalog.Invalid(err)
+	}
+	return known, nil
 }
 
 // Topics returns the topics that the consumers are known to read.

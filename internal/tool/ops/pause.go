@@ -88,7 +88,7 @@ func (a *Admin) preparePause(ctx context.Context, c Change, topic string) (*grou
 	if err := c.Validate(); err != nil {
 		return nil, entry, err
 	}
-	known, err := a.admit(ctx, c)
+	known, err := a.admitPause(ctx, c)
 	if err != nil {
 		return nil, entry, err
 	}
@@ -127,10 +127,11 @@ func (g *groupPauses) checkTopic(topic string) error {
 		maps.Copy(listed, v.Topics)
 		isOwn = isOwn || (v.Broker == status.Kafka && topic == cmp.Or(v.Values["kafka.retry_topic"], g.Name+"-retry"))
 	}
+	allListed := len(g.Versions) > 0 && len(g.Unsaved) == 0 && listed[status.AnyTopic] == nil
 	switch {
 	case isOwn, topic == "", topic == status.AnyTopic, !printable.Is(topic), printable.Trim(topic) != topic:
 		return catalog.Invalid(catalog.PauseNotATopic)
-	case listed[topic] == nil && listed[status.AnyTopic] == nil:
+	case listed[topic] == nil && allListed:
 		names := strings.Join(slices.Sorted(maps.Keys(listed)), ", ")
 		return catalog.Invalid(catalog.PauseOtherTopic.With(g.Name, topic, names))
 	}

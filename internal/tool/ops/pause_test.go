@@ -28,7 +28,9 @@ var byAnn = ops.Change{Who: "ann", Reason: "the bank is down"}
 type member struct {
 	group, namespace string
 	limit            string // "" means 3h; "none" means that it is too old
+	key              string
 	anyTopic         bool
+	unsaved          bool // the store has lost the settings of its topics
 	deaf, ended      bool
 	own              status.PausedTopic // what it reports about orders in any case
 }
@@ -36,7 +38,7 @@ type member struct {
 // join saves the settings of a member, and makes it report every second.
 func (s *shop) join(m member) {
 	name := status.GroupName{Namespace: m.namespace, Name: cmp.Or(m.group, "billing")}
-	values := status.Values{"key": "keys", status.PauseLimit: cmp.Or(m.limit, "3h")}
+	values := status.Values{"key": cmp.Or(m.key, "keys"), status.PauseLimit: cmp.Or(m.limit, "3h")}
 	if m.limit == "none" {
 		delete(values, status.PauseLimit)
 		m.deaf = true
@@ -46,7 +48,8 @@ func (s *shop) join(m member) {
 		topics = map[string]status.Values{status.AnyTopic: values}
 	}
 	w := status.NewWriter(s.records, "billing", store.NewOwner())
-	w.SetSettings(status.Settings{Group: name.Name, Namespace: name.Namespace, Application: "billing", Topics: topics}, day)
+	saved := status.Settings{Group: name.Name, Namespace: name.Namespace, Application: "billing", Topics: topics}
+	w.SetSettings(saved, day)
 	report := func() {
 		held := m.own
 		entries, _ := status.ReadPauses(s.Context(), s.records, name) // It fails only when the test has ended.
@@ -67,6 +70,14 @@ func (s *shop) join(m member) {
 		_ = w.SendReport(s.Context(), state) // It fails only when the test has ended.
 	}
 	report()
+	for topic := range topics {
+		if m.unsaved {
+			entries := saved.Metadata(day)
+			lost := entries[slices.IndexFunc(entries, func(e store.Metadata) bool { return strings.Contains(e.Text, topic) })]
+			lost.Text = "damaged"
+			s.check(s.records.PutMetadata(s.Context(), []store.Metadata{lost}))
+		}
+	}
 	go func() {
 		for !m.ended && sleep.For(s.Context(), time.Second) {
 			report()
@@ -235,6 +246,45 @@ func TestPauseAndResumeReportEachInstance(t *testing.T) {
 			}
 			if log := s.changeLog.String(); !strings.Contains(log, "action=pause") || !strings.Contains(log, "action=resume") {
 				s.Errorf("got the change log %q, want both changes", log)
+			}
+		})
+	}
+}
+
+func TestPauseAndResumeWorkDuringABadDeploy(t *testing.T) {
+	for name, c := range map[string]struct {
+		members   []member
+		expected  consumers.Expected
+		rejection error
+	}{
+		"the keys differ":     {members: []member{{}, {key: "tag"}}},
+		"some have not saved": {members: []member{{}, {key: "tag", unsaved: true}}},
+		"none has saved":      {members: []member{{unsaved: true}}, rejection: catalog.NeedsForce},
+		"another key is given": {members: []member{{}}, expected: consumers.Expected{Topics: map[string]map[string]string{
+			"orders": {"key": "tag"},
+		}}},
+		"another group is given": {[]member{{}}, consumers.Expected{Group: "mail"}, catalog.UnusedStore},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			for _, m := range c.members {
+				s.join(m)
+			}
+			s.Admin, _ = ops.New(s.records, ops.Options{ // The store is valid.
+				Application: "billing", Expected: c.expected, ChangeLog: slog.New(slog.DiscardHandler),
+			})
+			if _, err := s.Pause(s.Context(), byAnn, "orders", 0); !errors.Is(err, c.rejection) {
+				s.Fatalf("pause: got %v, want %v", err, c.rejection)
+			}
+			forced := byAnn
+			forced.Force = true
+			paused, errPause := s.Pause(s.Context(), forced, "orders", 0)
+			_, errResume := s.Resume(s.Context(), byAnn, "orders")
+			if c.expected.Group != "" {
+				if !errors.Is(errPause, c.rejection) || !errors.Is(errResume, c.rejection) {
+					s.Errorf("got %v, %v; want %v", errPause, errResume, c.rejection)
+				}
+			} else if errPause != nil || errResume != nil || len(paused.Instances) != len(c.members) {
+				s.Errorf("got %+v, %v, %v; want that all instances follow", paused, errPause, errResume)
 			}
 		})
 	}
