@@ -28,7 +28,7 @@ var byAnn = ops.Change{Who: "ann", Reason: "the bank is down"}
 type member struct {
 	group, namespace string
 	limit            string // "" means 3h; "none" means that it is too old
-	key              string
+	application, key string
 	anyTopic         bool
 	unsaved          bool // the store has lost the settings of its topics
 	deaf, ended      bool
@@ -47,8 +47,9 @@ func (s *shop) join(m member) {
 	if m.anyTopic {
 		topics = map[string]status.Values{status.AnyTopic: values}
 	}
-	w := status.NewWriter(s.records, "billing", store.NewOwner())
-	saved := status.Settings{Group: name.Name, Namespace: name.Namespace, Application: "billing", Topics: topics}
+	application := cmp.Or(m.application, "billing")
+	w := status.NewWriter(s.records, application, store.NewOwner())
+	saved := status.Settings{Group: name.Name, Namespace: name.Namespace, Application: application, Topics: topics}
 	w.SetSettings(saved, day)
 	report := func() {
 		held := m.own
@@ -251,15 +252,29 @@ func TestPauseAndResumeReportEachInstance(t *testing.T) {
 	}
 }
 
+func TestAPauseDoesNotWaitForTheInstancesOfAnotherNamespace(t *testing.T) {
+	inQuietShop(t, "namespaces", func(s *shop) {
+		s.join(member{})
+		s.join(member{namespace: "staging"})
+		s.Admin, _ = ops.New(s.records, ops.Options{ // The store is valid.
+			Application: "billing", Expected: consumers.Expected{Group: "billing"}, ChangeLog: slog.New(slog.DiscardHandler),
+		})
+		if r, err := s.Pause(s.Context(), byAnn, "orders", 0); err != nil || len(r.Instances) != 1 {
+			s.Errorf("got %+v, %v; want one instance", r.Instances, err)
+		}
+	})
+}
+
 func TestPauseAndResumeWorkDuringABadDeploy(t *testing.T) {
 	for name, c := range map[string]struct {
 		members   []member
 		expected  consumers.Expected
 		rejection error
 	}{
-		"the keys differ":     {members: []member{{}, {key: "tag"}}},
-		"some have not saved": {members: []member{{}, {key: "tag", unsaved: true}}},
-		"none has saved":      {members: []member{{unsaved: true}}, rejection: catalog.NeedsForce},
+		"the keys differ":         {members: []member{{}, {key: "tag"}}},
+		"some have not saved":     {members: []member{{}, {key: "tag", unsaved: true}}},
+		"none has saved":          {members: []member{{unsaved: true}}, rejection: catalog.NeedsForce},
+		"the applications differ": {members: []member{{}, {application: "shop"}}},
 		"another key is given": {members: []member{{}}, expected: consumers.Expected{Topics: map[string]map[string]string{
 			"orders": {"key": "tag"},
 		}}},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -202,7 +203,7 @@ func (a *Admin) readGroupPauses(ctx context.Context, group status.Group) (*group
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	g := &groupPauses{Group: group, application: a.Application(), entries: map[string]status.Pause{}}
-	if len(g.Versions) > 0 {
+	if len(g.Versions) > 0 && !consumers.HasApplication(group, g.application) {
 		g.application = g.Versions[0].Application
 	}
 	entries, err := status.ReadPauses(ctx, a.store, g.GroupName)
@@ -212,9 +213,15 @@ func (a *Admin) readGroupPauses(ctx context.Context, group status.Group) (*group
 	for _, entry := range entries {
 		g.entries[entry.Topic] = entry
 	}
-	nodes, err := status.ReadProcesses(ctx, a.store, g.application)
+	application := g.application
+	isOther := func(v status.Version) bool { return v.Application != g.application }
+	if len(g.Versions) == 0 || slices.ContainsFunc(g.Versions, isOther) {
+		application = "" // The instances may use any application.
+	}
+	nodes, err := status.ReadProcesses(ctx, a.store, application)
 	for _, n := range nodes {
-		if n.Alive() && !n.Starting && (n.Group == g.Name || g.versionOf(n) != nil) {
+		unsaved := n.Group == g.Name && slices.Contains(g.Unsaved, n.Process) // The name has no namespace.
+		if n.Alive() && !n.Starting && (unsaved || g.versionOf(n) != nil) {
 			g.live = append(g.live, n)
 		}
 	}
