@@ -241,7 +241,7 @@ func Lag(l ops.Lag) diag.Finding {
 	if l.Stalled != nil {
 		return found.If(true, diag.Problem, l.Stalled.Error(), stalledFix)
 	}
-	if l.Paused {
+	if l.Paused && !l.NoConsumer {
 		return found.If(true, diag.Note, "consumption is paused", "resume it before the broker deletes old messages")
 	}
 	if l.NoConsumer {

@@ -30,7 +30,7 @@ type Lag struct {
 
 	Slow bool `json:"slow,omitempty"` // old messages have not started yet, but the consumers are finishing others
 
-	Paused bool `json:"paused,omitempty"` // its messages wait on purpose, so it is not judged
+	Paused bool `json:"paused,omitempty"` // its messages wait on purpose, so their age is not judged
 
 	backlogs []*backlog
 }

@@ -4,6 +4,7 @@ package ops_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"log/slog"
 	"slices"
@@ -354,6 +355,38 @@ func TestAPauseHidesOnlyTheVerdictsOfItsOwnTopic(t *testing.T) {
 			survey, err := s.Survey(s.Context(), "", settings.StalledAfter)
 			if want := failing == "refunds"; err != nil || (lags[2].Stalled != nil) != want || (survey.Retrying.Count > 0) != want {
 				s.Errorf("got %+v, %+v, %v; want stuck retries: %v", lags[2], survey.Retrying, err, want)
+			}
+		})
+	}
+}
+
+// deserted is a broker that knows no consumer, and whose queues are closed in the topic refunds.
+type deserted struct{ inspect.Broker }
+
+func (deserted) CheckGroup(context.Context, string, bool) error { return errDown }
+
+func (b deserted) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
+	queues, err := b.Broker.Queues(ctx, topic)
+	for i := range queues {
+		queues[i].Closed = topic == "refunds"
+	}
+	return queues, err
+}
+
+func TestAPauseHidesNeitherAStoppedGroupNorAClosedQueue(t *testing.T) {
+	for name, ended := range map[string]bool{"stopped": true, "it only does not poll": false} {
+		inBacklogShop(t, name, func(s *backlogShop) {
+			s.join(member{ended: ended})
+			s.expectTopics(deserted{&s.broker})
+			for _, topic := range []string{"orders", "refunds"} {
+				s.send(topic, 3)
+				if r, err := s.Pause(s.Context(), byAnn, topic, 0); !r.Changed {
+					s.Fatal(err)
+				}
+			}
+			lags, err := s.lagLater()
+			if err != nil || lags[0].NoConsumer != ended || lags[1].Stalled != catalog.StalledClosed {
+				s.Errorf("got %+v, %v; want no consumer: %v, and a closed queue", lags, err, ended)
 			}
 		})
 	}

@@ -49,18 +49,17 @@ type stallFinder struct {
 	failures map[status.FailureID]status.Failure
 }
 
-// markPaused takes the paused topics out of all verdicts, and the retry topic too if all topics are paused. Otherwise
-// the retry topic is judged by the messages of the other topics.
+// markPaused marks the paused topics, and the retry topic too if all topics are paused. Otherwise the retry topic is
+// judged by the messages of the other topics.
 func (f *stallFinder) markPaused(lags []Lag) {
+	anyRuns := slices.ContainsFunc(f.pauses, func(p Pause) bool { return len(p.Instances) > 0 })
 	allPaused := len(lags) > 1
 	for i := range lags {
 		l := &lags[i]
 		l.Paused = f.isPaused(store.Key{Topic: l.Topic}) || (l.Topic == inspect.RetryTopic && allPaused)
 		allPaused = allPaused && l.Paused
-		if l.Paused {
+		if l.Paused && anyRuns { // Over gRPC, an instance does not poll a paused topic.
 			l.NoConsumer = false
-			l.Stalled = nil
-			l.StalledQueues = nil
 		}
 	}
 }
