@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // topicPauses is the data of the overview's part about pauses.
@@ -34,7 +35,7 @@ func (c *console) pausedTopics(ctx context.Context, v *view) update {
 // KeyPauses returns the pauses that may apply to the key in the search box.
 func (v *view) KeyPauses() ops.Pauses {
 	all, _ := v.admin.Pauses(v.request.Context()) // The page's own query shows a store that is down.
-	return all.Of(v.Entries)
+	return all.Of(store.Key{}, v.Entries...)
 }
 
 // pauseRejection returns why the visitor may not pause or resume a topic, or nil if they may.

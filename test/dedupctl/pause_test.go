@@ -23,7 +23,9 @@ func TestAPauseHoldsATopicUntilItIsResumed(t *testing.T) {
 		s.says(t, 2, "pause "+s.topic+" -y", "--reason is required")
 		s.says(t, 2, "pause typo --reason outage -y", "use one of "+s.topic)
 		s.says(t, 2, pause, "pass --yes")
-		s.says(t, 2, pause+" -y --for 0", "positive duration")
+		for _, length := range []string{"0", "-1h", "2000000h"} {
+			s.says(t, 2, pause+" -y --for "+length, "positive duration")
+		}
 		s.says(t, 1, pause+" -y --for 2d", "even a StepOnce")
 		s.says(t, 0, pause+" --dry-run", "pauses the topic "+s.topic+" until")
 		s.says(t, 0, pause+" -y", "paused; handlers still running: 0")

@@ -285,7 +285,12 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 		return nil, err
 	}
 	a.finder.checkGroup(ctx, c, changes)
-	a.knownPauses(ctx).rejectReplays(changes)
+	pauses := a.knownPauses(ctx)
+	for i, s := range changes {
+		if pause := pauses.holding(s.Entry.Key); pause != nil && !s.Skipped { // The message would only wait.
+			changes[i].Err = catalog.ResumeFirst.With(pause)
+		}
+	}
 	sortChanges(changes)
 	return changes, a.finder.findOriginals(ctx, c, changes)
 }

@@ -97,8 +97,8 @@ func (p Pause) ByOperator() bool {
 	return !p.Until.IsZero() || slices.ContainsFunc(p.Instances, func(in Instance) bool { return in.stale })
 }
 
-// Covers reports whether k may be a key of the topic. An empty application or topic matches any.
-func (p Pause) Covers(k store.Key) bool {
+// covers reports whether k may be a key of the topic. An empty application or topic matches any.
+func (p Pause) covers(k store.Key) bool {
 	own := store.Key{Application: p.application, Topic: p.Topic}.Bounded()
 	k = k.Bounded()
 	return cmp.Or(k.Application, own.Application) == own.Application && cmp.Or(k.Topic, own.Topic) == own.Topic
@@ -122,10 +122,13 @@ func (p Pause) processes(matches func(Instance) bool) string {
 // Pauses is a list of paused topics.
 type Pauses []Pause
 
-// Of returns the pauses of the entries' topics, or all if there are no entries.
-func (all Pauses) Of(entries []Entry) Pauses {
+// Of returns the pauses that may apply to one of the entries. Without entries, it uses k, whose parts may be empty.
+func (all Pauses) Of(k store.Key, entries ...Entry) Pauses {
+	if len(entries) == 0 {
+		entries = []Entry{{Key: k}}
+	}
 	return slices.DeleteFunc(slices.Clone(all), func(p Pause) bool {
-		return len(entries) > 0 && !slices.ContainsFunc(entries, func(e Entry) bool { return p.Covers(e.Key) })
+		return !slices.ContainsFunc(entries, func(e Entry) bool { return p.covers(e.Key) })
 	})
 }
 
@@ -134,21 +137,11 @@ func (all Pauses) Of(entries []Entry) Pauses {
 func (all Pauses) holding(k store.Key) catalog.Text {
 	for _, p := range all {
 		obeyed := len(p.Instances) == 0 || p.processes(func(in Instance) bool { return in.State != TooOld }) != ""
-		if k.Topic != "" && p.Covers(k) && obeyed {
+		if k.Topic != "" && p.covers(k) && obeyed {
 			return p.Text()
 		}
 	}
 	return nil
-}
-
-// rejectReplays sets an error on each message that would only wait in a paused topic.
-func (all Pauses) rejectReplays(changes []keyChange) {
-	for i := range changes {
-		s := &changes[i]
-		if pause := all.holding(s.Entry.Key); pause != nil && !s.Skipped {
-			s.Err = catalog.ResumeFirst.With(pause)
-		}
-	}
 }
 
 // Pauses returns the topics that are paused for any cause, sorted by group and topic.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -108,16 +107,10 @@ func (o *pauseCommand) apply(ctx context.Context, a *ops.Admin, c ops.Change, to
 	return a.Pause(ctx, c, topic, o.length)
 }
 
-// pausesOf returns the pauses that may apply to k, whose parts may be empty.
-func pausesOf(ctx context.Context, a *ops.Admin, k store.Key) (ops.Pauses, error) {
-	all, err := a.Pauses(ctx)
-	return slices.DeleteFunc(slices.Clone(all), func(p ops.Pause) bool { return !p.Covers(k) }), err
-}
-
 // sayPauses prints the pauses that may apply to k. If there are entries, it prints only those of their topics.
 func (op *operator) sayPauses(ctx context.Context, a *ops.Admin, k store.Key, entries ...ops.Entry) {
-	all, _ := pausesOf(ctx, a, k) // The command's own reads report a store that is down.
-	for _, p := range all.Of(entries) {
+	all, _ := a.Pauses(ctx) // The command's own reads report a store that is down.
+	for _, p := range all.Of(k, entries...) {
 		op.say("paused: %v", catalog.And.Join(p.Text(), p.Danger()))
 	}
 }

@@ -126,11 +126,11 @@ func (o *stuckFlags) read(ctx context.Context, op *operator) (*ops.Admin, *stuck
 	if err != nil {
 		return nil, nil, err
 	}
-	r := new(stuckReport)
-	r.Paused, err = pausesOf(ctx, a, store.Key{Topic: o.topic})
+	pauses, err := a.Pauses(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+	r := &stuckReport{Paused: pauses.Of(store.Key{Topic: o.topic})}
 	r.Survey, err = a.Survey(ctx, o.topic, o.olderThan)
 	if err != nil {
 		return nil, nil, err
