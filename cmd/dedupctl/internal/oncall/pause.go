@@ -45,7 +45,9 @@ func NewResumeCommand(t *cli.Tool) *cobra.Command {
 }
 
 func (o *pauseCommand) command(t *cli.Tool, short, reasonIs string) *cobra.Command {
-	c, op := newCommand(t, command{use: o.verb + " TOPIC", short: short, run: o.run, checksSettings: true, noVerbose: true})
+	c, op := newCommand(t, command{
+		use: o.verb + " TOPIC", short: short, run: o.run, checksSettings: true, noVerbose: true,
+	})
 	c.Long = short + ".\nIt lists the running instances, and exits with 1 unless all have followed."
 	op.changeLogFlag(c)
 	f := c.Flags()
