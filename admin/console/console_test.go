@@ -485,7 +485,8 @@ func TestATopicCanBePausedWhileTheConsumersDisagree(t *testing.T) {
 			if got := strings.Contains(page, "You can still pause") && strings.Contains(page, `name="for"`); got != (who != "") {
 				t.Errorf("%q got %s, want the form with a warning only for an operator", who, page)
 			}
-			code, _ := s.ask(t.Context(), "POST", "/pause", "topic=orders&reason=outage")
+			s.ask(t.Context(), "POST", "/pause", "topic=orders&reason=outage&job=a&for=12h") // It is too long.
+			code, _ := s.ask(t.Context(), "POST", "/pause", "topic=orders&reason=outage&job=a&for=2h&force=1")
 			saved, err := status.ReadPauses(t.Context(), s, status.GroupName{Namespace: hostile, Name: hostile})
 			if code != want || err != nil || (len(saved) > 0) != (who != "") {
 				t.Errorf("%q got %d, %v, %v; want %d, and a pause only for an operator", who, code, saved, err, want)

@@ -94,7 +94,7 @@ const maxJobID = 64 // bytes
 // jobID returns the ID of a form's job. A visitor who goes back to the form and chooses Force, or another length for
 // a pause, starts another job.
 func jobID(form url.Values) string {
-	id := form.Get("job") + form.Get("force") + form.Get("for")
+	id := form.Get("job") + form.Get("for") + form.Get("force")
 	if form.Get("job") == "" || len(id) > maxJobID {
 		return rand.Text()
 	}
