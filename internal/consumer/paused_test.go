@@ -42,11 +42,15 @@ type pausing struct {
 type flakyMetadata struct {
 	*monitored
 	down atomic.Bool
+	slow atomic.Bool // A read takes a second.
 }
 
 func (s *flakyMetadata) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
 	if s.down.Load() {
 		return nil, errors.New("connection refused")
+	}
+	if s.slow.Load() {
+		time.Sleep(time.Second)
 	}
 	return s.monitored.GetMetadata(ctx, groups)
 }
@@ -304,6 +308,21 @@ func TestTheGroupsPause(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A framework's consumer can deliver a message while Attach is still reading the pauses.
+func TestAMessageBeforeTheStartWaitsForTheFirstRead(t *testing.T) {
+	withPauses(t, consumer.Options{}, func(p *pausing) {
+		p.savePause(0, time.Minute)
+		p.store.slow.Store(true)
+		defer p.store.slow.Store(false)
+		go p.Pauses.Load(p.Context())
+		synctest.Wait()
+		p.Pauses.Refresh(p.Context())
+		if !p.Pauses.IsPaused("orders") {
+			p.Error("the message may run during the group's pause")
+		}
+	}, func(p *pausing) { p.wantPaused("after the start", true) })
 }
 
 func TestTheSafeLimit(t *testing.T) {

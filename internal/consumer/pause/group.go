@@ -42,7 +42,7 @@ func (s *Topics) Follow(ctx context.Context) {
 func (s *Topics) Refresh(ctx context.Context) {
 	due := time.Now().Add(status.PauseInterval)
 	s.reader.first.Do(func() {
-		s.read(ctx)
+		s.Load(ctx) // A single read returns immediately if another one is in progress.
 		s.reader.due.Store(&due)
 	})
 	if previous := s.reader.due.Load(); time.Now().After(*previous) && s.reader.due.CompareAndSwap(previous, &due) {
