@@ -111,10 +111,14 @@ func (c *Consumer[M]) RetryDelay(it *Item[M]) time.Duration {
 }
 
 // admit reports whether an item may be delivered now. Otherwise the item is Paused, and has no Result.
-func (c *Consumer[M]) admit(it *Item[M]) bool {
+func (c *Consumer[M]) admit(ctx context.Context, it *Item[M]) bool {
 	admitted, probe := false, false
 	if it.notBefore.IsZero() || !time.Now().Before(it.notBefore) {
 		admitted, probe = c.Pauses.Admit(it.Topic(), it.Tried)
+	}
+	if probe && ctx.Err() != nil { // Its handler can never start, so the broker must deliver it with a new context.
+		c.Pauses.Record(it.Delivery.Key, pause.Finished, true, "")
+		probe = false
 	}
 	it.Paused = !admitted
 	it.probe = probe
@@ -126,10 +130,10 @@ func (c *Consumer[M]) admit(it *Item[M]) bool {
 }
 
 // admitAll returns the items that may be delivered now, and passes the others to paused, which may be nil.
-func (c *Consumer[M]) admitAll(items []*Item[M], paused func(*Item[M])) []*Item[M] {
+func (c *Consumer[M]) admitAll(ctx context.Context, items []*Item[M], paused func(*Item[M])) []*Item[M] {
 	all := true
 	for _, it := range items {
-		all = c.admit(it) && all
+		all = c.admit(ctx, it) && all
 	}
 	if all {
 		return items

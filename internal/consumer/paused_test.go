@@ -454,6 +454,17 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.Errorf("the next probe came after %v, want 30s", time.Since(start))
 			}
 		},
+		"a message whose context has ended passes the probe on": func(p *pausing) {
+			p.failWith(nil)
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(p.Context(), 0)
+			defer cancel()
+			late := p.item("orders", "late")
+			p.Process(ctx, []*consumer.Item[message]{late}, 1)
+			if next := p.try("A"); late.Paused || late.Finished() || next.Result.Outcome != dedup.Ran {
+				p.Errorf("got paused %t and then %v, want a redelivery and a probe that runs", late.Paused, next.Result.Outcome)
+			}
+		},
 		"no probe runs during a manual pause": func(p *pausing) {
 			p.setLocal(true)
 			ctx, cancel := context.WithTimeout(p.Context(), time.Minute)

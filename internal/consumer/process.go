@@ -106,7 +106,7 @@ func (c *Consumer[M]) Release(b *Batch[M]) {
 // Process runs the handlers of items, skips duplicates, and sets each item's Result and Paused. Up to parallel handlers
 // run concurrently. A duplicate of an earlier item waits for the result of that item.
 func (c *Consumer[M]) Process(ctx context.Context, items []*Item[M], parallel int) {
-	switch items = c.admitAll(items, nil); len(items) {
+	switch items = c.admitAll(ctx, items, nil); len(items) {
 	case 0:
 	case 1:
 		c.deliverOne(ctx, items[0])
@@ -124,7 +124,7 @@ func (c *Consumer[M]) deliverOne(ctx context.Context, it *Item[M]) {
 // next message and claims its key; see [dedup.ListenerGuard.DeliverAndClaimNext]. It returns a batch containing only
 // that message, or nil. Process that batch when the message is due, or discard it.
 func (c *Consumer[M]) ProcessAndClaimNext(ctx context.Context, it *Item[M], route Route[M], next M) *Batch[M] {
-	if !c.admit(it) {
+	if !c.admit(ctx, it) {
 		return nil
 	}
 	var following *Batch[M]
@@ -161,7 +161,7 @@ func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], paral
 // concurrently, and report is called for each item as soon as it has its Result, so that no message waits for the
 // slowest one. A duplicate of an earlier item is reported immediately with a zero Result; process it again later.
 func (c *Consumer[M]) ProcessEach(ctx context.Context, items []*Item[M], parallel int, report func(*Item[M])) {
-	switch items = c.admitAll(items, report); len(items) {
+	switch items = c.admitAll(ctx, items, report); len(items) {
 	case 0:
 		return
 	case 1:
