@@ -58,6 +58,9 @@ type topic struct {
 	overdue bool        // the pause has passed its safe limit
 	timer   *time.Timer // calls update at the end of the group's pause, or at the safe limit
 
+	counted  time.Time // when its time toward the safe limit started; before since if it had not caught up
+	caughtUp time.Time // when it will have run for as long as it was paused
+
 	groupID  string // of the latest status.Pause
 	groupEnd time.Time
 
@@ -220,12 +223,18 @@ func (s *Topics) topic(name string) *topic {
 }
 
 // limitOf returns when a paused topic reaches its safe limit. The caller holds mu.
-func (s *Topics) limitOf(t *topic) time.Time { return t.since.Add(s.options.Limit(t.name)) }
+func (s *Topics) limitOf(t *topic) time.Time { return t.counted.Add(s.options.Limit(t.name)) }
 
 // began logs a new cause of a pause, which has applied since start. The caller holds mu, and calls update next.
 func (s *Topics) began(t *topic, start time.Time, attributes ...any) {
+	if t.since.IsZero() {
+		t.counted = time.Now().Add(-max(time.Until(t.caughtUp), 0))
+	}
 	if t.since.IsZero() || start.Before(t.since) {
 		t.since = start
+	}
+	if start.Before(t.counted) {
+		t.counted = start
 	}
 	s.logf(slog.LevelWarn, t, "a topic is paused, so its messages wait", attributes...)
 }
@@ -257,8 +266,12 @@ func (s *Topics) update(t *topic) {
 			"limit", s.options.Limit(t.name))
 	}
 	t.overdue = overdue
-	if !t.any() {
+	if !t.any() && !t.since.IsZero() {
 		t.since = time.Time{}
+		t.caughtUp = now
+		if !t.gaveUp { // A short resume leaves most messages waiting, and their records keep aging.
+			t.caughtUp = now.Add(min(now.Sub(t.counted), s.options.Limit(t.name)))
+		}
 	}
 	s.publish(t)
 	s.setTimer(t)
