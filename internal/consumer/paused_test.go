@@ -280,6 +280,17 @@ func TestTheGroupsPause(t *testing.T) {
 			time.Sleep(9 * time.Minute)
 			p.wantPaused("after the loss", true)
 		},
+		"an older resume that a failover brings back does not end it": func(p *pausing) {
+			replica := p.store.metadata.Load()
+			p.savePause(0, 0)
+			time.Sleep(time.Minute)
+			p.store.empty()
+			p.savePause(0, time.Hour)
+			time.Sleep(follow)
+			p.store.metadata.Store(replica)
+			time.Sleep(follow)
+			p.wantPaused("after the failover", true)
+		},
 		"the program cannot resume it": func(p *pausing) {
 			p.setLocal(true)
 			p.setLocal(false)

@@ -79,18 +79,21 @@ func (s *Topics) currentOptions() Options {
 	return s.options
 }
 
-// obey applies an operator's pause or resume, unless it is known. From then on, this process's clock decides its end.
+// obey applies an operator's pause or resume if it is new. From then on, this process's clock decides its end.
 func (s *Topics) obey(p status.Pause) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topic(p.Topic)
-	if t.groupID == p.ID {
+	now := time.Now()
+	saved := now.Add(-p.Age) // It is too late by as much as the read took.
+	// A failover of the store can bring an older entry back.
+	if t.groupID == p.ID || saved.Add(s.options.Timeout).Before(t.groupSaved) {
 		return
 	}
-	now := time.Now()
 	wasPaused := t.group
 	t.group = p.Left() > 0
 	t.groupID = p.ID
+	t.groupSaved = saved
 	t.groupEnd = now.Add(p.Left())
 	switch {
 	case t.group:

@@ -61,8 +61,9 @@ type topic struct {
 	counted  time.Time // when its time toward the safe limit started; before since if it had not caught up
 	caughtUp time.Time // when it will have run for as long as it was paused
 
-	groupID  string // of the latest status.Pause
-	groupEnd time.Time
+	groupID    string    // of the latest status.Pause
+	groupSaved time.Time // about when that was saved
+	groupEnd   time.Time
 
 	prober
 }
