@@ -17,6 +17,7 @@ type partition struct {
 	window    queue            // the oldest unfinished item and all later items, in offset order
 	last      map[string]*item // the newest unfinished item of each Kafka key
 	bytes     int64            // the memory of the window: its items, and the records of the unfinished ones
+	probed    int64            // the part of bytes that belongs to held records which have been tried
 	running   int
 	paused    bool
 	truncated bool          // the broker's log was truncated, so the fetched offsets must not be committed

@@ -64,6 +64,8 @@ func (s *scheduler) hold(it *item) (first bool) {
 	}
 	if it.tried {
 		held.tried.push(it)
+		p.probed += itemBytes + it.size
+		s.resumeIfRoom(p)
 	} else {
 		held.untried.push(it)
 	}
@@ -92,6 +94,11 @@ func (s *scheduler) unhold(topic string, all bool) (left bool) {
 	case held.tried.size() > 0:
 		ready = append(ready, held.tried.pop())
 	}
+	for _, it := range ready {
+		if it.tried {
+			it.partition.probed -= itemBytes + it.size
+		}
+	}
 	s.ready.items = append(ready, s.ready.items...)
 	s.wake.Signal()
 	left = held.untried.size()+held.tried.size() > 0
@@ -103,9 +110,10 @@ func (s *scheduler) unhold(topic string, all bool) (left bool) {
 }
 
 // holdsEnough reports whether a partition of a paused topic has at least 1/divisor of its reserved share. It gets no
-// more than that share, so that the rest of the buffer stays free for other topics.
+// more than that share, so that the rest of the buffer stays free for other topics. Records that have been tried
+// do not count, or those that always fail would keep a healthy one from being fetched.
 func (s *scheduler) holdsEnough(p *partition, divisor int64) bool {
-	return s.isPaused(p.topic) && p.bytes >= s.buffer.reservedShare(len(s.partitions))/divisor
+	return s.isPaused(p.topic) && p.bytes-p.probed >= s.buffer.reservedShare(len(s.partitions))/divisor
 }
 
 // dropHeld discards the held records of a revoked partition.

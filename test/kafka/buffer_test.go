@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -142,6 +143,40 @@ func (w *fetchWatcher) OnFetchRecordBuffered(*kgo.Record) { w.records.Add(1) }
 func (w *fetchWatcher) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
 	if err != nil {
 		w.failedReads.Add(1)
+	}
+}
+
+func TestFailedProbesLeaveRoomForAHealthyRecord(t *testing.T) {
+	for _, order := range []kafkalistener.Order{kafkalistener.OrderKey, kafkalistener.OrderNone} {
+		t.Run(order.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				r := newFakeFixture(t, 4)
+				send := func(key string) {
+					r.produce(&kgo.Record{Topic: r.orders, Key: []byte(key), Value: make([]byte, 5000)})
+				}
+				for i := range 15 { // Together they exceed the partition's reserved share.
+					send(strconv.Itoa(i))
+				}
+				var ran atomic.Bool
+				var failures atomic.Int64
+				o := kafkalistener.Options{Order: order, PauseAfter: 3, BufferMB: 1, Key: key.Keys()}
+				r.start(o, func(_ context.Context, record *kgo.Record) error {
+					if string(record.Key) != "healthy" {
+						failures.Add(1)
+						return errTry
+					}
+					ran.Store(true)
+					return nil
+				})
+				r.eventually("the topic pauses", func() bool { return failures.Load() > 35 })
+				for i := range 5 {
+					send(strconv.Itoa(15 + i))
+				}
+				send("healthy")
+				r.eventuallyIn(time.Minute, "the healthy record runs", ran.Load)
+			})
+		})
 	}
 }
 
