@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
@@ -42,7 +41,10 @@ func (r *run) watchPause(topic string) {
 		if !r.scheduler.unhold(topic, !pauses.IsPaused(topic)) {
 			return
 		}
-		sleep.For(ctx, probeStart)
+		select {
+		case <-time.After(probeStart):
+		case <-r.drained:
+		}
 	}
 }
 
