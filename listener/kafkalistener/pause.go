@@ -48,6 +48,21 @@ func (r *run) watchPause(topic string) {
 	}
 }
 
+// watchPartitions resumes partitions after their topic's pause, until the drain ends. watchPause is not enough, because
+// no record is held if they all wait behind a retry.
+func (r *run) watchPartitions() {
+	for {
+		select {
+		case <-time.After(time.Second):
+		case <-r.drained:
+			return
+		}
+		r.scheduler.mu.Lock()
+		r.scheduler.resumeAllWithRoom()
+		r.scheduler.mu.Unlock()
+	}
+}
+
 // hold keeps a record until unhold is called. It returns true if the caller must start watchPause for the topic.
 func (s *scheduler) hold(it *item) (first bool) {
 	s.mu.Lock()

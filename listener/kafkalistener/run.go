@@ -65,6 +65,7 @@ func (l *Listener) Run(ctx context.Context, o ...kgo.Opt) error {
 // consume joins the group and handles records until ctx ends. Then it waits for the handlers and commits offsets.
 func (r *run) consume(ctx context.Context, topics []string, o []kgo.Opt) error {
 	go r.dispatch(r.consumer.Lifecycle.HandlerContext())
+	go r.watchPartitions()
 	drain := sync.OnceValue(r.drain)
 	m := &member{
 		group: r.group, topics: topics, log: r.consumer.Log, readiness: r.readiness,

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"runtime"
 	"slices"
 	"strconv"
@@ -178,6 +179,32 @@ func TestFailedProbesLeaveRoomForAHealthyRecord(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAPartitionContinuesAfterAPauseInWhichAllRecordsWaitedForARetry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeFixture(t, 4)
+		l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{
+			BufferMB: 1, Retries: []time.Duration{10 * time.Minute}, Key: key.Keys(), Logger: slog.New(slog.DiscardHandler),
+		})
+		r.must(err)
+		var runs handlerLog
+		r.must(l.Subscribe(r.orders, func(_ context.Context, record *kgo.Record) error {
+			runs.add(string(record.Key))
+			return errTry
+		}))
+		r.must(l.Start(r.Context(), r.kafka...))
+		defer func() { r.must(l.Close()) }()
+		r.fill(backlog{records: 1, size: 5000}, 0, 1)
+		r.eventually("the first record fails", func() bool { return len(runs.all()) == 1 })
+		r.must(l.Pause(r.orders))
+		r.fill(backlog{records: 15, size: 5000}, 0, 1)
+		time.Sleep(10 * time.Second)
+		r.must(l.Resume(r.orders))
+		r.produce(&kgo.Record{Topic: r.orders, Key: []byte("other"), Value: []byte("order")})
+		r.eventually("another key runs", func() bool { return slices.Contains(runs.all(), "other") })
+	})
 }
 
 // Users of other consumers report what pauses cost: a wait for the next fetch (confluent-kafka-javascript#363), records
