@@ -20,7 +20,8 @@ const (
 	Dismiss  Action = "dismiss"   // close an entry of Admin.DeadLetters without running it
 )
 
-// Change describes an action to apply and the reason for it. Action, Who and Reason are required.
+// Change describes an action to apply and the reason for it. Action, Who and Reason are required, but
+// [Admin.Pause] and [Admin.Resume] ignore Action.
 type Change struct {
 	Action Action
 	Who    string

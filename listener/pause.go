@@ -19,7 +19,7 @@ const sendRounds = 30
 
 // Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
 // them. The topic's other messages wait without using up retries, while other topics go on. Pause may be called before
-// Run. It returns an error if the consumer is known to have no subscription to the topic.
+// Run. A topic without a subscription is an error here, or in Run if the subscriptions are not known yet.
 //
 // A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
 func (l *base) Pause(topic string) error { return l.core.SetPaused(topic, true, l.knownTopics()) }

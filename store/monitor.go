@@ -8,7 +8,7 @@ import (
 )
 
 // Monitor is the part of a [Store] that saves heartbeats and metadata alongside the records. Heartbeats reveal that the
-// server has lost records. Metadata is data such as a consumer's counters. Neither appears in scans.
+// server has lost records. Metadata is data such as a consumer's counters or a pause. Neither appears in scans.
 type Monitor interface {
 	// Heartbeat saves h.Number in every part of the store for an hour, and returns one reply per part, after one
 	// round trip. Each node of an application sends its own increasing number. A part that replies with an outdated number

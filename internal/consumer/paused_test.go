@@ -364,13 +364,13 @@ func TestTheSafeLimit(t *testing.T) {
 	}
 }
 
-func TestAnEarlierPauseCountsUntilTheTopicHasRunForAsLong(t *testing.T) {
+func TestAnEarlierPauseCountsUntilTheTopicHasRunForAMinute(t *testing.T) {
 	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
 		for i, c := range []struct {
 			running, paused time.Duration
 			overdue         float64
-		}{{0, 50, 0}, {50, 50, 0}, {10, 19, 0}, {1, 3, 1}} {
-			time.Sleep(c.running * time.Minute)
+		}{{0, 50, 0}, {60, 50, 0}, {59, 8, 0}, {1, 3, 1}, {60, 1, 0}} {
+			time.Sleep(c.running * time.Second)
 			p.setLocal(true)
 			time.Sleep(c.paused * time.Minute)
 			if got := p.gauge("pause_overdue"); got != c.overdue {

@@ -1,5 +1,5 @@
 // Package status defines the metadata that consumers save in their store for operators, and the [Writer] that saves it.
-// Only a [Pause] affects whether a message runs. To read it, use the functions whose names start with Read.
+// Only a [Pause] keeps a message from starting. To read the metadata, use the functions whose names start with Read.
 //
 // Anyone who can write to the store can forge an entry, so readers escape human-readable text and skip settings that no
 // consumer would save.

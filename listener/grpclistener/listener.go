@@ -98,10 +98,11 @@ func (l *Listener) describe(s store.Store) grpcmsg.GroupFunc {
 
 // broker describes RocketMQ to the shared consumer.
 func (l *Listener) broker(g groupSettings) consumer.Broker[*delivery] {
+	hidden := append(slices.Clip(g.pauses), l.options.Invisible)
 	return consumer.Broker[*delivery]{
 		Name: name, Kind: status.RocketMQGRPC, DefaultKey: defaultKey, Decode: l.options.decode, CopyFields: copyFields,
 		FitPolicy: g.fitPolicy, MaxRetryAfter: g.maxRetryAfter(l.options.shared(l.group)), OneTry: true,
-		KeyAlias: keycheck.RocketMQAlias, LongestRetry: consumer.LongestOf(append(slices.Clip(g.pauses), l.options.Invisible)),
+		KeyAlias: keycheck.RocketMQAlias, LongestRetry: consumer.LongestOf(hidden),
 	}
 }
 
@@ -203,7 +204,7 @@ func (l *Listener) Close() error { return l.consumer.Lifecycle.Close() }
 
 // Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
 // them. The topic's other messages wait without using up retries, while other topics go on. Pause may be called before
-// Run. It returns an error if the listener has subscriptions, but none to the topic.
+// Run. A topic without a subscription is an error here, or in Run if the subscriptions are not known yet.
 //
 // A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
 func (l *Listener) Pause(topic string) error {

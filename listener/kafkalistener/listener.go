@@ -136,7 +136,7 @@ func (l *Listener) subscribe(topic string, h *consumer.Handler[*item]) error {
 
 // Pause pauses a topic in this process until Resume is called. Running handlers finish, and Pause does not wait for
 // them. The topic's other records wait without using up retries, while other topics go on. Pause may be called before
-// Run. It returns an error if the listener has subscriptions, but none to the topic.
+// Run. A topic without a subscription is an error here, or in Run if the subscriptions are not known yet.
 //
 // A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
 func (l *Listener) Pause(topic string) error {

@@ -117,7 +117,7 @@ func newGroup(t *testing.T, trims bool) *driver {
 	d := &driver{retries: -1, Cluster: rmqcluster.New(t, rmqcluster.Options{
 		NameServer: testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5"),
 		Endpoint:   testserver.Shared(t, "DEDUP_TEST_ROCKETMQ5_PROXY"),
-		Trims: trims,
+		Trims:      trims,
 	})}
 	t.Cleanup(func() { d.DeleteTopic(d.retryTopicOf(d.Group)) })
 	account := d.Account("consumer", "*,*-mails", "*")

@@ -26,7 +26,11 @@ type reader struct {
 func (s *Topics) Load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.currentOptions().Timeout)
 	defer cancel()
-	for !s.read(ctx) && sleep.For(ctx, readRetryPause) {
+	for !s.read(ctx) {
+		if !sleep.For(ctx, readRetryPause) {
+			s.log.Warn("dedup: could not read the group's pauses, so a paused topic may run until the store responds")
+			return
+		}
 	}
 }
 

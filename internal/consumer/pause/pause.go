@@ -54,12 +54,11 @@ func (c causes) manual() bool { return c.local || c.group }
 type topic struct {
 	name string
 	causes
-	since   time.Time   // when it was last running
+	since   time.Time   // when its latest pause began; see status.PauseGap
 	overdue bool        // the pause has passed its safe limit
 	timer   *time.Timer // calls update at the end of the group's pause, or at the safe limit
 
-	counted  time.Time // when its time toward the safe limit started; before since if it had not caught up
-	caughtUp time.Time // when it will have run for as long as it was paused
+	resumed time.Time // when its latest pause ended; zero during a pause
 
 	groupID    string    // of the latest status.Pause
 	groupSaved time.Time // about when that was saved
@@ -224,19 +223,15 @@ func (s *Topics) topic(name string) *topic {
 }
 
 // limitOf returns when a paused topic reaches its safe limit. The caller holds mu.
-func (s *Topics) limitOf(t *topic) time.Time { return t.counted.Add(s.options.Limit(t.name)) }
+func (s *Topics) limitOf(t *topic) time.Time { return t.since.Add(s.options.Limit(t.name)) }
 
 // began logs a new cause of a pause, which has applied since start. The caller holds mu, and calls update next.
 func (s *Topics) began(t *topic, start time.Time, attributes ...any) {
-	if t.since.IsZero() {
-		t.counted = time.Now().Add(-max(time.Until(t.caughtUp), 0))
-	}
-	if t.since.IsZero() || start.Before(t.since) {
+	caughtUp := !t.resumed.IsZero() && time.Since(t.resumed) >= status.PauseGap
+	if t.since.IsZero() || caughtUp || start.Before(t.since) {
 		t.since = start
 	}
-	if start.Before(t.counted) {
-		t.counted = start
-	}
+	t.resumed = time.Time{}
 	s.logf(slog.LevelWarn, t, "a topic is paused, so its messages wait", attributes...)
 }
 
@@ -263,16 +258,16 @@ func (s *Topics) update(t *topic) {
 	overdue := t.any() && pastLimit
 	if overdue && !t.overdue {
 		s.logf(slog.LevelError, t, "a pause has passed its safe limit, so records may expire, and waiting duplicates and "+
-			"retries may repeat finished work: resume the topic; see docs/runbook.md#deduppausedtoolong",
+			"retries may repeat finished work: follow docs/runbook.md#deduppausedtoolong, and then resume the topic",
 			"limit", s.options.Limit(t.name))
 	}
 	t.overdue = overdue
-	if !t.any() && !t.since.IsZero() {
+	switch {
+	case t.any():
+	case t.gaveUp: // Its messages run until one succeeds, however they fail.
 		t.since = time.Time{}
-		t.caughtUp = now
-		if !t.gaveUp { // A short resume leaves most messages waiting, and their records keep aging.
-			t.caughtUp = now.Add(min(now.Sub(t.counted), s.options.Limit(t.name)))
-		}
+	case t.resumed.IsZero():
+		t.resumed = now
 	}
 	s.publish(t)
 	s.setTimer(t)
