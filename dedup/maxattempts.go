@@ -148,7 +148,8 @@ func (l *attemptLimiter) uncountRun(ctx context.Context, r *run) bool {
 // it makes the error permanent and blocks the message.
 func (l *attemptLimiter) limitTxAttempts(ctx context.Context, a *attempt, maxAttempts int) {
 	result := &a.machine.Result
-	counts := (a.uncommitted && !contract.IsProbe(ctx, a.key)) || (result.Outcome == protocol.Failed && a.machine.CountsAsAttempt())
+	uncommitted := a.uncommitted && !contract.IsProbe(ctx, a.key)
+	counts := uncommitted || (result.Outcome == protocol.Failed && a.machine.CountsAsAttempt())
 	if maxAttempts == 0 || !counts {
 		return
 	}
