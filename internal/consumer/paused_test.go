@@ -364,23 +364,6 @@ func TestTheSafeLimit(t *testing.T) {
 	}
 }
 
-func TestAnEarlierPauseCountsUntilTheTopicHasRunForAMinute(t *testing.T) {
-	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
-		for i, c := range []struct {
-			running, paused time.Duration
-			overdue         float64
-		}{{0, 50, 0}, {60, 50, 0}, {59, 8, 0}, {1, 3, 1}, {60, 1, 0}} {
-			time.Sleep(c.running * time.Second)
-			p.setLocal(true)
-			time.Sleep(c.paused * time.Minute)
-			if got := p.gauge("pause_overdue"); got != c.overdue {
-				p.Errorf("pause %d: got the gauge %v, want %v", i, got, c.overdue)
-			}
-			p.setLocal(false)
-		}
-	})
-}
-
 func TestWhatPausesATopicAutomatically(t *testing.T) {
 	t.Parallel()
 	unverified := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, errBank }
@@ -500,17 +483,6 @@ func TestTheAutomaticPause(t *testing.T) {
 			if p.deliver(ctx, p.item("orders", "A")); slices.Contains(p.called(), "A") {
 				p.Error("a probe ran")
 			}
-		},
-		"short resumes do not restart its safe limit": func(p *pausing) {
-			for i := range 2 {
-				time.Sleep(25 * time.Minute)
-				p.failWith(dedup.Permanent(errBank))
-				p.try(fmt.Sprint("invalid-", i))
-				p.trip()
-			}
-			time.Sleep(11 * time.Minute)
-			p.wantPaused("after an hour in all", false)
-			p.wantLogged(1, "ended at its safe limit")
 		},
 		"it ends at the safe limit, and returns only after a success": func(p *pausing) {
 			time.Sleep(time.Hour)

@@ -12,10 +12,6 @@ import (
 // PauseInterval is how often a consumer reads the pauses of its group.
 const PauseInterval = 2 * time.Second
 
-// PauseGap is how long a topic must run before its next pause counts as a new one. A shorter resume leaves most
-// messages waiting, and their records keep aging.
-const PauseGap = time.Minute
-
 // PauseLimit is the name of a topic's safe limit in its [Values]. Consumers that do not save it ignore a [Pause].
 const PauseLimit = "pause_limit"
 

@@ -54,11 +54,9 @@ func (c causes) manual() bool { return c.local || c.group }
 type topic struct {
 	name string
 	causes
-	since   time.Time   // when its latest pause began; see status.PauseGap
+	since   time.Time   // when it was last running; zero while it runs
 	overdue bool        // the pause has passed its safe limit
 	timer   *time.Timer // calls update at the end of the group's pause, or at the safe limit
-
-	resumed time.Time // when its latest pause ended; zero during a pause
 
 	groupID    string    // of the latest status.Pause
 	groupSaved time.Time // about when that was saved
@@ -227,11 +225,9 @@ func (s *Topics) limitOf(t *topic) time.Time { return t.since.Add(s.options.Limi
 
 // began logs a new cause of a pause, which has applied since start. The caller holds mu, and calls update next.
 func (s *Topics) began(t *topic, start time.Time, attributes ...any) {
-	caughtUp := !t.resumed.IsZero() && time.Since(t.resumed) >= status.PauseGap
-	if t.since.IsZero() || caughtUp || start.Before(t.since) {
+	if t.since.IsZero() || start.Before(t.since) {
 		t.since = start
 	}
-	t.resumed = time.Time{}
 	s.logf(slog.LevelWarn, t, "a topic is paused, so its messages wait", attributes...)
 }
 
@@ -262,12 +258,8 @@ func (s *Topics) update(t *topic) {
 			"limit", s.options.Limit(t.name))
 	}
 	t.overdue = overdue
-	switch {
-	case t.any():
-	case t.gaveUp: // Its messages run until one succeeds, however they fail.
+	if !t.any() {
 		t.since = time.Time{}
-	case t.resumed.IsZero():
-		t.resumed = now
 	}
 	s.publish(t)
 	s.setTimer(t)

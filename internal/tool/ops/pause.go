@@ -24,6 +24,7 @@ const (
 	PauseWait = 10 * time.Second
 
 	defaultPause = time.Hour
+	pauseGap     = time.Minute // a pause that starts so soon after another one counts as its renewal
 
 	// renewalMargin is added to the elapsed time of a renewal, because saving it takes time too. A pause that ends at the
 	// safe limit would otherwise pass it for a moment, and fire the alert.
@@ -109,7 +110,7 @@ func (a *Admin) preparePause(ctx context.Context, c Change, topic string) (*grou
 	}
 	now := g.pauseOf(entry.Topic)
 	entry.Before = now.elapsed
-	if last := g.entries[entry.Topic]; last.Before+last.For > 0 && last.Left() > -status.PauseGap {
+	if last := g.entries[entry.Topic]; last.Before+last.For > 0 && last.Left() > -pauseGap {
 		entry.Before = min(max(entry.Before, last.Elapsed()), store.MaxDuration)
 	}
 	if now.ByOperator() { // It must be possible to resume a topic that a deploy has removed.
