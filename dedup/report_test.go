@@ -48,7 +48,7 @@ func TestOperatorsSeeTheCountsAndTheLastErrorOfAKey(t *testing.T) {
 		}, status.Counts{Dead: 2}, "error=bug\nboom"},
 		"a handler does not start": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, returning(dedup.NotStarted(bug)))
-		}, status.Counts{Deferred: 1}, ""},
+		}, status.Counts{Deferred: 1}, "error=bug\nboom"},
 		"a conflict with a done key": {func(t *testing.T, b *fixture) {
 			b.Deliver(t.Context(), first, succeed)
 			b.Deliver(t.Context(), changed, succeed)

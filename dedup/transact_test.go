@@ -177,6 +177,23 @@ func TestMaxAttemptsLimitsTheFailuresOfATransaction(t *testing.T) {
 	}
 }
 
+func TestAProbeKeepsTheAttemptsOfATransaction(t *testing.T) {
+	t.Parallel()
+	for name, handler := range map[string]func(context.Context) error{"an error": fail, "its commit": succeed} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLedger(t)
+			l.db.commit = func() error { return &store.Error{Class: store.NotApplied, Err: errBoom} }
+			d := dedup.Delivery{Key: key("1"), Policy: dedup.Policy{MaxAttempts: 1}}
+			d.Tx = func(ctx context.Context, _ *sql.Tx) error { return handler(ctx) }
+			probe := l.Deliver(contract.WithProbe(t.Context(), d.Key), d, nil)
+			next := l.Deliver(t.Context(), d, nil)
+			if probe.Outcome == dedup.Dead || next.Outcome != dedup.Dead || !next.HandlerFailed {
+				t.Errorf("%s: got %v and then %+v, want only the second run to be the last", name, probe.Outcome, next)
+			}
+		})
+	}
+}
+
 func TestACommitThatFailsIsNotASuccess(t *testing.T) {
 	t.Parallel()
 	for _, class := range []store.ErrorClass{store.NotApplied, store.MaybeApplied, store.NotRetryable} {
