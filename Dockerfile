@@ -1,7 +1,7 @@
 # An image with dedupctl; see docs/deploy.md.
 #
 #   docker build --build-arg VERSION=v0.1.0 -t dedupctl .
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETOS TARGETARCH GOPROXY VERSION
 WORKDIR /src
 COPY . .

@@ -1,20 +1,20 @@
 module github.com/rocketmq-dedup/rocketmq-dedup-go
 
-go 1.24.0
+go 1.27.0
 
 require (
-	github.com/RoaringBitmap/roaring/v2 v2.30.0
-	github.com/anishathalye/porcupine v1.0.0
+	github.com/RoaringBitmap/roaring/v2 v2.37.0
+	github.com/anishathalye/porcupine v1.3.1
 	github.com/apache/rocketmq-client-go/v2 v2.1.3-0.20251226070945-2173d070fd1b
-	github.com/go-sql-driver/mysql v1.10.2
-	github.com/go-viper/mapstructure/v2 v2.4.0
-	github.com/redis/go-redis/v9 v9.22.0
-	github.com/sirupsen/logrus v1.9.4
+	github.com/go-sql-driver/mysql v1.11.0
+	github.com/go-viper/mapstructure/v2 v2.6.0
+	github.com/redis/go-redis/v9 v9.24.1
+	github.com/sirupsen/logrus v1.10.3
 	github.com/spf13/viper v1.21.0
-	github.com/tidwall/gjson v1.18.0
-	go.yaml.in/yaml/v3 v3.0.4
-	golang.org/x/sys v0.41.0
-	golang.org/x/text v0.34.0
+	github.com/tidwall/gjson v1.22.4
+	go.yaml.in/yaml/v3 v3.0.6
+	golang.org/x/sys v0.51.0
+	golang.org/x/text v0.45.0
 )
 
 require (
@@ -36,11 +36,11 @@ require (
 	github.com/sourcegraph/conc v0.3.1-0.20240121214520-5f936abd7ae8 // indirect
 	github.com/spf13/afero v1.15.0 // indirect
 	github.com/spf13/cast v1.10.0 // indirect
-	github.com/spf13/pflag v1.0.10 // indirect
+	github.com/spf13/pflag v1.1.0 // indirect
 	github.com/subosito/gotenv v1.6.0 // indirect
-	github.com/tidwall/match v1.1.1 // indirect
-	github.com/tidwall/pretty v1.2.0 // indirect
-	go.uber.org/atomic v1.11.0 // indirect
+	github.com/tidwall/match v1.2.3 // indirect
+	github.com/tidwall/pretty v1.3.2 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
 	gopkg.in/natefinch/lumberjack.v2 v2.0.0 // indirect
 	stathat.com/c/consistent v1.0.0 // indirect
 )

@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // Limits of a configuration file, far above what a real one needs.
@@ -99,7 +97,7 @@ func withoutQuotes(err error) error {
 	if missingSyntax.MatchString(text) {
 		return err
 	}
-	if duplicates, ok := backport.AsType[*yaml.TypeError](err); ok {
+	if duplicates, ok := errors.AsType[*yaml.TypeError](err); ok {
 		text = "yaml: " + duplicates.Errors[0]
 	}
 	name := strings.Trim(quoted.FindString(text), `"`)

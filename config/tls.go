@@ -4,8 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // TLS configures an encrypted connection.
@@ -37,7 +35,7 @@ func (t TLS) check(path string, r *report) {
 			"the password; set ca_file to the server's CA certificate instead")
 	}
 	_, err := t.Config()
-	if p, ok := backport.AsType[Problem](err); ok {
+	if p, ok := errors.AsType[Problem](err); ok {
 		r.wrong(join(path, p.Field), p.Value, "%s", p.Text)
 	}
 }

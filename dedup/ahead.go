@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -34,7 +33,7 @@ func (g ListenerGuard) DeliverAndClaimNext(
 		return nil
 	}
 	var once sync.Once
-	var claiming backport.WaitGroup
+	var claiming sync.WaitGroup
 	defer claiming.Wait()
 	return g.Deliver(ctx, d, func(ctx context.Context) error {
 		err := fn(ctx)
@@ -167,7 +166,7 @@ func (s *earlyClaims) releaseAll(ctx context.Context) {
 	all := slices.Collect(maps.Values(s.byKey))
 	s.mu.Unlock()
 	calls := map[*earlyCall]bool{}
-	var releasing backport.WaitGroup
+	var releasing sync.WaitGroup
 	defer releasing.Wait()
 	for _, e := range all {
 		if !calls[e.call] {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -150,7 +150,7 @@ func (b *batch) deliverMixed(ctx context.Context, indices []int) {
 			each = append(each, i)
 		}
 	}
-	var groups backport.WaitGroup
+	var groups sync.WaitGroup
 	defer groups.Wait()
 	if len(transactions) > 0 {
 		groups.Go(func() { b.deliverTransactions(ctx, transactions) })
@@ -187,7 +187,7 @@ func inParallel[T any](items []T, limit int, do func(T)) {
 	if len(items) == 0 {
 		return
 	}
-	var calls backport.WaitGroup
+	var calls sync.WaitGroup
 	slots := make(chan struct{}, limit)
 	for _, item := range items {
 		slots <- struct{}{}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 )
 
@@ -35,10 +34,10 @@ func WithClass(class string, err error) error {
 // "cancelled", the Go type of err's cause, or "error". The class never contains the text of err.
 // ClassOf(nil) is "".
 func ClassOf(err error) string {
-	if classed, ok := backport.AsType[*classedError](err); ok {
+	if classed, ok := errors.AsType[*classedError](err); ok {
 		return classed.class
 	}
-	switch _, panicked := backport.AsType[*PanicError](err); {
+	switch _, panicked := errors.AsType[*PanicError](err); {
 	case err == nil:
 		return ""
 	case panicked:

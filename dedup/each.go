@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 const (
@@ -38,7 +37,7 @@ func (b *batch) runEach(ctx context.Context, runs []*run) {
 	} else {
 		w.submit(runs, b.Parallel)
 	}
-	var background backport.WaitGroup
+	var background sync.WaitGroup
 	defer background.Wait() // even if the store panics, the caller may reuse its deliveries afterwards
 	if len(waiting) > 0 {
 		background.Go(func() {

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/breaker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -123,7 +123,7 @@ func (b *batch) deliverWaiting(ctx context.Context, start time.Duration, indices
 	if !slices.ContainsFunc(indices, func(i int) bool { return b.results[i].Outcome == 0 }) {
 		return
 	}
-	var waiting backport.WaitGroup
+	var waiting sync.WaitGroup
 	slots := make(chan struct{}, limit)
 	for _, i := range indices {
 		if b.results[i].Outcome != 0 {

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/loglimit"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -101,7 +100,7 @@ func (e *Event) limitedKind() (lineKind, bool) {
 	case errors.Is(e.Err, protocol.ErrTooLate):
 		return lineKind{deliveryDeferred, store.MaybeApplied}, true
 	}
-	if failed, ok := backport.AsType[*store.Error](e.Err); ok {
+	if failed, ok := errors.AsType[*store.Error](e.Err); ok {
 		return lineKind{deliveryDeferred, failed.Class}, true
 	}
 	return lineKind{}, false
@@ -145,7 +144,7 @@ func (r *Result) causeAttrs() (attrs []slog.Attr) {
 	if r.Conflict { // The log has no fingerprints: an amount can be guessed from its hash.
 		attrs = append(attrs, slog.Bool("conflict", true))
 	}
-	if p, ok := backport.AsType[*PanicError](r.Err); ok {
+	if p, ok := errors.AsType[*PanicError](r.Err); ok {
 		attrs = append(attrs, slog.String("stack", string(p.Stack)))
 	}
 	return attrs

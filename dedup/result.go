@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -180,7 +179,7 @@ func orDefault(err error, function string) error {
 }
 
 func hasMark[Mark any](err error) bool {
-	_, ok := backport.AsType[*marked[Mark]](err)
+	_, ok := errors.AsType[*marked[Mark]](err)
 	return ok
 }
 

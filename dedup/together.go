@@ -2,9 +2,9 @@ package dedup
 
 import (
 	"context"
+	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 )
 
@@ -34,7 +34,7 @@ func (b *batch) runTogether(ctx context.Context, runs []*run) {
 			ended = append(ended, r)
 		}
 	}
-	var finishing backport.WaitGroup
+	var finishing sync.WaitGroup
 	defer finishing.Wait() // even if the store panics, the caller may reuse its deliveries afterwards
 	finishing.Go(func() { b.finish(ctx, ended) })
 	if len(granted) > 0 {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
@@ -140,7 +140,7 @@ func (l *DedupConcurrentListener) stateOf(ctx context.Context, r route, items []
 
 // markDead reports and records the messages with the given indexes as dead letters.
 func (l *DedupConcurrentListener) markDead(ctx context.Context, items []*item, dead []int) {
-	var marking backport.WaitGroup
+	var marking sync.WaitGroup
 	defer marking.Wait()
 	for _, i := range dead {
 		it := items[i]

@@ -24,7 +24,7 @@ if [[ ${1:-} = -* && $* != -write ]]; then
   exit 2
 fi
 
-entries=(mysql-5.7 mysql-9.6 lowest-drivers mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
+entries=(mysql-5.7 mysql-9.6 install mysql-8.4 rocketmq-4.9.5 proxy-5.5.0 redis-8.8 valkey-9.1 postgres-18
   redis-7.2.4 grpc-5.5.0 grpc-local-5.5.0 grpc-local-5.3.3 galera-4 group-replication-8.4 oceanbase-1.4.0 mariadb-11.8)
 [[ $* == '' || $* == -write ]] || entries=("$@")
 main_mysql='mysql-8.4' # In the long tier, this version also runs the tests outside package mysqlstore.
@@ -33,17 +33,7 @@ results=bin/matrix-results
 # shellcheck source=scripts/phases.sh
 . scripts/phases.sh
 
-# fetch_lowest_drivers downloads the exact versions that our go.mod files require. The workspace selects newer ones.
-fetch_lowest_drivers() {
-  local files
-  files=$(go list -m -f '{{.GoMod}}') || return 1
-  xargs -d '\n' grep -hoE '[^[:space:]]+ v[0-9][^ ]*' <<<"$files" | grep -v /rocketmq-dedup-go | tr ' ' @ | sort -u |
-    xargs go -C / mod download || return $unavailable # Outside a module, this changes no go.sum.
-}
-
-fetch() {
-  if [ "$entry" = lowest-drivers ]; then fetch_lowest_drivers; else DEDUP_SERVICES_ENTRY=$entry services fetch; fi
-}
+fetch() { [ "$entry" = install ] || DEDUP_SERVICES_ENTRY=$entry services fetch; }
 
 # usual_servers prints the servers of test.sh that the current entry needs besides its own.
 usual_servers() {
@@ -52,32 +42,12 @@ usual_servers() {
     mysql-*) if runs_everything_on_mysql; then echo "$stores rocketmq kafka"; else echo mariadb; fi ;;
     postgres-*) echo redis ;;
     galera-* | group-* | oceanbase-*) echo rocketmq ;;
-    lowest-drivers) echo "$stores rocketmq" ;;
+    install) echo redis rocketmq ;;
     rocketmq-* | proxy-* | grpc-*) echo redis mariadb postgres prometheus ;;
   esac
 }
 
 runs_everything_on_mysql() { [ "$entry" = $main_mysql ] && [ "${DEDUP_TEST_LONG:-}" = 1 ]; }
-
-# test_lowest_sql_drivers uses a workspace without dedupctl and the samples, which select the newest pgx and SQLite.
-test_lowest_sql_drivers() (
-  export GOWORK=$PWD/$results/go.work
-  sed -E '\#^\s+\./(cmd|config|listener|metrics|sample)#d; s#(\s)\.#\1../../.#' go.work >"$GOWORK"
-  local code=0
-  go_test -parallel 4 -run 'PGX|^TestContract$/^pgx' ./test/postgres || code=1
-  go_test -parallel 4 -run '^TestContract$|Commits' ./test/sqlite || code=1
-  return $code
-)
-
-# With GOWORK=off the root module has the versions of its own go.mod. The tests in test/install use them, too.
-test_lowest_drivers() {
-  local code=0
-  GOWORK=off go_test -parallel 4 -run '^TestContract(With(ADefault|Compact).*)?$' ./store/{redis,mysql}store || code=1
-  GOWORK=off go_test ./config ./dedup/key ./store/filter/redisfilter || code=1
-  test_lowest_sql_drivers || code=1
-  go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./test/install || code=1
-  return $code
-}
 
 # Outside package mysqlstore, test_mysql runs the tests of each file that asks package testserver for the SQL server
 # under test. Tests that get the server from a helper in another file are selected by their names.
@@ -126,13 +96,13 @@ run_tests() {
 # shellcheck disable=SC2046 # one word for each server
 test_entry() (
   [ -z "$(usual_servers)" ] || { start_servers $(usual_servers) && export_servers strict $(usual_servers); } || return 1
-  if [ "$entry" != lowest-drivers ]; then
+  if [ "$entry" != install ]; then
     export DEDUP_SERVICES_ENTRY=$entry
     trap stop_servers EXIT
     start_servers && export_servers strict && services versions >"$results/$entry.version" || return 1
   fi
   case $entry in
-    lowest-drivers) run_tests TestAnOldService test_lowest_drivers ;;
+    install) run_tests TestAnOldService go_test -run 'TestAnOldService|TestEveryModuleInstalls' ./test/install ;;
     mariadb-*) run_tests TestContract/MariaDB test_mysql ;;
     mysql-*) run_tests TestContract/MySQL test_mysql ;;
     postgres-*) run_tests TestContract go_test -parallel 4 ./test/postgres ;;
@@ -157,7 +127,7 @@ fetch_entries() {
     # shellcheck disable=SC2046 # one word for each server
     [ -z "$(usual_servers)" ] || services fetch $(usual_servers) || true # The entry fails when it starts them.
     case $entry in
-      mariadb-* | mysql-* | grpc-* | lowest-drivers | galera-* | group-* | oceanbase-*) busy_entries+=("$entry") ;;
+      mariadb-* | mysql-* | grpc-* | install | galera-* | group-* | oceanbase-*) busy_entries+=("$entry") ;;
       *) waiting_entries+=("$entry") ;;
     esac
   done

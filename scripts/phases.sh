@@ -3,7 +3,7 @@
 # Each phase leaves its verdict and the output of "go test -json" in the folder $results.
 # This file must work with the bash 3.2 and the tools of macOS.
 
-command -v go >/dev/null || { echo 'Go 1.26 or newer is not in PATH; see https://go.dev/doc/install' >&2; exit 1; }
+command -v go >/dev/null || { echo 'Go 1.27 or newer is not in PATH; see https://go.dev/doc/install' >&2; exit 1; }
 
 # shellcheck source=scripts/compiler.sh
 . scripts/compiler.sh

@@ -8,7 +8,7 @@ set -euo pipefail
 name=${1:-}
 case $name in
   go-licenses) version=2.0.1 package=github.com/google/go-licenses/v2 ;;
-  golangci-lint) version=2.12.2 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+  golangci-lint) version=2.16.0 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
   gotestsum) version=1.13.0 package=gotest.tools/gotestsum ;;
   govulncheck) version=1.11.0 package=golang.org/x/vuln/cmd/govulncheck ;;
   *) echo 'usage: scripts/tool.sh go-licenses|golangci-lint|gotestsum|govulncheck [ARGUMENT...]' >&2; exit 2 ;;

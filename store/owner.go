@@ -18,7 +18,7 @@ const messageOffset = 8
 // NewOwner returns a new owner ID generated from the operating system's random source.
 func NewOwner() Owner {
 	var t Owner
-	rand.Read(t[:messageOffset]) // never fails since Go 1.24: it aborts the program instead
+	rand.Read(t[:messageOffset]) // never fails: it aborts the program instead
 	t[nodeBytes] &^= deadBit | txBit
 	return t
 }

@@ -22,39 +22,28 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: bash .ci/run
-  oldest: # the real Go 1.24, and rocketmq-client-go v2.1.2
+  old-client: # rocketmq-client-go v2.1.2
     runs-on: ubuntu-latest
     container:
       image: debian:12
       options: --init # Otherwise process 1 reaps no orphans, and tests wait for zombies.
     timeout-minutes: 20
-    env:
-      GOTOOLCHAIN: local
-      GOWORK: "off"
     steps:
+      - run: apt-get update && apt-get install -y ca-certificates
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.24"
+          go-version: "1.27"
       - run: scripts/services.sh tools
-      - run: go build ./...
-      - name: Build pgxstore and grpclistener
-        run: |
-          for folder in store/pgstore/pgxstore listener/grpclistener; do
-            go mod edit -replace "github.com/rocketmq-dedup/rocketmq-dedup-go=$PWD" $folder/go.mod
-            go build -C $folder ./...
-          done
       - name: Run the old service
         shell: bash
         run: |
           scripts/services.sh up rocketmq redis
           servers=$(scripts/services.sh env strict)
           eval "$servers"
-          # The test module needs Go 1.26, but its package install also builds as a part of the root module.
-          find test -mindepth 1 -maxdepth 1 ! -name install -exec rm -r {} +
           go test -v -run TestAnOldService ./test/install -oldclient
   newest: # the quick tier on the latest Go
     runs-on: ubuntu-latest
@@ -83,7 +72,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: go vet work
       - if: runner.os == 'Windows'
@@ -107,7 +96,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: go test -v -timeout 15m ./sample/gettingstarted -compose
       - if: failure()

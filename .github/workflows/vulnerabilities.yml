@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # the standard library is checked, too
           cache-dependency-path: "**/go.sum"
       - run: scripts/vulncheck.sh

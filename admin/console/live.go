@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
@@ -52,7 +51,7 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "data: %s\n\n", text)
 		return http.NewResponseController(w).Flush() == nil
 	}
-	var streams backport.WaitGroup
+	var streams sync.WaitGroup
 	sources := []func(context.Context, *view) update{
 		c.counts, c.waiting, c.blockedQueues, c.pausedTopics, c.openKeys, c.deadLetterGroups,
 	}

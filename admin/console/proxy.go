@@ -2,14 +2,14 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 	"strings"
 )
 
 // rejectOtherSites prevents cross-site request forgery: it rejects a change that a browser sends for another site.
 func rejectOtherSites(next http.Handler) http.Handler {
+	protection := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet || r.Method == http.MethodHead || !fromOtherSite(r) {
+		if protection.Check(r) == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -31,20 +31,6 @@ const (
 		"代理必须原样转发 Host 头（含端口），X-Forwarded-Host 不起作用。nginx 请加上：\n\n" + nginxLine
 	nginxLine = "    proxy_set_header Host $http_host;"
 )
-
-// fromOtherSite follows the rules of http.CrossOriginProtection, which needs Go 1.25. Browsers send Sec-Fetch-Site
-// only over HTTPS and to localhost. A request without that header and without Origin does not come from a browser.
-func fromOtherSite(r *http.Request) bool {
-	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
-		return site != "same-origin" && site != "none"
-	}
-	origin := r.Header.Get("Origin")
-	if origin == "" {
-		return false
-	}
-	u, err := url.Parse(origin)
-	return err != nil || u.Host != r.Host
-}
 
 // withOneLeadingSlash repairs a path whose prefix was stripped with one slash too many or too few. A ServeMux would
 // redirect it to an address outside the prefix.

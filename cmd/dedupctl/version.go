@@ -23,7 +23,7 @@ func newVersionCommand(t *cli.Tool) *cobra.Command {
 	})
 }
 
-// versionLine returns a line such as "dedupctl v0.1.0 go1.26.0 linux/amd64".
+// versionLine returns a line such as "dedupctl v0.1.0 go1.27.0 linux/amd64".
 func versionLine() string {
 	recorded := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/layeredstore"
@@ -82,7 +82,7 @@ func openCache(ctx context.Context, c config.Store) (redis.UniversalClient, stor
 // inBackground calls run in a goroutine, and returns a function that cancels it and waits for it.
 func inBackground(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running backport.WaitGroup
+	var running sync.WaitGroup
 	running.Go(func() { _ = run(ctx) }) // It fails only if it is running already.
 	return func() {
 		cancel()

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
@@ -68,7 +67,7 @@ func (l *Lifecycle) Run(ctx context.Context, topics []string, consume func() err
 	l.pauses.Load(ctx)
 	l.tracker.Start(ctx)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var tasks backport.WaitGroup
+	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer stop()
 	tasks.Go(func() { l.tracker.Run(background) })

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -150,7 +150,7 @@ func (c *Consumer[M]) processGroups(ctx context.Context, items []*Item[M], paral
 	for _, it := range items {
 		groups[it.batchHandler()] = append(groups[it.batchHandler()], it)
 	}
-	var running backport.WaitGroup
+	var running sync.WaitGroup
 	defer running.Wait()
 	for _, group := range groups {
 		running.Go(func() { c.deliver(ctx, group, dedup.BatchOptions{Parallel: parallel}) })

@@ -11,7 +11,6 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
@@ -40,7 +39,7 @@ type poller struct {
 	queue      *pb.MessageQueue
 	session    *session
 	stop       context.CancelFunc
-	deliveries backport.WaitGroup
+	deliveries sync.WaitGroup
 	firstError chan error // gets the result of the first poll
 }
 

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -89,8 +88,8 @@ type run struct {
 	drained  context.Context // ends when no handler may start any more
 	closing  context.Context // ends when requests to the proxies are abandoned
 
-	tasks   backport.WaitGroup // the pollers until their messages are settled, and the drain
-	polling backport.WaitGroup // those that may still receive messages, or start a poller
+	tasks   sync.WaitGroup // the pollers until their messages are settled, and the drain
+	polling sync.WaitGroup // those that may still receive messages, or start a poller
 
 	problemsMu sync.Mutex
 	problems   map[any]diag.Finding // by the topic or the poller that has it

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
@@ -50,7 +49,7 @@ type session struct {
 	resolver  *manual.Resolver // tells conn the IP addresses
 	conn      *grpc.ClientConn
 	stop      context.CancelFunc
-	tasks     backport.WaitGroup
+	tasks     sync.WaitGroup
 
 	failed     chan struct{} // requests a new registration
 	registered chan struct{} // closed when the first registration has succeeded or failed

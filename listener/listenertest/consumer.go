@@ -13,7 +13,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -84,7 +83,7 @@ func (c *Consumer) Deliver(msgs ...*primitive.MessageExt) Response {
 // DeliverConcurrently delivers each message in its own goroutine and returns the responses in the same order as msgs.
 func (c *Consumer) DeliverConcurrently(msgs ...*primitive.MessageExt) []Response {
 	responses := make([]Response, len(msgs))
-	var wg backport.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range msgs {
 		wg.Go(func() { responses[i] = c.Deliver(m) })
 	}

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
@@ -40,7 +40,7 @@ func (b *groupBroker) Read(ctx context.Context, ranges []inspect.Range, visit fu
 	waiting, unseen := b.cursors(ctx, ranges)
 	open := len(waiting)
 	pulled := make(chan *cursor)
-	var workers backport.WaitGroup
+	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer close(waiting)
 	ctx, cancel := context.WithCancel(ctx)

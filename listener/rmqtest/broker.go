@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // Broker is a running name server and broker. It is safe for concurrent use.
@@ -19,8 +17,8 @@ type Broker struct {
 	faults    faults
 
 	closing sync.Once
-	done    chan struct{}      // closed by Close
-	work    backport.WaitGroup // every goroutine of the broker
+	done    chan struct{}  // closed by Close
+	work    sync.WaitGroup // every goroutine of the broker
 
 	mu        sync.Mutex // guards everything below
 	conns     map[*conn]bool

@@ -14,7 +14,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -171,7 +170,7 @@ type transaction struct {
 	stored  chan error    // gets one value for each message: nil once the broker has stored it
 	ended   chan struct{} // closed when the database transaction has ended
 	outcome dedup.TxEnd   // valid once ended is closed
-	senders backport.WaitGroup
+	senders sync.WaitGroup
 }
 
 // send sends the messages as half messages, and waits until the broker has stored or rejected each of them.

@@ -97,7 +97,7 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 		"README.zh.md":      "主题\n",
 		"docs/code.md":      "```go\nprintln(1)\n…\nprintln(3)\n```\n```go\nprintln(1)\nprintln(3)\n```\n",
 		"docs/zh/code.md":   "```go\nprintln(1) // 一\nprintln(2)\n```\n```go\nprintln(3)\n```\n",
-		"docs/lonely.md":    "```go\n// errors.AsType\nprintln(2)\n```\n",
+		"docs/lonely.md":    "```go\n// a comment\nprintln(2)\n```\n",
 		"docs/table.md":     "# T\n" + table,
 		"docs/zh/table.md":  "# 表\n" + table + "| c |\n",
 		"docs/ours.md":      "# T\n<!-- x:begin -->\n" + table + "<!-- x:end -->\n",
@@ -107,7 +107,6 @@ func TestPagesForUsersAreCompiledShortAndTranslated(t *testing.T) {
 	want := []string{
 		"README.zh.md says 主题: write Topic, Tag, Broker, NameServer, 死信 or 控制台",
 		"docs/code.md: no Go file contains the code block starting with println(1)",
-		"docs/lonely.md uses errors.AsType, which Go 1.24 lacks",
 		"docs/README.md has no link to docs/lonely.md",
 		"docs/lonely.md has no Chinese translation",
 		`docs/table.md and its Chinese translation differ: nothing more there, "| c |" here`,

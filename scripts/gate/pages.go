@@ -39,9 +39,6 @@ func checkPages(dir string) ([]string, error) {
 		}
 		text := pages[page]
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
-			if call := afterGo124.FindString(block[1]); call != "" {
-				findings = append(findings, page+" uses "+call+", which Go 1.24 lacks")
-			}
 			for part := range strings.SplitSeq(normalize(block[1]), "\n…\n") {
 				if !occursIn(code, part) {
 					first, _, _ := strings.Cut(strings.Trim(part, "\n"), "\n")
@@ -68,10 +65,6 @@ var (
 	goBlock   = regexp.MustCompile("(?s)```go\n(.*?)```")
 	comment   = regexp.MustCompile(`(^|\s+)//.*`)
 	generated = regexp.MustCompile(`(?s)<!-- (\S+):begin -->.*?<!-- \S+:end -->`)
-
-	// afterGo124 matches the newer functions that our own code uses. A page may quote a file that needs a newer Go, so
-	// go vet does not find them all.
-	afterGo124 = regexp.MustCompile(`\.Go\(func\(\) \{|errors\.AsType|synctest\.Test`)
 
 	// literalWord matches word-for-word translations that Chinese engineers do not use for these things.
 	literalWord = regexp.MustCompile(`主题|标签|消息代理|代理节点|名称服务器|搁置|网页`)

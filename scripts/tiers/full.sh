@@ -50,7 +50,7 @@ compile_for_race() (
   compile "$(packages . "$cpu_bound|$samples")" "${race[@]}"
 )
 
-# The two tests that are left out build with the lowest versions of the drivers, so matrix.sh runs them.
+# The two tests that are left out build the library as a user would, which is slow, so matrix.sh runs them.
 cpu_bound_tests() {
   DEDUP_TEST_STRICT=1 test_packages "$(packages "$cpu_bound")" -skip 'TestAnOldService|TestEveryModuleInstalls' "$@"
 }

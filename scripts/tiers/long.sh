@@ -21,7 +21,7 @@ entries_of_part() {
   case $1 in
     mysql) echo mysql-8.4 ;;
     clusters) echo galera-4 group-replication-8.4 oceanbase-1.4.0 ;;
-    versions) echo mariadb-11.8 mysql-5.7 mysql-9.6 lowest-drivers redis-8.8 valkey-9.1 postgres-18 redis-7.2.4 ;;
+    versions) echo mariadb-11.8 mysql-5.7 mysql-9.6 install redis-8.8 valkey-9.1 postgres-18 redis-7.2.4 ;;
     rocketmq-4) echo rocketmq-4.9.5 ;;
     proxy) echo proxy-5.5.0 ;;
     grpc) echo grpc-5.5.0 ;;

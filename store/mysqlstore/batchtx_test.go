@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -87,7 +87,7 @@ func TestHandlerEndingItsBatchLosesAndRepeatsNothing(t *testing.T) {
 		} {
 			t.Log("after the first sale, the handler", name)
 			keys := newKeys(4)
-			var batch backport.WaitGroup
+			var batch sync.WaitGroup
 			batch.Go(func() {
 				_, err := b.sellBatch(keys, func(ctx context.Context, tx *sql.Tx, i int) error {
 					if i == 0 {

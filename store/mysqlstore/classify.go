@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
@@ -162,7 +161,7 @@ func classify(err error) (class store.ErrorClass, retry bool) {
 // cancellation, cause adds the error that made the previous try fail.
 func cause(err, earlier error) error {
 	shown := redacted(err)
-	if in, ok := backport.AsType[statementError](err); ok {
+	if in, ok := errors.AsType[statementError](err); ok {
 		shown = fmt.Errorf("%w, in: %s", shown, in.statement)
 	}
 	if earlier != nil && !errors.Is(err, earlier) && neterr.IsContext(err) {
@@ -193,7 +192,7 @@ func redacted(err error) error {
 }
 
 func errorNumber(err error) uint16 {
-	if serverErr, ok := backport.AsType[*mysql.MySQLError](err); ok {
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return serverErr.Number
 	}
 	return 0
@@ -301,7 +300,7 @@ var quotes = regexp.MustCompile("(?s)(^|[^A-Za-z]|\\b[Xx])['\"`](.*['\"`]|.*)")
 // withoutKeys removes the business keys and steps of the calls from a MySQL error with an unknown number. A trigger can
 // raise an error that contains a key without quotation marks.
 func withoutKeys(err error, calls ...*call) error {
-	serverErr, ok := backport.AsType[*mysql.MySQLError](err)
+	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok || isBadSession(err) {
 		return err
 	}

@@ -3,11 +3,10 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // A change to a global variable or to init_connect affects new connections of the pool. With some values a
@@ -39,7 +38,7 @@ func disableChainingIfNeeded(ctx context.Context, tx *sql.Tx, err error) {
 // isBadSession reports whether a statement failed because of an unsafe session setting, such as autocommit=0. Our
 // statements signal that with a BIGINT overflow, whose message contains "~".
 func isBadSession(err error) bool {
-	serverErr, ok := backport.AsType[*mysql.MySQLError](err)
+	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && serverErr.Number == erOutOfRangeResult && strings.Contains(serverErr.Message, "~")
 }
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/batcher"
 )
@@ -338,7 +338,7 @@ func inParallel(shards []int, work func(shard int)) {
 		work(shards[0])
 		return
 	}
-	var all backport.WaitGroup
+	var all sync.WaitGroup
 	for _, i := range shards {
 		all.Go(func() { work(i) })
 	}

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
@@ -40,7 +40,7 @@ func (s *heartbeater) Heartbeat(ctx context.Context, p store.Heartbeat) ([]store
 	shards, err := s.shards(ctx)
 	replies := make([][]store.HeartbeatReply, len(shards))
 	errs := make([]error, len(shards))
-	var wg backport.WaitGroup
+	var wg sync.WaitGroup
 	for i, part := range shards {
 		wg.Go(func() { replies[i], errs[i] = s.heartbeat(ctx, part, p) })
 	}

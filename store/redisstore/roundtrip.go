@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore/internal/conn"
 )
@@ -48,7 +48,7 @@ func (e *executor) sendByMaster(ctx context.Context, calls []*call, verb string)
 		}
 		byMaster[master] = append(byMaster[master], c)
 	}
-	var wg backport.WaitGroup
+	var wg sync.WaitGroup
 	for _, part := range byMaster {
 		wg.Go(func() { e.sendPipeline(ctx, part, verb) })
 	}

@@ -1,7 +1,8 @@
 package storetest
 
 import (
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
+	"sync"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -87,7 +88,7 @@ func (x *tester) raceWithForget(k store.Key) {
 	if x.err != nil {
 		return
 	}
-	var forgetting backport.WaitGroup
+	var forgetting sync.WaitGroup
 	var err error
 	forgetting.Go(func() { err = x.store.Forget(x.ctx, k) })
 	x.wait(x.maxPause() / 100) // give the Forget a head start

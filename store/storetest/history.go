@@ -10,7 +10,6 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/flakystore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -100,7 +99,7 @@ func (h *history) record() []porcupine.Operation {
 	for i := range h.keys {
 		h.keys[i] = h.x.key(fmt.Sprintf("history %d.%d", h.seed, i))
 	}
-	var clients backport.WaitGroup
+	var clients sync.WaitGroup
 	for id := range historyClients {
 		clients.Go(func() {
 			c := &client{history: h, id: id, random: rand.New(rand.NewPCG(h.seed, uint64(id+1)))}

@@ -2,8 +2,8 @@ package storetest
 
 import (
 	"slices"
+	"sync"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -84,7 +84,7 @@ func (x *tester) countGrants(keys ...store.Key) map[store.Key]int {
 	var (
 		batches [contenders][]store.Claim
 		start   = make(chan struct{})
-		ended   backport.WaitGroup
+		ended   sync.WaitGroup
 	)
 	for i := range batches {
 		for j := range keys { // each batch starts at a different key

@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,7 +43,7 @@ var stepCases = []testCase{{
 	Why:  "a delayed save would erase a later step, which would then run again",
 	run: func(x *tester) {
 		k, a := x.claimKey("delayed")
-		var all backport.WaitGroup
+		var all sync.WaitGroup
 		for i := range contenders {
 			all.Go(func() { _ = x.store.SaveSteps(x.ctx, k, a, store.NewSteps(contenders-i, "")) }) // some are rejected
 		}

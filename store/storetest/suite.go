@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -21,7 +22,7 @@ type Harness struct {
 
 	// FakeTime runs each case in a testing/synctest bubble, which is much faster.
 	// Set it if your store uses the process's clock and does no I/O. Otherwise cases
-	// run in parallel, in real time. FakeTime requires Go 1.25; with Go 1.24 every case fails.
+	// run in parallel, in real time.
 	FakeTime bool
 
 	// Unit is the shortest duration that the store can measure reliably. The default is 50 ms, or 1 s with FakeTime.
@@ -136,7 +137,7 @@ func (c testCase) Check(t *testing.T, h Harness) error {
 		return c.check(t, h)
 	}
 	var err error
-	withFakeTime(t, func(t *testing.T) { err = c.check(t, h) })
+	synctest.Test(t, func(t *testing.T) { err = c.check(t, h) })
 	return err
 }
 

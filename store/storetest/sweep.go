@@ -2,9 +2,9 @@ package storetest
 
 import (
 	"slices"
+	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -138,7 +138,7 @@ func (x *tester) raceWithSweeps() {
 		x.complete(x.numbered(i), a, x.h.Unit, store.Completed)
 	}
 	x.wait(2 * x.h.Unit)
-	var sweeps backport.WaitGroup
+	var sweeps sync.WaitGroup
 	stop := make(chan struct{})
 	for range 2 {
 		sweeps.Go(func() { x.keepSweeping(stop) })

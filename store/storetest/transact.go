@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -73,7 +73,7 @@ var transactCases = []testCase{{
 	needs: needTransactor,
 	run: func(x *tester) {
 		k := x.key("order")
-		var all backport.WaitGroup
+		var all sync.WaitGroup
 		var committed atomic.Int32
 		for range contenders {
 			all.Go(func() {
@@ -174,7 +174,7 @@ var transactCases = []testCase{{
 		for i := range 8 {
 			keys = append(keys, x.key(strconv.Itoa(i)))
 		}
-		var all backport.WaitGroup
+		var all sync.WaitGroup
 		var runs atomic.Int32
 		count := func(int) error {
 			runs.Add(1)
@@ -205,7 +205,7 @@ func (x *tester) endBatch(statement, name string, next func() error) {
 		return next()
 	}
 	committed := false
-	var call backport.WaitGroup
+	var call sync.WaitGroup
 	call.Go(func() {
 		_, err := x.store.(store.Transactor).TransactBatch(x.ctx, requests, do)
 		committed = err == nil

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -54,7 +53,7 @@ func recordComesFirst(f *Fixture) {
 	c := f.Consume()
 	ids := f.SendOrders("unrecorded", 1)
 	f.AwaitGauge(c, "pending_writes", 1)
-	var stopping backport.WaitGroup
+	var stopping sync.WaitGroup
 	stopping.Go(func() { _ = c.Stop() }) // the fixture checks the error
 	f.AwaitLog("unrecorded=true")
 	records.down.Store(false)

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -95,7 +95,7 @@ func firstStart(f *Fixture) {
 
 func concurrentFirstStarts(f *Fixture) {
 	old := createOldTopic(f)
-	var starts backport.WaitGroup
+	var starts sync.WaitGroup
 	errs := make([]error, 3)
 	for i := range errs {
 		starts.Go(func() { _, errs[i] = f.TryConsume() })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -47,7 +47,7 @@ func (in *incident) key(order int) store.Key {
 
 // start starts the consumer in tasks, and returns when all failures are listed. The topic must already be filled. The
 // consumer runs until ctx ends, and calls fail with its error.
-func (in *incident) start(ctx context.Context, tasks *backport.WaitGroup, fail func(error)) (err error) {
+func (in *incident) start(ctx context.Context, tasks *sync.WaitGroup, fail func(error)) (err error) {
 	if in.records, err = openStore(ctx, in.workload, new(roundTrips)); err != nil {
 		return err
 	}

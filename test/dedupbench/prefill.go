@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	limits "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -46,7 +46,7 @@ func (f *fullStore) writeAll(ctx context.Context, records int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var taken atomic.Int64
-	var callers backport.WaitGroup
+	var callers sync.WaitGroup
 	for range f.Callbacks {
 		callers.Go(func() {
 			for ctx.Err() == nil {

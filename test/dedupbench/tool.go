@@ -9,9 +9,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/benchkit"
 )
@@ -127,7 +127,7 @@ func (b *toolBench) measureIncident(ctx context.Context, in *incident) (rows [][
 	defer v.removeRecords(in.workload)
 	defer b.removeTopic("%DLQ%" + in.Group)
 	defer b.removeTopic("%RETRY%" + in.Group)
-	var consumer backport.WaitGroup
+	var consumer sync.WaitGroup
 	defer consumer.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -12,7 +12,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	limits "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -67,7 +66,7 @@ func newTraffic(ctx context.Context, s settings, first int) (*traffic, error) {
 func (t *traffic) run(ctx context.Context, duration time.Duration) {
 	started := time.Now()
 	_, before := t.counts()
-	var callers backport.WaitGroup
+	var callers sync.WaitGroup
 	for range t.Callbacks {
 		callers.Go(func() {
 			for ctx.Err() == nil && time.Since(started) < duration {
@@ -110,7 +109,7 @@ func (t *traffic) nextBatch() (batch []*primitive.MessageExt, earlier int) {
 }
 
 // deliver passes a batch to the callback. If that fails, it starts a goroutine that delivers the batch again later.
-func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, retries *backport.WaitGroup) {
+func (t *traffic) deliver(ctx context.Context, batch []*primitive.MessageExt, retries *sync.WaitGroup) {
 	t.running <- struct{}{}
 	result, err := t.callback(ctx, batch...)
 	<-t.running

@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // turns divides the time among consumers that run concurrently. The speed of a machine drifts from second to second,
@@ -47,7 +46,7 @@ func (b *bench) takeTurns(ctx context.Context) error {
 	count := len(b.Candidates)
 	for rep := range b.Reps {
 		errs := make([]error, count)
-		var runs backport.WaitGroup
+		var runs sync.WaitGroup
 		for i, c := range b.Candidates {
 			own := *b
 			own.Turns.Count = count

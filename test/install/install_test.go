@@ -1,9 +1,5 @@
-//go:build go1.24
-
 // Package install_test rehearses a release: it publishes the modules of the working tree on a file:// module
 // proxy and installs them as a user would, without go.work.
-//
-// The CI workflow also runs this package with Go 1.24. The build lines let vet report anything newer.
 package install_test
 
 import (

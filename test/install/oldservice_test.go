@@ -1,5 +1,3 @@
-//go:build go1.24
-
 package install_test
 
 import (
@@ -28,11 +26,11 @@ const workaroundWarning = "some protections are off"
 // oldModule is the go.mod of a service with the lowest versions that docs/existing-service.md names.
 const oldModule = `module example.com/oldservice
 
-go 1.24.0
+go 1.27.0
 
 require (
-	github.com/go-sql-driver/mysql v1.10.2
-	github.com/redis/go-redis/v9 v9.22.0
+	github.com/go-sql-driver/mysql v1.11.0
+	github.com/redis/go-redis/v9 v9.24.1
 	github.com/spf13/viper v1.21.0
 )
 `
@@ -40,7 +38,7 @@ require (
 // keepOldClient is the line of docs/existing-service.md with which a service keeps its RocketMQ client.
 const keepOldClient = "replace github.com/apache/rocketmq-client-go/v2 => github.com/apache/rocketmq-client-go/v2 v2.1.2\n"
 
-// The job "oldest" of the CI workflow sets this flag, and runs the test with Go 1.24.
+// The job "old-client" of the CI workflow sets this flag.
 var oldClient = flag.Bool("oldclient", false, "build the old service with rocketmq-client-go v2.1.2")
 
 func TestAnOldServiceKeepsItsVersionsAndSkipsDuplicates(t *testing.T) {

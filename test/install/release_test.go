@@ -1,4 +1,4 @@
-//go:build go1.24 && unix
+//go:build unix
 
 package install_test
 

@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -106,7 +106,7 @@ func TestTheSearchPathFindsTheTable(t *testing.T) {
 func TestTablesWithLongestNamesCanBeCreatedConcurrently(t *testing.T) {
 	t.Parallel()
 	prefix := Schema(t) + "." + strings.Repeat("a", 51)
-	var instances backport.WaitGroup
+	var instances sync.WaitGroup
 	for _, last := range []string{"1", "2"} {
 		s := unmigrated(t, PGX.Open(t), prefix+last)
 		instances.Go(func() { wantReady(t, s) })
@@ -123,7 +123,7 @@ func TestManyInstancesCanMigrateConcurrently(t *testing.T) {
 		if !r.Pooled {
 			params = []string{"default_transaction_isolation=serializable"}
 		}
-		var instances backport.WaitGroup
+		var instances sync.WaitGroup
 		for i := range 6 {
 			db := r.Open(t, params...)
 			db.SetMaxOpenConns(1 + i%2)
@@ -182,7 +182,7 @@ func TestAMissingParameterForPgBouncerIsFoundEveryTime(t *testing.T) {
 
 		others := PQPooled.Open(t, "user="+name)
 		ctx, stop := context.WithCancel(t.Context())
-		var clients backport.WaitGroup
+		var clients sync.WaitGroup
 		defer clients.Wait()
 		defer stop()
 		for range 2 {

@@ -1,3 +1,4 @@
+// Package backport lets this module compile with rocketmq-client-go v2.1.2, which lacks an option of later versions.
 package backport
 
 import "reflect"

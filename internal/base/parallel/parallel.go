@@ -3,9 +3,8 @@ package parallel
 
 import (
 	"cmp"
+	"sync"
 	"sync/atomic"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // Workers is the maximum number of concurrent calls.
@@ -16,7 +15,7 @@ const Workers = 8
 func Each(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var taken atomic.Int64
-	var workers backport.WaitGroup
+	var workers sync.WaitGroup
 	for range min(n, Workers) {
 		workers.Go(func() {
 			for {

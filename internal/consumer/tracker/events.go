@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
@@ -143,7 +142,7 @@ func (t *Tracker) errorText(err error) string {
 		return ""
 	}
 	text := fmt.Sprint(err)
-	if p, ok := backport.AsType[*dedup.PanicError](err); ok {
+	if p, ok := errors.AsType[*dedup.PanicError](err); ok {
 		switch p.Value.(type) {
 		case string, error: // The text has only their start, and half a value is not masked. Others are not safe to print.
 			text = strings.Replace(text, errortext.Of(p.Value), errortext.Line(p.Value), 1)
@@ -180,7 +179,7 @@ func countsOf(e *dedup.Event) status.Counts {
 // message that was a dead letter already, so that its entry keeps the original class.
 func resultClass(r *dedup.Result) string {
 	classed := errors.As(r.Err, new(interface{ HasDedupClass() }))
-	_, ofStore := backport.AsType[*store.Error](r.Err)
+	_, ofStore := errors.AsType[*store.Error](r.Err)
 	switch {
 	case classed, r.HandlerFailed:
 	case wasDeadBefore(r):

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -124,7 +123,7 @@ func (t *Tracker) reportStart(ctx context.Context) {
 // the process has stopped.
 func (t *Tracker) Run(ctx context.Context) {
 	t.running.Store(true)
-	var tasks backport.WaitGroup
+	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { _ = t.guard.Watch(ctx, t.Writer.Application()) }) // It fails only without an application.
 	tasks.Go(func() { t.countDeadLetters(ctx) })

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -31,7 +30,7 @@ type Database struct {
 // Run runs the cases. open returns a database whose pool has size connections, or no limit for 0.
 func Run(t *testing.T, open func(t *testing.T, size int) Database) {
 	tier.Require(t, tier.Full)
-	var all backport.WaitGroup // The cases mostly sleep, so they run concurrently regardless of -parallel.
+	var all sync.WaitGroup // The cases mostly sleep, so they run concurrently regardless of -parallel.
 	defer all.Wait()
 	for _, c := range []struct {
 		name string
@@ -118,7 +117,7 @@ func (s *shop) failingBatches() {
 // deliver delivers batches of new orders concurrently. Each order must run, although none may wait for a store that is
 // down.
 func (s *shop) deliver(batches, size int, h handler, o dedup.BatchOptions) {
-	var all backport.WaitGroup
+	var all sync.WaitGroup
 	defer all.Wait()
 	for range batches {
 		orders := make([]dedup.Delivery, size)

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // Proxy sits between clients and one TCP server. Its methods inject faults while it runs; without a fault it forwards
@@ -23,7 +21,7 @@ type Proxy struct {
 	t    testing.TB
 	addr string
 	done chan struct{} // closed when the test ends
-	wg   backport.WaitGroup
+	wg   sync.WaitGroup
 
 	roundTrips atomic.Int64
 

@@ -2,9 +2,8 @@ package ops
 
 import (
 	"cmp"
+	"sync"
 	"sync/atomic"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 const (
@@ -19,7 +18,7 @@ const (
 func readEach(n int, read func(i int) error) error {
 	errs := make([]error, min(n, maxReaders))
 	var started atomic.Int64
-	var readers backport.WaitGroup
+	var readers sync.WaitGroup
 	for r := range errs {
 		readers.Go(func() {
 			for i := int(started.Add(1)) - 1; i < n; i = int(started.Add(1)) - 1 {

@@ -5,9 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
@@ -248,7 +248,7 @@ func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(
 	for _, q := range b.All() {
 		byKey[q.Key] = append(byKey[q.Key], q)
 	}
-	var waiting backport.WaitGroup
+	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	for _, s := range marked {
 		queues := byKey[s.Entry.Key.String()]

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -71,7 +70,7 @@ func (cs caches) evict(ctx context.Context, e Entry) error {
 		return store.ErrNoRecord
 	}
 	err := l.Evict(ctx, e.Key)
-	if failed, ok := backport.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
+	if failed, ok := errors.AsType[*store.Error](err); ok { // drop the advice that is meant for callers of Forget
 		return catalog.Detail.With(catalog.CacheDown, cmp.Or(errors.Unwrap(failed.Err), err))
 	}
 	return err

@@ -10,7 +10,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -184,7 +183,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	finish := func(r Result) {
 		mu.Lock()
 		defer mu.Unlock()
-		_, failed := backport.AsType[*store.Error](r.Err)
+		_, failed := errors.AsType[*store.Error](r.Err)
 		if failed || slices.ContainsFunc(stopping, func(err error) bool { return errors.Is(r.Err, err) }) {
 			stop(r.Err)
 		}
@@ -343,7 +342,7 @@ func (a *Admin) writeAll(ctx context.Context, c Change, changes []keyChange, fin
 	pace := time.NewTicker(max(time.Second/time.Duration(cmp.Or(c.Rate, settings.ChangeRate)), 1))
 	defer pace.Stop()
 	slots := make(chan struct{}, maxParallel)
-	var workers backport.WaitGroup
+	var workers sync.WaitGroup
 	for i := range changes {
 		s := &changes[i]
 		if s.Err != nil || s.Skipped {

@@ -16,7 +16,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/parallel"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -159,7 +158,7 @@ func (c *Consumer) Start(
 // startMonitor starts the background work, and returns a function that stops it. r may be nil.
 func (c *Consumer) startMonitor(r *rebalancer) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running backport.WaitGroup
+	var running sync.WaitGroup
 	if r != nil {
 		c.monitor.onRouteChange = r.refreshRoutes
 		go r.run(ctx)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -85,7 +84,7 @@ func (l *queueLocks) run(ctx context.Context, c *rebalancer) {
 // the final unlock.
 func (l *queueLocks) check(c *rebalancer, stopping bool) {
 	lost, missing := l.pending(c, stopping)
-	var requests backport.WaitGroup
+	var requests sync.WaitGroup
 	for broker, queues := range lost {
 		requests.Go(func() {
 			err := l.brokers.Unlock(context.Background(), c.masterOf(broker), c.id, queues)

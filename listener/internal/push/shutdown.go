@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
@@ -117,7 +117,7 @@ func commitOffsets(c any) (err error) {
 	defer mu.Unlock()
 
 	confirmed := make(chan primitive.MessageQueue, len(*offsets))
-	var requests backport.WaitGroup
+	var requests sync.WaitGroup
 	for q, offset := range *offsets {
 		if _, ok := assigned.Load(q); !ok {
 			continue

@@ -3,10 +3,10 @@ package rmq
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
@@ -219,7 +219,7 @@ func isForbidden(err error, text string) bool {
 
 // IsRejected reports whether a server responded with an error, as opposed to not responding.
 func IsRejected(err error) bool {
-	_, ok := backport.AsType[*remoting.CodeError](err)
+	_, ok := errors.AsType[*remoting.CodeError](err)
 	return ok
 }
 
@@ -236,6 +236,6 @@ func IsTopicMissing(err error) bool { return HasCode(err, remoting.TopicNotExist
 
 // HasCode reports whether a server responded with the given error code.
 func HasCode(err error, code int) bool {
-	response, ok := backport.AsType[*remoting.CodeError](err)
+	response, ok := errors.AsType[*remoting.CodeError](err)
 	return ok && response.Code == code
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
@@ -282,7 +281,7 @@ func (g GroupClient) pull(
 	if err != nil && strings.Contains(err.Error(), "OFFSET_RESET") { // reported once after a manual reset
 		response, err = g.Request(ctx, remoting.PullMessage, s, id, fields, nil)
 	}
-	if empty, ok := backport.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
+	if empty, ok := errors.AsType[*remoting.CodeError](err); ok && empty.Fields["nextBeginOffset"] != "" {
 		response = &remoting.Command{ExtFields: empty.Fields}
 		err = nil
 	}
@@ -319,7 +318,7 @@ func (g GroupClient) CheckFilter(ctx context.Context, topic string, selector con
 // queue would swallow an operator's pending offset reset, which the broker reports only once.
 func (g GroupClient) checkPull(ctx context.Context, s QueueSet) error {
 	_, _, err := g.pull(ctx, s, markerQueue, 0, 1, consumer.MessageSelector{})
-	if rejection, ok := backport.AsType[*remoting.CodeError](err); ok && strings.Contains(rejection.Remark, "is illegal") {
+	if rejection, ok := errors.AsType[*remoting.CodeError](err); ok && strings.Contains(rejection.Remark, "is illegal") {
 		return nil
 	}
 	return err

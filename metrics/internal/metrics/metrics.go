@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -131,7 +130,7 @@ func (t *Table[T]) Count(e *dedup.Event) *T {
 	count(keyless, e.Fallback || e.Key.ID == "")
 	count(conflicts, e.Conflict)
 	if e.Err != nil {
-		_, ofStore := backport.AsType[*store.Error](e.Err)
+		_, ofStore := errors.AsType[*store.Error](e.Err)
 		count(storeErrors, ofStore || errors.Is(e.Err, dedup.ErrCorrupt))
 		count(notStarted, e.Outcome == dedup.Deferred && dedup.IsNotStarted(e.Err) && !errors.Is(e.Err, retry.ErrPaused))
 	}

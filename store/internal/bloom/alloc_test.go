@@ -1,4 +1,4 @@
-//go:build go1.26 && !race
+//go:build !race
 
 package bloom_test
 

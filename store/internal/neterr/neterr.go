@@ -10,8 +10,6 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 type notSent struct{ error }
@@ -37,13 +35,13 @@ func IsTLS(err error) bool {
 
 // IsOp reports whether err is a [net.OpError] of the operation op, such as "dial".
 func IsOp(err error, op string) bool {
-	e, ok := backport.AsType[*net.OpError](err)
+	e, ok := errors.AsType[*net.OpError](err)
 	return ok && e.Op == op
 }
 
 // As reports whether err wraps an error of type T.
 func As[T error](err error) bool {
-	_, ok := backport.AsType[T](err)
+	_, ok := errors.AsType[T](err)
 	return ok
 }
 

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
@@ -80,7 +79,7 @@ const quietTime = 5 * time.Second
 func (p *Progress) Watch(inLines bool) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	start := time.Now()
-	var watcher backport.WaitGroup
+	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for sleep.For(ctx, time.Second) {
 			p.showStatus(time.Since(start), inLines)

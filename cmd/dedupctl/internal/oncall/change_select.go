@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -256,7 +255,7 @@ func jsonValues(input io.Reader) iter.Seq2[json.RawMessage, error] {
 			if err == nil && values[0][0] == '[' {
 				err = json.Unmarshal(bytes.Clone(values[0]), &values)
 			}
-			_, isSyntax := backport.AsType[*json.SyntaxError](err)
+			_, isSyntax := errors.AsType[*json.SyntaxError](err)
 			switch {
 			case err != nil && limited.N == 0:
 				err = fmt.Errorf("is larger than %d MiB: split an array with jq -c '.[]'", maxValueBytes>>20)

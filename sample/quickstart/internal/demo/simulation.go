@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -36,9 +36,9 @@ type simulation struct {
 	started     time.Time
 	lastPrinted time.Time
 
-	members  []*member          // the consumers that were not asked to stop, oldest first
-	stopping backport.WaitGroup // the consumer that is stopping
-	errStop  error              // the result of stopOldest; read it after stopping.Wait
+	members  []*member      // the consumers that were not asked to stop, oldest first
+	stopping sync.WaitGroup // the consumer that is stopping
+	errStop  error          // the result of stopOldest; read it after stopping.Wait
 }
 
 func newSimulation(s Settings, b *broker, name string, progress io.Writer) *simulation {

@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
-
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 )
 
 // The server remembers a few values about the latest statement. We send savepoints, keep-alive statements and timeouts
@@ -85,7 +83,7 @@ func checkAndExecute[T any](c *watchedConn, query string, execute func() (T, err
 		t.overwritten &= foundRows // This must come first, because execute may end with a probe.
 	}
 	result, err = execute()
-	_, fromServer := backport.AsType[*mysql.MySQLError](err)
+	_, fromServer := errors.AsType[*mysql.MySQLError](err)
 	switch {
 	case err != nil && !fromServer: // The server may not have received the query.
 		t.overwritten |= before

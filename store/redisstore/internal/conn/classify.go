@@ -8,7 +8,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/backport"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
 )
@@ -105,7 +104,7 @@ func ErrorCode(err error) string {
 // ServerError returns the text of err if err is an error reply from Redis. It strips the script name and line
 // number that Redis 6.2 and Kvrocks put before an error raised inside a script, and the prefix of a proxy.
 func ServerError(err error) (text string, ok bool) {
-	e, ok := backport.AsType[redis.Error](err)
+	e, ok := errors.AsType[redis.Error](err)
 	if !ok {
 		return "", false
 	}
@@ -161,7 +160,7 @@ func isConnectionError(err error) bool {
 	case "READONLY", "MASTERDOWN", "LOADING", "NOAUTH":
 		return true
 	}
-	timeout, ok := backport.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
+	timeout, ok := errors.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error, too.
 	return ok && timeout.Timeout() && !neterr.IsNotSent(err) && !neterr.IsOp(err, "dial")
 }
 
