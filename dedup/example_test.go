@@ -22,8 +22,8 @@ func Example() {
 	defer stop()
 	go func() { _ = guard.Watch(ctx, "billing") }() // It fails only if the application is empty.
 
-	key := dedup.Key{Application: "billing", Topic: "orders", ID: "order-7"}
-	for range 2 { // the broker delivers a copy
+	key := dedup.Key{Application: "billing", Topic: "POST /orders", ID: "order-7"}
+	for range 2 { // The client repeats its request.
 		outcome, err := guard.Do(ctx, key, dedup.Policy{}, func(context.Context) error {
 			fmt.Println("charge order 7")
 			return nil

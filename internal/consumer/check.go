@@ -86,6 +86,17 @@ type transactionChecker interface {
 	CheckTransactions(ctx context.Context) error
 }
 
+// CheckTxStore tests the server of a store that must run transactions, for a caller that has no consumer.
+func CheckTxStore(ctx context.Context, s store.Store) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout(Options{}))
+	defer cancel()
+	err := s.Check(ctx)
+	if checker, ok := store.As[transactionChecker](s); ok && err == nil {
+		return checker.CheckTransactions(ctx)
+	}
+	return err
+}
+
 // checkStore tests the server, and whether the store can run the transactions that the handlers need. If no handler
 // needs them yet, it saves the error for [Consumer.CheckTx].
 func checkStore[M any](ctx context.Context, c *Consumer[M]) error {

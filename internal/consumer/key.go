@@ -50,6 +50,14 @@ type Message struct {
 	preview bool // see Route.Preview
 }
 
+// requestPrefix starts the Topic of a request's key. No broker allows it in a topic, and fillDelivery rejects it.
+const requestPrefix = "#request "
+
+// RequestKey returns the key of a request to an endpoint. It never equals the key of a message.
+func RequestKey(application, endpoint, id string) store.Key {
+	return store.Key{Application: application, Topic: requestPrefix + endpoint, ID: id}
+}
+
 // fillDelivery computes the key of a message, and returns an error if the message must not run.
 func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) error {
 	d.Key = store.Key{Application: r.Options.Application, Topic: m.Topic}
@@ -65,6 +73,9 @@ func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) err
 	d.Properties = m.Properties
 	d.MaxRetryAfter = r.broker.MaxRetryAfter
 	d.Ordered = (r.broker.Ordered || r.broker.OneTry) && t.Policy.Mode != dedup.Shadow
+	if strings.HasPrefix(m.Topic, requestPrefix) {
+		return dedup.Permanent(fmt.Errorf("dedup: a topic must not start with %q, which marks requests", requestPrefix))
+	}
 	if m.Err != nil && m.Last {
 		return dedup.Permanent(dedup.WithClass(undecodable, m.Err))
 	}

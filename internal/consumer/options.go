@@ -171,10 +171,15 @@ func (o Options) withDefaults(s store.Store, defaultKey *key.Extractor) Options 
 	}
 	o.Key = cmp.Or(o.Key, defaultKey)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, settings.DrainTimeout)
-	// A database waits for a locked row before it reports that the key is busy. With a shorter timeout the guard
-	// would mistake that wait for an outage.
+	o.Guard = FitGuard(o.Guard, s)
+	return o
+}
+
+// FitGuard adapts a guard's options to a store. A database waits for a locked row before it reports that the key is
+// busy. With a shorter timeout the guard would mistake that wait for an outage.
+func FitGuard(o dedup.Options, s store.Store) dedup.Options {
 	if wait := s.Traits().LockTimeout; wait > 0 {
-		o.Guard.CallTimeout = cmp.Or(o.Guard.CallTimeout, wait+time.Second)
+		o.CallTimeout = cmp.Or(o.CallTimeout, wait+time.Second)
 	}
 	return o
 }

@@ -2,7 +2,8 @@
 // outbox pattern with RocketMQ's transactional messages. Use it to split long work into stages with short transactions:
 // each stage saves its part of the work and sends a message to the next stage's topic.
 //
-// Pass a [Publisher] to the transactional producer as its listener:
+// In an HTTP handler, or wherever there is no listener, use [Requests]. In a consumer, pass a [Publisher] to
+// the transactional producer as its listener:
 //
 //	out, err := txmsg.New(l)
 //	…

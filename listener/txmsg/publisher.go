@@ -134,14 +134,21 @@ func wrap[M any](
 ) func(context.Context, *sql.Tx, M) error {
 	return func(ctx context.Context, tx *sql.Tx, m M) error {
 		messages, err := h(ctx, tx, m)
-		if err != nil || len(messages) == 0 {
-			return err
-		}
-		if err := validate(messages); err != nil {
-			return fmt.Errorf("txmsg: %w", err)
-		}
-		return p.send(ctx, producer, messages)
+		return p.sendUnlessFailed(ctx, producer, messages, err)
 	}
+}
+
+// sendUnlessFailed takes the results of a handler, and returns the error with which its transaction ends.
+func (p *Publisher) sendUnlessFailed(
+	ctx context.Context, producer rocketmq.TransactionProducer, messages []*primitive.Message, err error,
+) error {
+	if err != nil || len(messages) == 0 {
+		return err
+	}
+	if err := validate(messages); err != nil {
+		return fmt.Errorf("txmsg: %w", err)
+	}
+	return p.send(ctx, producer, messages)
 }
 
 // validate rejects messages that the broker would drop or change after the commit.
@@ -187,6 +194,10 @@ func (p *Publisher) send(
 		return fmt.Errorf("txmsg: %w", err)
 	}
 	record := contract.TxRecordFrom(ctx)
+	if record.Key.Application != p.settings.Application { // The check-back would not look its record up.
+		return fmt.Errorf("txmsg: the key belongs to application %q, but the Publisher to %q: create a Publisher for each "+
+			"listener, and use NewRequests without one", record.Key.Application, p.settings.Application)
+	}
 	namespace, started := p.namespace.Load().(string)
 	if !started {
 		namespace = p.settings.Namespace
