@@ -11,7 +11,7 @@ require (
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/sirupsen/logrus v1.10.3
 	github.com/spf13/viper v1.21.0
-	github.com/tidwall/gjson v1.22.4
+	github.com/tidwall/gjson v1.22.2
 	go.yaml.in/yaml/v3 v3.0.6
 	golang.org/x/sys v0.51.0
 	golang.org/x/text v0.45.0

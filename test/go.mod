@@ -13,7 +13,7 @@ require (
 	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore v0.1.0
-	github.com/tidwall/gjson v1.22.4
+	github.com/tidwall/gjson v1.22.2
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c

@@ -1,12 +1,16 @@
 package key
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/tidwall/gjson"
 )
+
+// nonEmpty is the query that the manual uses for a renamed field.
+const nonEmpty = `#(!="")`
 
 const (
 	quoted = `"(?:\\.|[^"\\])*"`
@@ -31,6 +35,10 @@ var (
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // the path in gjson syntax, after prefix.
 func checkPath(prefix, path string) error {
+	if strings.Contains(path, nonEmpty) && !gjson.Get("[1]", nonEmpty).Exists() {
+		return errors.New("from gjson v1.22.3 on, " + nonEmpty + " skips numbers, which would change keys: keep v1.22.2 " +
+			"with a replace line in your go.mod, or use key.Func")
+	}
 	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {
 		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+
 			"character, put a backslash before it", strings.Join(match[1:], ""), prefix)
