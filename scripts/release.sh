@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Releases all modules with one version, except the recipes and those below test/. CONTRIBUTING.md has the steps.
+# Releases all modules with one version, except the recipes and those below test/. RELEASING.md has the steps.
 #
 #   scripts/release.sh prepare VERSION   writes the version into each go.work and wherever a go.mod requires our
 #                                        modules; the first time, it also switches the pages to "go get"

@@ -1,4 +1,4 @@
-# Started by hand on main; CONTRIBUTING.md has the steps. One workflow both tags and publishes, because tags that a
+# Started by hand on main; RELEASING.md has the steps. One workflow both tags and publishes, because tags that a
 # workflow pushes start no other workflow.
 name: release
 on:
