@@ -3,7 +3,6 @@ package docs_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"hash/crc32"
 	"net"
 	"time"
@@ -22,7 +21,7 @@ import (
 // The snippets of stores.md are compiled and never run.
 var _ = []any{
 	onRedis, onSQLite,
-	storesOpenMySQL, storesOpenPostgres, storesSchema, storesSentinel, storesShards, storesCache, storesFilter,
+	storesOpenMySQL, storesOpenPostgres, storesSentinel, storesShards, storesCache, storesFilter,
 }
 
 func storesOpenMySQL(ctx context.Context) {
@@ -39,12 +38,6 @@ func storesOpenPostgres(ctx context.Context) {
 	records, err := pgstore.New(db, pgstore.Options{})
 	check(err)
 	check(records.Migrate(ctx))
-}
-
-func storesSchema(db *sql.DB) {
-	records, err := mysqlstore.New(db, mysqlstore.Options{})
-	check(err)
-	fmt.Print(records.Schema())
 }
 
 func storesSentinel() redis.UniversalClient {
