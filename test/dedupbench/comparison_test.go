@@ -165,7 +165,7 @@ func deliverOrders(t *testing.T, cb listener.Callback, first, end int) {
 func TestComparisonOfRoundTrips(t *testing.T) {
 	const count = 20 // enough to round away the opening of connections
 	private := testserver.Redis(t)
-	rows := [][]bilingual{{{"round trips", "网络往返次数"}, {"new order", "新订单"}, {"duplicate", "重复消息"}}}
+	rows := [][]bilingual{{{"round trips"}, {"new order"}, {"duplicate"}}}
 	for _, a := range allApproaches {
 		s, _ := a.prepare(t)
 		s.Redis = private.Addr()
@@ -180,7 +180,7 @@ func TestComparisonOfRoundTrips(t *testing.T) {
 		}
 		rows = append(rows, row)
 	}
-	checkTable(t, manualPages, "trips", rows)
+	checkTable(t, resultsPages, "trips", rows)
 }
 
 func TestComparisonOfStorage(t *testing.T) {
@@ -190,7 +190,7 @@ func TestComparisonOfStorage(t *testing.T) {
 	const count = 5000
 	private := redis.NewClient(&redis.Options{Addr: testserver.Redis(t).Addr()})
 	defer private.Close()
-	rows := [][]bilingual{{{"storage", "存储占用"}, {"bytes per order", "每个订单的字节数"}}}
+	rows := [][]bilingual{{{"storage"}, {"bytes per order"}}}
 	for _, a := range allApproaches {
 		s, v := a.prepare(t)
 		s.Redis = private.Options().Addr
@@ -214,7 +214,7 @@ func TestComparisonOfStorage(t *testing.T) {
 		}
 		rows = append(rows, []bilingual{a.name, figure("%.0f0", size/count/10)})
 	}
-	checkTable(t, manualPages, "storage", rows)
+	checkTable(t, resultsPages, "storage", rows)
 }
 
 // flushedBytes empties a private Redis and returns the memory that this has freed.
