@@ -7,22 +7,13 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // They are compiled and never run.
 var _ = []any{wrap, beside}
-
-func _() listener.Options {
-	return listener.Options{
-		Key:    key.JSON("order.no"),
-		Policy: dedup.Policy{Mode: dedup.Shadow},
-	}
-}
 
 // Service is a service with Start and Close.
 type Service struct {
@@ -43,12 +34,6 @@ func (s Server) Stop(context.Context) error      { return s.Listener.Close() }
 func _(ctx context.Context, l listener.Listener, c rocketmq.PushConsumer, charge listener.Callback) {
 	check(c.Subscribe("orders", listener.Tags(), l.Wrap(charge)))
 	check(l.Attach(ctx, c))
-}
-
-func _(ctx context.Context, dsn string) {
-	records, err := mysqlstore.Open(ctx, dsn, mysqlstore.Options{})
-	check(err)
-	check(records.Close())
 }
 
 func wrap(rdb *redis.Client, yourOptions []consumer.Option, charge listener.Callback) {

@@ -30,7 +30,7 @@ func charge(ctx context.Context, m *primitive.MessageExt) error {
 		Amount       int
 	}
 	if err := json.Unmarshal(m.Body, &order); err != nil {
-		return dedup.Permanent(err)
+		return err
 	}
 	if !currencies[order.Currency] {
 		return dedup.Permanent(fmt.Errorf("unknown currency %s", order.Currency))
