@@ -39,7 +39,7 @@ type Billing struct{ Bank Bank } // your dependencies
 func (b *Billing) Handle(ctx context.Context, m *primitive.MessageExt) error {
 	var body struct{ Order struct{ No string } }
 	if err := json.Unmarshal(m.Body, &body); err != nil {
-		return dedup.Permanent(err) // retrying cannot fix this message
+		return err // not Permanent: a bad deploy can cause this
 	}
 	return b.Bank.Charge(ctx, body.Order.No) // on error, the message is retried
 }
@@ -174,19 +174,19 @@ func Example_retryAfter() {
 	// Output: 2m0s
 }
 
-func Example_rateLimit() {
+// A body that does not decode is retried, so it succeeds after a rollback. MaxAttempts ends the retries.
+func Example_decodingError() {
 	billing := &Billing{Bank: bankFunc(func(context.Context, string) error { return nil })}
-	ticks := time.Tick(time.Second / 50) // 50 runs a second
-	limited := func(ctx context.Context, m *primitive.MessageExt) error {
-		select {
-		case <-ticks:
-			return billing.Handle(ctx, m)
-		case <-ctx.Done():
-			return dedup.NotStarted(ctx.Err())
-		}
+	c := subscribed(listener.Options{Key: key.JSON("order.no"), Policy: dedup.Policy{MaxAttempts: 2}}, billing.Handle)
+	m := c.Message(primitive.NewMessage("orders", []byte(`{"order":{"no":7}}`)))
+	for range 3 {
+		fmt.Println(c.Deliver(m).Disposition)
+		m = c.Retry(m, 0)
 	}
-	deliverWithRetries(subscribed(listener.Options{Key: key.JSON("order.no")}, limited))
-	// Output: acknowledged
+	// Output:
+	// sent back
+	// sent back
+	// dead
 }
 
 func Example_pause() {

@@ -84,19 +84,15 @@ func Example_keyFunction() {
 			return "", nil // A tombstone has no key.
 		}
 		if len(m.Body) < 5 || m.Body[0] != 0 {
-			return "", dedup.Permanent(errors.New("the body has no schema prefix"))
+			return "", errors.New("the body has no schema prefix")
 		}
-		no, err := orderNo.Extract(&key.Message{Body: m.Body[5:]})
-		if err != nil {
-			return "", dedup.Permanent(err)
-		}
-		return no, nil
+		return orderNo.Extract(&key.Message{Body: m.Body[5:]})
 	})
 	options := listener.Options{Key: afterPrefix}
 	printKeys(options, "orders", "\x00\x00\x00\x00\x07"+`{"order":{"no":"A1"}}`, `{"order":{"no":"A2"}}`, "")
 	// Output:
 	// run billing:orders::A1
 	// acknowledged
-	// dead
+	// sent back
 	// sent back
 }
