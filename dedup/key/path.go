@@ -9,7 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// nonEmpty is the query that the manual uses for a renamed field.
+// nonEmpty is the query that picks the first value that is set, as for a renamed field.
 const nonEmpty = `#(!="")`
 
 const (
@@ -35,9 +35,9 @@ var (
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // the path in gjson syntax, after prefix.
 func checkPath(prefix, path string) error {
-	if strings.Contains(path, nonEmpty) && !gjson.Get("[1]", nonEmpty).Exists() {
-		return errors.New("from gjson v1.22.3 on, " + nonEmpty + " skips numbers, which would change keys: keep v1.22.2 " +
-			"with a replace line in your go.mod, or use key.Func")
+	if strings.Contains(path, "."+nonEmpty) && !gjson.Get("[1]", nonEmpty).Exists() {
+		return errors.New("from gjson v1.22.3 on, " + nonEmpty + " skips numbers, which would change keys: " +
+			`write [#(!=""),#(==~true)].0 instead, and list the old setting in SameKeyAs (same_key_as)`)
 	}
 	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {
 		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+

@@ -65,7 +65,7 @@ func createModule(t *testing.T, page, dir, goMod string) {
 	for _, b := range blocksOf(beforeProgram) {
 		for line := range strings.Lines(b.text) {
 			is := func(command string) bool { return strings.HasPrefix(line, command) }
-			if b.language == "sh" && !is("go run ") && !is("go install ") && !is("dedupctl ") {
+			if b.language == "sh" && !is("go run ") && !is("go install ") && !is("dedupctl ") && !is("scripts/test.sh") {
 				script += line
 			}
 		}

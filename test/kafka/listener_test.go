@@ -147,7 +147,7 @@ func buries(r *fixture, order kafkalistener.Order) {
 	}
 }
 
-// The test follows "Process messages again on purpose" in docs/kafka.md.
+// The test follows "Process messages again on purpose" in docs/maintenance.md.
 func TestRecordsAreProcessedAgainUnderANewApplication(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

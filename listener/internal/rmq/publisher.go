@@ -20,7 +20,7 @@ const (
 	// routeInterval is how often a Publisher looks up the route of the retry topic.
 	routeInterval = 10 * time.Second
 	// maxRouteAge is how long it uses a route while the name servers do not respond. A broker may have become read-only
-	// in that time, and "Remove a broker" in docs/rocketmq.md waits only a minute for cached routes.
+	// in that time, and "Remove a broker" in docs/maintenance.md waits only a minute for cached routes.
 	maxRouteAge = 30 * time.Second
 	// maxProbeAge is how long it remembers whether a broker accepts requests for a retry.
 	maxProbeAge = time.Second
