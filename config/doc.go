@@ -130,7 +130,7 @@
 //	store.redis.prefix                  dedup:        prefix of all records; leave it out with java_compatible
 //	store.redis.allow_eviction          false         accept a server that drops records when its memory is full
 //	store.redis.no_info                 false         never send INFO, for proxies that reject it; hides evictions
-//	store.redis.compact                 0             expected number of done keys; if set, each takes about 27 bytes
+//	store.redis.compact                 0             expected number of done keys; if set, they take less memory
 //	store.redis.java_compatible         false         share records with consumers that use the Java library
 //
 //	store.mysql.dsn              none          user:password@tcp(host:port)/database?parameter=value; for dedupctl, a
