@@ -69,8 +69,8 @@
 // For ProxySQL, set transaction_persistent=1, and add a rule that sends ^SELECT.*FOR UPDATE to the primary. A proxy
 // must preserve the error numbers 1062, 1205 and 1213; Check tests the first. If it shares server connections between
 // clients, it must track innodb_lock_wait_timeout and lock_wait_timeout for each client, which ProxySQL does since
-// version 2.4. ProxySQL ignores a client's wait_timeout, so limit an unreachable consumer's transactions with its
-// mysql-max_transaction_idle_time. These settings have not been tested through a real proxy.
+// version 2.4. ProxySQL ignores a client's wait_timeout, so set its mysql-max_transaction_idle_time to the lease, or an
+// unreachable consumer keeps its row locks. These settings have not been tested through a real proxy.
 //
 // # Records
 //
