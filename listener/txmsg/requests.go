@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -48,7 +49,7 @@ type Outcome uint8
 // The outcomes of a request. The error is nil only for Ran and Duplicate. After Unknown, Running or Failed it is safe
 // to repeat the request, but only with the same key.
 const (
-	Unknown   Outcome = iota // The reply to the commit was lost. The rows and the messages exist together, or not at all.
+	Unknown   Outcome = iota // The commit was not confirmed. The rows and the messages exist together, or not at all.
 	Ran                      // The rows are committed, and the messages will be published.
 	Duplicate                // An earlier request with this key has done the work.
 	Running                  // Another request with this key has not ended yet.
@@ -87,8 +88,9 @@ type Requests struct {
 func NewRequests(s store.Store, application string, o Options) (*Requests, error) {
 	r := &Requests{policy: dedup.Policy{Retention: o.Retention, OnStoreDown: dedup.RetryLater}.WithDefaults()}
 	o.Guard.Logger = cmp.Or(o.Guard.Logger, slog.Default())
-	var err error
+	err := contract.Validate(s)
 	switch _, transacts := s.(store.Transactor); {
+	case err != nil:
 	case application == "":
 		err = errors.New("the application must not be empty")
 	case r.policy.Retention < minRetention || r.policy.Validate() != nil:
@@ -144,10 +146,10 @@ func (r *Requests) Start(ctx context.Context, topics []string, o ...producer.Opt
 
 // Do runs fn in a transaction, unless the request is a duplicate, and publishes the messages that fn returns. The rules
 // of [listener.TxHandler] and [Handler] apply to fn. Do fails while the broker is down. A concurrent request with the
-// same key waits for the first one as long as the database allows, and then ends as Running.
+// same key ends as Running, unless the first one ends within about a second.
 //
 // The error wraps fn's own, or [store.ErrInvalid] if Endpoint or Key is empty. If ctx is canceled, the rows and the
-// messages still exist together, or not at all.
+// messages still exist together, or not at all. A send is limited by the producer's timeout, not by ctx.
 func (r *Requests) Do(
 	ctx context.Context, req Request, fn func(context.Context, *sql.Tx) ([]*primitive.Message, error),
 ) (Outcome, error) {
@@ -172,7 +174,8 @@ func (r *Requests) Do(
 	d.Tx = func(ctx context.Context, tx *sql.Tx) error {
 		_ = dedup.AfterTx(ctx, func(e dedup.TxEnd) { end = e }) // It fails only outside a transaction.
 		messages, err := fn(ctx, tx)
-		return r.publisher.sendUnlessFailed(ctx, p, messages, err)
+		// A canceled send leaves half messages that we cannot roll back, one for each of the client's tries.
+		return r.publisher.sendUnlessFailed(context.WithoutCancel(ctx), p, messages, err)
 	}
 	result := r.guard.Deliver(ctx, d, nil)
 	return outcomeOf(result, end)
