@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -91,6 +93,60 @@ func TestEachSampleHandlesEveryOrderOnce(t *testing.T) {
 				t.Errorf("got the orders %v, want each of %v once", got, want)
 			}
 		})
+	}
+}
+
+func TestHTTPSampleSavesAndPublishesEveryOrderOnce(t *testing.T) {
+	tier.Require(t, tier.Full)
+	t.Parallel()
+	f := newFixture(t)
+	probe := f.rocketMQ()
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	f.check(err)
+	address := free.Addr().String()
+	program := f.build("httporders", "orders", "127.0.0.1:8080", address)
+	_, err = f.db.Exec("CREATE TABLE " + f.name + ".orders (no VARCHAR(64) NOT NULL)")
+	f.check(err)
+	defer f.start(f.build("consumer", "orders"))()
+	f.await("the first message", func() bool { // a new group skips what was sent before it started
+		probe([]byte(`{"order":{"no":"probe"}}`))
+		return len(f.loggedOrders()) > 0
+	})
+	f.check(free.Close())
+	stop := f.start(program)
+	post := func(key, no string) int {
+		r, err := http.NewRequest(http.MethodPost, "http://"+address+"/orders",
+			strings.NewReader(fmt.Sprintf(`{"order":{"no":%q}}`, no)))
+		f.check(err)
+		r.Header.Set("Idempotency-Key", key)
+		response, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return 0
+		}
+		f.check(response.Body.Close())
+		return response.StatusCode
+	}
+	f.await("a request without a key", func() bool { return post("", "A") == http.StatusBadRequest })
+	for _, c := range []struct {
+		key, no string
+		want    int
+	}{
+		{"A", "A", http.StatusCreated},
+		{"A", "A", http.StatusOK},
+		{"A", "other", http.StatusUnprocessableEntity},
+		{"\xff", "other", http.StatusBadRequest},
+		{"B", "B", http.StatusCreated},
+	} {
+		if got := post(c.key, c.no); got != c.want {
+			t.Errorf("key %q, order %s: got the status %d, want %d", c.key, c.no, got, c.want)
+		}
+	}
+	stop()
+	f.await("the last order", func() bool { return len(f.loggedOrders()) >= 3 })
+	saved := slices.Sorted(slices.Values(f.savedOrders()))
+	published := slices.Sorted(slices.Values(f.loggedOrders()))
+	if !slices.Equal(saved, []string{"A", "B"}) || !slices.Equal(published, []string{"A", "B", "probe"}) {
+		t.Errorf("got the rows %v and the messages %v, want A and B once each", saved, published)
 	}
 }
 

@@ -7,12 +7,14 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"io"
 	"log"
 	"net/http"
 	"os/signal"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
@@ -33,8 +35,8 @@ var statusOf = map[txmsg.Outcome]int{
 func placeOrder(requests *txmsg.Requests, w http.ResponseWriter, r *http.Request) {
 	no := r.Header.Get("Idempotency-Key")
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
-	if err != nil || len(body) == 0 || no == "" || len(no) > 64 {
-		http.Error(w, "send a body, and an Idempotency-Key of up to 64 bytes", http.StatusBadRequest)
+	if err != nil || len(body) == 0 || no == "" || len(no) > 64 || !utf8.ValidString(no) {
+		http.Error(w, "send a body, and an Idempotency-Key of up to 64 bytes in UTF-8", http.StatusBadRequest)
 		return
 	}
 	request := txmsg.Request{Endpoint: "POST /orders", Key: no, Fingerprint: string(body)}
@@ -56,9 +58,14 @@ func main() {
 	check(requests.Start(ctx, []string{"orders"}, producer.WithNameServer([]string{"127.0.0.1:9876"})))
 	http.HandleFunc("POST /orders", func(w http.ResponseWriter, r *http.Request) { placeOrder(requests, w, r) })
 	server := &http.Server{Addr: "127.0.0.1:8080", ReadTimeout: 10 * time.Second}
-	go func() { check(server.ListenAndServe()) }()
+	go func() {
+		if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+			log.Fatal(err)
+		}
+	}()
 	<-ctx.Done()
-	check(requests.Close()) // It waits for the running requests.
+	check(server.Shutdown(context.Background())) // Without it, the process could exit before a response is sent.
+	check(requests.Close())
 }
 
 func check(err error) {
