@@ -3,6 +3,7 @@ package txmsg_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -43,6 +44,31 @@ func ExamplePublisher() {
 	}
 	check(c.Subscribe("orders", consumer.MessageSelector{}, l.Tx(out.Wrap(p, book))))
 	check(l.Run(ctx))
+}
+
+// The order and its message exist together or not at all, however often the client repeats the request.
+func ExampleRequests() {
+	ctx := context.Background()
+	var records store.Store // Use a store of mysqlstore, pgstore or sqlitestore, in the database of the orders.
+
+	requests, err := txmsg.NewRequests(records, "shop", txmsg.Options{})
+	check(err)
+	check(requests.Start(ctx, []string{"orders"}, clientproducer.WithNameServer([]string{"127.0.0.1:9876"})))
+	defer requests.Close()
+
+	request := txmsg.Request{Endpoint: "POST /orders", Key: "order-7", Fingerprint: "3 apples"}
+	outcome, err := requests.Do(ctx, request, func(ctx context.Context, tx *sql.Tx) ([]*primitive.Message, error) {
+		_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (?)", request.Key)
+		return []*primitive.Message{primitive.NewMessage("orders", []byte("3 apples")).WithKeys([]string{request.Key})}, err
+	})
+	switch outcome {
+	case txmsg.Ran, txmsg.Duplicate:
+		fmt.Println("the order is placed")
+	case txmsg.Conflict:
+		fmt.Println("the key belongs to another order")
+	default:
+		fmt.Println("repeat the request with the same key:", err)
+	}
 }
 
 func check(err error) {

@@ -31,12 +31,14 @@ import (
 
 func TestMain(m *testing.M) {
 	listener.LogTo(slog.New(slog.DiscardHandler))
-	if settings := os.Getenv(processEnv); settings != "" {
-		if err := runProcess(settings); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
+	for env, run := range map[string]func(string) error{processEnv: runProcess, shopEnv: runShop} {
+		if settings := os.Getenv(env); settings != "" {
+			if err := run(settings); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				os.Exit(1)
+			}
+			return
 		}
-		return
 	}
 	pushtest.Main(m, 48)
 }
