@@ -39,20 +39,20 @@ func TestRequests(t *testing.T) {
 	tier.Require(t, tier.Full)
 	t.Parallel()
 	for name, run := range map[string]func(*shop){
-		"the key and the fingerprint decide the outcome":        keysAndFingerprints,
-		"a failed request saves nothing and can be repeated":    failedRequests,
-		"a consumer runs an order that has its request's key":   consumerWithSameKey,
-		"a duplicate of a running request does not run":         runningRequest,
-		"concurrent duplicates run once":                        concurrentDuplicates,
-		"a lost commit is unknown":                              lostCommit(beforeCommit, false, txmsg.Unknown, txmsg.Ran),
-		"a lost reply to the commit is looked up":               lostCommit(afterCommit, false, txmsg.Ran, txmsg.Duplicate),
-		"a lost reply before an outage is unknown":              lostCommit(afterCommit, true, txmsg.Unknown, txmsg.Duplicate),
-		"a canceled request has its row and message or neither": canceledRequests,
-		"a crash before the commit publishes only the repeat":   crashedRequest(beforeCommit, txmsg.Ran),
-		"a crash after the commit loses no message":             crashedRequest(afterCommit, txmsg.Duplicate),
-		"expired records are swept":                             expiredRecords,
-		"Close waits for a running request":                     closeBesideRequest,
-		"Rescue publishes what was committed, and nothing else": rescuedRequests,
+		"key and fingerprint decide the outcome":        keysAndFingerprints,
+		"a failed request can be repeated":              failedRequests,
+		"a consumer runs an order with the same key":    consumerWithSameKey,
+		"a duplicate of a running request does not run": runningRequest,
+		"concurrent duplicates run once":                concurrentDuplicates,
+		"a lost commit is unknown":                      lostCommit(beforeCommit, false, txmsg.Unknown, txmsg.Ran),
+		"a lost reply to the commit is looked up":       lostCommit(afterCommit, false, txmsg.Ran, txmsg.Duplicate),
+		"a lost reply before an outage is unknown":      lostCommit(afterCommit, true, txmsg.Unknown, txmsg.Duplicate),
+		"a canceled request does both or neither":       canceledRequests,
+		"after a crash only the repeat is published":    crashedRequest(beforeCommit, txmsg.Ran),
+		"a crash after the commit loses no message":     crashedRequest(afterCommit, txmsg.Duplicate),
+		"expired records are swept":                     expiredRecords,
+		"Close waits for a running request":             closeBesideRequest,
+		"Rescue publishes only what was committed":      rescuedRequests,
 	} {
 		t.Run(name, func(t *testing.T) { onDatabases(t, run) })
 	}
