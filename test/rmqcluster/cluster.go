@@ -68,6 +68,7 @@ type Options struct {
 	Endpoint   string // the name server or the remoting port of the proxy, whichever consumers ask for routes
 	Trims      bool   // the test calls Trim
 	Version4   bool   // the brokers are RocketMQ 4.9
+	Open       bool   // it is the open cluster, whose broker fails to delete topics, so nothing is deleted
 }
 
 // Cluster is one test's access to a cluster. Its methods end the test on an error.
@@ -109,6 +110,9 @@ func New(t *testing.T, o Options) *Cluster {
 		return c
 	}
 	c.UpdateGroup(nil)
+	if o.Open {
+		return c
+	}
 	t.Cleanup(func() {
 		for _, topic := range []brokertest.Topic{brokertest.Orders, brokertest.Retries, brokertest.DeadLetters} {
 			c.Delete(topic)

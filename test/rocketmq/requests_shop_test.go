@@ -292,11 +292,12 @@ func onDatabases(t *testing.T, test func(*shop)) {
 		t.Skip("the proxy accepts transactional messages only for topics of that type")
 	}
 	nameServer := os.Getenv(underTest().nameServer)
-	if nameServer == "" { // The entries for MySQL in scripts/matrix.sh have only the open cluster.
+	open := nameServer == ""
+	if open { // The entries for MySQL in scripts/matrix.sh have only the open cluster.
 		nameServer = testserver.Shared(t, "DEDUP_TEST_NAMESRV")
 	}
 	run := func(t *testing.T, onPostgres bool) {
-		c := rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: nameServer})
+		c := rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: nameServer, Open: open})
 		c.Create(orders, 2)
 		test(&shop{c, newService(t, shopConfig{Schema: c.Group, NameServer: nameServer, Postgres: onPostgres})})
 	}
