@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,8 +115,8 @@ func NewRequests(s store.Store, application string, o Options) (*Requests, error
 
 // Start checks the store, and starts a transactional producer as [Publisher.Start] does for these topics. Only
 // producer.WithNameServer is required. The producer group defaults to the application plus "-requests"; no other
-// application may use it. Until Close, Requests deletes expired records and detects lost ones. The context applies only
-// to this call.
+// application may use it. With producer.WithNamespace, the application must start with the namespace and "%". Until
+// Close, Requests deletes expired records and detects lost ones. The context applies only to this call.
 func (r *Requests) Start(ctx context.Context, topics []string, o ...producer.Option) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,6 +137,12 @@ func (r *Requests) Start(ctx context.Context, topics []string, o ...producer.Opt
 	if err := r.publisher.Start(ctx, p, topics...); err != nil {
 		return errors.Join(err, p.Shutdown())
 	}
+	// The client adds no namespace to a producer group, so another namespace's service would answer the check-backs.
+	namespace, _ := r.publisher.namespace.Load().(string)
+	if prefix := namespace + "%"; namespace != "" && !strings.HasPrefix(s.Application, prefix) {
+		return errors.Join(fmt.Errorf("txmsg: start: the application must start with the producer's namespace: "+
+			"pass %q to NewRequests", prefix+s.Application), p.Shutdown())
+	}
 	r.producer = p
 	r.tasks.Go(func() { _ = r.guard.Watch(r.alive, s.Application) }) // It fails only without an application.
 	if r.sweeper != nil {
@@ -146,7 +153,7 @@ func (r *Requests) Start(ctx context.Context, topics []string, o ...producer.Opt
 
 // Do runs fn in a transaction, unless the request is a duplicate, and publishes the messages that fn returns. The rules
 // of [listener.TxHandler] and [Handler] apply to fn. Do fails while the broker is down. A concurrent request with the
-// same key ends as Running, unless the first one ends within about a second.
+// same key ends as Running, unless the first one ends within about a second. On SQLite, it waits for the write lock.
 //
 // The error wraps fn's own, or [store.ErrInvalid] if Endpoint or Key is empty. If ctx is canceled, the rows and the
 // messages still exist together, or not at all. A send is limited by the producer's timeout, not by ctx.

@@ -136,6 +136,30 @@ func TestRequestsCanStartAfterAFailedStart(t *testing.T) {
 	wantOutcome(txmsg.Failed)
 }
 
+func TestRequestsInANamespaceNeedItInTheApplication(t *testing.T) {
+	t.Parallel()
+	pushtest.SkipRacyClient(t, "Shutdown")
+	broker := rmqtest.Start(t)
+	for application, want := range map[string]txmsg.Outcome{"shop": txmsg.Failed, "prod%shop": txmsg.Ran} {
+		_, s := newRequests(t)
+		r, err := txmsg.NewRequests(s, application, txmsg.Options{Guard: dedup.Options{CallTimeout: wait.Limit}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = r.Start(t.Context(), []string{"orders"}, clientproducer.WithNameServer([]string{broker.NameServer()}),
+			clientproducer.WithSendMsgTimeout(wait.Limit), clientproducer.WithNamespace("prod"))
+		if want == txmsg.Failed {
+			pushtest.WantError(t, err, `pass "prod%shop" to NewRequests`)
+		}
+		if got, doErr := r.Do(t.Context(), orderRequest, placeOrder); got != want {
+			t.Errorf("%s: got %v, %v, after Start returned %v; want %v", application, got, doErr, err, want)
+		}
+		if err := r.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestRequestsCannotStartAfterClose(t *testing.T) {
 	t.Parallel()
 	r, _ := newRequests(t)

@@ -64,8 +64,8 @@ func main() {
 		}
 	}()
 	<-ctx.Done()
-	check(server.Shutdown(context.Background())) // Without it, the process could exit before a response is sent.
-	check(requests.Close())
+	// Close limits the wait for running requests. Without Shutdown, the process could exit before a response is sent.
+	check(errors.Join(requests.Close(), server.Shutdown(context.Background())))
 }
 
 func check(err error) {
