@@ -64,7 +64,7 @@ func TestWrongUsage(t *testing.T) {
 		{"consumer", []string{"unknown: consumer", "Usage:"}},
 		{"config", []string{"no command", "validate"}},
 		{"config validate", []string{"exactly one FILE"}},
-		{"audit --rate 99999999999999999999", []string{"--rate", "out of range"}},
+		{"audit --rate 99999999999999999999", []string{"--rate", "must be an integer"}},
 		{"stuck --older-than 9999999h", []string{"--older-than", "must be a duration"}},
 		{"stuck --older-than 1w", []string{"--older-than", "6h or 2d"}},
 		{"audit -c " + f + " --since yesterday", []string{"--since", "2d, or a time"}},
