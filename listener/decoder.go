@@ -40,11 +40,12 @@ func isFromRetryTopic(m *primitive.MessageExt) bool {
 	return m.Queue != nil && strings.HasPrefix(m.Queue.Topic, rmq.RetryPrefix)
 }
 
-// restore decompresses a message's body in place. If a retry carries oversized properties in its body, restore turns
-// them back into properties. It is idempotent.
+// restore decompresses a message's body in place, and gives a republished message its oversized properties and its
+// transaction ID back. It is idempotent.
 func (d decoder) restore(m *primitive.MessageExt) error {
 	codec := codecOf(m)
 	rmq.RestoreProperties(m)
+	rmq.RestoreTransactionID(m)
 	if rmq.IsSentBack(m) {
 		codec = cmp.Or(codec, m.GetProperty(rmq.CodecProperty))
 	} else {

@@ -21,7 +21,7 @@ const sendRounds = 30
 // them. The topic's other messages wait without using up retries, while other topics go on. Pause may be called before
 // Run. A topic without a subscription is an error here, or in Run if the subscriptions are not known yet.
 //
-// A paused retry or a failed probe waits in place if it is a transactional message or an ordered replay, or if a
+// A paused retry or a failed probe waits in place if it is an ordered replay or has over 30 KB of properties, or if a
 // framework created the consumer. Other topics' retries can then wait behind it, and untried messages behind failed
 // probes. If middleware outside the listener sets a timeout, a message that waits longer loses a retry.
 //

@@ -52,7 +52,7 @@ func forgeries(otherTopic, body string) []forgery {
 		{"DEDUP_OVERFLOW", strconv.Itoa(len(body) - 1), "turns its body into properties, but not into RETRY_TOPIC"},
 		{"DEDUP_CODEC", "zstd", "makes its own retries unreadable"},
 		{"DEDUP_TX", "....", "is read only from a half message"},
-		{"DEDUP_TOPIC", otherTopic, "chooses where Rescue publishes a half message"},
+		{"DEDUP_TRANSACTIONAL", "true", "gives it its own message ID as a transaction ID"},
 		{"dedup-topic", otherTopic, ownKey},
 		{"dedup-group", "another", retryTopic},
 		{"dedup-place", "0@0@0", retryTopic},

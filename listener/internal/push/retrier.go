@@ -123,10 +123,10 @@ func isWorthPublishing(batch []Retry) bool {
 		!slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && PrefersBrokersCopy(r.Message) })
 }
 
-// PrefersBrokersCopy reports whether our copy of m would have no transaction ID, or a body that other clients cannot
-// read. A broker may reject a retry with so many properties, though, and client v2.1.2 would then lose it.
+// PrefersBrokersCopy reports whether our copy of m would have a body that other clients cannot read. A broker may
+// reject a retry with too many properties, though, and client v2.1.2 would then lose it.
 func PrefersBrokersCopy(m *primitive.MessageExt) bool {
-	return m.TransactionId != "" || m.GetProperty(rmq.CodecProperty) != "" || (rmq.Overflows(m) && !IsOldClient())
+	return m.GetProperty(rmq.CodecProperty) != "" || (rmq.Overflows(m) && !IsOldClient())
 }
 
 // publish sends the next delivery of a message. If that fails but is required, it tries once more, and then does not

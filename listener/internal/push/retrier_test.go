@@ -128,7 +128,7 @@ func TestHowABatchGoesBack(t *testing.T) {
 		"a duplicate without a retry queue": {batch{"busy"}, retryScript{probe: discards}, "publish 0", sent},
 		"a duplicate on a silent broker":    {batch{"busy"}, retryScript{probe: remoting.SystemBusy}, "", client},
 
-		"a transactional message":         {batch{"transactional"}, retryScript{}, "", client},
+		"a transactional message":         {batch{"transactional"}, retryScript{}, "publish 0", sent},
 		"a body that we cannot unpack":    {batch{"", "zstd"}, retryScript{}, "", client},
 		"properties that do not fit":      {batch{"", "padded"}, retryScript{}, "", client},
 		"the same, without a retry queue": {batch{"padded"}, retryScript{probe: discards}, "publish 0", sent},

@@ -8,6 +8,7 @@ import (
 	"io"
 	"iter"
 	"math/bits"
+	"strconv"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
@@ -59,6 +60,9 @@ func decodeOne(stored []byte) (*primitive.MessageExt, error) {
 	m := primitive.DecodeMessage(stored)[0]
 	if staysPacked {
 		m.SysFlag |= primitive.FlagCompressed
+	}
+	if isTransactional, _ := strconv.ParseBool(m.GetProperty(primitive.PropertyTransactionPrepared)); isTransactional {
+		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) // as the client's consumer does
 	}
 	return m, nil
 }

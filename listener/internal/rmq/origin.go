@@ -72,11 +72,14 @@ func DeadLetterSource(m *primitive.MessageExt) string {
 	return m.GetProperty(sourceProperty)
 }
 
-// SetOrigin saves the origin of m in properties, so that a copy published by the client keeps the same key,
-// and is replayed in the order of its queue.
+// SetOrigin saves the origin of m in properties, so that a copy published by the client keeps the same key and
+// transaction ID, and is replayed in the order of its queue.
 func SetOrigin(m *primitive.MessageExt) {
 	m.WithProperty(sourceProperty, DeadLetterSource(m)) // An empty value is not set.
 	m.WithProperty(QueueProperty, FirstQueue(m))
+	if m.TransactionId != "" {
+		m.WithProperty(transactionalProperty, "true")
+	}
 	if origin, err := OriginOf(m); err == nil {
 		m.WithProperty(OriginProperty, origin)
 	}

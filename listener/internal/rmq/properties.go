@@ -26,6 +26,9 @@ const (
 	SentBackProperty = "DEDUP_SENT_BACK"
 	// TxProperty identifies the database transaction that a transactional message belongs to.
 	TxProperty = "DEDUP_TX"
+	// transactionalProperty marks a republished message that had a transaction ID. The client derives that ID from
+	// TRAN_MSG, which a retry must not have: RocketMQ 4.9 would confirm the retry and then discard it.
+	transactionalProperty = "DEDUP_TRANSACTIONAL"
 	// CodecProperty names the compression format of a body that could not be decompressed. It is needed because a
 	// republished message loses SysFlag, which normally holds the format.
 	CodecProperty = "DEDUP_CODEC"
@@ -49,6 +52,14 @@ func HideProperties(m *primitive.MessageExt) {
 	}
 	if without, _ := OriginOf(m); without != origin { // An empty value is not set.
 		m.WithProperty(OriginProperty, origin)
+	}
+}
+
+// RestoreTransactionID gives a message the transaction ID that [SetOrigin] has saved. It does so on a first delivery,
+// too, because a forwarded message can have the mark, and its key must not change in a retry.
+func RestoreTransactionID(m *primitive.MessageExt) {
+	if m.RemoveProperty(transactionalProperty) != "" {
+		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
 	}
 }
 

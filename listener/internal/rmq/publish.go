@@ -30,6 +30,7 @@ func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 		primitive.PropertyRealTopic, primitive.PropertyRealQueueId, primitive.PropertyReconsumeTime,
 		primitive.PropertyMaxReconsumeTimes, primitive.PropertyConsumeStartTime, primitive.PropertyTransactionPrepared,
 		primitive.PropertyMinOffset, primitive.PropertyMaxOffset, RepublishedProperty, SentBackProperty,
+		"TIMER_OUT_MS", // With this property of a timed message, the broker would ignore invalidTimer.
 	}) {
 		c.RemoveProperty(name)
 	}
