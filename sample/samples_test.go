@@ -107,6 +107,8 @@ func TestHTTPSampleSavesAndPublishesEveryOrderOnce(t *testing.T) {
 	program := f.build("httporders", "orders", "127.0.0.1:8080", address)
 	_, err = f.db.Exec("CREATE TABLE " + f.name + ".orders (no VARCHAR(64) NOT NULL)")
 	f.check(err)
+	_, err = f.db.Exec("CREATE TABLE " + f.name + ".stock AS SELECT 2 AS items")
+	f.check(err)
 	defer f.start(f.build("consumer", "orders"))()
 	f.await("the first message", func() bool { // a new group skips what was sent before it started
 		probe([]byte(`{"order":{"no":"probe"}}`))
@@ -135,7 +137,10 @@ func TestHTTPSampleSavesAndPublishesEveryOrderOnce(t *testing.T) {
 		{"A", "A", http.StatusOK},
 		{"A", "other", http.StatusUnprocessableEntity},
 		{"\xff", "other", http.StatusBadRequest},
+		{"B C", "other", http.StatusBadRequest},
 		{"B", "B", http.StatusCreated},
+		{"C", "C", http.StatusGone},
+		{"B", "B", http.StatusOK},
 	} {
 		if got := post(c.key, c.no); got != c.want {
 			t.Errorf("key %q, order %s: got the status %d, want %d", c.key, c.no, got, c.want)

@@ -1,10 +1,14 @@
 // Command httporders takes orders over HTTP. It saves each one once in MySQL or MariaDB, and publishes a message if and
 // only if that transaction commits. A client repeats its request with the same Idempotency-Key after any 409 or 503.
 //
-// It needs this table: CREATE TABLE orders (no VARCHAR(64) NOT NULL).
+// It needs these tables:
+//
+//	CREATE TABLE orders (no VARCHAR(64) NOT NULL);
+//	CREATE TABLE stock AS SELECT 100 AS items;
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -12,6 +16,7 @@ import (
 	"log"
 	"net/http"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -32,19 +37,38 @@ var statusOf = map[txmsg.Outcome]int{
 	txmsg.Failed: http.StatusServiceUnavailable, txmsg.Unknown: http.StatusServiceUnavailable,
 }
 
+var errSoldOut = errors.New("sold out")
+
 func placeOrder(requests *txmsg.Requests, w http.ResponseWriter, r *http.Request) {
 	no := r.Header.Get("Idempotency-Key")
+	isValid := no != "" && len(no) <= 64 && utf8.ValidString(no) && !strings.Contains(no, " ") // A space separates KEYS.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
-	if err != nil || len(body) == 0 || no == "" || len(no) > 64 || !utf8.ValidString(no) {
-		http.Error(w, "send a body, and an Idempotency-Key of up to 64 bytes in UTF-8", http.StatusBadRequest)
+	if err != nil || len(body) == 0 || !isValid {
+		http.Error(w, "send a body, and an Idempotency-Key of up to 64 bytes in UTF-8 without spaces", http.StatusBadRequest)
 		return
 	}
 	request := txmsg.Request{Endpoint: "POST /orders", Key: no, Fingerprint: string(body)}
-	outcome, _ := requests.Do(r.Context(), request, func(ctx context.Context, tx *sql.Tx) ([]*primitive.Message, error) {
-		_, err := tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", no)
-		return []*primitive.Message{primitive.NewMessage("orders", body).WithKeys([]string{no})}, err
+	outcome, err := requests.Do(r.Context(), request, func(ctx context.Context, tx *sql.Tx) ([]*primitive.Message, error) {
+		return []*primitive.Message{primitive.NewMessage("orders", body).WithKeys([]string{no})}, saveOrder(ctx, tx, no)
 	})
-	w.WriteHeader(statusOf[outcome]) // The library has logged the error.
+	if errors.Is(err, errSoldOut) {
+		http.Error(w, "sold out", http.StatusGone)
+		return
+	}
+	w.WriteHeader(statusOf[outcome]) // The library has logged any other error.
+}
+
+// saveOrder takes an item from the stock and inserts the order.
+func saveOrder(ctx context.Context, tx *sql.Tx, no string) error {
+	result, err := tx.ExecContext(ctx, "UPDATE stock SET items = items - 1 WHERE items > 0")
+	if err != nil {
+		return err
+	}
+	if taken, err := result.RowsAffected(); err != nil || taken == 0 {
+		return cmp.Or(err, errSoldOut)
+	}
+	_, err = tx.ExecContext(ctx, "INSERT INTO orders (no) VALUES (?)", no)
+	return err
 }
 
 func main() {
