@@ -85,12 +85,13 @@ func fromStored(from *grpcmsg.Stored) Message {
 	}
 }
 
-// clone returns a copy that shares no memory with m.
+// clone returns a copy for the user's code, which shares no memory with m.
 func (m *Message) clone() *Message {
 	c := *m
 	c.Keys = slices.Clone(m.Keys)
 	c.Body = bytes.Clone(m.Body)
 	c.Properties = maps.Clone(m.Properties)
+	delete(c.Properties, "TRANSACTION_CHECK_TIMES") // The proxy takes this count of the broker for a user property.
 	return &c
 }
 

@@ -58,7 +58,11 @@ func playTransactions(s *contractEnv) {
 	s.consume(firstCopies(in.reject(1)), consumer.WithMaxReconsumeTimes(1))
 	p := s.startBank(k)
 	for _, key := range []string{"rolled back", "unknown", "committed"} {
-		result, err := p.SendMessageInTransaction(s.t.Context(), message(s.topic, key, "").WithTag("paid"))
+		m := message(s.topic, key, "").WithTag("paid")
+		if key == "unknown" {
+			m.WithProperty(primitive.PropertyTranscationCheckTimes, "-3000")
+		}
+		result, err := p.SendMessageInTransaction(s.t.Context(), m)
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -72,13 +76,12 @@ func playTransactions(s *contractEnv) {
 	in.wantNone(s.t)
 }
 
-// steadyBank reports its decision, and commits on a check-back.
+// steadyBank repeats its decision on a check-back. It commits an unknown transaction only after the usual 15 checks.
 type steadyBank struct{ *bank }
 
 func (k steadyBank) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
-	k.checks.Add(1)
-	if k.first[m.GetKeys()] == primitive.RollbackMessageState {
-		return primitive.RollbackMessageState
+	if first := k.first[m.GetKeys()]; first != rmq.TxUnknown || k.checks.Add(1) <= 15 {
+		return first
 	}
 	return primitive.CommitMessageState
 }

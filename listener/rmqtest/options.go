@@ -25,7 +25,8 @@ type Options struct {
 	Queues int
 
 	// CheckAfter is how long the broker waits for a transaction to end before it checks back with the producer, and the
-	// interval between checks. The default is 200ms. The message is dropped after 15 checks.
+	// interval between checks. The default is 200ms. The message is dropped when its property
+	// TRANSACTION_CHECK_TIMES, which counts the checks, has reached 15.
 	CheckAfter time.Duration
 
 	// Only the tests of this package set the following fields.

@@ -3,6 +3,7 @@ package rmqtest
 import (
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
@@ -11,9 +12,10 @@ import (
 type half struct {
 	copies   []*message // the message as sent, and one more copy for each check-back
 	producer string     // the producer group
+	checks   int        // the count of check-backs, which starts at the producer's value
 }
 
-// maxChecks is how often the broker asks producers about an open transaction before it drops the message.
+// maxChecks is the count of check-backs at which the broker drops the message of an open transaction.
 const maxChecks = 15
 
 // putHalf hides a transactional message from consumers until its transaction ends.
@@ -28,6 +30,7 @@ func (b *Broker) putHalf(m *message) (*message, error) {
 	}
 	b.log.ensure(halfTopic, 1)
 	h := &half{producer: m.properties.get(propProducer)}
+	h.checks, _ = strconv.Atoi(m.properties.get(propChecks)) // Most messages have no count.
 	e := b.appendHalf(h, *m)
 	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
 	return e, nil
@@ -95,9 +98,8 @@ func (b *Broker) askProducer(h *half) {
 	if b.halves[h.copies[0].logOffset] != h {
 		return // the transaction has ended
 	}
-	asked := len(h.copies)
 	clients := b.producers[h.producer]
-	if asked > maxChecks {
+	if h.checks >= maxChecks {
 		b.forgetHalf(h)
 		return
 	}
@@ -106,10 +108,11 @@ func (b *Broker) askProducer(h *half) {
 		return // this attempt does not count: producers register about a second after they start
 	}
 	m := *h.copies[0]
-	m.properties = m.properties.with(propChecks, decimal(int64(asked)))
-	request := checkRequest(*b.appendHalf(h, m))
+	h.checks++
+	m.properties = m.properties.with(propChecks, decimal(int64(h.checks)))
 	ids := slices.Sorted(maps.Keys(clients))
-	producer := clients[ids[asked%len(ids)]]
+	producer := clients[ids[len(h.copies)%len(ids)]]
+	request := checkRequest(*b.appendHalf(h, m))
 	b.work.Go(func() { producer.send(request) })
 }
 

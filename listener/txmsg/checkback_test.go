@@ -128,7 +128,7 @@ func (b *fixture) half(t *testing.T, key string) *primitive.MessageExt {
 	if result := consume(t, cb, orderMessage(key)); result != success || len(p.halves) != 1 {
 		t.Fatalf("got %v and %d halves, want success and one", result, len(p.halves))
 	}
-	m := &primitive.MessageExt{MsgId: "id-1"}
+	m := &primitive.MessageExt{MsgId: "id-1", BornTimestamp: time.Now().UnixMilli()}
 	m.Topic = "next"
 	m.WithProperties(p.halves[0].GetProperties())
 	return m
@@ -182,25 +182,62 @@ func TestTheRecordReportsHowATransactionEnded(t *testing.T) {
 	}
 }
 
-func TestAStoreThatHangsOrPanicsLeavesATransactionUnknown(t *testing.T) {
+func TestOnlyASilentStoreIsSkippedAfterItsFailure(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		get     func(context.Context, store.Key) (store.Record, error)
+		skipped time.Duration
+	}{
+		"hangs": {func(ctx context.Context, _ store.Key) (store.Record, error) {
+			<-ctx.Done()
+			return store.Record{}, ctx.Err()
+		}, 5 * time.Second},
+		"fails immediately": {func(context.Context, store.Key) (store.Record, error) { return store.Record{}, errBoom }, 0},
+		"panics":            {func(context.Context, store.Key) (store.Record, error) { panic("out") }, 0},
+		"is slow to find nothing": {func(context.Context, store.Key) (store.Record, error) {
+			time.Sleep(time.Second)
+			return store.Record{}, store.ErrNoRecord
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newFixture(t)
+				half := b.half(t, "a")
+				b.records.get = c.get
+				start := time.Now()
+				if got := b.CheckLocalTransaction(half); got != rmq.TxUnknown || time.Since(start) > 3*time.Second {
+					t.Errorf("got %v after %v, want unknown within 3s", got, time.Since(start))
+				}
+				b.records.get = func(context.Context, store.Key) (store.Record, error) {
+					return store.Record{Status: store.StatusDone, Owner: b.records.token}, nil
+				}
+				start = time.Now()
+				for b.CheckLocalTransaction(half) == rmq.TxUnknown && time.Since(start) < time.Minute {
+					time.Sleep(time.Second)
+				}
+				if got := time.Since(start); got != c.skipped || len(b.records.asked) != 2 {
+					t.Errorf("got a commit after %v and %d lookups, want %v and 2", got, len(b.records.asked), c.skipped)
+				}
+			})
+		})
+	}
+}
+
+func TestAnOldMessageWithoutARecordStaysOpenAndWarns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
 		half := b.half(t, "a")
-		for name, get := range map[string]func(context.Context, store.Key) (store.Record, error){
-			"hangs": func(ctx context.Context, _ store.Key) (store.Record, error) {
-				<-ctx.Done()
-				return store.Record{}, ctx.Err()
-			},
-			"panics": func(context.Context, store.Key) (store.Record, error) { panic("out") },
-		} {
-			b.records.get = get
-			start := time.Now()
-			if got := b.CheckLocalTransaction(half); got != rmq.TxUnknown {
-				t.Errorf("%s: got %v, want unknown", name, got)
+		b.records.get = func(context.Context, store.Key) (store.Record, error) { return store.Record{}, store.ErrNoRecord }
+		for warnings, later := range []time.Duration{15*time.Minute - time.Second, time.Second, 24 * time.Hour} {
+			time.Sleep(later)
+			for range 20 {
+				if got := b.CheckLocalTransaction(half); got != rmq.TxUnknown {
+					t.Fatalf("got %v, want unknown", got)
+				}
 			}
-			if took := time.Since(start); took > 3*time.Second {
-				t.Errorf("%s: returned after %v", name, took)
+			if got := strings.Count(b.log.String(), "still unpublished"); got != warnings {
+				t.Errorf("got %d warnings, want %d: %s", got, warnings, &b.log)
 			}
 		}
 	})
@@ -237,6 +274,9 @@ func TestForeignMessagesAreIgnored(t *testing.T) {
 			}
 			if !strings.Contains(b.log.String(), c.warns) {
 				t.Errorf("got the log %q, want %q", b.log.String(), c.warns)
+			}
+			if b.CheckLocalTransaction(b.half(t, "a")); len(b.records.asked) != 1 {
+				t.Error("the next check-back did not ask the store")
 			}
 		})
 	}

@@ -17,9 +17,9 @@
 // broker checks with another member of the producer group. Give each producer its own instance name.
 //
 // A message can be published twice. Set a business key on the messages that the handler returns, and deduplicate
-// in the next stage too. A message is lost only if the broker loses it, or if a process dies after the commit and
+// in the next stage too. A message is lost only if the broker loses it, or if the broker misses the commit and
 //
-//   - the database or all members of the group are down until the broker stops checking, after about 7 minutes
-//     (transactionCheckMax; 15 minutes on RocketMQ 4.9), and [Publisher.Rescue] is not in use;
+//   - the database or all members of the group are down until the broker stops checking, after about 25 hours on
+//     RocketMQ 5, or after its fileReservedTime. A broker that ignores our count of checks stops after 7 minutes;
 //   - or the record is lost or has expired before the broker checks.
 package txmsg

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -42,21 +41,4 @@ func consume(t *testing.T, cb listener.Callback, m *primitive.MessageExt) consum
 		t.Errorf("the client was given the error %v", err)
 	}
 	return result
-}
-
-// producer records the messages that it is given, or fails with err.
-type producer struct {
-	rocketmq.Producer
-	sent   []*primitive.Message
-	err    error
-	prefix string // the namespace that it adds to topics, as the client does
-}
-
-func (p *producer) SendSync(_ context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
-	if p.err != nil {
-		return nil, p.err
-	}
-	msgs[0].Topic = p.prefix + msgs[0].Topic
-	p.sent = append(p.sent, msgs...)
-	return &primitive.SendResult{}, nil
 }

@@ -5,15 +5,20 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
+	rmqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/loglimit"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
@@ -31,8 +36,14 @@ type Publisher struct {
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that were already warned about
 
-	namespace atomic.Value // the producer's, as a string; it is not set before Start
+	countRejected atomic.Bool               // A broker accepts half messages only without firstCheckCount.
+	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back
+	warnings      loglimit.Limiter[string]
 }
+
+// firstCheckCount is where the broker starts counting a half message's check-backs. It gives up at 15, so this extends
+// them from 7 minutes to 25 hours on RocketMQ 5, which is longer than the default retention of a record.
+const firstCheckCount = "-3000"
 
 var _ primitive.TransactionListener = (*Publisher)(nil)
 
@@ -57,54 +68,90 @@ func New(l listener.Listener) (*Publisher, error) {
 // as an error unless you use [listener.LogTo].
 //
 // Start fails if the producer does not start, if a broker rejects the message, or if p is not the producer's listener.
-// It also fails if p has already started a producer with a different namespace.
 func (p *Publisher) Start(ctx context.Context, producer rocketmq.TransactionProducer, topics ...string) error {
+	_, err := p.start(ctx, producer, topics)
+	return err
+}
+
+// start is Start, and also returns the producer's namespace.
+func (p *Publisher) start(
+	ctx context.Context, producer rocketmq.TransactionProducer, topics []string,
+) (namespace string, err error) {
 	switch {
 	case producer == nil:
-		return errors.New("txmsg: start: the producer is nil: create one with rocketmq.NewTransactionProducer")
+		return "", errors.New("txmsg: start: the producer is nil: create one with rocketmq.NewTransactionProducer")
 	case len(topics) == 0:
-		return errors.New("txmsg: start: no topics: pass the topics that handlers send to")
+		return "", errors.New("txmsg: start: no topics: pass the topics that handlers send to")
 	}
 	if err := producer.Start(); err != nil {
-		return fmt.Errorf("txmsg: start: %w", err)
+		return "", fmt.Errorf("txmsg: start: %w", err)
 	}
 	for _, topic := range topics {
-		if err := p.probe(ctx, producer, topic); err != nil {
-			return fmt.Errorf("txmsg: start: topic %s: %w", topic, err)
+		if namespace, err = p.register(ctx, producer, topic); err != nil {
+			return "", fmt.Errorf("txmsg: start: topic %s: %w", topic, err)
 		}
 		p.topics.Store(topic, true)
 	}
-	return nil
+	return namespace, nil
 }
 
-// probe registers the producer with a broker of the topic by sending a half message and rolling it back. It also
-// learns the producer's namespace, which the client adds to the topic of that message.
-func (p *Publisher) probe(ctx context.Context, producer rocketmq.TransactionProducer, topic string) error {
+// register makes the producer known to a broker of the topic, and learns whether it accepts firstCheckCount.
+func (p *Publisher) register(
+	ctx context.Context, producer rocketmq.TransactionProducer, topic string,
+) (namespace string, err error) {
+	namespace, err = p.probe(ctx, producer, topic, p.checkCount())
+	if !mayBeRejection(err) || p.countRejected.Load() {
+		return namespace, err
+	}
+	if namespace, err = p.probe(ctx, producer, topic, ""); err != nil {
+		return "", err
+	}
+	// The client's errors have no codes, so only another try tells a rejection from a brief failure.
+	_, err = p.probe(ctx, producer, topic, firstCheckCount)
+	if !mayBeRejection(err) {
+		return namespace, err
+	}
+	p.countRejected.Store(true)
+	p.settings.Log.Warn("dedup: the broker rejects the property "+primitive.PropertyTranscationCheckTimes+", so an "+
+		"outage of over 7 minutes can lose committed messages: raise the broker's transactionCheckMax",
+		"topic", topic, "consumerGroup", p.settings.Group, errortext.Attr("error", err))
+	return namespace, nil
+}
+
+// mayBeRejection reports whether a probe has failed, and neither because of the network nor of the broker's storage.
+func mayBeRejection(err error) bool {
+	_, isNetwork := errors.AsType[net.Error](err)
+	return err != nil && !isNetwork && !errors.Is(err, rmqerrors.ErrRequestTimeout) && !errors.Is(err, errNotStored)
+}
+
+// checkCount returns firstCheckCount, or "" if a broker has rejected it.
+func (p *Publisher) checkCount() string {
+	if p.countRejected.Load() {
+		return ""
+	}
+	return firstCheckCount
+}
+
+// probe sends a half message and rolls it back. It returns the namespace that the client has added to the topic.
+func (p *Publisher) probe(
+	ctx context.Context, producer rocketmq.TransactionProducer, topic, checkCount string,
+) (namespace string, err error) {
 	m := primitive.NewMessage(topic, []byte(rmq.TxProbe)) // brokers reject an empty body
 	m.WithProperty(rmq.TxProperty, rmq.TxProbe)
+	m.WithProperty(primitive.PropertyTranscationCheckTimes, checkCount) // An empty value is not set.
 	p.sending.Store(m, (*transaction)(nil))
-	_, err := producer.SendMessageInTransaction(ctx, m)
+	_, err = producer.SendMessageInTransaction(ctx, m)
 	_, unconfirmed := p.sending.LoadAndDelete(m)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if unconfirmed {
-		return errNotStored
+		return "", errNotStored
 	}
-	namespace := addedNamespace(m, topic)
-	p.namespace.CompareAndSwap(nil, namespace)
-	if p.namespace.Load() != namespace {
-		return errors.New("an earlier producer has a different namespace: create one Publisher for each namespace")
+	if namespace, _, found := strings.Cut(m.Topic, "%"+topic); found {
+		return namespace, nil
 	}
-	return nil
-}
-
-// addedNamespace returns the namespace that a producer has put before the topic of a message that it sent, or "".
-func addedNamespace(sent *primitive.Message, topic string) string {
-	if namespace, _, found := strings.Cut(sent.Topic, "%"+topic); found {
-		return namespace
-	}
-	return ""
+	return "", nil
 }
 
 // Wrap returns a handler for [listener.DedupConcurrentListener.Tx] that runs h and sends its messages
@@ -198,11 +245,7 @@ func (p *Publisher) send(
 		return fmt.Errorf("txmsg: the key belongs to application %q, but the Publisher to %q: create a Publisher for each "+
 			"listener, and use NewRequests without one", record.Key.Application, p.settings.Application)
 	}
-	namespace, started := p.namespace.Load().(string)
-	if !started {
-		namespace = p.settings.Namespace
-	}
-	halves, err := txID{record.Key, record.Owner}.label(messages, namespace)
+	halves, err := txID{record.Key, record.Owner}.label(messages, p.checkCount())
 	if err != nil {
 		return fmt.Errorf("txmsg: %w", err)
 	}

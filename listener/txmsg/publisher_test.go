@@ -3,11 +3,14 @@ package txmsg_test
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	rmqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -154,17 +157,46 @@ func TestHandlerMessagesAreNotModified(t *testing.T) {
 	}
 }
 
-func TestAPublisherRejectsASecondNamespace(t *testing.T) {
+func TestTheCountOfCheckBacksIsLeftOutOnlyIfTheBrokerRejectsIt(t *testing.T) {
 	t.Parallel()
-	b := newFixture(t)
-	for sentTo, rejected := range map[string]bool{"shop%next": true, "next_renamed_by_an_interceptor": false} {
-		err := b.Start(t.Context(), producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
-			m.Topic = sentTo
-			b.ExecuteLocalTransaction(m)
-			return &primitive.TransactionSendResult{}, nil
-		}), "next")
-		if (err != nil) != rejected || (rejected && !strings.Contains(err.Error(), "one Publisher for each namespace")) {
-			t.Errorf("%s: got %v, want an error with the remedy: %t", sentTo, err, rejected)
-		}
+	timeout := rmqerrors.ErrRequestTimeout
+	refused := &net.OpError{Op: "dial", Err: errBoom}
+	for name, c := range map[string]struct {
+		responses []error // to the first sends
+		want      string  // the count in each send: two probes, and a handler's message unless Start fails
+		err       error
+		warns     bool
+	}{
+		"accepted":            {want: "-3000,-3000,-3000"},
+		"rejected":            {responses: []error{errBoom, nil, errBoom}, want: "-3000,,-3000,,", warns: true},
+		"a brief failure":     {responses: []error{errBoom}, want: "-3000,,-3000,-3000,-3000"},
+		"everything rejected": {responses: []error{errBoom, errBoom}, want: "-3000,", err: errBoom},
+		"a timeout":           {responses: []error{timeout}, want: "-3000", err: timeout},
+		"a late outage":       {responses: []error{errBoom, nil, refused}, want: "-3000,,-3000", err: refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t)
+			var counts []string
+			p := producerFunc(func(m *primitive.Message) (*primitive.TransactionSendResult, error) {
+				counts = append(counts, m.GetProperty("TRANSACTION_CHECK_TIMES"))
+				if i := len(counts) - 1; i < len(c.responses) && c.responses[i] != nil {
+					return nil, c.responses[i]
+				}
+				b.ExecuteLocalTransaction(m)
+				return &primitive.TransactionSendResult{}, nil
+			})
+			err := b.Start(t.Context(), p, "orders", "other")
+			if err == nil {
+				h := func(ctx context.Context, tx *sql.Tx, _ *primitive.MessageExt) ([]*primitive.Message, error) {
+					return placeOrder(ctx, tx)
+				}
+				consume(t, b.l.Tx(b.Wrap(p, h)), orderMessage("a"))
+			}
+			warned := strings.Contains(b.log.String(), "7 minutes")
+			if got := strings.Join(counts, ","); got != c.want || !errors.Is(err, c.err) || warned != c.warns {
+				t.Errorf("got %q, %v and the log %q; want %q, %v, warning %t", got, err, &b.log, c.want, c.err, c.warns)
+			}
+		})
 	}
 }

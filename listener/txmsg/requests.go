@@ -20,13 +20,12 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/sweep"
 )
 
-// minRetention outlasts the broker's check-backs, which need the record.
+// minRetention lets a check-back find the record after a short outage.
 const minRetention = time.Hour
 
 // Options configures [Requests]. The zero value works.
@@ -134,11 +133,11 @@ func (r *Requests) Start(ctx context.Context, topics []string, o ...producer.Opt
 	if err != nil {
 		return fmt.Errorf("txmsg: start: check producer.WithNameServer: %w", err)
 	}
-	if err := r.publisher.Start(ctx, p, topics...); err != nil {
+	namespace, err := r.publisher.start(ctx, p, topics)
+	if err != nil {
 		return errors.Join(err, p.Shutdown())
 	}
 	// The client adds no namespace to a producer group, so another namespace's service would answer the check-backs.
-	namespace, _ := r.publisher.namespace.Load().(string)
 	if prefix := namespace + "%"; namespace != "" && !strings.HasPrefix(s.Application, prefix) {
 		return errors.Join(fmt.Errorf("txmsg: start: the application must start with the producer's namespace: "+
 			"pass %q to NewRequests", prefix+s.Application), p.Shutdown())
@@ -173,7 +172,7 @@ func (r *Requests) Do(
 	defer context.AfterFunc(r.alive, func() { cancel(dedup.ErrDraining) })()
 
 	key := consumer.RequestKey(r.publisher.settings.Application, req.Endpoint, req.Key)
-	d := dedup.Delivery{Key: key, Policy: r.policy}
+	d := dedup.Delivery{Key: key, Policy: r.policy, Pending: new(dedup.PendingEvent)}
 	if req.Fingerprint != "" {
 		d.Fingerprint = dedup.FingerprintOf(req.Fingerprint)
 	}
@@ -185,6 +184,7 @@ func (r *Requests) Do(
 		return r.publisher.sendUnlessFailed(context.WithoutCancel(ctx), p, messages, err)
 	}
 	result := r.guard.Deliver(ctx, d, nil)
+	d.Pending.Report(false) // A request never becomes a dead letter, not even after a conflict or a permanent error.
 	return outcomeOf(result, end)
 }
 
@@ -215,9 +215,6 @@ func outcomeOf(r dedup.Result, end dedup.TxEnd) (Outcome, error) {
 	}
 	return outcome, fmt.Errorf("txmsg: %w", r.Err)
 }
-
-// Rescue is [Publisher.Rescue] for the messages of these requests.
-func (r *Requests) Rescue(p rocketmq.Producer) listener.Callback { return r.publisher.Rescue(p) }
 
 // Close rejects new calls, waits up to 30 seconds for the running ones, and then stops the producer. Calls that remain
 // are canceled with the cause [dedup.ErrDraining], and Close returns an error. Do not call it from Do's function. It

@@ -18,13 +18,8 @@ type txID struct {
 	owner store.Owner
 }
 
-const (
-	// topicProperty stores the destination topic of a half message with its namespace, because the broker overwrites
-	// the topic when it gives up on the message.
-	topicProperty = "DEDUP_TOPIC"
-	// maxTxIDBytes limits an encoded transaction ID, because all properties together must fit into 32 KB.
-	maxTxIDBytes = 24 << 10
-)
+// maxTxIDBytes limits an encoded transaction ID, because all properties together must fit into 32 KB.
+const maxTxIDBytes = 24 << 10
 
 // encoding encodes the parts of a transaction ID. Its output has no dots or RocketMQ property separators.
 var encoding = base64.RawURLEncoding.Strict()
@@ -39,9 +34,10 @@ func (id txID) String() string {
 	return b.String()
 }
 
-// label returns copies of the messages that carry the transaction ID. The originals are not sent, because the
-// client writes a message ID and other properties into a message, and the handler may return the same one again.
-func (id txID) label(messages []*primitive.Message, namespace string) ([]*primitive.Message, error) {
+// label returns copies of the messages that carry the transaction ID and the first count of their check-backs, if
+// that is not empty. The originals are not sent, because the client writes a message ID and other properties into a
+// message, and the handler may return the same one again.
+func (id txID) label(messages []*primitive.Message, checkCount string) ([]*primitive.Message, error) {
 	text := id.String()
 	if len(text) > maxTxIDBytes {
 		return nil, fmt.Errorf("the key is %d bytes, too long for a message property: use a shorter key", len(id.key.ID))
@@ -53,7 +49,7 @@ func (id txID) label(messages []*primitive.Message, namespace string) ([]*primit
 		c.Queue = m.Queue
 		c.WithProperties(m.GetProperties())
 		c.WithProperty(rmq.TxProperty, text)
-		c.WithProperty(topicProperty, rmq.InNamespace(namespace, m.Topic))
+		c.WithProperty(primitive.PropertyTranscationCheckTimes, checkCount)
 		if size := len(c.MarshallProperties()); size > rmq.MaxPropertyBytes { // the broker adds more at the commit
 			return nil, fmt.Errorf("message for topic %s: properties total %d bytes including the key, "+
 				"but the limit is %d: move some properties into the body", m.Topic, size, rmq.MaxPropertyBytes)
@@ -65,7 +61,7 @@ func (id txID) label(messages []*primitive.Message, namespace string) ([]*primit
 
 func parseTxID(text string) (id txID, err error) {
 	if text == "" {
-		return txID{}, fmt.Errorf("%w: it has no %s property, so it was not sent by a Publisher", errForeign, rmq.TxProperty)
+		return txID{}, fmt.Errorf("the message has no %s property, so it was not sent by a Publisher", rmq.TxProperty)
 	}
 	parts := strings.Split(text, ".")
 	if len(text) > maxTxIDBytes || len(parts) != 5 {

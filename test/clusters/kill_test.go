@@ -17,12 +17,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 )
 
 // ledger is what the handlers have done.
@@ -158,19 +155,8 @@ func (d *database) restart(node int) {
 	}
 }
 
-// awaitShipments waits for the outgoing message of every order. The test broker gives up its check-backs after 15
-// seconds, which is less than a restart takes. So Rescue runs as soon as the broker has a topic for such messages.
+// awaitShipments waits for the outgoing message of every order.
 func (m *member) awaitShipments(orders int) {
-	rescue := sync.OnceFunc(func() {
-		c := pushtest.NewPushConsumer(m.t, m.consumerOptions(m.topic+"-rescue", 0)...)
-		m.subscribe(c, txmsg.GivenUpTopic, m.out.Rescue(m.producer))
-	})
-	wait.Until(m.t, "every outgoing message arrives", func() bool {
-		topic := map[string]string{"topic": txmsg.GivenUpTopic}
-		if _, err := (remoting.Caller{}).Call(m.t.Context(), m.nameServer, remoting.GetRoute, topic); err == nil {
-			rescue()
-		}
-		return m.shipped.keys(1) == orders
-	})
+	wait.Until(m.t, "every outgoing message arrives", func() bool { return m.shipped.keys(1) == orders })
 	m.t.Logf("figure: outgoing=%d published_again=%d", orders, m.shipped.total()-orders)
 }

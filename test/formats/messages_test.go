@@ -32,14 +32,16 @@ func TestARetryOnRocketMQIsReadInEveryVersion(t *testing.T) {
 	m.WithProperty("DEDUP_SOURCE_TOPIC", "orders")
 	m.WithProperty("DEDUP_OVERFLOW", "12")
 	m.WithProperty("DEDUP_CODEC", "zstd")
+	m.WithProperty("DEDUP_TRANSACTIONAL", "true")
+	m.WithProperty("UNIQ_KEY", "unique")
 	var got []string
 	ctx := primitive.WithConcurrentlyCtx(t.Context(), primitive.NewConsumeConcurrentlyContext())
 	_, err = l.Each(func(_ context.Context, m *primitive.MessageExt) error {
-		got = []string{m.GetProperty("large"), string(m.Body)}
+		got = []string{m.GetProperty("large"), string(m.Body), m.TransactionId, m.GetProperty("DEDUP_TRANSACTIONAL")}
 		return nil
 	})(ctx, m)
 	must(t, err)
-	expect(t, "property and body", got, "[value zstd of the body]")
+	expect(t, "property, body and transaction ID", got, "[value zstd of the body unique ]")
 	expect(t, "key", []string{event.Key.Topic, event.Key.Tag, event.Key.ID}, "[%DLQ%shipping orders/paid offset:unique:born]")
 }
 

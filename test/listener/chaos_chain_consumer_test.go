@@ -63,7 +63,7 @@ func (s *chaosWorker) joinBooking(records store.Store) (leave func() error, err 
 		if err != nil {
 			return err
 		}
-		if p, err = s.Deployment.newOut(checkLogger{out, s}, ""); err != nil {
+		if p, err = s.Deployment.newOut(checkLogger{out, s}); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), drainLimit)

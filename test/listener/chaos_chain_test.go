@@ -1,14 +1,9 @@
 package listener
 
 import (
-	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/apache/rocketmq-client-go/v2"
-	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 )
@@ -19,8 +14,8 @@ const chainsPerSecond = 60
 
 // The same chaos is applied to a chain: consumers book orders in transactions, hand them
 // over to a second step by transactional messages, and ship them there. Every
-// process does both, and responds to the broker's check-backs for messages whose sender has died. This process rescues
-// the messages that the broker gives up on. No table has an index that would prevent a second row.
+// process does both, and responds to the broker's check-backs for messages whose sender has died. No table has an
+// index that would prevent a second row.
 func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	tier.Require(t, tier.Long)
 	d := soakTime(shortChaos, 3*time.Minute)
@@ -32,7 +27,6 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	s.createGroup(s.Group + "-next")
 	first := openChaosShop(t, c.server.Addr(), bookShop())
 	second := openChaosShop(t, c.server.Addr(), shipShop())
-	rescued := rescueChain(t, s)
 	seed := c.run(s, d, chainsPerSecond)
 	j := newChainChecker()
 	c.finish(j.read, func() bool {
@@ -45,9 +39,9 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	shipped, wrongShipped := second.audit(j.checker, s.Group+"-next")
 	j.compare(first.bookings(), second.bookings())
 	t.Logf("figure: chain store=MySQL seconds=%.0f seed=%d messages=%d keys=%d kills=%d pauses=%d restarts=%d hangs=%d "+
-		"cuts=%d joins=%d leaves=%d runs=%d runs_failed=%d runs_killed=%d skipped=%d deferred=%d dead=%d %v given_up=%d",
+		"cuts=%d joins=%d leaves=%d runs=%d runs_failed=%d runs_killed=%d skipped=%d deferred=%d dead=%d %v",
 		d.Seconds(), seed, j.messages, j.known, j.kills, j.pauses, j.restarts, j.hangs, j.cuts, j.joins, j.leaves,
-		j.runs, j.failed, j.cutShort, j.skipped, j.deferred, s.dead(), j.chainFigures, rescued.sent.Load())
+		j.runs, j.failed, j.cutShort, j.skipped, j.deferred, s.dead(), j.chainFigures)
 	t.Logf("figure: chain step=book %v", booked)
 	t.Logf("figure: chain step=ship %v", shipped)
 	for _, floor := range append(j.figures.missing(d, chainsPerSecond), j.chainFigures.missing()...) {
@@ -62,39 +56,4 @@ func TestAChainUnderChaosBooksAndShipsEachOrderOnce(t *testing.T) {
 	for _, n := range slices.Concat(wrongBooked, wrongShipped, j.wrong) {
 		t.Errorf("%s\n%s", n.key, c.explain(n))
 	}
-}
-
-// rescueChain publishes what the broker gives up asking about, until the test ends.
-func rescueChain(t *testing.T, s *testEnv) *countingProducer {
-	t.Helper()
-	records, _, err := s.deployment.openMySQL()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.awaitGivenUpTopic()
-	p := &countingProducer{Producer: s.producer}
-	leave, err := s.deployment.joinRescue(records, p, "rescue")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := leave(); err != nil {
-			t.Error(err)
-		}
-	})
-	return p
-}
-
-// countingProducer counts what it has sent.
-type countingProducer struct {
-	rocketmq.Producer
-	sent atomic.Int64
-}
-
-func (p *countingProducer) SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
-	result, err := p.Producer.SendSync(ctx, msgs...)
-	if err == nil {
-		p.sent.Add(int64(len(msgs)))
-	}
-	return result, err
 }

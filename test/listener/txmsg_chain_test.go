@@ -6,7 +6,6 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -34,9 +33,6 @@ type chain struct {
 	records store.Store      // of the members that join from now on
 	options listener.Options // of the members that book
 	next    string           // the topic of the second step
-	deaf    bool             // members that join from now on do not report the outcome in check-backs either
-
-	namespace string // of the producer, and so of the next topic
 
 	mu        sync.Mutex
 	halves    int                 // guarded by mu: stored by the broker
@@ -45,6 +41,9 @@ type chain struct {
 }
 
 type state = primitive.LocalTransactionState
+
+// txUnknown makes the broker ask again how a transaction ended. The versions of the client spell its name differently.
+const txUnknown = primitive.RollbackMessageState + 1
 
 func newChain(t *testing.T, on brokerKind) *chain {
 	t.Helper()
@@ -105,7 +104,7 @@ func (c *chain) books(h txmsg.Handler, mute bool) {
 		if err != nil {
 			return err
 		}
-		p, err := c.newOut(recordingListener{out, c, mute, c.deaf}, c.namespace)
+		p, err := c.newOut(recordingListener{out, c, mute})
 		if err != nil {
 			return err
 		}
@@ -137,7 +136,6 @@ type recordingListener struct {
 	primitive.TransactionListener
 	c    *chain
 	mute bool
-	deaf bool
 }
 
 func (k recordingListener) ExecuteLocalTransaction(m *primitive.Message) state {
@@ -158,9 +156,6 @@ func (k recordingListener) CheckLocalTransaction(m *primitive.MessageExt) state 
 	k.c.mu.Lock()
 	defer k.c.mu.Unlock()
 	k.c.responses[m.TransactionId] = append(k.c.responses[m.TransactionId], response)
-	if k.deaf {
-		return txUnknown
-	}
 	return response
 }
 
@@ -180,12 +175,11 @@ func (c *chain) stored() int {
 
 // newOut returns a producer with an instance name of its own. A member that starts again creates a second producer,
 // and the client rejects two of one group in the same instance.
-func (p deployment) newOut(l primitive.TransactionListener, namespace string) (rocketmq.TransactionProducer, error) {
+func (p deployment) newOut(l primitive.TransactionListener) (rocketmq.TransactionProducer, error) {
 	return rocketmq.NewTransactionProducer(l,
 		clientproducer.WithNsResolver(primitive.NewPassthroughResolver([]string{p.NameServer})),
 		clientproducer.WithGroupName(p.Group+"-out"), clientproducer.WithInstanceName(store.NewOwner().String()),
 		clientproducer.WithRetry(1), clientproducer.WithSendMsgTimeout(p.timeout(3*time.Second)),
-		clientproducer.WithNamespace(namespace),
 	)
 }
 
@@ -195,7 +189,7 @@ func (c *chain) ships() {
 	p := c.deployment
 	p.Group += "-next"
 	m, err := newMember(p, "ships", c.records, listener.Options{}, func(m *member) error {
-		return pushtest.SubscribeWrapped(m.client, strings.TrimPrefix(c.namespace+"%"+c.next, "%"),
+		return pushtest.SubscribeWrapped(m.client, c.next,
 			m.Tx(func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
 				return c.insert(ctx, tx, "ship "+m.GetKeys())
 			}), noting(c.note))

@@ -74,7 +74,7 @@ func (d *publisherTask) join() error {
 		if err != nil {
 			return err
 		}
-		p, err := d.Deployment.newOut(halfReporter{out, half}, "")
+		p, err := d.Deployment.newOut(halfReporter{out, half})
 		if err == nil {
 			err = p.Start()
 		}

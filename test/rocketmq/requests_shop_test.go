@@ -30,6 +30,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -56,9 +57,7 @@ type shopConfig struct {
 	NameServer string
 	Database   string // host:port
 	Postgres   bool
-
-	ProducerGroup string // optional
-	DiesAt        string // the point at which the process exits, or ""
+	DiesAt     string // the point at which the process exits, or ""
 }
 
 // service is one instance of the service. Each order is a row and a message with the same text, its note.
@@ -68,6 +67,7 @@ type service struct {
 	records  store.Store
 	requests *txmsg.Requests
 	log      *slog.Logger
+	observer dedup.Observer // optional
 
 	// onCommit is called at both points of an order's commit. An error breaks the connection.
 	onCommit    atomic.Pointer[func(point string) error]
@@ -196,7 +196,7 @@ func (s *service) at(point string, f func() error) {
 func (s *service) producerOptions() []producer.Option {
 	return []producer.Option{
 		producer.WithNameServer([]string{s.NameServer}), producer.WithSendMsgTimeout(wait.Limit),
-		producer.WithCredentials(rmqcluster.Administrator.Credentials), producer.WithGroupName(s.ProducerGroup),
+		producer.WithCredentials(rmqcluster.Administrator.Credentials),
 	}
 }
 
@@ -209,7 +209,7 @@ func (s *service) start(ctx context.Context) (err error) {
 }
 
 func (s *service) guardOptions() dedup.Options {
-	return dedup.Options{Logger: s.log, CallTimeout: wait.Limit}
+	return dedup.Options{Logger: s.log, Observer: s.observer, CallTimeout: wait.Limit}
 }
 
 type orderFunc = func(context.Context, *sql.Tx) ([]*primitive.Message, error)
@@ -288,18 +288,23 @@ type shop struct {
 // onDatabases runs a test in parallel on PostgreSQL and on the SQL server under test. Its service has not started.
 func onDatabases(t *testing.T, test func(*shop)) {
 	t.Parallel()
-	if underTest() == proxy {
-		t.Skip("the proxy accepts transactional messages only for topics of that type")
-	}
 	nameServer := os.Getenv(underTest().nameServer)
+	endpoint := os.Getenv(underTest().endpoint)
 	open := nameServer == ""
 	if open { // The entries for MySQL in scripts/matrix.sh have only the open cluster.
 		nameServer = testserver.Shared(t, "DEDUP_TEST_NAMESRV")
+		endpoint = nameServer
 	}
 	run := func(t *testing.T, onPostgres bool) {
-		c := rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: nameServer, Open: open})
+		c := rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: endpoint, Open: open})
+		if underTest() == proxy { // It accepts transactional messages only for topics of that type.
+			c.Ask(c.Masters[c.Broker], remoting.CreateTopic, rmqcluster.Fields{
+				"topic": c.Group, "defaultTopic": "TBW102", "readQueueNums": "2", "writeQueueNums": "2", "perm": "6",
+				"topicFilterType": "SINGLE_TAG", "order": "false", "attributes": "+message.type=TRANSACTION",
+			}, "")
+		}
 		c.Create(orders, 2)
-		test(&shop{c, newService(t, shopConfig{Schema: c.Group, NameServer: nameServer, Postgres: onPostgres})})
+		test(&shop{c, newService(t, shopConfig{Schema: c.Group, NameServer: endpoint, Postgres: onPostgres})})
 	}
 	testserver.OnSQL(t, func(t *testing.T, _ string) { run(t, false) })
 	t.Run("PostgreSQL", func(t *testing.T) {
@@ -450,6 +455,9 @@ func (s *shop) ship() {
 	c, err := l.NewPushConsumer(s.consumerOptions()...)
 	s.Must(err)
 	ship := func(ctx context.Context, tx *sql.Tx, m *primitive.MessageExt) error {
+		if count := m.GetProperty(primitive.PropertyTranscationCheckTimes); count != "" {
+			s.Errorf("the handler saw the count of check-backs, %s", count)
+		}
 		_, err := tx.ExecContext(ctx, "INSERT INTO shipments VALUES ('"+string(m.Body)+"')")
 		return err
 	}

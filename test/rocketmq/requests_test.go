@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
-	"github.com/apache/rocketmq-client-go/v2/consumer"
 	rmqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
@@ -30,7 +29,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/postgres"
 )
 
@@ -52,7 +50,8 @@ func TestRequests(t *testing.T) {
 		"a crash after the commit loses no message":     crashedRequest(afterCommit, txmsg.Duplicate),
 		"expired records are swept":                     expiredRecords,
 		"Close waits for a running request":             closeBesideRequest,
-		"Rescue publishes only what was committed":      rescuedRequests,
+		"a late start publishes what was committed":     lateStart,
+		"a rejected request is not a dead letter":       rejectedRequests,
 	} {
 		t.Run(name, func(t *testing.T) { onDatabases(t, run) })
 	}
@@ -312,40 +311,39 @@ func closeBesideRequest(s *shop) {
 	s.wantOrders(2)
 }
 
-// rescuedRequests lets the broker give up on three messages. Nobody answers its check-backs for the first two.
-func rescuedRequests(s *shop) {
-	s.Create(brokertest.Retries, 1) // Otherwise the client finds this topic only after 30 seconds.
-	s.ProducerGroup = s.Group + "-gone"
+// In lateStart, nobody answers the broker until it has checked back more than its 15 times.
+func lateStart(s *shop) {
 	s.crash("repeated", beforeCommit)
-	s.crash("committed", afterCommit)
-	s.ProducerGroup = ""
 	s.crash("abandoned", beforeCommit)
+	s.crash("committed", afterCommit)
+	for range 6 {
+		s.awaitCheckBacks()
+	}
 	s.open()
 	s.repeat(txmsg.Ran, "repeated", s.save("repeated/2"))
-	s.Await("the broker to give up", func() bool { return s.Queues(s.Endpoint, txmsg.GivenUpTopic) > 0 })
-
-	p, err := rocketmq.NewProducer(append(s.producerOptions(), producer.WithInstanceName(s.Group+"-out"))...)
-	s.Must(err)
-	s.Must(p.Start())
-	defer pushtest.Shutdown(p)
-	c, err := rocketmq.NewPushConsumer(append(s.consumerOptions(),
-		consumer.WithGroupName(s.Group), consumer.WithInstance(s.Group), consumer.WithMaxReconsumeTimes(1))...)
-	s.Must(err)
-	s.Must(c.Subscribe(txmsg.GivenUpTopic, consumer.MessageSelector{}, s.requests.Rescue(p)))
-	s.Must(c.Start())
-	defer pushtest.Shutdown(c)
-
-	dead := func() []*primitive.MessageExt { // All tests share the topic that Rescue reads.
-		return slices.DeleteFunc(s.Pull(brokertest.DeadLetters), func(m *primitive.MessageExt) bool {
-			return m.GetProperty("DEDUP_TOPIC") != s.Group
-		})
-	}
-	s.Await("the dead letter", func() bool { return len(dead()) > 0 })
 	s.wantOrders(2)
-	for _, m := range dead() {
-		if m.GetKeys() != "abandoned" {
-			s.Errorf("got a dead letter with the key %q, want only the abandoned order", m.GetKeys())
-		}
+	s.ship()
+	s.wantShipments()
+}
+
+// rejectedRequests checks the events, because the alert DedupDeadLetters fires for the outcome Dead.
+func rejectedRequests(s *shop) {
+	var events []string
+	s.observer = dedup.ObserverFunc(func(_ context.Context, e dedup.Event) {
+		events = append(events, fmt.Sprint(e.Outcome, " ", e.Conflict))
+	})
+	s.open()
+	r := request("a")
+	r.Fingerprint = "first"
+	err := s.want(txmsg.Failed, r, s.saveThen("a/1", nil, func() error { return dedup.Permanent(pushtest.ErrBoom) }))
+	if !errors.Is(err, pushtest.ErrBoom) {
+		s.Errorf("got %v, want the function's error", err)
+	}
+	s.want(txmsg.Ran, r, s.save("a/2"))
+	r.Fingerprint = "second"
+	s.want(txmsg.Conflict, r, s.save("a/3"))
+	if want := []string{"failed false", "ran false", "deferred true"}; !slices.Equal(events, want) {
+		s.Errorf("got the events %q, want %q", events, want)
 	}
 }
 

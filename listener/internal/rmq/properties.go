@@ -36,9 +36,13 @@ const (
 	overflowProperty = "DEDUP_OVERFLOW"
 )
 
-// HideProperties makes a retry or a dead letter that the listener has published look like the broker's own. It keeps
-// the properties without which a listener inside the handler would find another key.
+// HideProperties makes a retry or a dead letter that the listener has published look like the broker's own, and hides
+// the outbox's count of check-backs. It keeps the properties without which a listener inside the handler would find
+// another key.
 func HideProperties(m *primitive.MessageExt) {
+	if strings.HasPrefix(m.GetProperty(primitive.PropertyTranscationCheckTimes), "-") { // Package txmsg has set it.
+		m.RemoveProperty(primitive.PropertyTranscationCheckTimes)
+	}
 	if !IsSentBack(m) {
 		return
 	}
