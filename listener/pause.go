@@ -21,9 +21,10 @@ const sendRounds = 30
 // them. The topic's other messages wait without using up retries, while other topics go on. Pause may be called before
 // Run. A topic without a subscription is an error here, or in Run if the subscriptions are not known yet.
 //
-// A paused retry or a failed probe waits in place if it is an ordered replay or has over 30 KB of properties, or if a
-// framework created the consumer. Other topics' retries can then wait behind it, and untried messages behind failed
-// probes. If middleware outside the listener sets a timeout, a message that waits longer loses a retry.
+// A paused retry or a failed probe waits in place if it is an ordered replay, has over 30 KB of properties or cannot be
+// decompressed, or if a framework created the consumer. Other topics' retries can then wait behind it, and untried
+// messages behind failed probes. If middleware outside the listener sets a timeout, a message that waits longer loses a
+// retry.
 //
 // A long pause can repeat finished work; see docs/handlers.md#pause-and-resume-consumption.
 func (l *base) Pause(topic string) error { return l.core.SetPaused(topic, true, l.knownTopics()) }

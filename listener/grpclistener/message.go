@@ -91,7 +91,7 @@ func (m *Message) clone() *Message {
 	c.Keys = slices.Clone(m.Keys)
 	c.Body = bytes.Clone(m.Body)
 	c.Properties = maps.Clone(m.Properties)
-	delete(c.Properties, "TRANSACTION_CHECK_TIMES") // The proxy takes this count of the broker for a user property.
+	delete(c.Properties, "TRANSACTION_CHECK_TIMES") // The proxy passes on the broker's count as a user property.
 	return &c
 }
 

@@ -35,7 +35,8 @@ const (
 //   - anything else: unknown, and the broker checks again later. The transaction may still be running. If it was rolled
 //     back, the next attempt completes the key.
 //
-// The outcome is also unknown if the store does not respond, or if no Publisher of this application sent the message.
+// The outcome is also unknown if the store fails, for five seconds after a slow failure, or if no Publisher of this
+// application sent the message.
 func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
 	text := m.GetProperty(rmq.TxProperty)
 	if text == rmq.TxProbe {
@@ -56,8 +57,8 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 	}
 	// Age is no reason to roll back: the commit may be waiting for a standby, or the record may be in another database.
 	if outcome == dedup.TxUnknown && time.Since(time.UnixMilli(m.BornTimestamp)) >= warnAfter {
-		p.warn(m, "a message is still unpublished after 15 minutes, because no record shows the outcome of its "+
-			"transaction: see docs/transactions.md#when-a-message-stays-unpublished",
+		p.warn(m, "a message is still unpublished after 15 minutes, because the outcome of its transaction is "+
+			"unknown: see docs/transactions.md#when-a-message-stays-unpublished",
 			slog.String("key", errortext.Cut(id.key.String())))
 	}
 	return stateOf(outcome)

@@ -36,7 +36,7 @@ type Publisher struct {
 	sending  sync.Map // from a *primitive.Message that is being sent to its *transaction, which is nil for a probe
 	topics   sync.Map // the topics that Start has probed or that were already warned about
 
-	countRejected atomic.Bool               // A broker accepts half messages only without firstCheckCount.
+	countRejected atomic.Bool               // true if a broker rejects half messages that have firstCheckCount
 	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back
 	warnings      loglimit.Limiter[string]
 }
@@ -68,6 +68,7 @@ func New(l listener.Listener) (*Publisher, error) {
 // as an error unless you use [listener.LogTo].
 //
 // Start fails if the producer does not start, if a broker rejects the message, or if p is not the producer's listener.
+// If a broker rejects only the property TRANSACTION_CHECK_TIMES, Start logs a warning, and messages go without it.
 func (p *Publisher) Start(ctx context.Context, producer rocketmq.TransactionProducer, topics ...string) error {
 	_, err := p.start(ctx, producer, topics)
 	return err
@@ -106,7 +107,7 @@ func (p *Publisher) register(
 	if namespace, err = p.probe(ctx, producer, topic, ""); err != nil {
 		return "", err
 	}
-	// The client's errors have no codes, so only another try tells a rejection from a brief failure.
+	// The client's errors have no codes, so try the property again to rule out a transient failure.
 	_, err = p.probe(ctx, producer, topic, firstCheckCount)
 	if !mayBeRejection(err) {
 		return namespace, err
@@ -118,7 +119,7 @@ func (p *Publisher) register(
 	return namespace, nil
 }
 
-// mayBeRejection reports whether a probe has failed, and neither because of the network nor of the broker's storage.
+// mayBeRejection reports whether err is an error other than a network error, a timeout or errNotStored.
 func mayBeRejection(err error) bool {
 	_, isNetwork := errors.AsType[net.Error](err)
 	return err != nil && !isNetwork && !errors.Is(err, rmqerrors.ErrRequestTimeout) && !errors.Is(err, errNotStored)

@@ -94,8 +94,8 @@ func NewRequests(s store.Store, application string, o Options) (*Requests, error
 	case application == "":
 		err = errors.New("the application must not be empty")
 	case r.policy.Retention < minRetention || r.policy.Validate() != nil:
-		err = settings.Invalid("Options.Retention", o.Retention, "must be between %v and %v, because the broker may "+
-			"ask for the record that long after a crash", minRetention, store.MaxDuration)
+		err = settings.Invalid("Options.Retention", o.Retention, "must be between %v and %v, because the broker "+
+			"asks for the record after a crash", minRetention, store.MaxDuration)
 	case !transacts:
 		err = dedup.ErrTxUnsupported
 	default:

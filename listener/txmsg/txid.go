@@ -34,9 +34,9 @@ func (id txID) String() string {
 	return b.String()
 }
 
-// label returns copies of the messages that carry the transaction ID and the first count of their check-backs, if
-// that is not empty. The originals are not sent, because the client writes a message ID and other properties into a
-// message, and the handler may return the same one again.
+// label returns copies of the messages with the transaction ID and, unless it is empty, checkCount. The originals are
+// not sent, because the client writes a message ID and other properties into a message, and the handler may return the
+// same one again.
 func (id txID) label(messages []*primitive.Message, checkCount string) ([]*primitive.Message, error) {
 	text := id.String()
 	if len(text) > maxTxIDBytes {

@@ -123,8 +123,8 @@ func isWorthPublishing(batch []Retry) bool {
 		!slices.ContainsFunc(batch, func(r Retry) bool { return !r.Finished && PrefersBrokersCopy(r.Message) })
 }
 
-// PrefersBrokersCopy reports whether our copy of m would have a body that other clients cannot read. A broker may
-// reject a retry with too many properties, though, and client v2.1.2 would then lose it.
+// PrefersBrokersCopy reports whether our copy of m would have a body that other clients cannot read. It makes an
+// exception for client v2.1.2, which would lose a retry that the broker rejects for its many properties.
 func PrefersBrokersCopy(m *primitive.MessageExt) bool {
 	return m.GetProperty(rmq.CodecProperty) != "" || (rmq.Overflows(m) && !IsOldClient())
 }

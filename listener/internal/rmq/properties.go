@@ -59,8 +59,8 @@ func HideProperties(m *primitive.MessageExt) {
 	}
 }
 
-// RestoreTransactionID gives a message the transaction ID that [SetOrigin] has saved. It does so on a first delivery,
-// too, because a forwarded message can have the mark, and its key must not change in a retry.
+// RestoreTransactionID sets the transaction ID if [SetOrigin] has marked m, and removes the mark. It does so on a first
+// delivery, too, because a forwarded message can have the mark, and its key must not change in a retry.
 func RestoreTransactionID(m *primitive.MessageExt) {
 	if m.RemoveProperty(transactionalProperty) != "" {
 		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
