@@ -399,6 +399,13 @@ func (s *shop) rows(table string) (notes []string) {
 func (s *shop) wantOrders(n int) (messages int) {
 	s.Helper()
 	s.awaitCheckBacks()
+	if underTest() == proxy {
+		// The proxy drops commits, so the messages need a running instance. It can also forget a producer that has sent
+		// nothing since its first heartbeat (apache/rocketmq#8316), and the probe of a second instance corrects that.
+		s.open()
+		s.awaitCheckBacks()
+		s.open()
+	}
 	rows := s.rows("orders")
 	if len(rows) != n {
 		s.Fatalf("got the rows %q, want %d", rows, n)

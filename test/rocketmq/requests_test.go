@@ -308,9 +308,6 @@ func closeBesideRequest(s *shop) {
 	})
 	finish()
 	s.Must(<-closed)
-	if underTest() == proxy { // It has dropped the commits, so the messages wait for the next start.
-		s.open()
-	}
 	s.wantOrders(2)
 }
 
