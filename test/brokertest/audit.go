@@ -35,9 +35,7 @@ func auditAfterReset(f *Fixture) {
 	time.Sleep(time.Until(afterGap))
 	f.SendOrders("after", total-before-len(skipped))
 	f.Consume()
-	if d, ok := f.Driver.(interface{ AllowAudits() }); ok { // Without members, a consumer's permissions were enough.
-		d.AllowAudits()
-	}
+	f.allowAudits() // Without members, a consumer's permissions were enough.
 	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
 	entries := f.awaitAudit(total-len(skipped), skipped...)
 
@@ -68,12 +66,25 @@ func (f *Fixture) auditor() *admin.Admin {
 	return a
 }
 
-// awaitAudit repeats an audit until no message is pending. It wants that many done messages and exactly these
-// unaccounted keys, and returns their entries for a replay.
+// AwaitAllDone waits until an audit finds no unfinished message, and checks that it finds n messages, all done.
+func (f *Fixture) AwaitAllDone(n int) {
+	f.Helper()
+	f.allowAudits()
+	f.awaitAudit(n)
+}
+
+func (f *Fixture) allowAudits() {
+	if d, ok := f.Driver.(interface{ AllowAudits() }); ok {
+		d.AllowAudits()
+	}
+}
+
+// awaitAudit repeats an audit until no message is pending or retrying. It wants that many done messages and exactly
+// these unaccounted keys, and returns their entries for a replay.
 func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.Entry) {
 	f.Helper()
 	a := f.auditor()
-	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour)}
+	o := admin.AuditOptions{Since: time.Now().Add(-6 * time.Hour), Topic: f.Driver.Name(Orders)}
 	o.Each = func(m admin.AuditedMessage) {
 		if m.Status == "unaccounted" {
 			k, err := store.ParseKey(m.Key)
@@ -88,7 +99,7 @@ func (f *Fixture) awaitAudit(done int, unaccounted ...string) (entries []admin.E
 		var err error
 		got, err = a.Audit(settings.WithAuditRecheck(f.Context(), time.Millisecond), o)
 		f.Must(err)
-		return got.Pending == 0
+		return got.Pending == 0 && got.Retrying == 0
 	})
 	exact := slices.EqualFunc(entries, unaccounted, func(e admin.Entry, id string) bool { return e.Key.ID == id })
 	if !exact || got.Done != done || got.CannotTell > 0 || len(got.Unseen) > 0 {

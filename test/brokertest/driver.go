@@ -30,8 +30,11 @@ const (
 type Message struct {
 	Queue   int    // for Send only
 	Key     string // for Send only: the Kafka key, if it is not empty
+	Kind    Kind   // for Send only; if it is set, Send may return before the message can be read
 	Body    []byte
 	Headers map[string]string // a received message may have more than were sent
+
+	ID, TransactionID string // for a handler only, on RocketMQ
 }
 
 // Handler runs one message.
@@ -47,6 +50,7 @@ type Options struct {
 	Guard       dedup.Options
 	Retries     int // how often a failed message runs again, through the retry topic and after one to five seconds
 	Parallel    int // how many handlers run concurrently; 0: the listener's default
+	Workers     int // like Parallel, but without batches; only [RunKinds] sets it
 
 	PauseAfter int // never set if Broker has UsersClient
 
@@ -109,7 +113,7 @@ type Driver interface {
 	Operator(store.Store, Options) Operator
 }
 
-// Broker describes a broker to [Run] and [RunPauses].
+// Broker describes a broker to [Run], [RunPauses] and [RunKinds].
 type Broker struct {
 	// New returns the driver of a scenario. If trims is true the scenario calls Trim.
 	New func(t *testing.T, trims bool) Driver
@@ -139,6 +143,8 @@ type Broker struct {
 	LimitsNotStarted bool
 	// HasPauseAfter says that the listener can pause a topic automatically.
 	HasPauseAfter bool
+
+	Kinds []Kind // the kinds of messages that the broker has
 
 	Short       bool // run only the short form of the suite
 	Shrinks     bool // a topic can lose queues

@@ -390,6 +390,12 @@ func (b *bank) charged() map[string]int {
 	return maps.Clone(b.charges)
 }
 
+func (b *bank) rejections() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.rejected
+}
+
 // reopen ends the outage, and returns how many calls it has rejected.
 func (b *bank) reopen(timeouts int) (rejected int) {
 	b.mu.Lock()
@@ -399,8 +405,15 @@ func (b *bank) reopen(timeouts int) (rejected int) {
 	return b.rejected
 }
 
-// awaitCharges waits until each order is recorded as done, and checks that it was charged once.
+// awaitCharges is awaitChargedOnce for a group that must have no dead letter.
 func (f *Fixture) awaitCharges(b *bank, ids []string) {
+	f.Helper()
+	f.awaitChargedOnce(b, ids)
+	f.WantNoDeadLetter()
+}
+
+// awaitChargedOnce waits until each order is recorded as done, and checks that it was charged once.
+func (f *Fixture) awaitChargedOnce(b *bank, ids []string) {
 	f.Helper()
 	for _, id := range ids {
 		f.Await("the record of "+id, func() bool { return f.isDone(id) })
@@ -411,7 +424,6 @@ func (f *Fixture) awaitCharges(b *bank, ids []string) {
 			f.Errorf("%s was charged %d times, want once", id, charges[id])
 		}
 	}
-	f.WantNoDeadLetter()
 }
 
 func (f *Fixture) isDone(id string) bool {

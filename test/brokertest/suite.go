@@ -74,6 +74,9 @@ const IDHeader = "dedup-id"
 // queues every 30 seconds and rebalances every 20.
 const waitTimeout = 150 * time.Second
 
+// Runner is called for every run with its number for that key, from 1.
+type Runner func(ctx context.Context, m Message, run int) error
+
 // Fixture is a driver with a store, a log and a count of the handler's runs. A listener's own tests use it for
 // what only their broker can do.
 type Fixture struct {
@@ -84,8 +87,7 @@ type Fixture struct {
 
 	Ordered bool // see Broker.Ordered
 
-	// Handle is called for every run with its number for that key, from 1. Nil means success.
-	Handle func(ctx context.Context, m Message, run int) error
+	Handle Runner // nil means success
 
 	usersClient        bool // see Broker.UsersClient
 	waitsForDeadRecord bool // see Broker.WaitsForDeadRecord
@@ -229,15 +231,20 @@ func Await(t *testing.T, what string, ok func() bool) {
 // AwaitRuns waits until each key has run n times, and fails if one has run more often.
 func (f *Fixture) AwaitRuns(n int, ids ...string) {
 	f.Helper()
-	f.Await(fmt.Sprintf("%d runs of each of %.200s", n, fmt.Sprint(ids)), func() bool {
-		runs := f.Runs()
-		return !slices.ContainsFunc(ids, func(id string) bool { return runs[id] < n })
-	})
+	f.awaitAtLeast(n, ids)
 	for _, id := range ids {
 		if got := f.Runs()[id]; got != n {
 			f.Errorf("%.100s ran %d times, want %d", id, got, n)
 		}
 	}
+}
+
+func (f *Fixture) awaitAtLeast(n int, ids []string) {
+	f.Helper()
+	f.Await(fmt.Sprintf("%d runs of each of %.200s", n, fmt.Sprint(ids)), func() bool {
+		runs := f.Runs()
+		return !slices.ContainsFunc(ids, func(id string) bool { return runs[id] < n })
+	})
 }
 
 // AwaitLog waits for a line in the consumers' log that has all these parts.

@@ -29,7 +29,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
@@ -268,7 +267,10 @@ func everyKindOfDeadLetter(o *onCall) {
 	send("zlib", func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) }, rmqcluster.Fields{})
 	send("gzip", func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, rmqcluster.Fields{})
 	send("dismissed", nil, rmqcluster.Fields{})
-	o.sendInTransaction("transactional")
+	o.Send(orders, brokertest.Message{
+		Kind: brokertest.Transactional, Body: []byte(`{"no":"transactional"}`),
+		Headers: brokertest.Order("transactional").Headers,
+	})
 	o.Send(orders, brokertest.Message{Body: []byte("{}"), Headers: brokertest.Order("keyless").Headers})
 	const sent = 8
 	o.awaitDeadLetters(sent, sent)
@@ -307,27 +309,6 @@ func newOtherGroup(o *onCall) *atomic.Int64 {
 	o.Must(l.Start(o.Context(), d.server))
 	o.Cleanup(func() { o.Must(l.Close()) })
 	return deliveries
-}
-
-// sendInTransaction sends an order as a half message, and commits it.
-func (o *onCall) sendInTransaction(name string) {
-	master := o.d.Masters[o.d.Broker]
-	m := primitive.NewMessage(o.d.Group, nil)
-	m.WithProperties(rmqcluster.Fields{
-		brokertest.IDHeader: name, "TRAN_MSG": "true", "PGROUP": "tests", "UNIQ_KEY": o.d.Group + name,
-	})
-	half := o.d.Ask(master, remoting.SendMessage, rmqcluster.Fields{
-		"producerGroup": "tests", "topic": o.d.Group, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "queueId": "0",
-		"sysFlag": strconv.Itoa(primitive.TransactionPreparedType), "flag": "0", "properties": m.MarshallProperties(),
-		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10),
-	}, fmt.Sprintf(`{"no":%q}`, name)).ExtFields
-	id, err := primitive.UnmarshalMsgID([]byte(half["msgId"]))
-	o.Must(err)
-	o.d.Ask(master, remoting.EndTransaction, rmqcluster.Fields{
-		"producerGroup": "tests", "topic": o.d.Group, "tranStateTableOffset": half["queueOffset"], "msgId": half["msgId"],
-		"commitLogOffset":  strconv.FormatInt(id.Offset, 10),
-		"commitOrRollback": strconv.Itoa(primitive.TransactionCommitType),
-	}, "")
 }
 
 func replayHasAllAttempts(o *onCall) {

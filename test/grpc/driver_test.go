@@ -57,6 +57,14 @@ func TestPauses(t *testing.T) {
 	})
 }
 
+func TestKinds(t *testing.T) {
+	t.Parallel()
+	brokertest.RunKinds(t, brokertest.Broker{
+		New:   func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) },
+		Kinds: brokertest.RocketMQKinds(true), NoOffsets: true, HasPauseAfter: true,
+	})
+}
+
 // A broker gives a new group its offsets at the first poll. It starts at the end if the first message is gone.
 // The test is not parallel, because Trim would delete the messages that other tests have on broker-b.
 func TestANewGroupThatStartsPausedSkipsNothing(t *testing.T) {
@@ -208,7 +216,7 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 func (d *driver) listener(s store.Store, o brokertest.Options) (*grpclistener.Listener, error) {
 	options := grpclistener.Options{
 		Topics:   []key.Topic{{Name: d.Group, Key: o.Key, MissingKey: o.MissingKey, Fingerprint: o.Fingerprint}},
-		Parallel: o.Parallel, Policy: o.Policy, Guard: o.Guard, PauseAfter: o.PauseAfter,
+		Parallel: cmp.Or(o.Workers, o.Parallel), Policy: o.Policy, Guard: o.Guard, PauseAfter: o.PauseAfter,
 	}
 	options.Guard.Logger = cmp.Or(o.Guard.Logger, slog.New(slog.DiscardHandler))
 	if o.WithMails {
@@ -231,7 +239,7 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	handle := func(ctx context.Context, m *grpclistener.Message) error {
 		headers := map[string]string{deliveryHeader: strconv.Itoa(m.DeliveryAttempt)}
 		maps.Copy(headers, m.Properties)
-		return h(ctx, brokertest.Message{Body: m.Body, Headers: headers})
+		return h(ctx, brokertest.Message{Body: m.Body, Headers: headers, ID: m.ID})
 	}
 	if err := l.Subscribe(d.Group, d.filter, handle); err != nil {
 		return nil, err

@@ -61,6 +61,27 @@ func TestPauses(t *testing.T) {
 	})
 }
 
+func TestKinds(t *testing.T) {
+	t.Parallel()
+	testserver.Shared(t, "DEDUP_TEST_KAFKA")
+	for _, order := range []kafkalistener.Order{
+		kafkalistener.OrderNone, kafkalistener.OrderKey, kafkalistener.OrderPartition,
+	} {
+		t.Run(order.String(), func(t *testing.T) {
+			t.Parallel()
+			brokertest.RunKinds(t, brokertest.Broker{
+				New: func(t *testing.T, _ bool) brokertest.Driver {
+					d := newDriver(t)
+					d.order = order
+					return d
+				},
+				Kinds:   brokertest.KafkaKinds(),
+				Ordered: order != kafkalistener.OrderNone, HasPauseAfter: order != kafkalistener.OrderPartition,
+			})
+		})
+	}
+}
+
 // driver is the real Kafka for package brokertest.
 type driver struct {
 	t     *testing.T
@@ -164,7 +185,15 @@ func (d *driver) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	for _, m := range messages {
 		records = append(records, d.record(t, m))
 	}
-	c := d.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(64<<20))
+	options := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(64 << 20)}
+	if slices.ContainsFunc(messages, func(m brokertest.Message) bool { return m.Kind == brokertest.Transactional }) {
+		c := d.client(append(options, kgo.TransactionalID(store.NewOwner().String()))...)
+		d.must(c.BeginTransaction())
+		d.must(c.ProduceSync(d.t.Context(), records...).FirstErr())
+		d.must(c.EndTransaction(d.t.Context(), kgo.TryCommit))
+		return
+	}
+	c := d.client(options...)
 	defer c.Close()
 	d.must(c.ProduceSync(d.t.Context(), records...).FirstErr())
 }
@@ -225,9 +254,9 @@ func (d *driver) hasOffsets(t brokertest.Topic) bool {
 func (d *driver) listener(s store.Store, o brokertest.Options) (*kafkalistener.Listener, error) {
 	return kafkalistener.New(d.group, s, kafkalistener.Options{
 		Topics: []key.Topic{{Name: d.Name(orders), Fingerprint: o.Fingerprint}},
-		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard, Parallel: o.Parallel,
-		PauseAfter: o.PauseAfter,
-		Order:      d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
+		Key:    o.Key, MissingKey: o.MissingKey, Policy: o.Policy, Guard: o.Guard,
+		Parallel: cmp.Or(o.Workers, o.Parallel), PauseAfter: o.PauseAfter,
+		Order: d.order, Retries: append([]time.Duration{}, slices.Repeat([]time.Duration{time.Second}, o.Retries)...),
 	})
 }
 

@@ -306,46 +306,101 @@ func (c *Cluster) Offset(code int, t brokertest.Topic, id int) int64 {
 	return offset
 }
 
-// Send sends messages, and waits until they can be read.
+// Send sends messages, and waits until those without a Kind can be read.
 func (c *Cluster) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	c.Helper()
-	ends := map[int]int64{} // by queue
+	ends := map[int]int64{}     // by queue
+	batches := map[int][]byte{} // by queue
 	for _, m := range messages {
-		var packed bytes.Buffer
+		properties := maps.Clone(m.Headers)
 		body := m.Body
 		sysFlag := 0
-		if len(body) > 4<<20 {
-			w := zlib.NewWriter(&packed)
-			_, _ = w.Write(body) // a buffer takes everything
-			c.Must(w.Close())
-			body = packed.Bytes()
+		if len(body) > 4<<20 || m.Kind == brokertest.Compressed {
+			body = c.compress(body)
 			sysFlag = primitive.FlagCompressed
 		}
-		properties := maps.Clone(m.Headers)
-		delete(properties, primitive.PropertyUniqueClientMessageIdKeyIndex) // A message that was read gets a new ID.
-		ends[m.Queue] = c.SendRaw(c.Name(t), m.Queue, sysFlag, body, properties)
+		switch m.Kind {
+		case "":
+			delete(properties, primitive.PropertyUniqueClientMessageIdKeyIndex) // A message that was read gets a new ID.
+			ends[m.Queue] = c.SendRaw(c.Name(t), m.Queue, sysFlag, body, properties)
+			continue
+		case brokertest.Transactional:
+			c.sendInTransaction(c.Name(t), m.Queue, body, properties)
+			continue
+		case brokertest.Batched:
+			entry := primitive.NewMessage(c.Name(t), body)
+			entry.WithProperties(properties)
+			batches[m.Queue] = append(batches[m.Queue], entry.Marshal()...)
+			continue
+		case brokertest.Timed:
+			properties["TIMER_DELIVER_MS"] = strconv.FormatInt(time.Now().Add(2*time.Second).UnixMilli(), 10)
+		case brokertest.Delayed:
+			properties[primitive.PropertyDelayTimeLevel] = "1"
+		}
+		c.SendRaw(c.Name(t), m.Queue, sysFlag, body, properties)
+	}
+	for queue, batch := range batches {
+		c.send(c.Name(t), queue, batch, Fields{"batch": "true"})
 	}
 	for queue, end := range ends {
 		c.Await("the messages to be readable", func() bool { return c.Offset(MaxOffset, t, queue) >= end })
 	}
 }
 
+func (c *Cluster) compress(body []byte) []byte {
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	_, _ = w.Write(body) // a buffer takes everything
+	c.Must(w.Close())
+	return packed.Bytes()
+}
+
 // SendRaw sends a message with a new ID, unless the properties have one. It returns the offset behind the message.
 func (c *Cluster) SendRaw(topic string, queue, sysFlag int, body []byte, properties Fields) int64 {
 	c.Helper()
-	m := primitive.NewMessage(topic, body)
+	response := c.send(topic, queue, body, Fields{"sysFlag": strconv.Itoa(sysFlag), "properties": withID(properties)})
+	offset, err := strconv.ParseInt(response["queueOffset"], 10, 64)
+	c.Must(err)
+	return offset + 1
+}
+
+// sendInTransaction sends a half message, and commits it.
+func (c *Cluster) sendInTransaction(topic string, queue int, body []byte, properties Fields) {
+	c.Helper()
+	properties[primitive.PropertyTransactionPrepared] = "true"
+	properties[primitive.PropertyProducerGroup] = "tests"
+	half := c.send(topic, queue, body, Fields{
+		"sysFlag": strconv.Itoa(primitive.TransactionPreparedType), "properties": withID(properties),
+	})
+	id, err := primitive.UnmarshalMsgID([]byte(half["msgId"]))
+	c.Must(err)
+	c.Ask(c.Masters[c.Broker], remoting.EndTransaction, Fields{
+		"producerGroup": "tests", "topic": topic, "tranStateTableOffset": half["queueOffset"], "msgId": half["msgId"],
+		"commitLogOffset":  strconv.FormatInt(id.Offset, 10),
+		"commitOrRollback": strconv.Itoa(primitive.TransactionCommitType),
+	}, "")
+}
+
+// send sends a body with the usual fields and some more, and returns the fields of the response.
+func (c *Cluster) send(topic string, queue int, body []byte, more Fields) Fields {
+	c.Helper()
+	all := Fields{
+		"producerGroup": "tests", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1",
+		"queueId": strconv.Itoa(queue), "sysFlag": "0", "flag": "0",
+		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10), "reconsumeTimes": "0", "maxReconsumeTimes": "16",
+	}
+	maps.Copy(all, more)
+	return c.Ask(c.Masters[c.Broker], sendMessage, all, string(body)).ExtFields
+}
+
+// withID encodes properties, and adds a new message ID unless they have one.
+func withID(properties Fields) string {
+	var m primitive.Message
 	m.WithProperties(maps.Clone(properties))
 	if m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) == "" {
 		m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, store.NewOwner().String()[:32])
 	}
-	response := c.Ask(c.Masters[c.Broker], sendMessage, Fields{
-		"producerGroup": "tests", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1",
-		"queueId": strconv.Itoa(queue), "sysFlag": strconv.Itoa(sysFlag), "flag": "0", "properties": m.MarshallProperties(),
-		"bornTimestamp": strconv.FormatInt(time.Now().UnixMilli(), 10), "reconsumeTimes": "0", "maxReconsumeTimes": "16",
-	}, string(body))
-	offset, err := strconv.ParseInt(response.ExtFields["queueOffset"], 10, 64)
-	c.Must(err)
-	return offset + 1
+	return m.MarshallProperties()
 }
 
 // Pull returns the messages that the chosen broker has of a topic.

@@ -177,6 +177,9 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 	if o.Parallel > 0 { // it is the limit for one batch
 		options = append(options, consumer.WithConsumeGoroutineNums(1))
 	}
+	if o.Workers > 0 {
+		options = append(options, consumer.WithConsumeGoroutineNums(o.Workers))
+	}
 	newConsumer := l.NewPushConsumer
 	if d.owner != own {
 		newConsumer = rocketmq.NewPushConsumer
@@ -188,7 +191,9 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 		return nil, err
 	}
 	handle := func(ctx context.Context, m *primitive.MessageExt) error {
-		return h(ctx, brokertest.Message{Body: m.Body, Headers: m.GetProperties()})
+		return h(ctx, brokertest.Message{
+			Body: m.Body, Headers: m.GetProperties(), ID: m.MsgId, TransactionID: m.TransactionId,
+		})
 	}
 	if err := c.Subscribe(d.Group, d.selector, l.Each(handle)); err != nil {
 		return nil, err
