@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -45,8 +46,15 @@ func TestRetriesSurviveAFailover(t *testing.T) {
 		<-mayFail.Done()
 		return brokertest.ErrHandler
 	}
+	f.Options.Workers = 40
 	f.Consume()
 	ids := f.SendOrders("order", 20)
+	for i := range 20 {
+		m := brokertest.Order(fmt.Sprint("transactional-", i))
+		m.Kind = brokertest.Transactional
+		f.Send(orders, m)
+		ids = append(ids, m.Headers[brokertest.IDHeader])
+	}
 	f.AwaitRuns(1, ids...)
 
 	broker.Link.BlackHole(true)
