@@ -63,7 +63,9 @@ launch_java() {
   mkdir -p "$folder/conf"
   for program in namesrv broker tools; do cp "$conf/logback.xml" "$folder/conf/logback_$program.xml"; done
   ln -sf "$loopback" "$folder" # LD_PRELOAD cannot name a path with a space.
+  # Each broker thread that stores a message keeps a direct buffer of 4 MB, and the default limit is the heap's size.
   launch "$1" env LD_PRELOAD=./loopback.so "$(find_java)" "-Xmx$2" -Xss512k -XX:+UseSerialGC "${flags[@]}" \
+    -XX:MaxDirectMemorySize=1g \
     --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED \
     --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED \
     -Djava.net.preferIPv4Stack=true "-Duser.home=$folder" "-Drocketmq.home.dir=$folder" \
