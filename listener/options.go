@@ -70,8 +70,9 @@ type Options struct {
 	Sweep         sweep.Options   // how Run deletes expired records
 
 	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
-	// never. One message then runs at intervals as a probe, and keeps its retries. A success or a permanent error resumes
-	// the topic. An orderly listener rejects it. See docs/handlers.md#what-if-the-bank-is-down.
+	// never. One message then runs at intervals as a probe, and keeps its retries. The topic resumes when a retry
+	// succeeds, or this many new messages in a row do.
+	// An orderly listener rejects it. See docs/handlers.md#what-if-the-bank-is-down.
 	PauseAfter int
 
 	// Decompress optionally decompresses message bodies that a Java producer compressed with "lz4" (frame format) or

@@ -99,7 +99,7 @@ func (l *DedupConcurrentListener) stepAside(ctx context.Context, r route, it *it
 	if r.retrier == nil || (!isFromRetryTopic(m) && !wasProbe) || push.PrefersBrokersCopy(m) || r.isAbandoned() {
 		return false
 	}
-	level := levels(l.options.DelayLevels).covering(l.core.RetryDelay(it))
+	level := levels(l.options.DelayLevels).covering(l.core.RetryDelay(it, int64(m.StoreSize)))
 	return l.sender.SendRetry(ctx, m, level, max(m.ReconsumeTimes, 0))
 }
 

@@ -105,9 +105,9 @@ func (c *Consumer[M]) AwaitResume(ctx context.Context, it *Item[M]) bool {
 	return c.Pauses.Wait(ctx, it.Topic(), it.Tried)
 }
 
-// RetryDelay returns the delay with which a paused item is published to the retry topic.
-func (c *Consumer[M]) RetryDelay(it *Item[M]) time.Duration {
-	return max(c.Pauses.RetryDelay(it.Topic()), RequestedDelay(&it.Result))
+// RetryDelay returns the delay with which a paused item is published to the retry topic. size is in bytes.
+func (c *Consumer[M]) RetryDelay(it *Item[M], size int64) time.Duration {
+	return max(c.Pauses.RetryDelay(it.Topic(), size), RequestedDelay(&it.Result))
 }
 
 // admit reports whether an item may be delivered now. Otherwise the item is Paused, and has no Result.
@@ -117,7 +117,7 @@ func (c *Consumer[M]) admit(ctx context.Context, it *Item[M]) bool {
 		admitted, probe = c.Pauses.Admit(it.Topic(), it.Tried)
 	}
 	if probe && ctx.Err() != nil { // Its handler can never start, so the broker must deliver it with a new context.
-		c.Pauses.Record(it.Delivery.Key, pause.Finished, true, "")
+		c.Pauses.Record(it.Delivery.Key, pause.Finished, it.Tried, true, "")
 		probe = false
 	}
 	it.Paused = !admitted
@@ -191,6 +191,7 @@ func (c *Consumer[M]) conclude(it *Item[M], r dedup.Result) {
 	unfinished := (r.Outcome == dedup.Failed || r.Outcome == dedup.Deferred) && !r.Unrecorded
 	heldBack := unfinished && errors.Is(r.Err, retry.ErrPaused)
 	it.Paused = heldBack || (unfinished && it.probe)
+	wasTried := it.Tried
 	it.Tried = it.Tried || !heldBack
 	if delay := RequestedDelay(&r); it.Paused && delay > 0 {
 		it.notBefore = time.Now().Add(delay)
@@ -202,7 +203,7 @@ func (c *Consumer[M]) conclude(it *Item[M], r dedup.Result) {
 	if result == pause.Failed {
 		cause = dedup.ClassOf(r.Err)
 	}
-	c.Pauses.Record(it.Delivery.Key, result, it.probe, cause)
+	c.Pauses.Record(it.Delivery.Key, result, wasTried, it.probe, cause)
 }
 
 // judge returns what a delivery says about the services that its handler needs.

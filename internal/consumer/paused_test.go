@@ -161,9 +161,9 @@ func (p *pausing) setLocal(paused bool) {
 	}
 }
 
-func (p *pausing) savePause(before, length time.Duration) {
+func (p *pausing) savePause(before, length time.Duration, ends ...string) {
 	entry := status.Pause{
-		Topic: "orders", ID: store.NewOwner().String(), By: "ann", Reason: "bank", Before: before, For: length,
+		Topic: "orders", ID: store.NewOwner().String(), By: "ann", Reason: "bank", Before: before, For: length, Ends: ends,
 	}.Metadata(status.GroupName{Name: "billing"})
 	if err := p.store.PutMetadata(p.Context(), []store.Metadata{entry}); err != nil {
 		p.Fatal(err)
@@ -362,7 +362,7 @@ func TestTheSafeLimit(t *testing.T) {
 	}
 }
 
-func TestWhatPausesATopicAutomatically(t *testing.T) {
+func TestWhatPausesAndResumesATopicAutomatically(t *testing.T) {
 	t.Parallel()
 	unverified := func(context.Context, store.Key) (dedup.Verdict, error) { return dedup.Unknown, errBank }
 	results := map[byte]error{
@@ -370,7 +370,7 @@ func TestWhatPausesATopicAutomatically(t *testing.T) {
 		'p': dedup.Permanent(errBank), 'd': dedup.AlreadyDone(errBank), 's': nil,
 	}
 	for name, c := range map[string]struct {
-		orders string // the first letter of each key selects its result
+		orders string // The first letter of each key selects its result. A retry ends with +.
 		paused bool
 	}{
 		"three keys fail":                {"f1 n2 r3", true},
@@ -380,12 +380,25 @@ func TestWhatPausesATopicAutomatically(t *testing.T) {
 		"duplicates are neither":         {"s1 f1 f2 s1 d1 f3", true},
 		"duplicates alone":               {"d1 d2 d3", false},
 		"the Verifier fails":             {"f1 f2 s1 f1 f2 f3", true},
+
+		"two new messages do not resume":          {"f1 f2 f3 s1 p1", true},
+		"three new messages resume":               {"f1 f2 f3 s1 p1 s2", false},
+		"a retry that succeeds resumes":           {"f1 f2 f3 s1+", false},
+		"a retry that fails permanently resumes":  {"f1 f2 f3 p1+", false},
+		"a new failure resets the count":          {"f1 f2 f3 s1 s2 f4 s3 s4", true},
+		"a failed retry does not reset the count": {"f1 f2 f3 s1 s2 f4+ s3", false},
+		"duplicates do not resume":                {"f1 f2 f3 s1 s1 s1+ d1 d2+", true},
+		"the count starts anew in the next pause": {"f1 f2 f3 s1 s2 s3+ f4 f5 f6 s4", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPauses(t, consumer.Options{PauseAfter: 3, Policy: dedup.Policy{Verifier: unverified}}, nil, func(p *pausing) {
 				p.setHandler(func(_ context.Context, m message) error { return results[m.keys[0]] })
-				for id := range strings.FieldsSeq(c.orders) {
-					p.try(id)
+				for order := range strings.FieldsSeq(c.orders) {
+					id, isRetry := strings.CutSuffix(order, "+")
+					it := p.item("orders", id)
+					it.Tried = isRetry
+					time.Sleep(time.Second) // A probe is due by then.
+					p.Process(p.Context(), []*consumer.Item[message]{it}, 1)
 				}
 				p.wantPaused("after "+c.orders, c.paused)
 			})
@@ -429,11 +442,31 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.Errorf("got the probes %v, want the new message first", got)
 			}
 		},
-		"a permanent error resumes": func(p *pausing) {
-			p.failWith(dedup.Permanent(errBank))
-			it := p.item("orders", "A")
-			p.deliver(p.Context(), it)
-			p.wantPaused("after a dead letter", it.Result.Outcome != dedup.Dead)
+		"a success makes the next probe due immediately": func(p *pausing) {
+			p.failWith(nil)
+			time.Sleep(time.Second)
+			if a, b := p.try("A"), p.try("B"); a.Paused || b.Paused {
+				p.Errorf("got paused %t and %t, want two probes", a.Paused, b.Paused)
+			}
+		},
+		"a forced resume ends it, and it returns only after a success": func(p *pausing) {
+			id := p.Pauses.List()[0].AutomaticID
+			p.savePause(0, 0)
+			time.Sleep(5 * time.Second)
+			p.wantPaused("after a plain resume", true)
+			p.savePause(0, 0, "another", id)
+			time.Sleep(5 * time.Second)
+			for i := range 10 {
+				p.try(fmt.Sprint(i))
+			}
+			p.wantPaused("after a forced resume and more failures", false)
+			p.wantLogged(1, "an operator has ended an automatic pause")
+			p.failWith(nil)
+			p.try("healthy")
+			p.trip()
+			p.savePause(0, 0, id)
+			time.Sleep(5 * time.Second)
+			p.wantPaused("after a forced resume of the earlier pause", true)
 		},
 		"a probe's RetryAfter outlasts the pause": func(p *pausing) {
 			p.failWith(dedup.RetryAfter(errBank, time.Minute))
@@ -526,13 +559,22 @@ func TestAProbeThatChargesAndFailsIsVerified(t *testing.T) {
 func TestManyPausedRetriesArePublishedLessOften(t *testing.T) {
 	withPauses(t, consumer.Options{}, nil, func(p *pausing) {
 		it := p.item("orders", "A")
-		var delays []time.Duration
-		for range 100_000 {
-			delays = append(delays, p.RetryDelay(it))
-		}
-		got := []time.Duration{delays[0], delays[199], delays[5999], delays[99_999]}
-		if want := []time.Duration{2 * time.Second, 2 * time.Second, time.Minute, 5 * time.Minute}; !slices.Equal(got, want) {
-			p.Errorf("got the delays %v, want %v", got, want)
+		for _, c := range []struct {
+			retries int
+			size    int64
+			want    time.Duration // the last one's delay
+		}{
+			{1, 500, 2 * time.Second}, {200, 500, 2 * time.Second}, {6000, 500, time.Minute},
+			{100_000, 500, 5 * time.Minute}, {500, 20 << 10, 55 * time.Second},
+		} {
+			var got time.Duration
+			for range c.retries {
+				got = p.RetryDelay(it, c.size)
+			}
+			if got != c.want {
+				p.Errorf("%d retries of %d bytes: got the delay %v, want %v", c.retries, c.size, got, c.want)
+			}
+			time.Sleep(got)
 		}
 	})
 }

@@ -27,6 +27,10 @@ type Pause struct {
 	Before time.Duration `json:"before,omitempty"` // how long the topic had been paused already
 	For    time.Duration `json:"for"`
 
+	// Ends has the AutomaticID of each automatic pause that a forced resume ends. Unlike a time, an ID cannot match a pause
+	// that starts later.
+	Ends []string `json:"ends,omitempty"`
+
 	Age time.Duration `json:"-"` // since it was saved, by the store's clock
 }
 
@@ -74,6 +78,9 @@ type PausedTopic struct {
 	Local     bool      `json:"local,omitempty"`    // its code has called Pause
 	Group     string    `json:"group,omitempty"`    // the ID of the [Pause] that it obeys
 	Automatic time.Time `json:"automatic,omitzero"` // when the pause after PauseAfter failures ends at the latest
+
+	// AutomaticID identifies the automatic pause; see [Pause].Ends. A process that omits it ignores a forced resume.
+	AutomaticID string `json:"automatic_id,omitempty"`
 
 	Running int  `json:"running,omitempty"` // the topic's handlers that have not finished yet
 	Overdue bool `json:"overdue,omitempty"` // the pause has passed its safe limit

@@ -80,8 +80,9 @@ type Options struct {
 	Invisible time.Duration
 
 	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
-	// never. One message then runs at intervals as a probe, and keeps its retries. A success or a permanent error resumes
-	// the topic. See docs/handlers.md#what-if-the-bank-is-down.
+	// never. One message then runs at intervals as a probe, and keeps its retries. The topic resumes when a retry
+	// succeeds, or this many new messages in a row do.
+	// See docs/handlers.md#what-if-the-bank-is-down.
 	PauseAfter int
 
 	DrainTimeout time.Duration // how long Run waits for handlers on shutdown; default 30 seconds

@@ -21,7 +21,7 @@ func (r *run) keepPaused(paused *consumer.Item[*item]) {
 	topic := it.record.Topic
 	switch delay := consumer.RequestedDelay(&paused.Result); {
 	case r.options.Order == OrderNone && (topic != it.partition.topic || delay > 0):
-		delay = r.consumer.RetryDelay(paused)
+		delay = r.consumer.RetryDelay(paused, it.size)
 		go r.forward(it, retryRecord(it.record, r.group, r.options.RetryTopic, it.retries, delay), nil)
 	case delay > 0:
 		r.scheduler.retryAfter(it, delay)

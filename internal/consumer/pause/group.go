@@ -2,6 +2,8 @@ package pause
 
 import (
 	"context"
+	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,6 +106,9 @@ func (s *Topics) obey(p status.Pause) {
 		s.began(t, now.Add(-p.Elapsed()), "cause", "an operator", "by", p.By, "reason", p.Reason, "until", t.groupEnd)
 	case wasPaused:
 		s.ended(t, "an operator", "by", p.By, "reason", p.Reason)
+	}
+	if t.automatic && slices.Contains(p.Ends, t.automaticID) {
+		s.giveUp(t, slog.LevelWarn, "an operator has ended an automatic pause", "by", p.By, "reason", p.Reason)
 	}
 	s.update(t)
 }

@@ -175,16 +175,18 @@ const (
 	minRetryDelay = 2 * time.Second
 	maxRetryDelay = 5 * time.Minute
 	retrySpacing  = 10 * time.Millisecond
+	spacingBytes  = 2 << 10 // This many bytes count as one more message.
 )
 
 // RetryDelay returns the delay for a paused message that is published to the retry topic, because it must not block
-// the retries of other topics. It grows with the number of such messages, so that a process publishes about 100 per
-// second, and a long pause does not fill the broker's disk with copies.
-func (s *Topics) RetryDelay(name string) time.Duration {
+// the retries of other topics. It grows with the number and the size of such messages, so that a process publishes
+// about 100 or 200 KB per second, and a long pause does not fill the broker's disk with copies.
+func (s *Topics) RetryDelay(name string, size int64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	queued := min(max(s.nextRetryAt.Sub(now), 0)+retrySpacing, maxRetryDelay)
+	spacing := retrySpacing * time.Duration(1+size/spacingBytes)
+	queued := min(max(s.nextRetryAt.Sub(now), 0)+spacing, maxRetryDelay)
 	s.nextRetryAt = now.Add(queued)
 	return max(min(queued, s.options.Limit(name)/2), minRetryDelay)
 }
@@ -203,6 +205,7 @@ func (s *Topics) List() (all []status.PausedTopic) {
 		}
 		if t.automatic {
 			p.Automatic = s.limitOf(t)
+			p.AutomaticID = t.automaticID
 		}
 		all = append(all, p)
 	}
@@ -249,7 +252,7 @@ func (s *Topics) update(t *topic) {
 	}
 	pastLimit := t.any() && !now.Before(s.limitOf(t))
 	if t.automatic && pastLimit {
-		s.giveUp(t)
+		s.giveUp(t, slog.LevelError, "an automatic pause has ended at its safe limit", "limit", s.options.Limit(t.name))
 	}
 	overdue := t.any() && pastLimit
 	if overdue && !t.overdue {

@@ -1,6 +1,7 @@
 package pause
 
 import (
+	"crypto/rand"
 	"log/slog"
 	"time"
 
@@ -20,12 +21,18 @@ const (
 	slowProbe = 30 * time.Second
 )
 
+// idLength is short, so that the entry of a forced resume has room for over 1,000 instances.
+const idLength = 8
+
 // prober is the state of a topic's automatic pause.
 type prober struct {
-	failed    map[store.Key]bool // the keys that have failed in a row
-	gaveUp    bool               // a pause has reached the safe limit, and no message has succeeded since
-	began     time.Time
-	nextProbe time.Time
+	failed map[store.Key]bool // the keys that have failed in a row
+	gaveUp bool               // giveUp has ended a pause, and no message has succeeded since
+
+	automaticID string // see status.PausedTopic
+	answered    int    // how many untried messages in a row have succeeded or failed permanently in this pause
+	began       time.Time
+	nextProbe   time.Time
 }
 
 func (p *prober) probeDue(tried bool) time.Time {
@@ -78,8 +85,8 @@ const (
 )
 
 // Record notes the result of an admitted message, which may pause or resume its topic. Call it only if Options.After is
-// set. cause is the class of a failure, for the log.
-func (s *Topics) Record(k store.Key, r Result, probe bool, cause string) {
+// set. tried and probe are those of Admit, and cause is the class of a failure, for the log.
+func (s *Topics) Record(k store.Key, r Result, tried, probe bool, cause string) {
 	if r != Failed && !probe && s.watched.Load() == 0 {
 		return
 	}
@@ -88,18 +95,34 @@ func (s *Topics) Record(k store.Key, r Result, probe bool, cause string) {
 	t := s.topic(k.Topic)
 	defer s.countWatched(t, t.isWatched())
 	switch {
+	case t.automatic:
+		s.recordInPause(t, r, tried, probe)
 	case r == Succeeded || r == Answered:
 		t.failed = nil
 		t.gaveUp = t.gaveUp && r != Succeeded
-		if t.automatic {
-			t.automatic = false
-			s.ended(t, "a message has succeeded or failed permanently")
-			s.update(t)
-		}
-	case t.automatic && probe:
-		s.scheduleProbe(t, r == Finished)
-	case r == Failed && !t.automatic && !t.gaveUp:
+	case r == Failed && !t.gaveUp:
 		s.countFailure(t, k, cause)
+	}
+}
+
+// recordInPause is Record during an automatic pause. One untried message that succeeds does not resume the topic,
+// because it may not need the service that is down. A tried one that fails does not reset their count, because it may
+// always fail.
+func (s *Topics) recordInPause(t *topic, r Result, tried, probe bool) {
+	answered := r == Succeeded || r == Answered
+	switch {
+	case answered:
+		t.answered++
+	case r == Failed && !tried:
+		t.answered = 0
+	}
+	switch {
+	case answered && (tried || t.answered >= s.options.After):
+		t.automatic = false
+		s.ended(t, "a retry, or PauseAfter new messages in a row, have succeeded or failed permanently")
+		s.update(t)
+	case probe:
+		s.scheduleProbe(t, answered || r == Finished)
 	}
 }
 
@@ -122,6 +145,8 @@ func (s *Topics) countFailure(t *topic, k store.Key, cause string) {
 	}
 	t.failed = nil
 	t.automatic = true
+	t.automaticID = rand.Text()[:idLength]
+	t.answered = 0
 	t.began = time.Now()
 	s.began(t, t.began, "cause", "PauseAfter", "failures", s.options.After, "error", cause)
 	s.scheduleProbe(t, false)
@@ -136,10 +161,10 @@ func (s *Topics) scheduleProbe(t *topic, immediately bool) {
 	s.wake()
 }
 
-// giveUp ends an automatic pause at the safe limit. The caller holds mu.
-func (s *Topics) giveUp(t *topic) {
+// giveUp ends an automatic pause although its messages still fail. The caller holds mu, and calls update next.
+func (s *Topics) giveUp(t *topic, level slog.Level, why string, attributes ...any) {
 	t.automatic = false
 	t.gaveUp = true
-	s.logf(slog.LevelError, t, "an automatic pause has ended at its safe limit, so failing messages use up their "+
-		"retries again; the topic cannot pause itself until a message has succeeded", "limit", s.options.Limit(t.name))
+	s.logf(level, t, why+", so failing messages use up their retries again; the topic cannot pause itself until a "+
+		"message has succeeded", attributes...)
 }
