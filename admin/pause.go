@@ -15,7 +15,7 @@ var ErrNotObeyed error = catalog.NotAllObey
 // Pause says whether and why a consumer group has paused a topic. Several causes can apply together.
 type Pause struct {
 	Group, Topic string
-	Since        time.Time // zero if the topic is not paused
+	Since        time.Time // the start of the operator's latest pause, if one holds; zero if nothing is paused
 	Overdue      bool      // the pause has passed its safe limit, so work can repeat
 
 	// These describe an operator's pause. They are zero if the store has none.
@@ -39,7 +39,10 @@ type Instance struct {
 }
 
 // Pause pauses a topic in all instances of the consumer group, and waits until they confirm it. It uses c's Who,
-// Reason, DryRun, Force and Wait, which is 10 seconds by default. It replaces an earlier pause of the topic.
+// Reason, DryRun, Force and Wait, which is 10 seconds by default.
+//
+// It replaces an operator's earlier pause of the topic. If that pause would end later, c.Force is required, but with a
+// length of 0 it stays unchanged, and Pause returns it.
 //
 // A length of 0 means an hour, or until the topic's safe limit if that is sooner. The limit counts from the start of
 // the first of several pauses in a row. Passing it requires c.Force, because duplicates and steps can then run again.
@@ -52,6 +55,9 @@ func (a *Admin) Pause(ctx context.Context, c Change, topic string, length time.D
 
 // Resume ends an operator's pause, and waits like [Admin.Pause]. c.Reason may be empty. The error wraps [ErrNotObeyed]
 // also if an instance keeps the topic paused for a cause of its own.
+//
+// With c.Force, it ends the instances' automatic pauses instead, so failing messages use up their retries again. This
+// is rejected while an operator's pause holds.
 func (a *Admin) Resume(ctx context.Context, c Change, topic string) (Pause, error) {
 	r, err := a.ops().Resume(ctx, c.internal(), topic)
 	return pauseOf(r.Pause), err

@@ -41,7 +41,11 @@ func digestOf(e ops.Entry) string {
 	if e.Message != nil && e.Status == ops.Dead {
 		state += fmt.Sprint(e.Since.Unix())
 	}
-	sum := sha256.Sum256([]byte(state))
+	return digest(state)
+}
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
 	return base32.StdEncoding.EncodeToString(sum[:])[:digestLength]
 }
 

@@ -171,6 +171,7 @@ type view struct {
 	admin   *ops.Admin
 
 	deadLetterActions *actionCache
+	pauses            *cache[topicPauses]
 	checker           *ops.Checker // nil until it is needed
 	readAt            time.Time    // when the cached data was read
 
@@ -206,6 +207,7 @@ type view struct {
 func (c *console) view(r *http.Request) *view {
 	v := &view{request: r, admin: c.admin, Language: languageOf(r), Application: c.admin.Application(), Form: r.Form}
 	v.deadLetterActions = &c.actions
+	v.pauses = c.pauses
 	if c.options.Authorize != nil {
 		v.Who = c.options.Authorize(r)
 	}

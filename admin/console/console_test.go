@@ -493,6 +493,106 @@ func TestATopicCanBePausedWhileTheConsumersDisagree(t *testing.T) {
 	}
 }
 
+// newPausedSite returns a site on which bob has paused the topic orders for two hours. Its one instance reports
+// the given pauses.
+func newPausedSite(t *testing.T, held ...status.PausedTopic) (s *site, saved func() status.Pause) {
+	s = newSite(t, "ann")
+	group := status.GroupName{Namespace: hostile, Name: hostile}
+	settings := status.Settings{
+		Group: hostile, Namespace: hostile, Application: "billing", Broker: status.RocketMQ,
+		Topics: map[string]status.Values{"orders": {status.PauseLimit: "3h"}},
+	}
+	s.put(t, settings.Metadata(time.Hour)...)
+	process := status.Process{Application: "billing", Node: "n", Process: "n/1", Settings: settings.Digest(), Paused: held}
+	s.put(t, process.Metadata("n"))
+	go func() {
+		for sleep.For(t.Context(), time.Second) {
+			_ = s.PutMetadata(t.Context(), []store.Metadata{process.Metadata("n")}) // It fails only when the test has ended.
+		}
+	}()
+	s.put(t, status.Pause{Topic: "orders", ID: "1", By: "bob", Reason: "maintenance", For: 2 * time.Hour}.Metadata(group))
+	return s, func() status.Pause {
+		all, _ := status.ReadPauses(t.Context(), s, group) // A memstore does not fail.
+		return all[0]
+	}
+}
+
+func TestForceCoversOnlyTheRiskThatTheFormHasShown(t *testing.T) {
+	const shortens, tooLong = "would end sooner", "its safe limit is"
+	for name, c := range map[string]struct {
+		shown, sent string
+		replaced    bool   // someone else pauses while the form is open
+		want        string // on the form to which it leads back; "" if the pause is saved
+	}{
+		"sooner, as shown":    {shown: "40s", sent: "40s"},
+		"too long, as shown":  {shown: "5h", sent: "5h"},
+		"no risk was shown":   {sent: "40s", want: shortens},
+		"sooner, not shown":   {shown: "5h", sent: "40s", want: shortens},
+		"too long, not shown": {shown: "40s", sent: "5h", want: tooLong},
+		"longer than shown":   {shown: "5h", sent: "5d", want: tooLong},
+		"another pause":       {shown: "40s", sent: "40s", replaced: true, want: "by eve until"},
+		"not a length":        {sent: "soon", want: "positive duration"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, saved := newPausedSite(t)
+			_, page := s.ask(t.Context(), "GET", "/pause", "topic=orders&for="+c.shown)
+			if !strings.Contains(page, "by bob until") {
+				t.Errorf("%s: got %s, want bob's pause on the form", name, page)
+			}
+			force := append(regexp.MustCompile(`<option value="(\w+)">Force`).FindStringSubmatch(page), "1", "1")[1]
+			if c.replaced {
+				other := status.Pause{Topic: "orders", ID: "2", By: "eve", For: time.Hour}
+				s.put(t, other.Metadata(status.GroupName{Namespace: hostile, Name: hostile}))
+			}
+			_, page = s.ask(t.Context(), "POST", "/pause", "topic=orders&reason=deploy&job=a&for="+c.sent+"&force="+force)
+			isForm := strings.Contains(page, `name="for" value="`+c.sent) && strings.Contains(page, `value="deploy"`)
+			if isForm != (c.want != "") || !strings.Contains(page, c.want) || (saved().By == "ann") == isForm {
+				t.Errorf("%s: got %+v and %s, want %q", name, saved(), page, c.want)
+			}
+		})
+	}
+}
+
+func TestPagesShowThePresentPauseAndDateAnOldResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newPausedSite(t)
+		shows := func(path, query, want string) {
+			t.Helper()
+			if _, page := s.ask(t.Context(), "GET", path, query); !strings.Contains(html.UnescapeString(page), want) {
+				t.Errorf("%s?%s: got %s, want %q", path, query, page, want)
+			}
+		}
+		shows("/keys", "", "by bob until")
+		shows("/letters", "", "by bob until")
+		shows("/pause", "topic=orders&action=resume", "ends the pause by bob until")
+		s.ask(t.Context(), "POST", "/pause", "topic=orders&action=resume&reason=over&job=a")
+		answered := time.Now().Format(time.DateTime)
+		time.Sleep(time.Minute)
+		shows("/result", "job=a", "the result at "+answered)
+		shows("/result", "job=a", "See the present state")
+	})
+}
+
+func TestThePageEndsAnAutomaticPauseOnlyWithForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, saved := newPausedSite(t, status.PausedTopic{Topic: "orders", Since: time.Now(), Automatic: time.Now(), AutomaticID: "a"})
+		const resume = "topic=orders&action=resume&reason=bad"
+		for i, step := range []struct {
+			force          string
+			offered        bool
+			pauses, forced bool
+		}{{force: "1", pauses: true}, {}, {offered: true}, {force: "1", offered: true, forced: true}} {
+			if _, page := s.ask(t.Context(), "GET", "/pause", resume); strings.Contains(page, `name="force"`) != step.offered {
+				t.Errorf("step %d: got %s, want Force offered: %v", i, page, step.offered)
+			}
+			s.ask(t.Context(), "POST", "/pause", resume+"&force="+step.force)
+			if got := saved(); (got.For > 0) != step.pauses || (got.Ends != nil) != step.forced {
+				t.Errorf("step %d: got %+v, want %+v", i, got, step)
+			}
+		}
+	})
+}
+
 func TestARepeatedFormShowsItsResultOrSaysThatThePageCannotTell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "ann")

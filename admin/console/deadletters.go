@@ -54,7 +54,7 @@ func (c *console) deadLetterGroups(ctx context.Context, v *view) update {
 
 func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 	v.Err = c.fillDeadLetters(ctx, v)
-	return c.parts(v, "letter-rows")
+	return c.parts(v, "letter-rows", "pause-notices")
 }
 
 // chosenDeadLetters returns the open dead letters that a form selects: by their names, by their error, or all.

@@ -52,6 +52,9 @@ type outcome struct {
 
 	Pauses string // "pause" or "resume" if the job does that, instead of applying Action to keys
 	Pause  ops.PauseResult
+
+	PauseAt   time.Time  // when Pause was read
+	PauseForm url.Values // the fields of the form, if its length was rejected
 }
 
 // Run makes the change.
@@ -182,6 +185,10 @@ func (c *console) result(v *view) error {
 	case <-time.After(resultWait):
 	}
 	v.Outcome = j.read()
+	if v.Outcome.PauseForm != nil {
+		v.Form = v.Outcome.PauseForm
+		return c.queued(c.confirmPause)(v)
+	}
 	return v.Outcome.Rejected
 }
 

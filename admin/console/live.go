@@ -124,7 +124,7 @@ func (c *console) listedKeys(ctx context.Context, v *view) update {
 	if v.Err != nil {
 		return c.parts(v, "failure")
 	}
-	return c.parts(v, "failure", "summary", "rows")
+	return c.parts(v, "failure", "summary", "rows", "pause-notices")
 }
 
 // otherTabs counts the keys of all statuses, and then updates the list with those counts.

@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/url"
 	"strings"
 	"time"
@@ -38,6 +40,12 @@ func (v *view) KeyPauses() ops.Pauses {
 	return all.Of(store.Key{}, v.Entries...)
 }
 
+// AllPauses returns the paused topics.
+func (v *view) AllPauses() ops.Pauses {
+	all, _ := v.pauses.get(v.request.Context()) // The page's own query shows a store that is down.
+	return all.Paused
+}
+
 // pauseRejection returns why the visitor may not pause or resume a topic, or nil if they may.
 func (v *view) pauseRejection() error {
 	if v.Who != "" && v.ReadOnly != nil && v.admin.CanPause(v.request.Context()) {
@@ -64,17 +72,33 @@ func (c *console) applyPause(ctx context.Context, change ops.Change, form url.Va
 	return c.admin.Pause(ctx, change, topic, length)
 }
 
+// previewPause is a dry run with Force, so that the result has the risks which the visitor can accept.
+func (c *console) previewPause(ctx context.Context, form url.Values) (ops.PauseResult, error) {
+	r, err := c.applyPause(ctx, ops.Change{DryRun: true, Force: true}, form)
+	if errors.Is(err, catalog.ResumeOperatorFirst) {
+		return c.applyPause(ctx, ops.Change{DryRun: true}, form)
+	}
+	return r, err
+}
+
 func (c *console) confirmPause(ctx context.Context, v *view) (err error) {
 	if err := v.pauseRejection(); err != nil {
 		return err
 	}
-	v.Pausing, err = c.applyPause(ctx, ops.Change{DryRun: true, Force: true}, v.Form) // The visitor can choose Force.
+	v.Pausing, err = c.previewPause(ctx, v.Form)
+	if errors.Is(err, catalog.PauseLength) {
+		v.Err = err
+		v.Pausing, err = c.previewPause(ctx, url.Values{"topic": v.Form["topic"]})
+	}
 	return err
 }
 
+// ForceValue returns the value with which the form accepts the risk that it shows.
+func (v *view) ForceValue() string { return digest(v.Pausing.RiskID) }
+
 func preparePause(v *view, j *job) error {
 	j.wanted.Action = ops.Release // A pause ignores the action, but Validate requires one.
-	j.wanted.Force = v.Form.Get("force") == "1"
+	j.wanted.Force = v.Form.Get("force") != ""
 	j.outcome.Pauses = "pause"
 	if v.Form.Get("action") == "resume" {
 		j.outcome.Pauses = "resume"
@@ -84,11 +108,24 @@ func preparePause(v *view, j *job) error {
 
 // pause saves a pause or a resume, and waits for the instances.
 func (c *console) pause(ctx context.Context, j *job) error {
-	r, err := c.applyPause(ctx, j.wanted, j.form)
-	if !r.Changed {
+	change := j.wanted
+	if change.Force && j.form.Get("action") != "resume" { // A resume has only one risk.
+		preview, err := c.previewPause(ctx, j.form)
+		change.Force = err == nil && digest(preview.RiskID) == j.form.Get("force")
+	}
+	r, err := c.applyPause(ctx, change, j.form)
+	if errors.Is(err, catalog.NeedsForce) || errors.Is(err, catalog.PauseLength) {
+		again := url.Values{}
+		for _, name := range []string{"topic", "for", "reason"} {
+			again.Set(name, fmt.Sprintf("%.300s", j.form.Get(name))) // The whole form must not stay in memory.
+		}
+		j.update(func(o *outcome) { o.PauseForm = again })
+	}
+	if err != nil && !errors.Is(err, catalog.NotAllObey) {
 		return err
 	}
 	j.update(func(o *outcome) {
+		o.PauseAt = time.Now()
 		o.Pause = r
 		o.Err = err
 	})

@@ -29,6 +29,8 @@ func TestAPauseHoldsATopicUntilItIsResumed(t *testing.T) {
 		s.says(t, 1, pause+" -y --for 2d", "even a StepOnce")
 		s.says(t, 0, pause+" --dry-run", "pauses the topic "+s.topic+" until")
 		s.says(t, 0, pause+" -y", "paused; handlers still running: 0")
+		s.says(t, 1, pause+" -y --for 40s", "(reason: outage); this requires --force")
+		s.says(t, 1, "resume "+s.topic+" -y --force", "(reason: outage)")
 
 		s.produce(t, "K")
 		byWhom := "(reason: outage)"
@@ -45,9 +47,27 @@ func TestAPauseHoldsATopicUntilItIsResumed(t *testing.T) {
 			t.Errorf("got the runs %q during the pause, want none", got)
 		}
 
+		s.says(t, 0, "resume "+s.topic+" --dry-run", "ends the pause by ")
 		s.says(t, 0, "resume "+s.topic+" -y --wait 1m -o json", `"state":"consuming"`)
 		wait.Until(t, "the order runs", func() bool { return s.read("runs") == "K\n" })
 	})
+}
+
+func TestAForcedResumeEndsThePauseThatBadOrdersHaveCaused(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		s.consume(t, `echo "no account 4711" >&2; exit 1`)
+		s.produce(t, "A")
+		s.produce(t, "B")
+		s.awaitOutput(t, "stuck", `(?s)Stuck: topics paused automatically: 1.*2 with .*no account #`)
+		s.says(t, 1, "stuck -o json", `no account #`)
+		s.says(t, 1, "doctor", "problem  pause: the topic "+s.topic)
+		s.says(t, 1, "dead-letter 1 -y --reason test", "resume --force")
+		resume := "resume " + s.topic + " -y --wait 1m"
+		s.says(t, 1, resume, "resume --force")
+		s.says(t, 0, resume+" --force", "use up their retries again")
+		s.says(t, 0, resume, "No instance has the topic")
+	}, "drain_timeout:", "pause_after: 2\ndrain_timeout:")
 }
 
 func TestAPauseNamesOldInstancesAndIsAProblemBeyondItsLimit(t *testing.T) {

@@ -16,9 +16,13 @@ var (
 		zh: "$1 的程序自己调用了 Pause，要等它调用 Resume",
 	}
 	PausedAutomatically = &Code{
-		en: "in $1 automatically after failures (PauseAfter), until a message succeeds, and at most until $2",
-		zh: "$1 因连续失败自动暂停（PauseAfter），有消息成功即恢复，最迟到 $2",
+		en: "in $1 automatically after failures (PauseAfter), until messages succeed again or an operator forces a " +
+			"resume, and at most until $2",
+		tool: "in $1 automatically after failures (PauseAfter), until messages succeed again or you run resume --force, " +
+			"and at most until $2",
+		zh: "$1 因连续失败自动暂停（PauseAfter），消息恢复成功或人工强制恢复后结束，最迟到 $2",
 	}
+	PausedBefore = &Code{en: "with earlier pauses, the safe limit counts from $1", zh: "算上此前的暂停，安全时限从 $1 起算"}
 	PauseIgnored = &Code{en: "too old to obey, and still consuming: $1", zh: "$1 版本过旧，不支持暂停，仍在消费"}
 	PauseOverdue = &Code{en: "the pause has passed its safe limit", zh: "暂停已超过安全时限"}
 	PauseRepeats = &Code{
@@ -57,6 +61,11 @@ var (
 		en: "the topic's safe limit is unknown, because its consumers are too old, or have not saved their settings",
 		zh: "该 Topic 的消费者版本过旧，或尚未保存配置，因此无法得知安全时限",
 	}
+	PauseShortens       = &Code{en: "the new pause would end sooner than the one $1", zh: "新的暂停会让现有的暂停提前结束：$1"}
+	ResumeOperatorFirst = &Code{
+		en: "a resume cannot be forced during an operator's pause, so end that with a plain resume first: it is paused $1",
+		zh: "人工暂停期间不能强制恢复，请先用普通的恢复操作结束它：$1",
+	}
 )
 
 // These codes describe what a pause or a resume does, and what it has done.
@@ -70,6 +79,23 @@ var (
 		en: "The group $1 resumes the topic $2, unless a process has paused it for another cause.",
 		zh: "消费者组 $1 将恢复消费 Topic $2；进程因其他原因所做的暂停不受影响。",
 	}
+	ForcedResumeEffect = &Code{
+		en: "The group $1 ends the automatic pause of the topic $2.",
+		zh: "消费者组 $1 将结束 Topic $2 的自动暂停。",
+	}
+	ResumeUsesRetries = &Code{
+		en: "failing messages use up their retries again, and can become dead letters; the topic cannot pause itself " +
+			"until a message has succeeded",
+		zh: "失败的消息会重新消耗重试次数，可能成为死信；在有消息成功之前，该 Topic 不会再自动暂停",
+	}
+	ResumeIgnored = &Code{
+		en: "too old to obey a forced resume, so upgrade or restart: $1",
+		zh: "$1 版本过旧，不支持强制恢复，请升级或重启",
+	}
+	PausedAgain   = &Code{en: "a new automatic pause has started in $1", zh: "$1 又开始了一次新的自动暂停"}
+	PauseReplaces = &Code{en: "This replaces the pause $1.", zh: "本次操作取代原有的暂停：$1。"}
+	PauseKept     = &Code{en: "The pause $1 lasts longer, so it stays.", zh: "原有的暂停结束得更晚，保持不变：$1。"}
+	ResumeEnds    = &Code{en: "This ends the pause $1.", zh: "本次操作结束原有的暂停：$1。"}
 	PauseUnlisted = &Code{
 		en: "the consumers have not listed all their topics, so check the spelling of $1",
 		zh: "消费者没有列出所订阅的全部 Topic，请核对 $1 的拼写",

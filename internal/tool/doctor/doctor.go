@@ -189,14 +189,14 @@ func Silent(processes []string) diag.Finding {
 		If(true, diag.Problem, "they are frozen, down or unable to reach the store", stalledFix)
 }
 
-// Pause returns a note about a paused topic, a warning if failures have paused it, or a problem if the pause has passed
-// its safe limit. resume is the command that ends an operator's pause.
+// Pause returns a note about a paused topic, or a problem if failures have paused it or the pause has passed its safe
+// limit. resume is the command that ends an operator's pause.
 func Pause(p ops.Pause, w catalog.Wording, resume string) diag.Finding {
 	level := diag.Note
 	fix := "call Resume in the program when the cause is fixed"
-	if slices.ContainsFunc(p.Instances, func(in ops.Instance) bool { return !in.Automatic.IsZero() }) {
-		level = diag.Warning
-		fix = "fix what makes the handler fail; see the consumers' logs"
+	if p.IsAutomatic() {
+		level = diag.Problem
+		fix = "fix what makes the handler fail; if only bad orders fail, see " + resume + " --force --dry-run"
 	}
 	if p.ByOperator() {
 		fix = "when the cause is fixed: " + resume

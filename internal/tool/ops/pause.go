@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -38,6 +39,11 @@ type PauseResult struct {
 
 	Summary catalog.Text `json:"-"` // what has happened, or would after a dry run; nil if there is an error
 	Warning catalog.Text `json:"-"`
+	Other   catalog.Text `json:"-"` // whose pause the request replaces, ends or keeps
+	Risk    catalog.Text `json:"-"` // what Force has allowed
+
+	// RiskID is the same for two pauses of a topic if they have the same Risk, apart from the time that has passed.
+	RiskID string `json:"-"`
 }
 
 // Pause pauses a topic in all instances of the consumer group; see admin.Admin.Pause.
@@ -57,29 +63,62 @@ func (a *Admin) Pause(ctx context.Context, c Change, topic string, length time.D
 	if left := limit - entry.Before; length == 0 && left > 0 {
 		entry.For = min(defaultPause, left)
 	}
-	var risk catalog.Text
+	present := g.entries[entry.Topic]
+	other := g.pauseOf(entry.Topic).operatorText()
+	var shortens, repeats catalog.Text
+	if entry.For < present.Left() {
+		if length == 0 {
+			return a.savePause(ctx, c, g, present, PauseResult{Other: catalog.PauseKept.With(other)})
+		}
+		shortens = catalog.PauseShortens.With(other)
+	}
 	if limit == 0 {
-		risk = catalog.And.With(catalog.PauseLimitUnknown, catalog.PauseRepeats)
+		repeats = catalog.And.With(catalog.PauseLimitUnknown, catalog.PauseRepeats)
 	} else if total := entry.Before + entry.For; total > limit {
-		risk = catalog.And.With(catalog.PauseTooLong.With(total, limit), catalog.PauseRepeats)
+		repeats = catalog.And.With(catalog.PauseTooLong.With(total, limit), catalog.PauseRepeats)
 	}
-	if risk != nil && !c.Force {
-		return PauseResult{}, needsForce(risk)
+	r := PauseResult{
+		Risk:   catalog.And.Join(shortens, repeats),
+		RiskID: fmt.Sprintln(length, limit, present.ID, shortens != nil, repeats != nil),
 	}
-	r, err := a.savePause(ctx, c, g, entry)
-	r.Warning = catalog.And.Join(risk, r.Warning)
-	return r, err
+	if r.Risk != nil && !c.Force {
+		return PauseResult{}, needsForce(r.Risk)
+	}
+	if other != nil {
+		r.Other = catalog.PauseReplaces.With(other)
+	}
+	return a.savePause(ctx, c, g, entry, r)
 }
 
-// Resume ends an operator's pause of a topic; see admin.Admin.Resume.
+// Resume ends an operator's pause of a topic, or with Force its automatic pauses; see admin.Admin.Resume.
 func (a *Admin) Resume(ctx context.Context, c Change, topic string) (PauseResult, error) {
 	c.Reason = cmp.Or(c.Reason, "none given")
 	g, entry, err := a.preparePause(ctx, c, topic)
 	if err != nil {
 		return PauseResult{}, err
 	}
-	return a.savePause(ctx, c, g, entry)
+	var r PauseResult
+	now := g.pauseOf(entry.Topic)
+	if other := now.operatorText(); other != nil {
+		if c.Force {
+			return r, catalog.ResumeOperatorFirst.With(other)
+		}
+		r.Other = catalog.ResumeEnds.With(other)
+	}
+	for _, in := range now.Instances {
+		if c.Force && in.automaticID != "" {
+			entry.Ends = append(entry.Ends, in.automaticID)
+			r.Risk = catalog.ResumeUsesRetries
+		}
+	}
+	if c.Force && c.DryRun { // Otherwise the error names them.
+		r.Warning = now.about(catalog.ResumeIgnored, ignoresForce)
+	}
+	return a.savePause(ctx, c, g, entry, r)
 }
+
+// ignoresForce reports whether an instance has an automatic pause that a forced resume cannot end.
+func ignoresForce(in Instance) bool { return !in.Automatic.IsZero() && in.automaticID == "" }
 
 // preparePause checks a pause or a resume, and returns its group and its entry without For.
 func (a *Admin) preparePause(ctx context.Context, c Change, topic string) (*groupPauses, status.Pause, error) {
@@ -138,16 +177,23 @@ func (g *groupPauses) checkTopic(topic string) error {
 	return nil
 }
 
-// savePause logs and saves the entry of a pause or a resume, and waits for the instances.
-func (a *Admin) savePause(ctx context.Context, c Change, g *groupPauses, entry status.Pause) (PauseResult, error) {
+// savePause logs and saves the entry of a pause or a resume, unless the store has it already. It waits for the
+// instances, and completes r.
+func (a *Admin) savePause(
+	ctx context.Context, c Change, g *groupPauses, entry status.Pause, r PauseResult,
+) (PauseResult, error) {
+	isNew := g.entries[entry.Topic].ID != entry.ID
 	g.entries[entry.Topic] = entry
-	r := PauseResult{Pause: g.pauseOf(entry.Topic)}
+	r.Pause = g.pauseOf(entry.Topic)
 	r.Instances = []Instance{}
 	if !slices.ContainsFunc(g.Versions, func(v status.Version) bool { return v.Topics[entry.Topic] != nil }) {
-		r.Warning = catalog.PauseUnlisted.With(entry.Topic)
+		r.Warning = catalog.And.Join(r.Warning, catalog.PauseUnlisted.With(entry.Topic))
 	}
 	effect := catalog.ResumeEffect.With(g.Name, entry.Topic)
-	log := a.options.ChangeLog.With("action", "resume")
+	if len(entry.Ends) > 0 {
+		effect = catalog.ForcedResumeEffect.With(g.Name, entry.Topic)
+	}
+	log := a.options.ChangeLog.With("action", "resume", "forced", c.Force)
 	if entry.For > 0 {
 		effect = catalog.PauseEffect.With(g.Name, entry.Topic, localtime.Format(r.Until))
 		log = a.options.ChangeLog.With("action", "pause", "for", entry.For.String(), "forced", c.Force)
@@ -156,21 +202,23 @@ func (a *Admin) savePause(ctx context.Context, c Change, g *groupPauses, entry s
 		r.Summary = effect
 		return r, nil
 	}
-	log = log.With("group", g.Name, "topic", entry.Topic, "who", c.Who, "reason", c.Reason)
-	if err := logChange(ctx, log); err != nil {
-		return r, err
-	}
-	call, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if err := a.store.PutMetadata(call, []store.Metadata{entry.Metadata(g.GroupName)}); err != nil {
-		log.WarnContext(ctx, "dedup: the change failed", "error", err)
-		return r, catalog.PauseUnsaved.With(err)
+	if isNew {
+		log = log.With("group", g.Name, "topic", entry.Topic, "who", c.Who, "reason", c.Reason)
+		if err := logChange(ctx, log); err != nil {
+			return r, err
+		}
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := a.store.PutMetadata(call, []store.Metadata{entry.Metadata(g.GroupName)}); err != nil {
+			log.WarnContext(ctx, "dedup: the change failed", "error", err)
+			return r, catalog.PauseUnsaved.With(err)
+		}
 	}
 	defer a.paused.Store(nil)
-	r.Changed = true
+	r.Changed = isNew
 	err := a.awaitInstances(ctx, cmp.Or(c.Wait, PauseWait), g.Group, entry, &r.Pause)
 	if err == nil {
-		r.Summary, err = judgePause(r.Pause, entry)
+		r.Summary, err = judgePause(r.Pause, entry, c.Force)
 	}
 	return r, err
 }
@@ -179,7 +227,8 @@ func (a *Admin) savePause(ctx context.Context, c Change, g *groupPauses, entry s
 func (a *Admin) awaitInstances(
 	ctx context.Context, wait time.Duration, group status.Group, entry status.Pause, p *Pause,
 ) error {
-	for saved := time.Now(); ; sleep.For(ctx, pollInterval) {
+	saved := time.Now().Add(-entry.Age)
+	for start := time.Now(); ; sleep.For(ctx, pollInterval) {
 		g, err := a.readGroupPauses(ctx, group)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return catalog.Detail.With(catalog.NotAllObey, err)
@@ -187,14 +236,14 @@ func (a *Admin) awaitInstances(
 		entry.Age = time.Since(saved)
 		g.entries[entry.Topic] = entry // Another operator's entry must not pass for a confirmation.
 		*p = g.pauseOf(entry.Topic)
-		if entry.Age >= wait || p.processes(func(in Instance) bool { return in.State == Unconfirmed }) == "" {
+		if time.Since(start) >= wait || p.processes(func(in Instance) bool { return in.State == Unconfirmed }) == "" {
 			return nil
 		}
 	}
 }
 
 // judgePause says what the instances have made of an entry, or returns an error unless all have followed it.
-func judgePause(p Pause, entry status.Pause) (catalog.Text, error) {
+func judgePause(p Pause, entry status.Pause, forced bool) (catalog.Text, error) {
 	followed := []InstanceState{Paused}
 	summary := catalog.AllPaused.With(p.Topic, localtime.Format(p.Until))
 	if entry.For == 0 {
@@ -206,6 +255,9 @@ func judgePause(p Pause, entry status.Pause) (catalog.Text, error) {
 		return catalog.NoInstances, nil
 	case p.processes(func(in Instance) bool { return !slices.Contains(followed, in.State) }) == "":
 		return summary, nil
+	case entry.For == 0 && forced:
+		again := p.about(catalog.PausedAgain, func(in Instance) bool { return in.automaticID != "" && in.State == Paused })
+		return nil, catalog.And.Join(catalog.NotAllObey, p.about(catalog.ResumeIgnored, ignoresForce), again, p.Text())
 	case entry.For == 0:
 		return nil, catalog.And.Join(catalog.NotAllObey, p.Text())
 	}

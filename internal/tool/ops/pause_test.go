@@ -31,6 +31,7 @@ type member struct {
 	anyTopic         bool
 	unsaved          bool // the store has lost the settings of its topics
 	deaf, ended      bool
+	pausesAgain      bool               // a new automatic pause follows a forced resume
 	own              status.PausedTopic // what it reports about orders in any case
 }
 
@@ -55,6 +56,12 @@ func (s *shop) join(m member) {
 		entries, _ := status.ReadPauses(s.Context(), s.records, name) // It fails only when the test has ended.
 		for _, p := range entries {
 			if p.Topic == "orders" && !m.deaf {
+				if slices.Contains(p.Ends, held.AutomaticID) {
+					held.AutomaticID = "next"
+					if !m.pausesAgain {
+						held.Automatic = time.Time{}
+					}
+				}
 				held.Group = ""
 				if p.Left() > 0 {
 					held.Group = p.ID
@@ -166,14 +173,108 @@ func TestAPauseStaysWithinItsSafeLimit(t *testing.T) {
 				change.Force = true
 			}
 			r, err := s.Pause(s.Context(), change, "orders", c.length)
-			if !r.Changed || !errors.Is(r.Warning, c.risk) {
-				s.Fatalf("got %+v, %v; want a pause with the warning %v", r, err, c.risk)
+			if (err != nil && !r.Changed) || !errors.Is(r.Risk, c.risk) {
+				s.Fatalf("got %+v, %v; want a pause with the risk %v", r, err, c.risk)
 			}
-			if got := s.savedPauses("")[0]; got.For.Round(minute) != c.want {
+			if got := s.savedPauses("")[0]; got.Left().Round(minute) != c.want {
 				s.Errorf("got %+v, want it to last %v", got, c.want)
 			}
 		})
 	}
+}
+
+func TestASecondPauseDoesNotShortenTheFirstUnlessForced(t *testing.T) {
+	const first = 2 * time.Hour
+	for name, c := range map[string]struct {
+		length    time.Duration
+		force     bool
+		rejection error
+		want      time.Duration
+		by        string
+		says      error
+	}{
+		"sooner":                {length: 40 * time.Second, rejection: catalog.NeedsForce, want: first, by: "ann"},
+		"sooner, forced":        {length: time.Hour, force: true, want: time.Hour, by: "bob", says: catalog.PauseReplaces},
+		"later":                 {length: 150 * time.Minute, want: 150 * time.Minute, by: "bob", says: catalog.PauseReplaces},
+		"no length":             {want: first, by: "ann", says: catalog.PauseKept},
+		"no length, but forced": {force: true, want: first, by: "ann", says: catalog.PauseKept},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			s.join(member{})
+			s.pause(first)
+			r, err := s.Pause(s.Context(), ops.Change{Who: "bob", Reason: "deploy", Force: c.force}, "orders", c.length)
+			if !errors.Is(err, c.rejection) || !errors.Is(r.Other, c.says) || r.Changed != (c.by == "bob") {
+				s.Fatalf("got %+v, %v; want %v, %v", r, err, c.says, c.rejection)
+			}
+			if text := cmp.Or(err, r.Other).Error(); !strings.Contains(text, "by ann until 2") || !strings.Contains(text, byAnn.Reason) {
+				s.Errorf("got %q, want who has paused, why and until when", text)
+			}
+			if got := s.savedPauses("")[0]; got.Left().Round(time.Minute) != c.want || got.By != c.by {
+				s.Errorf("got %+v, want a pause of %v by %s", got, c.want, c.by)
+			}
+			if r, err = s.Resume(s.Context(), byAnn, "orders"); err != nil || !strings.Contains(r.Other.Error(), "by "+c.by) {
+				s.Errorf("resume: got %+v, %v; want that it names %s", r, err, c.by)
+			}
+		})
+	}
+}
+
+func TestOnlyAForcedResumeEndsAnAutomaticPause(t *testing.T) {
+	automatic := func(id string) status.PausedTopic {
+		return status.PausedTopic{Automatic: time.Now(), AutomaticID: id}
+	}
+	for name, c := range map[string]struct {
+		members       []member
+		plain, paused bool
+		ends          []string
+		want          error
+	}{
+		"plain":            {members: []member{{own: automatic("a")}}, plain: true, want: catalog.PausedAutomatically},
+		"forced":           {members: []member{{own: automatic("a")}, {}, {own: automatic("b")}}, ends: []string{"a", "b"}},
+		"nothing to end":   {members: []member{{}}},
+		"it has stopped":   {members: []member{{own: automatic("a"), ended: true}}},
+		"it is too old":    {members: []member{{own: automatic("")}, {own: automatic("b")}}, ends: []string{"b"}, want: catalog.ResumeIgnored},
+		"it does not read": {members: []member{{own: automatic("a"), deaf: true}}, ends: []string{"a"}, want: catalog.NotAllObey},
+		"it pauses again":  {members: []member{{own: automatic("a"), pausesAgain: true}}, ends: []string{"a"}, want: catalog.PausedAgain},
+		"ann has paused":   {members: []member{{own: automatic("a")}}, paused: true, want: catalog.ResumeOperatorFirst},
+	} {
+		inQuietShop(t, name, func(s *shop) {
+			for _, m := range c.members {
+				m.own.Since = time.Now()
+				s.join(m)
+			}
+			if c.paused {
+				s.pause(0)
+			}
+			r, err := s.Resume(s.Context(), ops.Change{Who: "bob", Force: !c.plain}, "orders")
+			if !errors.Is(err, c.want) || errors.Is(err, catalog.PausedAgain) != errors.Is(c.want, catalog.PausedAgain) {
+				s.Errorf("got %v, want %v", err, c.want)
+			}
+			saved := s.savedPauses("")[0]
+			if !slices.Equal(slices.Sorted(slices.Values(saved.Ends)), c.ends) || (saved.For > 0) != c.paused {
+				s.Errorf("got %+v, want it to end %q", saved, c.ends)
+			}
+			if errors.Is(r.Risk, catalog.ResumeUsesRetries) != (c.ends != nil) {
+				s.Errorf("got the risk %v, want one only if an automatic pause ends", r.Risk)
+			}
+		})
+	}
+}
+
+func TestAPauseShowsItsOwnStart(t *testing.T) {
+	inQuietShop(t, "after a resume", func(s *shop) {
+		s.join(member{})
+		s.pause(0)
+		time.Sleep(30 * time.Minute)
+		s.resume()
+		time.Sleep(30 * time.Second)
+		start := time.Now()
+		s.pause(0)
+		all, err := s.Pauses(s.Context())
+		if err != nil || all[0].Since.Sub(start).Abs() > time.Second || !errors.Is(all[0].Text(), catalog.PausedBefore) {
+			s.Errorf("got %+v, %v; want the start %v, and a note about the earlier pause", all, err, start)
+		}
+	})
 }
 
 func TestAPauseNeedsOneGroupAndOneOfItsTopics(t *testing.T) {

@@ -25,9 +25,11 @@ type Pause struct {
 	Until     time.Time  `json:"until,omitzero"`
 	Overdue   bool       `json:"overdue,omitempty"`
 	Instances []Instance `json:"instances"`
+	Errors    []Group    `json:"errors,omitempty"` // see Admin.AddPauseErrors
 
 	application string
-	elapsed     time.Duration // since the pause started
+	elapsed     time.Duration // what counts toward the safe limit
+	earlier     time.Time     // when elapsed started, if that was before the operator's pause
 }
 
 // Instance is the state of a topic in one running process; see admin.Instance.
@@ -38,7 +40,8 @@ type Instance struct {
 	Local     bool          `json:"local,omitempty"`
 	Automatic time.Time     `json:"automatic_until,omitzero"`
 
-	stale bool // it obeys an operator's pause that is not the store's latest entry
+	automaticID string
+	stale       bool // it obeys an operator's pause that is not the store's latest entry
 }
 
 // InstanceState says whether a process has paused a topic.
@@ -65,15 +68,8 @@ func (p Pause) Text() catalog.Text {
 	if p.Since.IsZero() {
 		return nil
 	}
-	var causes []catalog.Text
-	if !p.Until.IsZero() {
-		causes = append(causes, catalog.PausedByOperator.With(p.By, localtime.Format(p.Until), p.Reason))
-	} else if names := p.processes(func(in Instance) bool { return in.stale }); names != "" {
-		causes = append(causes, catalog.PausedByLostEntry.With(names))
-	}
-	if names := p.processes(func(in Instance) bool { return in.Local }); names != "" {
-		causes = append(causes, catalog.PausedByProgram.With(names))
-	}
+	causes := []catalog.Text{p.operatorText()}
+	causes = append(causes, p.about(catalog.PausedByProgram, func(in Instance) bool { return in.Local }))
 	if names := p.processes(func(in Instance) bool { return !in.Automatic.IsZero() }); names != "" {
 		last := slices.MaxFunc(p.Instances, func(a, b Instance) int { return a.Automatic.Compare(b.Automatic) })
 		causes = append(causes, catalog.PausedAutomatically.With(names, localtime.Format(last.Automatic)))
@@ -81,7 +77,18 @@ func (p Pause) Text() catalog.Text {
 	if names := p.processes(func(in Instance) bool { return in.State == TooOld }); names != "" && !p.Until.IsZero() {
 		causes = append(causes, catalog.PauseIgnored.With(names))
 	}
+	if !p.earlier.IsZero() {
+		causes = append(causes, catalog.PausedBefore.With(localtime.Format(p.earlier)))
+	}
 	return catalog.TopicPaused.With(p.Topic, p.Group, localtime.Format(p.Since), catalog.And.Join(causes...))
+}
+
+// operatorText describes an operator's pause, or returns nil if there is none.
+func (p Pause) operatorText() catalog.Text {
+	if !p.Until.IsZero() {
+		return catalog.PausedByOperator.With(p.By, localtime.Format(p.Until), p.Reason)
+	}
+	return p.about(catalog.PausedByLostEntry, func(in Instance) bool { return in.stale })
 }
 
 // Danger says what can repeat if the pause has passed its safe limit. Otherwise it returns nil.
@@ -95,6 +102,11 @@ func (p Pause) Danger() catalog.Text {
 // ByOperator reports whether an operator's resume would end a cause of the pause.
 func (p Pause) ByOperator() bool {
 	return !p.Until.IsZero() || slices.ContainsFunc(p.Instances, func(in Instance) bool { return in.stale })
+}
+
+// IsAutomatic reports whether failures have paused the topic in an instance.
+func (p Pause) IsAutomatic() bool {
+	return slices.ContainsFunc(p.Instances, func(in Instance) bool { return !in.Automatic.IsZero() })
 }
 
 // covers reports whether k may be a key of the topic. An empty application or topic matches any.
@@ -117,6 +129,14 @@ func (p Pause) processes(matches func(Instance) bool) string {
 		names = append(names[:shown], "…")
 	}
 	return strings.Join(names, ", ")
+}
+
+// about returns a code with the names of the instances that match, or nil if none does.
+func (p Pause) about(code *catalog.Code, matches func(Instance) bool) catalog.Text {
+	if names := p.processes(matches); names != "" {
+		return code.With(names)
+	}
+	return nil
 }
 
 // Pauses is a list of paused topics.
@@ -163,6 +183,21 @@ func (a *Admin) Pauses(ctx context.Context) (all Pauses, _ error) {
 	}
 	a.paused.Store(&recentPauses{all, time.Now()})
 	return all, nil
+}
+
+// AddPauseErrors gives each automatic pause the errors of its topic's retrying keys.
+func (a *Admin) AddPauseErrors(ctx context.Context, all Pauses) error {
+	for i, p := range all {
+		if !p.IsAutomatic() {
+			continue
+		}
+		s, err := a.Survey(ctx, p.Topic, 0)
+		if err != nil {
+			return err
+		}
+		all[i].Errors = s.RetryErrors
+	}
+	return nil
 }
 
 // recentPauses is the latest result of Admin.Pauses.
@@ -272,7 +307,7 @@ func (g *groupPauses) pauseOf(topic string) Pause {
 		}
 		in := Instance{
 			Process: n.Process, State: Consuming, Running: held.Running, Local: held.Local, Automatic: held.Automatic,
-			stale: held.Group != "" && held.Group != entry.ID,
+			automaticID: held.AutomaticID, stale: held.Group != "" && held.Group != entry.ID,
 		}
 		ownCause := in.Local || !in.Automatic.IsZero()
 		switch v := g.versionOf(n); {
@@ -280,7 +315,8 @@ func (g *groupPauses) pauseOf(topic string) Pause {
 			continue
 		case v != nil && v.Topic(topic)[status.PauseLimit] == "" && held.Topic == "":
 			in.State = TooOld
-		case in.stale, entry.Left() > 0 && held.Group == "", held.Topic == "" && n.MorePaused > 0:
+		case in.stale, entry.Left() > 0 && held.Group == "", held.Topic == "" && n.MorePaused > 0,
+			slices.Contains(entry.Ends, held.AutomaticID):
 			in.State = Unconfirmed
 		case ownCause, entry.Left() > 0:
 			in.State = Paused
@@ -294,6 +330,10 @@ func (g *groupPauses) pauseOf(topic string) Pause {
 	}
 	if paused {
 		p.Since = localtime.Of(time.Now().Add(-p.elapsed))
+	}
+	if entry.Left() > 0 && entry.Before > 0 {
+		p.earlier = p.Since
+		p.Since = localtime.Of(time.Now().Add(-entry.Age))
 	}
 	return p
 }

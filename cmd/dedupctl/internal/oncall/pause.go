@@ -33,15 +33,20 @@ func NewPauseCommand(t *cli.Tool) *cobra.Command {
 	c := o.command(t, "Pause a topic in all instances of the group", "required")
 	c.Long += "\nRunning handlers finish. Other messages wait, and use up no retries. Repeat the command to renew a pause."
 	c.Flags().DurationVar(&o.length, "for", 0,
-		"how long the pause lasts from now (default: 1h, or until the topic's safe limit if that is sooner)")
-	c.Flags().BoolVar(&o.Force, "force", false, "allow passing the safe limit; duplicates and steps can then repeat")
+		"how long the pause lasts from now (default: 1h, or until the topic's safe limit if that is sooner;\n"+
+			"a longer pause stays)")
+	c.Flags().BoolVar(&o.Force, "force", false,
+		"allow ending the present pause sooner, or passing the safe limit, after which duplicates and steps can repeat")
 	return c
 }
 
 // NewResumeCommand returns "dedupctl resume".
 func NewResumeCommand(t *cli.Tool) *cobra.Command {
 	o := &pauseCommand{verb: "resume"}
-	return o.command(t, "End an operator's pause of a topic", "optional")
+	c := o.command(t, "End an operator's pause of a topic", "optional")
+	c.Flags().BoolVar(&o.Force, "force", false,
+		"end an automatic pause instead; failing messages then use up their retries again")
+	return c
 }
 
 func (o *pauseCommand) command(t *cli.Tool, short, reasonIs string) *cobra.Command {
@@ -81,17 +86,20 @@ func (o *pauseCommand) run(ctx context.Context, op *operator, args []string) err
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(op.Stderr, op.Text(r.Summary))
-		op.Warn(r.Warning)
+		fmt.Fprintln(op.Stderr, op.Text(catalog.Sentences.Join(r.Summary, r.Other)))
+		op.Warn(catalog.And.Join(r.Risk, r.Warning))
 		if !op.Ask(ctx, o.verb+" "+r.Topic) {
 			return cli.UsageError("nothing was changed: confirm with y in a terminal, or pass --yes")
 		}
 	}
 	r, err := o.apply(ctx, a, o.Change, args[0])
-	if err != nil && !r.Changed {
+	if err != nil && !errors.Is(err, catalog.NotAllObey) {
 		return err
 	}
-	op.Warn(r.Warning)
+	op.Warn(catalog.And.Join(r.Risk, r.Warning))
+	if r.Other != nil {
+		op.say("%v", r.Other)
+	}
 	return errors.Join(err, op.print(r, func(w io.Writer) {
 		for _, in := range r.Instances {
 			fmt.Fprintf(w, "%s\t%s\n", in.Process, op.Text(in.Text()))
@@ -114,6 +122,19 @@ func (op *operator) sayPauses(ctx context.Context, a *ops.Admin, k store.Key, en
 	all, _ := a.Pauses(ctx) // The command's own reads report a store that is down.
 	for _, p := range all.Of(k, entries...) {
 		op.say("paused: %v", catalog.And.Join(p.Text(), p.Danger()))
+	}
+}
+
+// printPause prints a pause, and the errors that have caused it.
+func (op *operator) printPause(w io.Writer, p ops.Pause) {
+	printFinding(w, op.pauseFinding(p))
+	for _, same := range p.Errors {
+		fmt.Fprintf(w, "  %d with %s\n", same.Count, describeError(same))
+	}
+	if len(p.Errors) > 0 {
+		printStep(w, "to see one of them", op.SuggestFor("get", p.Errors[0].Oldest[0].Key.String()))
+	} else if p.IsAutomatic() {
+		fmt.Fprintln(w, "  no error is saved; see the consumers' logs")
 	}
 }
 

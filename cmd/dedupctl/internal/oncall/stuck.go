@@ -105,13 +105,17 @@ func (r *stuckReport) problems() string {
 	}
 	silent := stuckCount{what: "consumers that have stopped reporting", n: len(r.Silent)}
 	overdue := stuckCount{what: "topics paused beyond their safe limit"}
+	automatic := stuckCount{what: "topics paused automatically"}
 	for _, p := range r.Paused {
 		if p.Overdue {
 			overdue.n++
 		}
+		if p.IsAutomatic() {
+			automatic.n++
+		}
 	}
 	var parts []string
-	for _, c := range append([]stuckCount{overdue, silent, unconsumed, stalled}, r.counts()...) {
+	for _, c := range append([]stuckCount{overdue, automatic, silent, unconsumed, stalled}, r.counts()...) {
 		if c.n > 0 {
 			parts = append(parts, fmt.Sprintf("%s: %d", c.what, c.n))
 		}
@@ -177,7 +181,8 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 	if err != nil {
 		return err
 	}
-	unseen := errors.Join(op.checkCoverage(ctx, a, o.topic), r.dead.Unseen, r.errLag, r.errList)
+	errPauses := a.AddPauseErrors(ctx, r.Paused)
+	unseen := errors.Join(op.checkCoverage(ctx, a, o.topic), r.dead.Unseen, r.errLag, r.errList, errPauses)
 	r.Complete = unseen == nil
 	if op.session.OtherClient && !a.HasBroker() {
 		op.Note(errors.New("the consumers use another client, so messages waiting in the broker are not visible"))
@@ -190,7 +195,7 @@ func (o *stuckCommand) run(ctx context.Context, op *operator, _ []string) error 
 	err = op.print(r, func(w io.Writer) {
 		o.printVerdict(w, op, r)
 		for _, p := range r.Paused {
-			printFinding(w, op.pauseFinding(p))
+			op.printPause(w, p)
 		}
 		if len(r.Silent) > 0 {
 			printFinding(w, doctor.Silent(r.Silent))
