@@ -33,7 +33,8 @@ func longPauseScenarios(b Broker) []scenario {
 	}
 	if b.HasPauseAfter {
 		all = append(all, scenario{name: "long: the bank is down for longer than all retries", run: longOutage},
-			scenario{name: "long: a healthy order waits behind 60 that always fail", run: healthyBehindFailing})
+			scenario{name: "long: healthy orders wait behind 200 that always fail", run: healthyBehindFailing(200, 0)},
+			scenario{name: "long: healthy orders wait behind 60 that time out", run: healthyBehindFailing(60, 5*time.Second)})
 	}
 	return all
 }
@@ -60,17 +61,37 @@ func longOutage(f *Fixture) {
 	}
 }
 
-func healthyBehindFailing(f *Fixture) {
-	f.Handle = FailByKey
-	f.Options.PauseAfter = 10
-	f.Options.Retries = 15
-	f.Create(Orders, 1)
-	c := f.Consume()
-	f.sendUnrelated("dead", 60)
-	f.awaitPaused(c, true)
-	sent := time.Now()
-	f.AwaitRuns(1, f.sendUnrelated("healthy", 1)...)
-	f.Logf("figure: failing=60 wait_of_healthy_order=%.1fs", time.Since(sent).Seconds())
+// healthyBehindFailing sends one healthy order just after the failing ones, and another when those have all run.
+func healthyBehindFailing(failing int, timeout time.Duration) func(*Fixture) {
+	return func(f *Fixture) {
+		f.Handle = func(ctx context.Context, m Message, run int) error {
+			err := FailByKey(ctx, m, run)
+			if err != nil {
+				time.Sleep(timeout)
+			}
+			return err
+		}
+		f.Options.PauseAfter = 10
+		f.Options.Retries = 15
+		f.Create(Orders, 1)
+		c := f.Consume()
+		f.sendUnrelated("dead", failing)
+		f.awaitPaused(c, true)
+		awaitHealthy := func(prefix string) time.Duration {
+			sent := time.Now()
+			id := f.sendUnrelated(prefix, 1)[0]
+			for runs := f.Runs(); runs[id] == 0; runs = f.Runs() {
+				f.Await("the first run of another order", func() bool { return len(f.Runs()) > len(runs) })
+			}
+			return time.Since(sent)
+		}
+		first := awaitHealthy("first")
+		for n := len(f.Runs()); n <= failing; n++ {
+			f.Await("the first run of another order", func() bool { return len(f.Runs()) > n })
+		}
+		f.Logf("figure: failing=%d timeout=%v wait_behind_untried=%.1fs wait_behind_tried=%.1fs",
+			failing, timeout, first.Seconds(), awaitHealthy("second").Seconds())
+	}
 }
 
 func membersChangeInPause(f *Fixture) {

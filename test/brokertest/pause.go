@@ -33,6 +33,7 @@ func RunPauses(t *testing.T, b Broker) {
 	}
 	if b.HasPauseAfter {
 		all = append(all, scenario{name: "failures pause a topic until a probe succeeds", run: automaticPause},
+			scenario{name: "orders that need no bank do not end its pause", run: mixedTopic},
 			scenario{name: "a probe that charges and times out is verified", run: probeTimesOut})
 	}
 	if tier.Current() == tier.Long {
@@ -362,7 +363,13 @@ type bank struct {
 	charges  map[string]int // by order
 }
 
+// freePrefix starts the key of an order that needs no bank.
+const freePrefix = "free"
+
 func (b *bank) charge(id string) error {
+	if strings.HasPrefix(id, freePrefix) {
+		return nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.up {
@@ -466,6 +473,23 @@ func automaticPause(f *Fixture) {
 		f.Error("the topic has resumed although none of its messages has succeeded")
 	}
 	ids = append(ids, f.sendUnrelated("later", 30)...)
+	b.reopen(0)
+	f.awaitCharges(b, ids)
+	f.awaitPaused(c, false)
+}
+
+func mixedTopic(f *Fixture) {
+	b := &bank{charges: map[string]int{}}
+	c, ids := pauseByFailures(f, b)
+	for i := range f.Options.PauseAfter + 1 {
+		f.AwaitRuns(1, f.sendUnrelated(fmt.Sprint(freePrefix, i), 1)...)
+		id := f.sendUnrelated(fmt.Sprint("paid", i), 1)[0]
+		f.Await("a run of "+id, func() bool { return f.Runs()[id] > 0 })
+		ids = append(ids, id)
+	}
+	if strings.Contains(f.Logged(), "has resumed") {
+		f.Fatal("the topic has resumed while the bank was down")
+	}
 	b.reopen(0)
 	f.awaitCharges(b, ids)
 	f.awaitPaused(c, false)
