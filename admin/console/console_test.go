@@ -518,7 +518,7 @@ func newPausedSite(t *testing.T, held ...status.PausedTopic) (s *site, saved fun
 }
 
 func TestForceCoversOnlyTheRiskThatTheFormHasShown(t *testing.T) {
-	const shortens, tooLong = "would end sooner", "its safe limit is"
+	const shortens, tooLong = "ends sooner", "its safe limit is"
 	for name, c := range map[string]struct {
 		shown, sent string
 		replaced    bool   // someone else pauses while the form is open

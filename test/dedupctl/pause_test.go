@@ -56,11 +56,11 @@ func TestAPauseHoldsATopicUntilItIsResumed(t *testing.T) {
 func TestAForcedResumeEndsThePauseThatBadOrdersHaveCaused(t *testing.T) {
 	t.Parallel()
 	onEveryBroker(t, func(t *testing.T, s fixture) {
-		s.consume(t, `echo "no account 4711" >&2; exit 1`)
+		s.consume(t, "exit 7")
 		s.produce(t, "A")
 		s.produce(t, "B")
-		s.awaitOutput(t, "stuck", `(?s)Stuck: topics paused automatically: 1.*2 with .*no account #`)
-		s.says(t, 1, "stuck -o json", `no account #`)
+		s.awaitOutput(t, "stuck", `(?s)Stuck: topics paused automatically: 1.*2 with exit status 7`)
+		s.says(t, 1, "stuck -o json", `"errors":[{"error":"exit status 7"`)
 		s.says(t, 1, "doctor", "problem  pause: the topic "+s.topic)
 		s.says(t, 1, "dead-letter 1 -y --reason test", "resume --force")
 		resume := "resume " + s.topic + " -y --wait 1m"

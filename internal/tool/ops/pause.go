@@ -112,13 +112,19 @@ func (a *Admin) Resume(ctx context.Context, c Change, topic string) (PauseResult
 		}
 	}
 	if c.Force && c.DryRun { // Otherwise the error names them.
-		r.Warning = now.about(catalog.ResumeIgnored, ignoresForce)
+		r.Warning = now.ignoringForce()
 	}
 	return a.savePause(ctx, c, g, entry, r)
 }
 
-// ignoresForce reports whether an instance has an automatic pause that a forced resume cannot end.
-func ignoresForce(in Instance) bool { return !in.Automatic.IsZero() && in.automaticID == "" }
+// ignoringForce names the instances whose automatic pause a forced resume cannot end, or returns nil.
+func (p Pause) ignoringForce() catalog.Text {
+	isTooOld := func(in Instance) bool { return !in.Automatic.IsZero() && in.automaticID == "" }
+	if names := p.processes(isTooOld); names != "" {
+		return catalog.ResumeIgnored.With(names)
+	}
+	return nil
+}
 
 // preparePause checks a pause or a resume, and returns its group and its entry without For.
 func (a *Admin) preparePause(ctx context.Context, c Change, topic string) (*groupPauses, status.Pause, error) {
@@ -256,8 +262,11 @@ func judgePause(p Pause, entry status.Pause, forced bool) (catalog.Text, error) 
 	case p.processes(func(in Instance) bool { return !slices.Contains(followed, in.State) }) == "":
 		return summary, nil
 	case entry.For == 0 && forced:
-		again := p.about(catalog.PausedAgain, func(in Instance) bool { return in.automaticID != "" && in.State == Paused })
-		return nil, catalog.And.Join(catalog.NotAllObey, p.about(catalog.ResumeIgnored, ignoresForce), again, p.Text())
+		var again catalog.Text
+		if names := p.processes(func(in Instance) bool { return in.automaticID != "" && in.State == Paused }); names != "" {
+			again = catalog.PausedAgain.With(names)
+		}
+		return nil, catalog.And.Join(catalog.NotAllObey, p.ignoringForce(), again, p.Text())
 	case entry.For == 0:
 		return nil, catalog.And.Join(catalog.NotAllObey, p.Text())
 	}

@@ -69,7 +69,9 @@ func (p Pause) Text() catalog.Text {
 		return nil
 	}
 	causes := []catalog.Text{p.operatorText()}
-	causes = append(causes, p.about(catalog.PausedByProgram, func(in Instance) bool { return in.Local }))
+	if names := p.processes(func(in Instance) bool { return in.Local }); names != "" {
+		causes = append(causes, catalog.PausedByProgram.With(names))
+	}
 	if names := p.processes(func(in Instance) bool { return !in.Automatic.IsZero() }); names != "" {
 		last := slices.MaxFunc(p.Instances, func(a, b Instance) int { return a.Automatic.Compare(b.Automatic) })
 		causes = append(causes, catalog.PausedAutomatically.With(names, localtime.Format(last.Automatic)))
@@ -88,7 +90,10 @@ func (p Pause) operatorText() catalog.Text {
 	if !p.Until.IsZero() {
 		return catalog.PausedByOperator.With(p.By, localtime.Format(p.Until), p.Reason)
 	}
-	return p.about(catalog.PausedByLostEntry, func(in Instance) bool { return in.stale })
+	if names := p.processes(func(in Instance) bool { return in.stale }); names != "" {
+		return catalog.PausedByLostEntry.With(names)
+	}
+	return nil
 }
 
 // Danger says what can repeat if the pause has passed its safe limit. Otherwise it returns nil.
@@ -129,14 +134,6 @@ func (p Pause) processes(matches func(Instance) bool) string {
 		names = append(names[:shown], "…")
 	}
 	return strings.Join(names, ", ")
-}
-
-// about returns a code with the names of the instances that match, or nil if none does.
-func (p Pause) about(code *catalog.Code, matches func(Instance) bool) catalog.Text {
-	if names := p.processes(matches); names != "" {
-		return code.With(names)
-	}
-	return nil
 }
 
 // Pauses is a list of paused topics.
