@@ -1,6 +1,7 @@
 package kafkalistener
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -39,6 +40,18 @@ func (m *member) options(user []kgo.Opt) []kgo.Opt {
 		kgo.KeepControlRecords(),
 		kgo.KeepRetryableFetchErrors(), // Otherwise the client retries a corrupt batch silently and forever.
 	})
+}
+
+// clientContext returns the user's kgo.WithContext, or the default, from the result of member.options. Only a client
+// can read options. This one has no topics, so it never connects.
+func clientContext(o []kgo.Opt) context.Context {
+	client, err := kgo.NewClient(o...)
+	if err != nil {
+		return context.Background() // The real client reports the error.
+	}
+	defer client.Close()
+	ctx, _ := client.OptValue(kgo.WithContext).(context.Context)
+	return cmp.Or(ctx, context.Background())
 }
 
 // maxRecordBytes is the size of the largest batch that the client decompresses.

@@ -17,6 +17,7 @@ import (
 const (
 	requestTimeout = 30 * time.Second // how long Kafka may take to respond to an admin or produce request
 	checkInterval  = 10 * time.Second // how often the consumer checks that its topics still exist
+	closeTime      = 20 * time.Second // how long a stop waits for the client to commit and leave the group
 )
 
 // errRecreated ends a session and starts a new client, because a franz-go client cannot use a deleted topic again.
@@ -61,6 +62,7 @@ type session struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	end    context.CancelCauseFunc
+	abort  context.CancelFunc // makes all requests of the client fail
 
 	mu  sync.Mutex
 	ids map[string]kadm.TopicID // guarded by mu: the IDs of the topics that the client reads, by name
@@ -79,15 +81,21 @@ func (m *member) run(ctx context.Context, user []kgo.Opt) (err error) {
 func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 	ctx, end := context.WithCancelCause(parent)
 	defer end(nil)
-	s := &session{member: m, end: end, ids: map[string]kadm.TopicID{}}
-	s.client, err = m.connect(append(slices.Clip(o),
+	clientCtx, abort := context.WithCancel(clientContext(o))
+	defer abort()
+	s := &session{member: m, end: end, abort: abort, ids: map[string]kadm.TopicID{}}
+	s.client, err = m.connect(append(slices.Clip(o), kgo.WithContext(clientCtx),
 		// The client must not move an offset on its own: initOffsets and reset do that, and report it.
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.AdjustFetchOffsetsFn(s.initOffsets), kgo.OnPartitionsAssigned(s.assigned), kgo.WithHooks(m.readiness))...)
 	if err != nil {
 		return err
 	}
-	defer s.client.CloseAllowingRebalance()
+	defer func() {
+		cancel := s.abortAfter(parent, closeTime)
+		defer cancel()
+		s.client.CloseAllowingRebalance()
+	}()
 	s.admin = kadm.NewClient(s.client)
 	err = s.check(ctx)
 	if err != nil && !m.connected && ctx.Err() == nil {
@@ -103,6 +111,12 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 		return nil
 	}
 	return context.Cause(ctx)
+}
+
+// abortAfter aborts the client's requests d after ctx is done, unless cancel is called before ctx is done. The client
+// would wait for a silent broker for minutes.
+func (s *session) abortAfter(ctx context.Context, d time.Duration) (cancel func() bool) {
+	return context.AfterFunc(ctx, func() { time.AfterFunc(d, s.abort) })
 }
 
 // assigned is the OnPartitionsAssigned callback. If no partitions were added, it notes for Listener.Ready that the

@@ -45,6 +45,9 @@ const (
 	transformTime    = time.Second // after this time a transaction accepts no more records, so that it cannot time out
 	transformPause   = time.Second // the delay after a failed transaction
 
+	// transformStopTime limits a stop. It is the client's default transaction timeout, after which Kafka aborts anyway.
+	transformStopTime = 40 * time.Second
+
 	// transformBytes is how much is sent per flush. It keeps batches below Kafka's default limit of 1 MB.
 	transformBytes = 900_000
 )
@@ -52,6 +55,8 @@ const (
 // Run transforms records until ctx is done, then aborts any uncommitted work and returns nil. It returns an error if
 // another process has taken over the ID, or if the outcome of a Kafka transaction is unknown. After an error, restart
 // the process, but only if no other process is using the same ID. The options are the same as for [Listener.Run].
+//
+// After ctx is done, Run waits for Kafka for at most 40 seconds.
 func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 	if t.Group == "" || t.ID == "" || len(t.Topics) == 0 || t.Make == nil {
 		return errors.New("kafkalistener: transform: Group, ID, Topics and Make are required")
@@ -70,9 +75,11 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 			}
 			return tx.Client(), nil
 		},
-		consume: func(ctx context.Context, s *session) (err error) {
-			for err == nil && ctx.Err() == nil {
-				err = t.transact(ctx, s, tx)
+		consume: func(session context.Context, s *session) (err error) {
+			cancel := s.abortAfter(ctx, transformStopTime)
+			defer cancel()
+			for err == nil && session.Err() == nil {
+				err = t.transact(session, s, tx)
 			}
 			return err
 		},

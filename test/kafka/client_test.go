@@ -74,17 +74,25 @@ func TestRunRejectsIneffectiveClientOptions(t *testing.T) {
 func (r *fixture) runBriefly(kind string, option kgo.Opt) error {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()
+	return r.runUntil(ctx, kind, option)
+}
+
+// runUntil runs a "listener" or a "transform". Both publish a record for each one that they read.
+func (r *fixture) runUntil(ctx context.Context, kind string, o ...kgo.Opt) error {
 	log := slog.New(slog.DiscardHandler)
 	if kind == "transform" {
 		return kafkalistener.Transform{
 			Group: r.group, ID: r.group, Topics: []string{r.orders}, Logger: log,
-			Make: func(context.Context, *kgo.Record) ([]*kgo.Record, error) { return nil, nil },
-		}.Run(ctx, append(r.kafka, option)...)
+			Make: func(context.Context, *kgo.Record) ([]*kgo.Record, error) {
+				return []*kgo.Record{{Topic: r.group + "-dead"}}, nil
+			},
+		}.Run(ctx, append(r.kafka, o...)...)
 	}
-	l, err := kafkalistener.New(r.group, r.store, kafkalistener.Options{Guard: dedup.Options{Logger: log}})
+	options := kafkalistener.Options{DrainTimeout: time.Second, Guard: dedup.Options{Logger: log}}
+	l, err := kafkalistener.New(r.group, r.store, options)
 	r.must(err)
-	r.must(l.Subscribe(r.orders, func(context.Context, *kgo.Record) error { return nil }))
-	return l.Run(ctx, append(r.kafka, option)...)
+	r.must(l.Subscribe(r.orders, func(context.Context, *kgo.Record) error { return dedup.Permanent(errTry) }))
+	return l.Run(ctx, append(r.kafka, o...)...)
 }
 
 func TestClientOptionsReplaceOurDefaultsAndMayRepeatOurSettings(t *testing.T) {

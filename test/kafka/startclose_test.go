@@ -2,12 +2,16 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
@@ -40,6 +44,52 @@ func TestStartJoinsTheGroupAndCloseDrains(t *testing.T) {
 		<-started
 		if err := l.Close(); err != nil || !finished.Load() {
 			r.Errorf("got %v and finished = %t, want nil and true", err, finished.Load())
+		}
+	})
+}
+
+func TestAStopGivesUpOnASilentKafka(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"listener", "transform"} {
+		// Kafka goes silent at the first request of this type.
+		for _, from := range []kmsg.Key{kmsg.JoinGroup, kmsg.Heartbeat, kmsg.Produce} {
+			t.Run(kind+" "+from.Name(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var cluster *kfake.Cluster
+					r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })
+					r.must(cluster.CreateTopic(r.group+"-dead", 1, nil))
+					r.send("a")
+					ctx, stop := context.WithCancel(t.Context())
+					var silent atomic.Bool
+					defer silent.Store(false)
+					cluster.Control(func(request kmsg.Request) (kmsg.Response, error, bool) {
+						cluster.KeepControl()
+						if request.Key() == int16(from) && ctx.Err() == nil {
+							silent.Store(true)
+						}
+						return nil, nil, silent.Load()
+					})
+					ended := make(chan error, 1)
+					go func() { ended <- r.runUntil(ctx, kind) }()
+					r.eventually("Kafka is silent", silent.Load)
+					time.Sleep(6 * time.Second) // An automatic commit is waiting, too.
+					stop()
+					r.eventuallyIn(45*time.Second, "Run returns", func() bool { return len(ended) > 0 })
+					time.Sleep(5 * time.Second) // A dead letter that the drain has abandoned is tried once more.
+				})
+			})
+		}
+	}
+}
+
+func TestTheUsersClientContextEndsRun(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := newFakeFixture(t, 1).runUntil(t.Context(), "listener", kgo.WithContext(ctx))
+		if !errors.Is(err, kgo.ErrClientClosed) {
+			t.Errorf("got %v, want ErrClientClosed", err)
 		}
 	})
 }
