@@ -238,6 +238,7 @@ func (l *base) initPush() {
 		Decompress:    l.decoder().restore,
 		OnAttach:      l.core.Handlers.DisableFallback,
 		Stopped:       l.gate.stopped,
+		AwaitResume:   l.awaitManualResume,
 	}
 }
 

@@ -51,6 +51,17 @@ func (l *base) knownTopics() []string {
 	return nil
 }
 
+// awaitManualResume is [push.Factory.AwaitResume]. It ignores an automatic pause, which needs messages as probes.
+func (l *base) awaitManualResume(topic string) (paused bool) {
+	if !l.core.Pauses.IsPausedManually(topic) {
+		return false
+	}
+	poll, cancel := context.WithTimeout(context.Background(), pausePoll)
+	defer cancel()
+	l.core.Pauses.Wait(poll, topic, false)
+	return !l.core.Pauses.IsStopped()
+}
+
 // readPausesBeforeStart reads the group's pauses if a framework's consumer delivers messages before Attach.
 func (l *base) readPausesBeforeStart(r route) {
 	select {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -274,6 +276,63 @@ func TestWaitingCallbacksOfALostQueueDoNotRun(t *testing.T) {
 	}
 	if got := runs.Load(); got != goroutines || len(broker.Messages("%RETRY%billing")) > 0 {
 		t.Errorf("got %d runs and %d retries, want %d and none", got, len(broker.Messages("%RETRY%billing")), goroutines)
+	}
+}
+
+func TestAPausedConsumerFreesTheMessagesOfALostQueue(t *testing.T) {
+	t.Parallel()
+	tier.Require(t, tier.Full)
+	skipRacyClient(t, "Shutdown")
+	const messages = 20
+	broker := rmqtest.Start(t, rmqtest.Options{Queues: 2})
+	var queues, runs atomic.Int64
+	queues.Store(1)
+	strategy := func(_, _ string, all []*primitive.MessageQueue, _ []string) []*primitive.MessageQueue {
+		return all[:min(int(queues.Load()), len(all))]
+	}
+	var freed atomic.Bool
+	watch := func(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
+		runtime.AddCleanup(pull.Msg[len(pull.Msg)-1], freed.Store, true)
+		return pull.Msg, nil
+	}
+	l := newFixture(t, listener.Options{})
+	c := consumerOf(t, l, consumer.WithConsumeGoroutineNums(1), consumer.WithStrategy(strategy),
+		consumer.WithNamespace("shop"), consumer.WithFilterMessageHook([]hooks.FilterMessageHook{watch}),
+		consumer.WithNameServer([]string{broker.NameServer()}),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+	err := c.Subscribe("orders", listener.Tags(), l.Each(func(context.Context, *primitive.MessageExt) error {
+		defer runs.Add(1)
+		if runs.Load() == 0 { // The other messages of the first queue then take all goroutines.
+			return l.Pause("orders")
+		}
+		return nil
+	}))
+	for n := range messages {
+		err = errors.Join(err, broker.Produce("shop%orders", numbered("shop%orders", n)))
+	}
+	if err := errors.Join(err, c.Start()); err != nil {
+		t.Fatal(err)
+	}
+	own := func(n int64) {
+		queues.Store(n)
+		pushtest.ClientOf(c).(interface{ Rebalance() }).Rebalance()
+	}
+	wait.Until(t, "the topic is paused", func() bool { return runs.Load() == 1 })
+	own(2)
+	wait.Until(t, "both queues are pulled", func() bool { return len(broker.DeliveriesTo("shop%billing")) >= messages })
+	time.Sleep(200 * time.Millisecond) // The client would queue the messages for its goroutines now.
+	own(1)
+	wait.Until(t, "the messages of the lost queue are freed", func() bool {
+		runtime.GC()
+		return freed.Load()
+	})
+	own(2)
+	if err := l.Resume("orders"); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "all messages have run", func() bool { return runs.Load() == messages })
+	if err := c.Shutdown(); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
 )
 
@@ -50,6 +51,8 @@ func TestPauses(t *testing.T) {
 // sent the paused orders back, too.
 func consumeTimeoutInPause(f *brokertest.Fixture, d *driver) {
 	pushtest.SkipRacyClient(f.T, "cleanExpiredMsg")
+	d.owner = attached // Our own consumer would hold the orders in their pull, where no timeout runs.
+	d.change = func(o *listener.Options) { o.ConsumeTimeout = 2 * time.Second }
 	d.more = append(d.more, consumer.WithConsumeTimeout(2*time.Second))
 	f.CreateWithMails(1)
 	f.Options.Policy.Lease = 3 * time.Second

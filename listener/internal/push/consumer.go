@@ -99,12 +99,27 @@ func KeepQueues(c any, topic string) {
 		return
 	}
 	for name, state := range queues.Range {
-		if q, _ := name.(primitive.MessageQueue); q.Topic != topic {
-			continue
+		if q, _ := name.(primitive.MessageQueue); q.Topic == topic {
+			keepQueue(state)
 		}
-		if pulled := lastPullTimeOf(state); pulled != nil {
-			pulled.Store(time.Now())
-		}
+	}
+}
+
+// holdPull blocks a pull until its topic is no longer paused, or the client has dropped its queue.
+//
+// Client bug: a dropped queue keeps its messages in memory until each message of its current pull has had a goroutine.
+// During a pause, the waiting callbacks of other queues take all goroutines.
+func (c *Consumer) holdPull(q primitive.MessageQueue, awaitResume func(topic string) bool) {
+	topic := strings.TrimPrefix(q.Topic, rmq.InNamespace(c.settings.Namespace, ""))
+	queue := c.Queue(q)
+	for queue != nil && !queue.IsDroppd() && awaitResume(topic) {
+		keepQueue(queue)
+	}
+}
+
+func keepQueue(queue any) {
+	if pulled := lastPullTimeOf(queue); pulled != nil {
+		pulled.Store(time.Now())
 	}
 }
 

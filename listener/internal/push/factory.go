@@ -31,6 +31,10 @@ type Factory struct {
 	OnAttach      func()                            // called when a new consumer becomes the current one
 	Stopped       <-chan struct{}                   // closed when the push consumer has been shut down
 
+	// AwaitResume waits up to a second for a topic's manual pause to end, and reports whether it must be called again.
+	// The topic has no namespace.
+	AwaitResume func(topic string) (paused bool)
+
 	// ReleaseQueue is called before an orderly consumer unlocks a queue that it has lost. It returns false while a
 	// callback of that queue is running. It must not block.
 	ReleaseQueue func(primitive.MessageQueue) bool
@@ -144,6 +148,8 @@ func (f *Factory) attach(given *clientSettings) []consumer.Option {
 	if f.Listener.Orderly {
 		filter.last = &c.last
 		filter.pulled = &c.pulled
+	} else {
+		filter.hold = func(q primitive.MessageQueue) { c.holdPull(q, f.AwaitResume) }
 	}
 	overrides := []consumer.Option{
 		// The offsets of a first start are stored beforehand, so the client finds none only in queues that came later.

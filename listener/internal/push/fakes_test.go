@@ -380,6 +380,7 @@ func withMember(t *testing.T, test func(*testing.T, *member)) {
 		m.writer = status.NewWriter(m.records, "app", store.NewOwner())
 		settings.Health = health.NewReporter("billing", settings.Log, m.records, m.writer, settings.Keys)
 		m.factory = &Factory{
+			AwaitResume:   func(string) bool { return false },
 			Listener:      settings,
 			Limits:        Limits{Namespace: "shop", BatchSize: 2, ConsumeTimeout: time.Hour, MaxReconsumeTimes: 3},
 			Sender:        NewSender(settings, 3),

@@ -28,6 +28,7 @@ type pullFilter struct {
 
 	subscriptions func() map[string]consumer.MessageSelector // returns nil if they are unknown
 	handledTopics func() []string
+	hold          func(primitive.MessageQueue) // nil if the consumer is orderly
 	decompress    func(*primitive.MessageExt) error
 	sender        *Sender
 	stopped       <-chan struct{}
@@ -39,6 +40,9 @@ type pullFilter struct {
 // Client bug: the client ignores the error of a hook and skips all its messages
 // (TestClientSkipsMessagesIfAFilterHookFails).
 func (f *pullFilter) apply(pull *hooks.FilterMessageContext) ([]*primitive.MessageExt, error) {
+	if f.hold != nil {
+		f.hold(*pull.MQ)
+	}
 	msgs := pull.Msg
 	for _, hook := range f.hooks {
 		pull.Msg = slices.Clone(msgs)
