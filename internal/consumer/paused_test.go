@@ -442,11 +442,15 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.Errorf("got the probes %v, want the new message first", got)
 			}
 		},
-		"a success makes the next probe due immediately": func(p *pausing) {
-			p.failWith(nil)
+		"a success, and one failure after it, make the next probe due immediately": func(p *pausing) {
 			time.Sleep(time.Second)
-			if a, b := p.try("A"), p.try("B"); a.Paused || b.Paused {
-				p.Errorf("got paused %t and %t, want two probes", a.Paused, b.Paused)
+			for i, err := range []error{nil, nil, errBank, errBank, nil} {
+				p.failWith(err)
+				id := fmt.Sprint(i)
+				p.try(id)
+				if ran := slices.Contains(p.called(), id); ran != (i < 4) {
+					p.Errorf("order %d: got ran %t", i, ran)
+				}
 			}
 		},
 		"a forced resume ends it, and it returns only after a success": func(p *pausing) {

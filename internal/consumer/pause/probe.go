@@ -110,10 +110,12 @@ func (s *Topics) Record(k store.Key, r Result, tried, probe bool, cause string) 
 // always fail.
 func (s *Topics) recordInPause(t *topic, r Result, tried, probe bool) {
 	answered := r == Succeeded || r == Answered
+	immediately := answered || r == Finished
 	switch {
 	case answered:
 		t.answered++
 	case r == Failed && !tried:
+		immediately = t.answered > 0 // The service may be back, and only unreliable.
 		t.answered = 0
 	}
 	switch {
@@ -122,7 +124,7 @@ func (s *Topics) recordInPause(t *topic, r Result, tried, probe bool) {
 		s.ended(t, "a retry, or PauseAfter new messages in a row, have succeeded or failed permanently")
 		s.update(t)
 	case probe:
-		s.scheduleProbe(t, answered || r == Finished)
+		s.scheduleProbe(t, immediately)
 	}
 }
 
