@@ -42,8 +42,8 @@ func (m *member) options(user []kgo.Opt) []kgo.Opt {
 	})
 }
 
-// clientContext returns the user's kgo.WithContext, or the default, from the result of member.options. Only a client
-// can read options. This one has no topics, so it never connects.
+// clientContext returns the kgo.WithContext in o, or context.Background. Options can be read only through a client, so
+// it creates a temporary one, which never connects.
 func clientContext(o []kgo.Opt) context.Context {
 	client, err := kgo.NewClient(o...)
 	if err != nil {

@@ -12,12 +12,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 )
 
 const (
 	requestTimeout = 30 * time.Second // how long Kafka may take to respond to an admin or produce request
 	checkInterval  = 10 * time.Second // how often the consumer checks that its topics still exist
 	closeTime      = 20 * time.Second // how long a stop waits for the client to commit and leave the group
+	leaveTime      = 2 * time.Second  // how long it then waits for its own request to leave
 )
 
 // errRecreated ends a session and starts a new client, because a franz-go client cannot use a deleted topic again.
@@ -116,7 +120,27 @@ func (m *member) runSession(parent context.Context, o []kgo.Opt) (err error) {
 // abortAfter aborts the client's requests d after ctx is done, unless cancel is called before ctx is done. The client
 // would wait for a silent broker for minutes.
 func (s *session) abortAfter(ctx context.Context, d time.Duration) (cancel func() bool) {
-	return context.AfterFunc(ctx, func() { time.AfterFunc(d, s.abort) })
+	return context.AfterFunc(ctx, func() {
+		if sleep.For(s.client.Context(), d) {
+			s.leave()
+			s.abort()
+		}
+	})
+}
+
+// leave tries briefly to leave the group. Kafka may be healthy, and the client only waiting for a rebalance. The other
+// members would then wait for this one's session to time out. A static member stays, as it does when its client closes.
+func (s *session) leave() {
+	if id, _ := s.client.OptValue(kgo.InstanceID).(string); id != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(s.client.Context(), leaveTime)
+	defer cancel()
+	request := kmsg.NewPtrLeaveGroupRequest()
+	request.Group = s.group
+	request.MemberID, _ = s.client.GroupMetadata()
+	request.Members = []kmsg.LeaveGroupRequestMember{{MemberID: request.MemberID}}
+	_, _ = request.RequestWith(ctx, s.client) // After an error, the session times out.
 }
 
 // assigned is the OnPartitionsAssigned callback. If no partitions were added, it notes for Listener.Ready that the

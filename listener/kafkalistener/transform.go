@@ -56,7 +56,7 @@ const (
 // another process has taken over the ID, or if the outcome of a Kafka transaction is unknown. After an error, restart
 // the process, but only if no other process is using the same ID. The options are the same as for [Listener.Run].
 //
-// After ctx is done, Run waits for Kafka for at most 40 seconds.
+// After ctx is done, Run waits for Kafka for about 40 seconds, or for kgo.TransactionTimeout if that is longer.
 func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 	if t.Group == "" || t.ID == "" || len(t.Topics) == 0 || t.Make == nil {
 		return errors.New("kafkalistener: transform: Group, ID, Topics and Make are required")
@@ -76,7 +76,8 @@ func (t Transform) Run(ctx context.Context, o ...kgo.Opt) error {
 			return tx.Client(), nil
 		},
 		consume: func(session context.Context, s *session) (err error) {
-			cancel := s.abortAfter(ctx, transformStopTime)
+			timeout, _ := s.client.OptValue(kgo.TransactionTimeout).(time.Duration)
+			cancel := s.abortAfter(ctx, max(timeout, transformStopTime))
 			defer cancel()
 			for err == nil && session.Err() == nil {
 				err = t.transact(session, s, tx)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -90,6 +92,41 @@ func TestTheUsersClientContextEndsRun(t *testing.T) {
 		err := newFakeFixture(t, 1).runUntil(t.Context(), "listener", kgo.WithContext(ctx))
 		if !errors.Is(err, kgo.ErrClientClosed) {
 			t.Errorf("got %v, want ErrClientClosed", err)
+		}
+	})
+}
+
+// Kafka is healthy, but the rebalance outlasts the stop, as when it waits for a member that was killed.
+func TestAStopDuringALongRebalanceLeavesTheGroup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var cluster *kfake.Cluster
+		r := newFakeFixture(t, 1, func(c *kfake.Cluster) { cluster = c })
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- r.runUntil(ctx, "listener") }()
+		members := func() int {
+			groups, err := kadm.NewClient(r.client).DescribeGroups(t.Context(), r.group)
+			r.must(err)
+			return len(groups[r.group].Members)
+		}
+		time.Sleep(10 * time.Second)
+		var rejoined atomic.Bool
+		cluster.ControlKey(int16(kmsg.Heartbeat), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			response := request.ResponseKind().(*kmsg.HeartbeatResponse)
+			response.ErrorCode = kerr.RebalanceInProgress.Code
+			return response, nil, true
+		})
+		cluster.ControlKey(int16(kmsg.JoinGroup), func(kmsg.Request) (kmsg.Response, error, bool) {
+			rejoined.Store(true)
+			return nil, nil, true
+		})
+		r.eventually("the member waits for the rebalance", rejoined.Load)
+		before := members()
+		stop()
+		r.must(<-ended)
+		if after := members(); before != 1 || after != 0 {
+			t.Errorf("got %d members before the stop and %d after it, want 1 and 0", before, after)
 		}
 	})
 }
