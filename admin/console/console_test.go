@@ -573,6 +573,28 @@ func TestPagesShowThePresentPauseAndDateAnOldResult(t *testing.T) {
 	})
 }
 
+func TestThePageEndsOnlyThePauseThatItHasShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, saved := newPausedSite(t)
+		shown := regexp.MustCompile(`name="shown" value="(\w+)"`)
+		resume := func(form string) (page string) {
+			_, page = s.ask(t.Context(), "POST", "/pause", "topic=orders&action=resume&reason=over&shown="+
+				shown.FindStringSubmatch(form)[1])
+			return page
+		}
+		_, form := s.ask(t.Context(), "GET", "/pause", "topic=orders&action=resume")
+		later := status.Pause{Topic: "orders", ID: "later", By: "eve", Reason: "bank", For: 3 * time.Hour}
+		s.put(t, later.Metadata(status.GroupName{Namespace: hostile, Name: hostile}))
+		form = resume(form)
+		if saved().For == 0 || !strings.Contains(form, "ends the pause by eve") {
+			t.Fatalf("got %+v and %s, want eve's pause in a new form", saved(), form)
+		}
+		if resume(form); saved().For != 0 {
+			t.Errorf("got %+v, want a resume", saved())
+		}
+	})
+}
+
 func TestThePageEndsAnAutomaticPauseOnlyWithForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, saved := newPausedSite(t, status.PausedTopic{Topic: "orders", Since: time.Now(), Automatic: time.Now(), AutomaticID: "a"})

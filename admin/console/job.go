@@ -54,7 +54,7 @@ type outcome struct {
 	Pause  ops.PauseResult
 
 	PauseAt   time.Time  // when Pause was read
-	PauseForm url.Values // the fields of the form, if its length was rejected
+	PauseForm url.Values // the fields of the form, if the visitor must fill it in again
 }
 
 // Run makes the change.

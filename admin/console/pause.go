@@ -93,7 +93,7 @@ func (c *console) confirmPause(ctx context.Context, v *view) (err error) {
 	return err
 }
 
-// ForceValue returns the value with which the form accepts the risk that it shows.
+// ForceValue returns the value with which the form accepts the risk that it shows, or names the pause that it ends.
 func (v *view) ForceValue() string { return digest(v.Pausing.RiskID) }
 
 func preparePause(v *view, j *job) error {
@@ -109,17 +109,19 @@ func preparePause(v *view, j *job) error {
 // pause saves a pause or a resume, and waits for the instances.
 func (c *console) pause(ctx context.Context, j *job) error {
 	change := j.wanted
-	if change.Force && j.form.Get("action") != "resume" { // A resume has only one risk.
+	isResume := j.form.Get("action") == "resume"
+	shows := func(field string) bool { // It reports whether the form has shown what the change would do now.
 		preview, err := c.previewPause(ctx, j.form)
-		change.Force = err == nil && digest(preview.RiskID) == j.form.Get("force")
+		return err == nil && digest(preview.RiskID) == j.form.Get(field)
 	}
+	if isResume && j.form.Has("shown") && !shows("shown") {
+		j.showPauseForm()
+		return nil
+	}
+	change.Force = change.Force && (isResume || shows("force")) // A resume has only one risk.
 	r, err := c.applyPause(ctx, change, j.form)
 	if errors.Is(err, catalog.NeedsForce) || errors.Is(err, catalog.PauseLength) {
-		again := url.Values{}
-		for _, name := range []string{"topic", "for", "reason"} {
-			again.Set(name, fmt.Sprintf("%.300s", j.form.Get(name))) // The whole form must not stay in memory.
-		}
-		j.update(func(o *outcome) { o.PauseForm = again })
+		j.showPauseForm()
 	}
 	if err != nil && !errors.Is(err, catalog.NotAllObey) {
 		return err
@@ -130,4 +132,13 @@ func (c *console) pause(ctx context.Context, j *job) error {
 		o.Err = err
 	})
 	return nil
+}
+
+// showPauseForm makes the job's result lead back to its form.
+func (j *job) showPauseForm() {
+	again := url.Values{}
+	for _, name := range []string{"action", "topic", "for", "reason"} {
+		again.Set(name, fmt.Sprintf("%.300s", j.form.Get(name))) // The job outlives the request, so keep a short copy.
+	}
+	j.update(func(o *outcome) { o.PauseForm = again })
 }

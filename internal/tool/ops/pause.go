@@ -43,6 +43,7 @@ type PauseResult struct {
 	Risk    catalog.Text `json:"-"` // what Force has allowed
 
 	// RiskID is the same for two pauses of a topic if they have the same Risk, apart from the time that has passed.
+	// It is the same for two resumes if they replace the same entry.
 	RiskID string `json:"-"`
 }
 
@@ -97,7 +98,7 @@ func (a *Admin) Resume(ctx context.Context, c Change, topic string) (PauseResult
 	if err != nil {
 		return PauseResult{}, err
 	}
-	var r PauseResult
+	r := PauseResult{RiskID: g.entries[entry.Topic].ID}
 	now := g.pauseOf(entry.Topic)
 	if other := now.operatorText(); other != nil {
 		if c.Force {
