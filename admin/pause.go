@@ -15,7 +15,7 @@ var ErrNotObeyed error = catalog.NotAllObey
 // Pause says whether and why a consumer group has paused a topic. Several causes can apply together.
 type Pause struct {
 	Group, Topic string
-	Since        time.Time // the start of the operator's latest pause, if one holds; zero if nothing is paused
+	Since        time.Time // when the pause started, or an operator last renewed it; zero if the topic is not paused
 	Overdue      bool      // the pause has passed its safe limit, so work can repeat
 
 	// These describe an operator's pause. They are zero if the store has none.

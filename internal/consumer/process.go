@@ -24,7 +24,8 @@ type Item[M any] struct {
 	// Paused means that the message must wait for [Consumer.AwaitResume] and be processed again, without using up a
 	// retry. Ignore its Result, which is zero unless it was delivered, for example as a probe.
 	Paused bool
-	// Tried means that the message has been delivered before, so that others are preferred as probes.
+	// Tried means that the message has been delivered before, so that others are preferred as probes, and its success
+	// ends an automatic pause.
 	Tried bool
 
 	message Message // It is part of the item so that decoding allocates nothing.

@@ -27,8 +27,8 @@ type Pause struct {
 	Before time.Duration `json:"before,omitempty"` // how long the topic had been paused already
 	For    time.Duration `json:"for"`
 
-	// Ends has the AutomaticID of each automatic pause that a forced resume ends. Unlike a time, an ID cannot match a pause
-	// that starts later.
+	// Ends has the AutomaticID of each automatic pause that a forced resume ends. Unlike a time, an ID cannot match a
+	// pause that starts later.
 	Ends []string `json:"ends,omitempty"`
 
 	Age time.Duration `json:"-"` // since it was saved, by the store's clock

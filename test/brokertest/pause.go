@@ -32,7 +32,7 @@ func RunPauses(t *testing.T, b Broker) {
 		{name: "NotStarted does not hold up another topic's retry", run: notStartedRefunds(b)},
 	}
 	if b.HasPauseAfter {
-		all = append(all, scenario{name: "failures pause a topic until a probe succeeds", run: automaticPause},
+		all = append(all, scenario{name: "failures pause a topic until a retry succeeds", run: automaticPause},
 			scenario{name: "orders that need no bank do not end its pause", run: mixedTopic},
 			scenario{name: "a probe that charges and times out is verified", run: probeTimesOut})
 	}

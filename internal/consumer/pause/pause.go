@@ -180,7 +180,7 @@ const (
 
 // RetryDelay returns the delay for a paused message that is published to the retry topic, because it must not block
 // the retries of other topics. It grows with the number and the size of such messages, so that a process publishes
-// about 100 or 200 KB per second, and a long pause does not fill the broker's disk with copies.
+// about 100 messages or 200 KB per second, and a long pause does not fill the broker's disk with copies.
 func (s *Topics) RetryDelay(name string, size int64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,7 +21,7 @@ const (
 	slowProbe = 30 * time.Second
 )
 
-// idLength is short, so that the entry of a forced resume has room for over 1,000 instances.
+// idLength is the length of an automatic pause's ID. It is short, so that a forced resume can list over 1,000.
 const idLength = 8
 
 // prober is the state of a topic's automatic pause.
@@ -106,7 +106,7 @@ func (s *Topics) Record(k store.Key, r Result, tried, probe bool, cause string) 
 }
 
 // recordInPause is Record during an automatic pause. One untried message that succeeds does not resume the topic,
-// because it may not need the service that is down. A tried one that fails does not reset their count, because it may
+// because it may not need the service that is down. A retry that fails does not reset t.answered, because it may
 // always fail.
 func (s *Topics) recordInPause(t *topic, r Result, tried, probe bool) {
 	answered := r == Succeeded || r == Answered

@@ -20,7 +20,7 @@ var (
 			"resume, and at most until $2",
 		tool: "in $1 automatically after failures (PauseAfter), until messages succeed again or you run resume --force, " +
 			"and at most until $2",
-		zh: "$1 因连续失败自动暂停（PauseAfter），消息重新执行成功或人工强制恢复后结束，最迟到 $2",
+		zh: "$1 因连续失败自动暂停（PauseAfter），消息恢复正常或人工强制恢复后结束，最迟到 $2",
 	}
 	PausedBefore = &Code{en: "with earlier pauses, the safe limit counts from $1", zh: "算上此前的暂停，安全时限从 $1 起算"}
 	PauseIgnored = &Code{en: "too old to obey, and still consuming: $1", zh: "$1 版本过旧，不支持暂停，仍在消费"}
@@ -64,7 +64,7 @@ var (
 	PauseShortens       = &Code{en: "the new pause ends sooner than the one $1", zh: "新的暂停会让现有的暂停提前结束：$1"}
 	ResumeOperatorFirst = &Code{
 		en: "a resume cannot be forced during an operator's pause, so end that with a plain resume first: it is paused $1",
-		zh: "人工暂停期间不能强制恢复，请先用普通的恢复操作结束它：$1",
+		zh: "人工暂停期间不能强制恢复，请先用普通恢复结束这次暂停：$1",
 	}
 )
 

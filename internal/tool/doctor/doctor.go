@@ -196,7 +196,8 @@ func Pause(p ops.Pause, w catalog.Wording, resume string) diag.Finding {
 	fix := "call Resume in the program when the cause is fixed"
 	if p.IsAutomatic() {
 		level = diag.Problem
-		fix = "fix what makes the handler fail; if only bad orders fail, see " + resume + " --force --dry-run"
+		fix = "fix what makes the handler fail (stuck shows the error); if only bad orders fail, see " + resume +
+			" --force --dry-run"
 	}
 	if p.ByOperator() {
 		fix = "when the cause is fixed: " + resume

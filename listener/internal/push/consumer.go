@@ -105,10 +105,10 @@ func KeepQueues(c any, topic string) {
 	}
 }
 
-// holdPull blocks a pull until its topic is no longer paused, or the client has dropped its queue.
+// holdPull blocks a pull until its topic is no longer paused manually, or the client has dropped its queue.
 //
-// Client bug: a dropped queue keeps its messages in memory until each message of its current pull has had a goroutine.
-// During a pause, the waiting callbacks of other queues take all goroutines.
+// Client bug: a dropped queue's messages stay in memory until the client has started a goroutine for each message of
+// its last pull. During a pause, the waiting callbacks of other queues take all goroutines.
 func (c *Consumer) holdPull(q primitive.MessageQueue, awaitResume func(topic string) bool) {
 	topic := strings.TrimPrefix(q.Topic, rmq.InNamespace(c.settings.Namespace, ""))
 	queue := c.Queue(q)
