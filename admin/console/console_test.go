@@ -595,6 +595,20 @@ func TestThePageEndsOnlyThePauseThatItHasShown(t *testing.T) {
 	})
 }
 
+func TestTheResumeFormsOfTwoAutomaticPausesDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shown := func(id string) string {
+			s, _ := newPausedSite(t, status.PausedTopic{Topic: "orders", Since: time.Now(), Automatic: time.Now(), AutomaticID: id})
+			s.put(t, status.Pause{Topic: "orders", ID: "resume"}.Metadata(status.GroupName{Namespace: hostile, Name: hostile}))
+			_, form := s.ask(t.Context(), "GET", "/pause", "topic=orders&action=resume")
+			return regexp.MustCompile(`name="shown" value="\w+"`).FindString(form)
+		}
+		if a, b := shown("a"), shown("b"); a == b {
+			t.Errorf("got %q twice, so one form would end the other pause", a)
+		}
+	})
+}
+
 func TestThePageEndsAnAutomaticPauseOnlyWithForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, saved := newPausedSite(t, status.PausedTopic{Topic: "orders", Since: time.Now(), Automatic: time.Now(), AutomaticID: "a"})

@@ -43,7 +43,7 @@ type PauseResult struct {
 	Risk    catalog.Text `json:"-"` // what Force has allowed
 
 	// RiskID is the same for two pauses of a topic if they have the same Risk, apart from the time that has passed.
-	// It is the same for two resumes if they replace the same entry.
+	// It is the same for two resumes if they end the same pauses.
 	RiskID string `json:"-"`
 }
 
@@ -110,6 +110,7 @@ func (a *Admin) Resume(ctx context.Context, c Change, topic string) (PauseResult
 		if c.Force && in.automaticID != "" {
 			entry.Ends = append(entry.Ends, in.automaticID)
 			r.Risk = catalog.ResumeUsesRetries
+			r.RiskID += " " + in.automaticID
 		}
 	}
 	if c.Force && c.DryRun { // Otherwise the error names them.
