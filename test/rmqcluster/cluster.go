@@ -82,7 +82,7 @@ type Cluster struct {
 	version4 bool
 }
 
-// New creates a consumer group. The group and its topics are deleted when the test ends.
+// New creates a consumer group. The group and its topics are deleted when the test ends, if the broker allows that.
 func New(t *testing.T, o Options) *Cluster {
 	c := &Cluster{
 		T: t, Group: "t" + store.NewOwner().String()[:12], Masters: map[string]string{}, Broker: "broker-a",
@@ -110,7 +110,8 @@ func New(t *testing.T, o Options) *Cluster {
 		return c
 	}
 	c.UpdateGroup(nil)
-	if o.Open {
+	// A 4.9 broker can crash if a delayed retry arrives in a deleted topic while any other topic is being deleted.
+	if o.Open || o.Version4 {
 		return c
 	}
 	t.Cleanup(func() {

@@ -296,7 +296,9 @@ func onDatabases(t *testing.T, test func(*shop)) {
 		endpoint = nameServer
 	}
 	run := func(t *testing.T, onPostgres bool) {
-		c := rmqcluster.New(t, rmqcluster.Options{NameServer: nameServer, Endpoint: endpoint, Open: open})
+		c := rmqcluster.New(t, rmqcluster.Options{
+			NameServer: nameServer, Endpoint: endpoint, Open: open, Version4: underTest() == v4,
+		})
 		if underTest() == proxy { // It accepts transactional messages only for topics of that type.
 			c.Ask(c.Masters[c.Broker], remoting.CreateTopic, rmqcluster.Fields{
 				"topic": c.Group, "defaultTopic": "TBW102", "readQueueNums": "2", "writeQueueNums": "2", "perm": "6",
