@@ -13,7 +13,7 @@ require (
 	github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics v0.1.0
 	github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore/pgxstore v0.1.0
-	github.com/tidwall/gjson v1.22.2
+	github.com/tidwall/gjson v1.22.4
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c
@@ -63,7 +63,7 @@ require (
 	github.com/spf13/viper v1.21.0 // indirect
 	github.com/subosito/gotenv v1.6.0 // indirect
 	github.com/tidwall/match v1.2.3 // indirect
-	github.com/tidwall/pretty v1.3.2 // indirect
+	github.com/tidwall/pretty v1.4.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	golang.org/x/sync v0.25.0 // indirect

@@ -73,6 +73,9 @@ func TestParseSaysWhatIsAllowed(t *testing.T) {
 		"{json:a.{b,c}}":          "unmatched {",
 		"prefix-{":                "unmatched {",
 		"{topic}:{json: order.n}": "no surrounding spaces",
+
+		`json:[a,b].#(!="")`:           "skips numbers, so a numeric ID would have no key",
+		`{json:[a,b].#(!="")#|#(!=0)}`: `write [#(!=""),#(==~true)].0 instead`,
 	} {
 		if _, err := key.Parse(expr, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", expr, err, want)
@@ -175,7 +178,7 @@ func TestPathsThatResembleOtherSyntaxKeepTheirKey(t *testing.T) {
 		`a\【0】`:             `{"a【0】":7}`, "【订单】号": `{"【订单】号":7}`,
 		"@this..a": `{"":{"a":7}}`, "a/b": `{"a/b":7}`, "data[id]": `{"data[id]":7}`, "..0.a": `{"a":7}`,
 		"[a,b].0": `{"b":7}`, "[$id,$].0": `{"$":7}`, "[1,0].0": `[7]`, "l.[0].0": `{"l":[7]}`, "[*].0": `{"a":7}`,
-		`[o.id,o.no].#(!="")`: `{"o":{"id":"","no":7}}`, `[a,b].#(!="")#|#(!=0)`: `{"a":0,"b":7}`,
+		`[a,b].[#(!=""),#(==~true)].0`: `{"a":"","b":7}`, `[a,b].#(!=0)#|0`: `{"a":0,"b":7}`,
 		`[a,!7].0`: `{}`, `[a,![7]].0.0`: `{}`, "[[a],[b]].@flatten.0": `{"b":7}`,
 		`l.#(t=="a[0],.b)/json:c").n`: `{"l":[{"t":"a[0],.b)/json:c","n":7}]}`,
 		`l.#(t==a[0]).n`:              `{"l":[{"t":"a[0]","n":7}]}`, `l.#[t=="a[0]"].n`: `{"l":[{"t":"a[0]","n":7}]}`,

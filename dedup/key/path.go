@@ -9,9 +9,6 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// nonEmpty is the query that picks the first value that is set, as for a renamed field.
-const nonEmpty = `#(!="")`
-
 const (
 	quoted = `"(?:\\.|[^"\\])*"`
 	// verbatim matches the parts of a gjson path in which any character can be meant: an escaped character, a string,
@@ -35,8 +32,8 @@ var (
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // the path in gjson syntax, after prefix.
 func checkPath(prefix, path string) error {
-	if strings.Contains(path, "."+nonEmpty) && !gjson.Get("[1]", nonEmpty).Exists() {
-		return errors.New("from gjson v1.22.3 on, " + nonEmpty + " skips numbers, which would change keys: " +
+	if strings.Contains(path, `.#(!="")`) {
+		return errors.New(`#(!="") skips numbers, so a numeric ID would have no key: ` +
 			`write [#(!=""),#(==~true)].0 instead, and list the old setting in SameKeyAs (same_key_as)`)
 	}
 	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {

@@ -17,7 +17,7 @@ func TestJSONWithRepeatedField(t *testing.T) {
 	const (
 		rejected = "rejected"
 		existing = "[o.id,o.no].0"
-		nonEmpty = `[o.id,o.no].#(!="")`
+		nonEmpty = `[o.id,o.no].#(%"A*")`
 		query    = `l.#(t=="a.\"b").id`
 	)
 	var cases []keyCase
