@@ -143,29 +143,24 @@ func TestConstantTextThatCanBeMeantKeepsItsKey(t *testing.T) {
 	parsed(t, "{topic}:{{orders}}:{json:no}")
 }
 
-func TestOtherPathSyntaxIsRejectedWithOurs(t *testing.T) {
+func TestOtherPathSyntaxIsRejectedWithAnExample(t *testing.T) {
 	t.Parallel()
-	const generic = "items.0.id"
-	for path, want := range map[string]string{
-		"$.order.no": "order.no", ".order.no": "order.no", "/order/no": "order.no", "/a.b/c~1d/0": `a\.b.c\/d.0`,
-		"list[1].id": "list.1.id", "$.list[1][2]": "list.1.2", ".list.[1].id": "list.1.id", "$[1].id": "1.id",
-		"[1].id": "1.id", ".[1]": "1", "['no']": "no", `["no"]`: "no", "$['order']['no']": "order.no",
-		`order["a.b"]`: `order.a\.b`, "list[*].id": "list.#.id", ".list[].id": "list.#.id", ".": "@this",
-		"list[*]": generic, "$.list[]": generic, "m[*][*]": generic, "$[*]": generic, "list[-1].id": "list.@reverse.0.id",
-		"$.订单[0]": "订单.0", ".订单": "订单", "$['$'].id": `\$.id`,
-		"[$.a,$.b].0": "[a,b].0", "[a[1],b].0": "[a.1,b].0", "[a,b][0]": "[a,b].0",
-		"$.list[?(@.sku == 'tea')].id": `list.#(sku=="tea").id`,
-		"$..no":                        generic, "..no": generic, "list[0:2]": generic, "list[0,1]": generic, ".list | length": generic,
-		".a // .b": generic, "$.": generic, "/": generic,
+	for _, path := range []string{
+		"$.order.no", ".order.no", "/order/no", "/a.b/c~1d/0", "list[1].id", "$.list[1][2]", ".list.[1].id", "$[1].id",
+		"[1].id", ".[1]", "['no']", `["no"]`, "$['order']['no']", `order["a.b"]`, "list[*].id", ".list[].id", ".",
+		"list[*]", "$.list[]", "m[*][*]", "$[*]", "list[-1].id", "$.订单[0]", ".订单", "$['$'].id", "[$.a,$.b].0",
+		"[a[1],b].0", "[a,b][0]", "$.list[?(@.sku == 'tea')].id", "$..no", "..no", "list[0:2]", "list[0,1]",
+		".list | length", ".a // .b", "$.", "/",
 	} {
 		_, errGo := key.JSON(path).Expression()
 		_, errFile := key.Parse("json:"+path, nil)
 		_, errTemplate := key.Template("{keys}/{json:" + path + "}").Expression()
-		if !strings.Contains(fmt.Sprint(errGo), " "+want+";") || !strings.Contains(fmt.Sprint(errFile), " json:"+want+";") ||
-			!strings.Contains(fmt.Sprint(errTemplate), " json:"+want+";") {
-			t.Errorf("%s: got %v, %v and %v, want errors that show %s", path, errGo, errFile, errTemplate, want)
+		for err, prefix := range map[error]string{errGo: "", errFile: "json:", errTemplate: "json:"} {
+			want := "is not supported: write a path such as " + prefix + "items.0.id;"
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%s: got %v, want an error with %q", path, err, want)
+			}
 		}
-		parsed(t, "json:"+want)
 	}
 }
 

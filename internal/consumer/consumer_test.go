@@ -221,7 +221,7 @@ func TestAFingerprintThatCannotWorkIsRejectedAtTheStart(t *testing.T) {
 		{withJava{Store: index}, key.JSON("amount"), "Java"},
 		{layers, key.Func(func(*key.Message) (string, error) { return "", nil }), "Java"},
 		{index, key.JSON(""), "a path is required"},
-		{index, key.JSON("$.order.amount"), "write order.amount"},
+		{index, key.JSON("$.order.amount"), "write a path such as items.0.id"},
 		{index, key.Template("{json:amount}/{message_id}"), "different ID"},
 	} {
 		o := consumer.Options{Group: "billing", Topics: []key.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}
