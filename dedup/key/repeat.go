@@ -12,11 +12,15 @@ import (
 // pathGroup matches the parts of a gjson path in which dots and commas are not separators.
 const pathGroup = `\\.|#\(.*?\)`
 
+// filters matches the steps that only shorten a list, such as #(!=0)# and [#(!=""),#(==~true)].
+const filters = `(?:[.|](?:#\([^)]*\)#|\[#\([^\]]*\)\]))*`
+
 var (
 	pathStep   = regexp.MustCompile(`(?:` + pathGroup + `|[^.|])+`)
 	pathItem   = regexp.MustCompile(`(?:` + pathGroup + `|[^,])+`)
 	pathEscape = regexp.MustCompile(`^(#\(.*)|\\(.)`) // a query keeps its backslashes
-	multipath  = regexp.MustCompile(`^(?:(.*?[^\\])[.|])??\[(.*?)\](?:[.|]` + pathStep.String() + `(?:[.|](.+))?)?$`)
+	multipath  = regexp.MustCompile(
+		`^(?:(.*?[^\\])[.|])??\[(.*?)\]` + filters + `(?:[.|]` + pathStep.String() + `(?:[.|](.+))?)?$`)
 )
 
 // A field is a value that a gjson path reads.
