@@ -9,8 +9,12 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/signal"
+	"reflect"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -35,6 +39,7 @@ func TestMain(m *testing.M) {
 	task := os.Getenv(memberEnv)
 	if task == "" {
 		_ = flag.Set("test.parallel", testserver.KafkaParallel) // The command line can override this.
+		createSharedMutex()
 		os.Exit(m.Run())
 	}
 	var member member
@@ -46,6 +51,24 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+// createSharedMutex uses the only mutex that all franz-go clients share, which a client locks if it gets partitions
+// while it closes. With the tag synctests, the first use creates a channel. If that happened in a bubble, the next use
+// by another test would crash the process.
+func createSharedMutex() {
+	noDial := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	client, err := kgo.NewClient(kgo.Dialer(noDial), kgo.ConsumeTopics("unused"))
+	if err != nil {
+		panic(err)
+	}
+	client.Close() // Its session is now the shared noConsumerSession.
+	session := reflect.ValueOf(client).Elem().FieldByName("consumer").FieldByName("session")
+	shared := (*atomic.Value)(session.Addr().UnsafePointer()).Load()
+	field := reflect.ValueOf(shared).Elem().FieldByName("listOrEpochMu")
+	mutex := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(sync.Locker)
+	mutex.Lock()
+	defer mutex.Unlock()
 }
 
 // mode is how a consumer commits its offsets.
