@@ -102,8 +102,8 @@ func (k Key) Unbounded() (restored Key, hashed bool) {
 
 // String returns the key as application:topic:tag:id, the form that logs, tools
 // and some stores use. Different keys produce different strings, as with [Key.Bounded].
-// Letters, digits, the characters -_.,/@+~ and printable non-ASCII characters are left unchanged. All others are
-// escaped as %XX, so that the name has exactly three colons and needs no quoting in a shell or a log.
+// Letters, digits, the characters -_.,/@+~ and the printable non-ASCII characters of Unicode 17 are left unchanged. All
+// others are escaped as %XX, so that the name has exactly three colons and needs no quoting in a shell or a log.
 func (k Key) String() string { return string(k.AppendName(nil)) }
 
 // AppendName appends [Key.String] to dst and returns the extended buffer. It
@@ -131,7 +131,7 @@ func appendPart(dst []byte, part string, digest bool) []byte {
 		if part[i] >= utf8.RuneSelf {
 			var r rune
 			r, size = utf8.DecodeRuneInString(part[i:])
-			if size > 1 && unicode.IsPrint(r) {
+			if size > 1 && unicode.Is(unescapedRunes, r) {
 				i += size
 				continue
 			}

@@ -118,6 +118,17 @@ func parseName(t *testing.T, name string) store.Key {
 	return store.Key{Application: parts[0], Topic: parts[1], Tag: parts[2], ID: parts[3]}
 }
 
+func TestEveryCharacterHasTheSameNameInEveryVersion(t *testing.T) {
+	names := sha256.New()
+	for r := range rune(unicode.MaxRune + 1) {
+		names.Write(store.Key{ID: string(r)}.AppendName(nil))
+	}
+	const want = "5e750235eee50533c7b64871d7413dcaceecd912a6b527cb9ce4d9cb1872d306" // from format 2
+	if got := hex.EncodeToString(names.Sum(nil)); got != want {
+		t.Errorf("got the digest %s, want %s; a key with a new name loses its record", got, want)
+	}
+}
+
 func TestAppendNameExtendsItsBufferAndAllocatesNothing(t *testing.T) {
 	k := store.Key{Application: "billing", Topic: "orders", Tag: "paid", ID: "A:1001"}
 	buffer := append(make([]byte, 0, 128), "prefix "...)

@@ -95,6 +95,7 @@ func TestScanSkipsNamesThatAreNotRecords(t *testing.T) {
 		"{a:t:g:~}", "{a:t:g:~a}", "{a:t:g:~" + strings.Repeat("A", 64) + "}", "{a:t:g:" + strings.Repeat("x", 256) + "}",
 		"{a:t:g:~~" + strings.Repeat("x", 255) + "}", "{heartbeat}a:n", "{check:1}", "{a:t:g:\xff%FF%}",
 		"{a:t:g:" + strings.Repeat("%", 1<<16) + "}",
+		"{a:t:g:%F0%AE%AF%B0}", // Go 1.26 escaped U+2EBF0. No claim reads this record, so it must not be shown as done.
 	}
 	for _, name := range names {
 		if err := client.Set(ctx, prefix+name, "D|"+someToken+"|1", time.Hour).Err(); err != nil {
