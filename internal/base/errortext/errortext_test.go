@@ -119,6 +119,17 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 
 		`{\n  \"code\": \"rate_limit\"\n}`: `{\n \"code\": \"rate_limit\"\n}`,
 
+		`connection error: desc = "transport: dial tcp 10.0.0.7:443: connect: connection refused"`: same,
+
+		`desc = "no user \"Ann Lee\" at ann@example.com" for "Ann"`: `desc = "no user # at #" for #`,
+		`400: {"error":"insufficient_funds","name":"Ann"}`:          `400: {"error":"insufficient_funds","name":#}`,
+		`{"code":500, "msg": "卡4111 1111 1111 1111余额不足"}`:           `{"code":500, "msg": "卡#余额不足"}`,
+		`{\"msg\":\"no \\\"Ann\\\" here\",\"to\":\"Ann\"}`:          `{\"msg\":\"no \\# here\",\"to\":#}`,
+		`{"message":"Ann","errmsg":"Ann","Error":"Ann"}`:            `{"message":#,"errmsg":#,"Error":#}`,
+		`field "error": "Ann", {"msg":"cut at ann@example.com`:      `field "error": #, {"msg":"cut at #`,
+
+		strings.Repeat(`desc = "`, 500): strings.Repeat(`desc = "`, 25),
+
 		"req_ab1fdecc2bed or abcdef1": "# or abcdef1",
 
 		"ask o'lee+x@example.com, 用户ann@163.com或 张三@qq.com": "ask #, 用户#或 #",

@@ -19,7 +19,8 @@ const (
 	word    = letters + `(?:[_.+%@'-]+` + letters + `)*`
 	ipv4    = `\d{1,3}(?:\.\d{1,3}){3}`
 
-	afterLabel = `\\?["']?[:=：]? ?$`
+	afterLabel    = `\\?["']?[:=：]? ?$`
+	jsonSeparator = `[{,](?: |\\[nrt])*`
 )
 
 var (
@@ -40,7 +41,9 @@ var (
 	// These precede the names in a foreign key, and the parts of a qualified name. A masked value leaves no quote behind.
 	nameList = regexp.MustCompile("(?i)(?:(?:foreign key|constraint fails|`) \\(|`, |[`\"']\\.)$")
 
-	beforeJSONName = regexp.MustCompile(`[{,](?: |\\[nrt])*$`)
+	beforeJSONName = regexp.MustCompile(jsonSeparator + `$`)
+	// The quoted text after these is the cause of the error, in gRPC or in a JSON response.
+	causeLabel = regexp.MustCompile(`(?:\bdesc = |` + jsonSeparator + `\\?"(?:error|msg)\\?": ?)$`)
 
 	code      = regexp.MustCompile(`^[\w.-]+$`)
 	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status|decline|reason|resp|` +
@@ -57,12 +60,11 @@ var (
 )
 
 // Masked is like [Of], but first replaces quoted values, email addresses, long hexadecimal IDs and words with eight or
-// more digits with [Placeholder]. It keeps most names from a schema, error codes and hosts. It takes linear time.
+// more digits with [Placeholder]. It keeps most names from a schema, error codes, hosts and quoted causes. It takes
+// linear time.
 func Masked(v any) string {
-	m := masker{rest: Line(v)}
-	for m.rest != "" && m.done.Len() < MaxLength*utf8.UTFMax {
-		m.next()
-	}
+	var m masker
+	m.add(Line(v))
 	return Cut(m.done.String())
 }
 
@@ -71,6 +73,14 @@ type masker struct {
 	done   strings.Builder
 	rest   string
 	inJSON bool // a { has been seen
+}
+
+// add masks a text and appends it to done, until that has enough characters.
+func (m *masker) add(text string) {
+	m.rest = text
+	for m.rest != "" && m.done.Len() < MaxLength*utf8.UTFMax {
+		m.next()
+	}
 }
 
 func (m *masker) next() {
@@ -82,6 +92,10 @@ func (m *masker) next() {
 	}
 	if opening, closing := m.quotePair(before); opening != "" {
 		value, after := cutQuoted(m.rest[len(opening):], opening, closing)
+		if causeLabel.MatchString(before) {
+			m.maskInside(opening, value, after)
+			return
+		}
 		m.move(len(m.rest)-len(after), !m.keepsQuoted(before, opening, value, after))
 		return
 	}
@@ -112,6 +126,15 @@ func (m *masker) move(length int, mask bool) {
 		m.done.WriteString(m.rest[:length])
 	}
 	m.rest = m.rest[length:]
+}
+
+// maskInside keeps the quotes with which the rest starts, and masks their value like any other text.
+func (m *masker) maskInside(opening, value, after string) {
+	m.move(len(opening), false)
+	fromClosing := m.rest[len(value):]
+	m.add(value)
+	m.rest = fromClosing
+	m.move(len(fromClosing)-len(after), false)
 }
 
 func (m *masker) maskRow() {
