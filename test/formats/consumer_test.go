@@ -29,6 +29,9 @@ var topics = []key.Topic{
 	{Name: "template", Key: key.Template("v2:{property:shop}:{json:no}"), Fingerprint: key.Template("{json:amount}/{tag}")},
 }
 
+// recentRunes has characters that are printable in Unicode 17, but not in Unicode 15, which Go 1.26 uses.
+const recentRunes = "\U0002EBF0\U0001FAE9"
+
 var errDown = errors.New("the bank is down")
 
 // callTimeout is long enough for a slow machine.

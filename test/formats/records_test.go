@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
@@ -187,6 +189,47 @@ var recordCases = []struct {
 			}
 		},
 	},
+	{
+		name: "keys with recent and unassigned characters are skipped, and their entries are found",
+		write: func(t *testing.T, s store.Store) {
+			deliverUnicodeOrders(t, s, "ran")
+			entry := store.Metadata{Name: status.MetaOperator, Text: "ann", Retention: time.Hour}
+			entry.Group = status.KeyGroup(orderKey(unicodeOrders[0]))
+			must(t, s.PutMetadata(t.Context(), []store.Metadata{entry}))
+		},
+		read: func(t *testing.T, s store.Store) {
+			if inFormat1(t) {
+				return
+			}
+			deliverUnicodeOrders(t, s, "skipped")
+			entries, err := s.GetMetadata(t.Context(), []string{status.KeyGroup(orderKey(unicodeOrders[0]))})
+			expect(t, "entries", []any{len(entries), err}, "[1 <nil>]")
+		},
+	},
+	{
+		name:  "a step result with every kind of field is decoded",
+		write: func(t *testing.T, s store.Store) { deliverReceipt(t, s, newReceipt()) },
+		read: func(t *testing.T, s store.Store) {
+			if inFormat1(t) {
+				return
+			}
+			if got, want := deliverReceipt(t, s, receipt{}), newReceipt(); !reflect.DeepEqual(got, want) {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		},
+	},
+}
+
+// Unicode 17 has not assigned the characters of the last order.
+var unicodeOrders = []string{"A" + recentRunes, "\U0002EBF0", "\U0001FAE9", "\u0378\U0003FFF0"}
+
+func deliverUnicodeOrders(t *testing.T, s store.Store, want string) {
+	c := newConsumer(t, s, topics...)
+	for _, number := range unicodeOrders {
+		m := order(number)
+		m.Body = []byte(`{"no": "` + number + `", "amount": 10.50}`) // The escapes of %q are not valid in JSON.
+		expect(t, number, c.deliver(m, succeed).Outcome, want)
+	}
 }
 
 var ordered = dedup.Delivery{Key: orderKey("ordered"), Message: 42, Ordered: true}

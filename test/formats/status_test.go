@@ -48,7 +48,7 @@ func TestStatusEntriesOfEveryVersionAreRead(t *testing.T) {
 			readQueues(t, s)
 			readShard(t, s)
 			readTotal(t, s)
-			if strings.HasSuffix(t.Name(), "/format-1") { // It has no pauses and no renewals.
+			if inFormat1(t) { // It has no pauses and no renewals.
 				readNoPause(t, s)
 				return
 			}

@@ -1,10 +1,13 @@
 // Package formats tests that this version reads what earlier versions have saved. In testdata, format-1 has the data of
-// commit beb1ae27, the oldest that must stay readable, and every other folder has the data of one release. Never change
-// those files: a test that fails here shows that an upgrade would repeat or lose work.
+// commit beb1ae27, the oldest that must stay readable, and format-2 that of commit e61819a1. Every other folder has the
+// data of one release. Never change those files: a test that fails here shows that an upgrade would repeat or lose
+// work.
 //
 // To add the folder of a new release, run this with Redis, MariaDB and PostgreSQL:
 //
 //	go test ./test/formats -write v0.2.0
+//
+// RELEASING.md says how to save the data of a commit without a tag.
 package formats
 
 import (
@@ -15,7 +18,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -30,8 +35,8 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	folder := filepath.Join("testdata", *write)
-	if !regexp.MustCompile(`^v\d+\.\d+\.\d+$`).MatchString(*write) {
-		fmt.Fprintf(os.Stderr, "-write is %q, want a version such as v0.2.0\n", *write)
+	if !regexp.MustCompile(`^(v\d+\.\d+\.\d+|format-\d+)$`).MatchString(*write) {
+		fmt.Fprintf(os.Stderr, "-write is %q, want a name such as v0.2.0 or format-3\n", *write)
 		os.Exit(2)
 	}
 	if err := os.Mkdir(folder, 0o755); err != nil {
@@ -46,6 +51,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+var addedInFormat2 = []string{"identities.txt", "kafka.txt"}
+
+// inFormat1 reports whether the test reads the oldest folder, which lacks the data of later cases.
+func inFormat1(t *testing.T) bool { return slices.Contains(strings.Split(t.Name(), "/"), "format-1") }
+
 // inEveryVersion passes the named file of each folder to read. With -write, it first saves the result of produce as
 // the file of the new release.
 func inEveryVersion(t *testing.T, name string, produce func(*testing.T) string, read func(*testing.T, string)) {
@@ -57,6 +67,9 @@ func inEveryVersion(t *testing.T, name string, produce func(*testing.T) string, 
 		t.Fatalf("got no folder in testdata (%v), want format-1 and one for each release", err)
 	}
 	for _, folder := range folders {
+		if filepath.Base(folder) == "format-1" && slices.Contains(addedInFormat2, name) {
+			continue
+		}
 		t.Run(filepath.Base(folder), func(t *testing.T) {
 			text, err := os.ReadFile(filepath.Join(folder, name))
 			must(t, err)
