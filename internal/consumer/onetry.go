@@ -19,13 +19,13 @@ const RedeliveryPause = time.Second
 // OneTry delivers messages for a broker that handles redelivery itself. It is safe for concurrent use.
 type OneTry[M any] struct {
 	consumer *Consumer[M]
-	pauses   []time.Duration
+	delays   []time.Duration
 }
 
-// NewOneTry returns a OneTry for a consumer whose [Broker] has OneTry set. The last pause is repeated until
+// NewOneTry returns a OneTry for a consumer whose [Broker] has OneTry set. The last delay is repeated until
 // Policy.MaxAttempts, which must be set, is reached. A failed message is also dead-lettered if [Message].Last is set.
-func NewOneTry[M any](c *Consumer[M], pauses []time.Duration) *OneTry[M] {
-	return &OneTry[M]{consumer: c, pauses: pauses}
+func NewOneTry[M any](c *Consumer[M], delays []time.Duration) *OneTry[M] {
+	return &OneTry[M]{consumer: c, delays: delays}
 }
 
 // Try delivers a message once. It returns the broker's next action and how long to wait before it. The item's Result
@@ -35,14 +35,14 @@ func NewOneTry[M any](c *Consumer[M], pauses []time.Duration) *OneTry[M] {
 // Without that flag, someone moved the message back into its queue, so its attempts are reset.
 func (t *OneTry[M]) Try(ctx context.Context, it *Item[M]) (Action, time.Duration) {
 	t.consumer.Process(ctx, []*Item[M]{it}, 1)
-	action, pause, err := t.concludeTry(ctx, it)
+	action, delay, err := t.concludeTry(ctx, it)
 	if err != nil {
 		err = fmt.Errorf("%s: update the attempt count: %w", t.consumer.Rules.broker.Name, err)
 		it.Result.Err = errors.Join(it.Result.Err, err)
 		return Wait, max(RedeliveryPause, RequestedDelay(&it.Result))
 	}
 	it.Report(action == DeadLetter)
-	return action, pause
+	return action, delay
 }
 
 // concludeTry decides whether a processed message is acknowledged, redelivered or dead-lettered, and records a dead
@@ -64,8 +64,8 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	if it.Paused {
 		return Wait, max(RedeliveryPause, RequestedDelay(r)), nil
 	}
-	// Without pauses, NextAction returns DeadLetter for every failure that uses up an attempt.
-	action, pause := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int), &it.notStarted)
+	// Without delays, NextAction returns DeadLetter for every failure that uses up an attempt.
+	action, delay := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int), &it.notStarted)
 	if t.commitWasRejected(ctx, it) {
 		action = DeadLetter
 	}
@@ -76,19 +76,19 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 		return Wait, max(RedeliveryPause, r.RetryAfter), nil
 	case r.Outcome == dedup.Deferred && it.Delivery.Err == nil && errors.Is(r.Err, store.ErrInvalid):
 		// The store permanently rejects this key, e.g. it has no shard. So only the broker can count its deliveries.
-		return Retry, pauseAfter(it.message.Deliveries, t.pauses), nil
+		return Retry, delayAfter(it.message.Deliveries, t.delays), nil
 	case action != DeadLetter && it.message.Err == nil: // Waiting does not help a message that cannot be decoded.
-		return Wait, max(RedeliveryPause, pause), nil
+		return Wait, max(RedeliveryPause, delay), nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))
 	defer cancel()
 	if r.Outcome != dedup.Dead && !it.message.Last {
 		used, err := t.usedAttempts(ctx, it)
 		if err != nil && (r.Shadow || r.Unprotected) { // After Wait it would run again and again until the store is back.
-			return Retry, max(pauseAfter(it.message.Deliveries, t.pauses), RequestedDelay(r)), nil
+			return Retry, max(delayAfter(it.message.Deliveries, t.delays), RequestedDelay(r)), nil
 		}
 		if err != nil || used < it.Delivery.Policy.MaxAttempts {
-			return Retry, max(pauseAfter(used, t.pauses), RequestedDelay(r)), err
+			return Retry, max(delayAfter(used, t.delays), RequestedDelay(r)), err
 		}
 	}
 	it.Delivery.Redelivered = true // If this delivery is tried again, it must not look like one that was moved back.
@@ -96,7 +96,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 }
 
 // commitWasRejected reports whether a transaction handler has succeeded, but a working database has rolled it back, as
-// for a deferred constraint. The guard counts that as an attempt, so the pause of a failure must follow.
+// for a deferred constraint. The guard counts that as an attempt, so the delay of a failure must follow.
 func (t *OneTry[M]) commitWasRejected(ctx context.Context, it *Item[M]) bool {
 	r := &it.Result
 	ran := it.Delivery.Tx != nil && r.Outcome == dedup.Deferred && r.Attempt > 0 && !dedup.IsNotStarted(r.Err)
@@ -182,10 +182,10 @@ func (it *Item[M]) counterKey() store.Key {
 	return k.OfMessage(it.Delivery.Message)
 }
 
-// pauseAfter returns the pause that follows an attempt. Attempts count from 1.
-func pauseAfter(attempt int, pauses []time.Duration) time.Duration {
-	if len(pauses) == 0 {
+// delayAfter returns the delay that follows an attempt. Attempts count from 1.
+func delayAfter(attempt int, delays []time.Duration) time.Duration {
+	if len(delays) == 0 {
 		return RedeliveryPause
 	}
-	return pauses[min(cmp.Or(attempt, 1), len(pauses))-1]
+	return delays[min(cmp.Or(attempt, 1), len(delays))-1]
 }

@@ -34,13 +34,13 @@ type delivery struct {
 	// consumer gets it.
 	overdue atomic.Bool
 
-	mu      sync.Mutex  // guards the fields below, and is held during each request that uses the handle
-	handle  string      // identifies the delivery in requests; each renewal returns a new one
-	expires time.Time   // when the broker delivers the message again, at the latest
-	renewal *time.Timer // calls renew
-	waiting bool        // It has no worker yet.
-	paused  bool        // The latest renewal was skipped because all workers are hung.
-	settled bool
+	mu             sync.Mutex  // guards the fields below, and is held during each request that uses the handle
+	handle         string      // identifies the delivery in requests; each renewal returns a new one
+	expires        time.Time   // when the broker delivers the message again, at the latest
+	renewal        *time.Timer // calls renew
+	waiting        bool        // It has no worker yet.
+	skippedRenewal bool        // The latest renewal was skipped because all workers are hung.
+	settled        bool
 }
 
 func newDelivery(p *poller, m *pb.Message) *delivery {
@@ -135,7 +135,7 @@ func (d *delivery) endWait() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting = false
-	if d.paused {
+	if d.skippedRenewal {
 		d.renewal.Reset(0)
 	}
 	return !d.isAbandoned()
@@ -143,7 +143,7 @@ func (d *delivery) endWait() bool {
 
 // isAbandoned reports whether the invisible time has expired while all workers were hung, so that the message belongs
 // to the broker again. The caller holds mu.
-func (d *delivery) isAbandoned() bool { return d.paused && time.Now().After(d.expires) }
+func (d *delivery) isAbandoned() bool { return d.skippedRenewal && time.Now().After(d.expires) }
 
 // newBatch returns a batch of only this message. The workers watch its Verifier.
 func (d *delivery) newBatch() *consumer.Batch[*delivery] {
@@ -215,8 +215,8 @@ func (d *delivery) renew() {
 	if d.settled || d.overdue.Load() || d.isAbandoned() {
 		return
 	}
-	d.paused = d.waiting && d.workers.checkAllHung() && !d.last
-	if d.paused {
+	d.skippedRenewal = d.waiting && d.workers.checkAllHung() && !d.last
+	if d.skippedRenewal {
 		d.renewal.Reset(failurePause)
 		return
 	}

@@ -45,7 +45,7 @@ type BlockedQueue struct {
 
 	request  status.Request
 	wasAlone bool          // Since is when a later message arrived
-	duration time.Duration // from Since to the report, or to the end of the pause
+	duration time.Duration // from Since to the report, or to the end of the delay
 }
 
 // Blocked returns the blocked queues of a topic, or of all topics if topic is ""; see admin.Admin.Blocked.
@@ -117,7 +117,7 @@ func (q BlockedQueue) isRetrying() bool {
 	return q.Why != status.WhyRunning && q.Why != status.WhyCanceled
 }
 
-// addNextTries sets NextTry in the retrying entries whose messages pause in an ordered queue.
+// addNextTries sets NextTry in the retrying entries whose messages wait in an ordered queue.
 func (rd reader) addNextTries(ctx context.Context, entries []Entry) error {
 	if !slices.ContainsFunc(entries, func(e Entry) bool { return e.Status == Retrying || e.Status == Absent }) {
 		return nil
@@ -232,9 +232,9 @@ func keepsOrder(nodes map[string]*status.Process, application string) bool {
 	return false
 }
 
-// endPauses asks consumers to deliver a blocking message immediately if its key was just marked as done, so that they
+// endDelays asks consumers to deliver a blocking message immediately if its key was just marked as done, so that they
 // skip it. It passes the result of each key to finish when its queues have advanced.
-func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(Result)) {
+func (a *Admin) endDelays(ctx context.Context, changes []keyChange, finish func(Result)) {
 	marked := slices.DeleteFunc(slices.Clone(changes), func(s keyChange) bool { return !s.awaitsQueue() })
 	if len(marked) == 0 {
 		return
@@ -265,5 +265,5 @@ func (a *Admin) endPauses(ctx context.Context, changes []keyChange, finish func(
 	}
 }
 
-// awaitsQueue reports whether the key is marked as done, and endPauses must report its result.
+// awaitsQueue reports whether the key is marked as done, and endDelays must report its result.
 func (s *keyChange) awaitsQueue() bool { return s.mayBlock && s.Changed }

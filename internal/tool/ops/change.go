@@ -302,7 +302,7 @@ func (a *Admin) applyAll(ctx context.Context, c Change, changes []keyChange, fin
 	} else {
 		a.writeAll(ctx, c, changes, finish)
 	}
-	a.endPauses(ctx, changes, finish)
+	a.endDelays(ctx, changes, finish)
 	for i := range changes {
 		if !changes[i].sent.IsZero() {
 			sent = append(sent, &changes[i])
