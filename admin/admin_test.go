@@ -58,9 +58,9 @@ func fill(v reflect.Value, next *int, chosen int) {
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		fill(v.Index(0), next, chosen)
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if v.Field(i).CanSet() {
-				fill(v.Field(i), next, chosen)
+		for _, field := range v.Fields() {
+			if field.CanSet() {
+				fill(field, next, chosen)
 			}
 		}
 	}

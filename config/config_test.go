@@ -155,7 +155,7 @@ func TestLoadedValues(t *testing.T) {
 		{Name: "orders", Tags: "paid || refunded", Key: "json:order.no", MissingKey: "dead_letter"},
 		{
 			Name: "shipments", Key: "{tag}:{property:SHIPMENT_ID}",
-			Policy: config.Policy{Lease: time.Minute, MaxAttempts: 5, OnStoreDown: "run"},
+			Lease: time.Minute, MaxAttempts: 5, OnStoreDown: "run",
 		},
 	}
 	if c.String() != want.String() || c.Store.Redis.Password != want.Store.Redis.Password {

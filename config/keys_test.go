@@ -75,7 +75,7 @@ func (r keyRow) values(t *testing.T, typ reflect.Type) (values []string) {
 			values = append(values, regexp.MustCompile(`,? or |, `).Split(m[1], -1)...)
 		}
 	}
-	for _, word := range strings.Fields(explained[r.key] + explained[r.key[strings.LastIndex(r.key, ".")+1:]]) {
+	for word := range strings.FieldsSeq(explained[r.key] + explained[r.key[strings.LastIndex(r.key, ".")+1:]]) {
 		if !strings.Contains(r.standard+" "+r.meaning, word) {
 			t.Errorf("%s: the table no longer names %s", r.key, word)
 		}

@@ -108,7 +108,7 @@ func readFile(file string, limit int64) ([]byte, error) {
 
 // withoutPath removes the file name from a file error, because the problem's message already shows the name.
 func withoutPath(err error) error {
-	if path := (*os.PathError)(nil); errors.As(err, &path) {
+	if path, ok := errors.AsType[*os.PathError](err); ok {
 		return path.Err
 	}
 	return err

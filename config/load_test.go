@@ -509,7 +509,7 @@ func TestATopicKeepsTheCaseOfAllButNames(t *testing.T) {
 	want := config.Topic{
 		Name: "Orders", Tags: "Paid", Key: "json:No", SameKeyAs: []string{"json:Old No", "json:@this"},
 		KeyWithoutTag: true, MissingKey: "run",
-		Policy: config.Policy{Mode: "shadow", OnStoreDown: "retry", OnConflict: "skip", Retention: 168 * time.Hour},
+		Mode: "shadow", OnStoreDown: "retry", OnConflict: "skip", Retention: 168 * time.Hour,
 	}
 	if !reflect.DeepEqual(got.Topics[0], want) {
 		t.Errorf("got %+v, want %+v", got.Topics[0], want)

@@ -200,7 +200,7 @@ func simulateSteps(t *testing.T, seed uint64, bug stepBug, tally map[string]int)
 }
 
 func (s *stepSim) newKey(id int) *simKey {
-	k := &simKey{Key: store.Key{Application: "shop", Topic: "orders", ID: fmt.Sprint("key", id)}, parallel: s.chance(30)}
+	k := &simKey{Application: "shop", Topic: "orders", ID: fmt.Sprint("key", id), parallel: s.chance(30)}
 	k.ignoresErrors = s.chance(30)
 	for i := range 2 + s.intN(4) {
 		kind := []string{"Step", "StepOnce", "StepTx"}[s.intN(3)]

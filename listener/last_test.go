@@ -193,7 +193,7 @@ func TestABareMessageIsDeadLetteredToo(t *testing.T) {
 		p := &producer{}
 		r := newFixture(t, listener.Options{BatchSize: 8, MissingKey: key.MissingRun}).sendingTo(p)
 		bare := func(id string) *primitive.MessageExt {
-			return &primitive.MessageExt{Message: primitive.Message{Topic: "orders"}, OffsetMsgId: id}
+			return &primitive.MessageExt{Topic: "orders", OffsetMsgId: id}
 		}
 		want(t, r.Each(permanent), success, 0, bare("a"), bare("b"))
 		want(t, r.Each(permanent), success, 0, bare("c"))

@@ -638,7 +638,7 @@ func TestAnOrderedQueueDoesNotMistakeOneCallForAnother(t *testing.T) {
 		q.want("a b fails1 c fails1")
 
 		m := pulled("whole")[0]
-		for _, part := range strings.Fields("d fails2 d fails2") {
+		for part := range strings.FieldsSeq("d fails2 d fails2") {
 			m.WithKeys([]string{part})
 			m.Body = []byte(part)
 			q.once(cb, []*primitive.MessageExt{m})

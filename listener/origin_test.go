@@ -12,7 +12,7 @@ import (
 
 // message builds a message as it arrives: pairs are property names and values.
 func message(body string, pairs ...string) *primitive.MessageExt {
-	m := &primitive.MessageExt{Message: primitive.Message{Topic: "orders", Body: []byte(body)}}
+	m := &primitive.MessageExt{Topic: "orders", Body: []byte(body)}
 	for i := 0; i < len(pairs); i += 2 {
 		m.WithProperty(pairs[i], pairs[i+1])
 	}

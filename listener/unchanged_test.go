@@ -25,7 +25,7 @@ func overwrite(msgs ...*primitive.MessageExt) {
 		m.Queue.BrokerName = "another"
 		m.QueueOffset++
 		m.CommitLogOffset++
-		msgs[i] = &primitive.MessageExt{Message: primitive.Message{Queue: m.Queue}}
+		msgs[i] = &primitive.MessageExt{Queue: m.Queue}
 	}
 }
 

@@ -45,7 +45,7 @@ func unusual() config.Config {
 	c.Defaults = config.Policy{Lease: 20 * time.Second, MaxConsumeTime: time.Minute, MaxAttempts: 4, BusyWait: time.Second}
 	c.Topics = []config.Topic{
 		{Name: "orders", Key: "keys", Tags: "paid || refunded"},
-		{Name: "refunds", Policy: config.Policy{Lease: 40 * time.Second, MaxAttempts: -1, BusyWait: -1, OnStoreDown: "run"}},
+		{Name: "refunds", Lease: 40 * time.Second, MaxAttempts: -1, BusyWait: -1, OnStoreDown: "run"},
 	}
 	return c
 }

@@ -116,8 +116,8 @@ func is(target error) func(error) bool {
 }
 
 func as[T error](err error) bool {
-	var target T
-	return errors.As(err, &target)
+	_, ok := errors.AsType[T](err)
+	return ok
 }
 
 // hasText matches errors whose message contains one of the texts. Server errors have no type to match on.
@@ -129,8 +129,8 @@ func hasText(texts ...string) func(error) bool {
 
 func redisProblem(field string) func(error) bool {
 	return func(err error) bool {
-		var f *store.Problem
-		return errors.As(err, &f) && f.Field == field
+		f, ok := errors.AsType[*store.Problem](err)
+		return ok && f.Field == field
 	}
 }
 

@@ -133,8 +133,8 @@ func rejectedDSN(err error) error {
 // hasErrorNumber matches MySQL server errors with one of the given error numbers.
 func hasErrorNumber(numbers ...uint16) func(error) bool {
 	return func(err error) bool {
-		var serverErr *mysql.MySQLError
-		return errors.As(err, &serverErr) && slices.Contains(numbers, serverErr.Number)
+		serverErr, ok := errors.AsType[*mysql.MySQLError](err)
+		return ok && slices.Contains(numbers, serverErr.Number)
 	}
 }
 

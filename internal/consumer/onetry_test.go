@@ -162,7 +162,7 @@ func (f *tryFixture) try(d delivery, h func(context.Context) error) (consumer.Ac
 func (f *tryFixture) tries(d delivery, h func(context.Context) error, want string) (cause error) {
 	f.Helper()
 	var results []string
-	for range strings.Fields(want) {
+	for range strings.FieldsSeq(want) {
 		action, pause, err := f.try(d, h)
 		switch {
 		case action == consumer.Acknowledge:

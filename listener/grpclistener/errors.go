@@ -76,8 +76,8 @@ func (s Server) redact(text string) string {
 
 // isRejection reports whether the proxy rejected a request because of the consumer's settings or permissions.
 func isRejection(err error) bool {
-	var e *callError
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*callError](err)
+	if !ok {
 		return false
 	}
 	switch e.code {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
@@ -54,7 +53,7 @@ func TestThePausesOfAGroup(t *testing.T) {
 }
 
 func TestAGroupThatCannotBeServedIsRejected(t *testing.T) {
-	ordered := &pb.Settings_Subscription{Subscription: &pb.Subscription{Fifo: proto.Bool(true)}}
+	ordered := &pb.Settings_Subscription{Subscription: &pb.Subscription{Fifo: new(true)}}
 	_, err := readGroupSettings(&pb.Settings{BackoffPolicy: listed(2), PubSub: ordered})
 	wantError(t, err, "the consumer group is ordered")
 	_, err = readGroupSettings(&pb.Settings{BackoffPolicy: listed(0)})

@@ -124,8 +124,8 @@ func TestAMessageHasTheProtocolsFields(t *testing.T) {
 	m := newMessage("orders", &pb.Message{
 		Body: []byte("body"), UserProperties: map[string]string{"own": "value"},
 		SystemProperties: &pb.SystemProperties{
-			Tag: proto.String("paid"), Keys: []string{"a", "b"}, MessageId: "ID", MessageGroup: proto.String("customer"),
-			BornTimestamp: timestamppb.New(born), DeliveryAttempt: proto.Int32(2), TraceContext: proto.String("trace"),
+			Tag: new("paid"), Keys: []string{"a", "b"}, MessageId: "ID", MessageGroup: new("customer"),
+			BornTimestamp: timestamppb.New(born), DeliveryAttempt: proto.Int32(2), TraceContext: new("trace"),
 		},
 	})
 	copied := m.clone()

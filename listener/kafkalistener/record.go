@@ -20,9 +20,9 @@ type Record struct{ *kgo.Record }
 
 // GetProperty returns the value of the last header with that name, or "".
 func (r Record) GetProperty(name string) string {
-	for i := len(r.Headers) - 1; i >= 0; i-- {
-		if r.Headers[i].Key == name {
-			return string(r.Headers[i].Value)
+	for _, h := range slices.Backward(r.Headers) {
+		if h.Key == name {
+			return string(h.Value)
 		}
 	}
 	return ""

@@ -136,7 +136,7 @@ func TestTheFirstMessageChoosesTheCallback(t *testing.T) {
 
 func TestHandBuiltMessageIsDelivered(t *testing.T) {
 	c := subscribed(t, returning(consumer.ConsumeSuccess, 0, nil))
-	m := &primitive.MessageExt{Message: primitive.Message{Topic: "orders", Body: []byte("7")}}
+	m := &primitive.MessageExt{Topic: "orders", Body: []byte("7")}
 	if a := c.Deliver(m); a.Disposition != listenertest.Acknowledged {
 		t.Errorf("got %v", a)
 	}

@@ -66,7 +66,7 @@ func (c *Consumer) Message(m *primitive.Message) *primitive.MessageExt {
 	properties[primitive.PropertyCluster] = "DefaultCluster"
 	now := time.Now().UnixMilli()
 	return c.stored(&primitive.MessageExt{
-		Message:       primitive.Message{Topic: m.Topic, Body: m.Body, Flag: m.Flag},
+		Topic: m.Topic, Body: m.Body, Flag: m.Flag,
 		BornTimestamp: now,
 	}, m.Topic, properties)
 }
@@ -93,7 +93,7 @@ func (c *Consumer) Retry(m *primitive.MessageExt, level int) *primitive.MessageE
 			m.GetProperty(primitive.PropertyOriginMessageId), m.OffsetMsgId),
 	})
 	return c.stored(&primitive.MessageExt{
-		Message:        primitive.Message{Body: m.Body, Flag: m.Flag},
+		Body: m.Body, Flag: m.Flag,
 		BornTimestamp:  m.BornTimestamp,
 		ReconsumeTimes: m.ReconsumeTimes + 1,
 	}, topic, properties)

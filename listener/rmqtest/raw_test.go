@@ -38,8 +38,7 @@ func ask(t *testing.T, b *rmqtest.Broker, r rmqtest.Request, fields map[string]s
 func code(t *testing.T, b *rmqtest.Broker, r rmqtest.Request, fields map[string]string) int {
 	t.Helper()
 	_, err := caller.Call(t.Context(), b.NameServer(), int(r), fields)
-	var resp *remoting.CodeError
-	if errors.As(err, &resp) {
+	if resp, ok := errors.AsType[*remoting.CodeError](err); ok {
 		return resp.Code
 	}
 	if err != nil {

@@ -165,7 +165,7 @@ func BenchmarkObserve(b *testing.B) {
 	observer, _ := otelmetrics.New(metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())), "billing")
 	all, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(), "rocketmq", "billing")
 	none, _ := otelmetrics.NewTracer(sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())), "rocketmq", "billing")
-	e := dedup.Event{Key: order, Result: dedup.Result{Outcome: dedup.Ran}, ClaimTime: time.Millisecond, RunTime: time.Second}
+	e := dedup.Event{Key: order, Outcome: dedup.Ran, ClaimTime: time.Millisecond, RunTime: time.Second}
 	for name, o := range map[string]dedup.Observer{"metrics": observer, "spans": all, "unsampled spans": none} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

@@ -17,8 +17,8 @@ import (
 )
 
 var event = dedup.Event{
-	Key:    store.Key{Application: "billing", Topic: "orders", ID: "secret-order"},
-	Result: dedup.Result{Outcome: dedup.Ran}, ClaimTime: time.Millisecond, RunTime: time.Second,
+	Key:     store.Key{Application: "billing", Topic: "orders", ID: "secret-order"},
+	Outcome: dedup.Ran, ClaimTime: time.Millisecond, RunTime: time.Second,
 }
 
 func Example() {

@@ -82,11 +82,9 @@ func main() {
 	r, err := reconcile.New(records, reconcile.Options{Application: "billing", Verifier: s.verify, Retry: s.resend})
 	check(err)
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		check(r.Run(ctx))
-	}()
+	})
 	check(l.Run(ctx))
 	wg.Wait()
 	check(s.producer.Shutdown())

@@ -28,8 +28,8 @@ func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequ
 	}
 	defer release()
 	x := &batchTransaction{
-		transaction: transaction{pool: tr.pool, table: tr.table},
-		calls:       make([]call, min(len(requests), maxRows)),
+		pool: tr.pool, table: tr.table,
+		calls: make([]call, min(len(requests), maxRows)),
 	}
 	sorted := make([]*call, len(x.calls))
 	for i := range x.calls {

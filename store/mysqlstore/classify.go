@@ -183,8 +183,8 @@ func (r redactedError) Error() string { return r.text }
 func (r redactedError) Unwrap() error { return r.MySQLError }
 
 func redacted(err error) error {
-	var serverErr *mysql.MySQLError
-	if !errors.As(err, &serverErr) {
+	serverErr, ok := errors.AsType[*mysql.MySQLError](err)
+	if !ok {
 		return err
 	}
 	text := fmt.Sprintf("error %d: %s", serverErr.Number, safeMessage(serverErr))

@@ -218,8 +218,7 @@ func TestImpossibleUpgradeLeavesTableUnchanged(t *testing.T) {
 					s := openCompat(t, db, 0)
 					err := s.Migrate(within(t, ample))
 					wantMentions(t, err, f.words...)
-					var problem *store.Problem
-					if !errors.As(err, &problem) {
+					if _, ok := errors.AsType[*store.Problem](err); !ok {
 						t.Errorf("got %v, want a problem", err)
 					}
 					if after := shape(t, p); after != before {

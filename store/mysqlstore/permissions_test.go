@@ -208,8 +208,7 @@ func claimAndComplete(s *mysqlstore.Store, k store.Key) error {
 
 // serverError is the error of the server that err wraps.
 func serverError(err error) (number uint16) {
-	var serverErr *mysql.MySQLError
-	if errors.As(err, &serverErr) {
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return serverErr.Number
 	}
 	return 0

@@ -16,12 +16,11 @@ import (
 
 // problems are those that err joins.
 func problems(err error) (all []*store.Problem) {
-	var problem *store.Problem
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {
 			all = append(all, problems(e)...)
 		}
-	} else if errors.As(err, &problem) {
+	} else if problem, ok := errors.AsType[*store.Problem](err); ok {
 		all = append(all, problem)
 	}
 	return all

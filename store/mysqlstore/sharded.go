@@ -128,8 +128,8 @@ func (s *Sharded) safePick(k store.Key) (i int, err error) {
 
 // withShard adds the shard's number to a [store.Error]. It returns other errors unchanged.
 func withShard(i int, err error) error {
-	var failed *store.Error
-	if !errors.As(err, &failed) {
+	failed, ok := errors.AsType[*store.Error](err)
+	if !ok {
 		return err
 	}
 	copied := *failed

@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/neterr"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/internal/rule"
 )
 
 // claimID identifies a claim.
@@ -155,7 +154,7 @@ func (s *stepTx) save(x *transaction, steps store.Steps) error {
 
 // write runs a statement on the owner's claim. After ErrNotOwner, the transaction must be rolled back.
 func (s *stepTx) write(ctx context.Context, tx *sql.Tx, q *statement, steps store.Steps) error {
-	record := &row{key: s.key.Bounded(), Record: rule.Record{Owner: s.owner, Steps: steps}}
+	record := &row{key: s.key.Bounded(), Owner: s.owner, Steps: steps}
 	err := s.store.table.save(ctx, tx, q, []*row{record})
 	if err == nil && !record.hasLease {
 		return store.ErrNotOwner

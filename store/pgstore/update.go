@@ -133,7 +133,7 @@ func (u *updater) send(ctx context.Context, calls []*call) {
 		for _, c := range call.changes {
 			e := byKey[c.key]
 			if e == nil {
-				e = &edit{row: row{key: c.key}}
+				e = &edit{key: c.key}
 				byKey[c.key] = e
 				edits = append(edits, e)
 			}

@@ -181,7 +181,7 @@ func TestLongerRetentionAlwaysWins(t *testing.T) {
 			if _, err := s.Complete(within(t, ample), k, store.NewOwner(), 10*time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			hook := &between{replyHook: replyHook{intercept: func(redis.Cmder) (error, bool) { return nil, false }}}
+			hook := &between{intercept: func(redis.Cmder) (error, bool) { return nil, false }}
 			hook.do = func() { c.between(k) }
 			client.AddHook(hook)
 			got, err := s.Complete(within(t, ample), k, store.NewOwner(), time.Minute)

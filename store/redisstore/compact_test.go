@@ -133,20 +133,18 @@ func TestContractWithCompactRecords(t *testing.T) {
 			}
 			storetest.Run(t, storetest.Harness{
 				New: func(testing.TB) store.Store { return packing{s, f, new(sync.RWMutex)} }, Compact: true,
-				Hooks: storetest.Hooks{
-					Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
-						return f.client.Set(ctx, f.name(k), "CONSUMED", time.Hour).Err()
-					},
-					Persist: func(ctx context.Context, _ store.Store, k store.Key) error {
-						return f.client.Persist(ctx, f.name(k)).Err()
-					},
-					HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (bool, error) {
-						left, err := f.client.PTTL(ctx, f.name(k)).Result()
-						if left == -2 {
-							left, err = f.client.PTTL(ctx, s.BucketOf(k)).Result()
-						}
-						return left >= 0, err
-					},
+				Corrupt: func(ctx context.Context, _ store.Store, k store.Key) error {
+					return f.client.Set(ctx, f.name(k), "CONSUMED", time.Hour).Err()
+				},
+				Persist: func(ctx context.Context, _ store.Store, k store.Key) error {
+					return f.client.Persist(ctx, f.name(k)).Err()
+				},
+				HasExpiry: func(ctx context.Context, _ store.Store, k store.Key) (bool, error) {
+					left, err := f.client.PTTL(ctx, f.name(k)).Result()
+					if left == -2 {
+						left, err = f.client.PTTL(ctx, s.BucketOf(k)).Result()
+					}
+					return left >= 0, err
 				},
 			})
 		})

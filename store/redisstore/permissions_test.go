@@ -71,7 +71,7 @@ func needsPermissions(t *testing.T, s opened, grant func() error) {
 
 func setUser(permissions string) []any {
 	command := []any{"acl", "setuser", "dedup"}
-	for _, rule := range strings.Fields(permissions) {
+	for rule := range strings.FieldsSeq(permissions) {
 		command = append(command, rule)
 	}
 	return command

@@ -13,8 +13,8 @@ var lookUpCases = []testCase{{
 		running := x.key("running")
 		x.wantClaimed(x.request(running, store.NewOwner()))
 		all := []wantRecord{
-			x.makeDone(x.key("done")), {Record: store.Record{Key: running}}, x.makeDead(x.key("dead-lettered")),
-			{Record: store.Record{Key: x.key("absent")}}, x.makeDone(x.key("done, too")),
+			x.makeDone(x.key("done")), {Key: running}, x.makeDead(x.key("dead-lettered")),
+			{Key: x.key("absent")}, x.makeDone(x.key("done, too")),
 		}
 		x.wait(x.h.Unit)
 		x.wantLookUps(all)

@@ -94,7 +94,7 @@ var stepCases = []testCase{{
 		x.takeOver(x.request(k, b))
 		x.rejectsSteps(k, a)
 		x.wantSteps(k, b, firstSteps)
-		absent := wantRecord{Record: store.Record{Key: x.key("absent"), Owner: a}}
+		absent := wantRecord{Key: x.key("absent"), Owner: a}
 		for _, r := range []wantRecord{
 			absent, x.makeReleased(x.key("released"), true), x.makeDone(x.key("done")), x.makeDead(x.key("dead")),
 		} {

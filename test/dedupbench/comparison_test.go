@@ -139,11 +139,9 @@ func TestComparisonOfFailures(t *testing.T) {
 		row := append([]bilingual{f.name}, make([]bilingual, len(approaches))...)
 		rows = append(rows, row)
 		for i, a := range approaches {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				t.Run(f.name[0]+"/"+a.name[0], func(t *testing.T) { row[i+1] = f.run(t, a) })
-			}()
+			})
 		}
 	}
 	wg.Wait()

@@ -57,7 +57,7 @@ func (j *javaSQL) deduplicate(group string, handle listener.Handler) listener.Ha
 	return func(ctx context.Context, m *primitive.MessageExt) error {
 		key := []any{group, m.Topic, m.GetTags(), benchkit.OrderNo(m.Body)}
 		err := j.exec(ctx, javaInsert, append([]any{expiryMillis(time.Minute)}, key...)...)
-		if serverErr := new(mysql.MySQLError); errors.As(err, &serverErr) && serverErr.Number == 1062 { // duplicate entry
+		if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 { // duplicate entry
 			return j.checkDone(ctx, key)
 		}
 		if err == nil {

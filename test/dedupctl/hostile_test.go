@@ -254,7 +254,7 @@ func (s fixture) forgeEverything(t *testing.T) {
 		failure(4, k, time.Time{}, s.topic),
 		status.Scope(odd).Metadata(time.Hour),
 		status.Reset{Application: s.topic, Group: hostile, Topic: s.topic, Queue: hostile, Cause: hostile}.Metadata(),
-		forged(fmt.Sprintf("history %q %[1]q", s.topic), "p", status.Period{AuditSettings: status.AuditSettings{Key: hostile}}),
+		forged(fmt.Sprintf("history %q %[1]q", s.topic), "p", status.Period{Key: hostile}),
 		store.Metadata{Group: status.KeyGroup(k), Name: status.MetaError, Text: hostile + hostile},
 		store.Metadata{Group: status.KeyGroup(k), Name: status.MetaOperator, Text: hostile})
 	records, _ := s.auditedStore(t)

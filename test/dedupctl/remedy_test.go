@@ -114,7 +114,7 @@ func TestForgetRejectsAnIDWithSeveralKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w := &world{fixture: fixture{file: f}, t: t}
+	w := &world{file: f, t: t}
 	const forget = "forget --application g --force -y --reason=r "
 	w.says(t, 2, forget+"A42", "g:t:paid:A42")
 	w.says(t, 0, forget+"g:t:sent:A42", "1 of 1 changed")
@@ -135,7 +135,7 @@ func TestStuckSeparatesDeclinedCardFromOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w := &world{fixture: fixture{file: f}, t: t}
+	w := &world{file: f, t: t}
 	matches(t, w.run("stuck"), "(?s)3 dead: error: order #: Bob's card is declined.*2 dead: error: order #: 503")
 	w.paste("stuck", "(?s:declined.*?)not need to run", "-y", "3 of 3 changed")
 	matches(t, w.run("ls --status dead"), "order A503: 503")
@@ -150,7 +150,7 @@ func TestADeadLetterWithoutAClassSaysWhereItsTextIs(t *testing.T) {
 	if err := status.SaveDeadLetters(t.Context(), records, deadLetter); err != nil {
 		t.Fatal(err)
 	}
-	got := (&world{fixture: fixture{file: f}, t: t}).run("stuck")
+	got := (&world{file: f, t: t}).run("stuck")
 	matches(t, got, "not saved; search the consumer's log")
 	if strings.Contains(got, "dedupctl replay") {
 		t.Errorf("got\n%s\nwant no replay without a broker", got)

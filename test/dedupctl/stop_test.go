@@ -42,7 +42,7 @@ func processes(t *testing.T, pid int) []int {
 	all := []int{pid}
 	for i := 0; i < len(all); i++ {
 		children, _ := exec.Command("ps", "-o", "pid=", "--ppid", strconv.Itoa(all[i])).Output() // fails if there are none
-		for _, child := range strings.Fields(string(children)) {
+		for child := range strings.FieldsSeq(string(children)) {
 			id, err := strconv.Atoi(child)
 			if err != nil {
 				t.Fatal(err)

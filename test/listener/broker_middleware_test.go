@@ -583,8 +583,8 @@ func cloneAll(msgs []message) (copies []message) {
 	for _, m := range msgs {
 		queue := *m.Queue
 		c := &primitive.MessageExt{
-			Message: primitive.Message{Topic: m.Topic, Body: bytes.Clone(m.Body), Flag: m.Flag, Queue: &queue},
-			MsgId:   m.MsgId, OffsetMsgId: m.OffsetMsgId, StoreSize: m.StoreSize, QueueOffset: m.QueueOffset,
+			Topic: m.Topic, Body: bytes.Clone(m.Body), Flag: m.Flag, Queue: &queue,
+			MsgId: m.MsgId, OffsetMsgId: m.OffsetMsgId, StoreSize: m.StoreSize, QueueOffset: m.QueueOffset,
 			SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, StoreTimestamp: m.StoreTimestamp,
 			StoreHost: m.StoreHost, CommitLogOffset: m.CommitLogOffset, BodyCRC: m.BodyCRC, ReconsumeTimes: m.ReconsumeTimes,
 		}

@@ -127,7 +127,7 @@ func newFaultEnv(t *testing.T, on brokerKind, queues int) *testEnv {
 
 func newEnvIn(t *testing.T, on brokerKind, namespace string, queues int) *testEnv {
 	t.Helper()
-	s := &testEnv{t: t, brokerKind: on, deployment: deployment{Namespace: namespace, LongTimeouts: true}}
+	s := &testEnv{t: t, brokerKind: on, Namespace: namespace, LongTimeouts: true}
 	name := "listener-test-" + store.NewOwner().String()[:12]
 	s.Topic = name
 	s.Group = name

@@ -53,7 +53,7 @@ func TestTheChainCheckerFindsMessagesWithoutABooking(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			j := newChainChecker()
-			for _, word := range strings.Fields(c.story) {
+			for word := range strings.FieldsSeq(c.story) {
 				j.read(logEntry{kind: word[0], process: int(word[1] - '0'), key: word[2:], at: time.Unix(0, 0)})
 			}
 			shipped := map[string]int{}

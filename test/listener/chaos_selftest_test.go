@@ -80,7 +80,7 @@ func TestTheCheckerFindsViolationsAndExcusesPausedConsumers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			j := newChecker(3 * time.Second)
-			for _, word := range strings.Fields(c.story) {
+			for word := range strings.FieldsSeq(c.story) {
 				n := logEntry{kind: word[0], process: int(word[1] - '0'), at: time.Unix(int64(word[3]-'0'), 0)}
 				if key := word[2:3]; key != "-" {
 					n.key = key

@@ -96,9 +96,7 @@ func (o *orderTable) deliverThrice(s store.Store, count int) string {
 	for range 3 {
 		guard, err := dedup.New(s, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
 		must(o.t, err)
-		consumers.Add(1)
-		go func() {
-			defer consumers.Done()
+		consumers.Go(func() {
 			for n := 1; n <= count && ctx.Err() == nil; {
 				_, err := guard.DoTx(ctx, numberedOrder(n), dedup.Policy{}, func(ctx context.Context, tx *sql.Tx) error {
 					_, err := tx.ExecContext(ctx, "INSERT INTO "+runs+" VALUES ($1)", n)
@@ -108,7 +106,7 @@ func (o *orderTable) deliverThrice(s store.Store, count int) string {
 					n++
 				}
 			}
-		}()
+		})
 	}
 	consumers.Wait()
 	return Value[string](o.t, o.db, "SELECT concat_ws(' ', count(*), count(DISTINCT n), min(n)) FROM "+runs)

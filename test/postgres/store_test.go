@@ -39,9 +39,7 @@ func TestRacingBatchesGetEachKeyOnce(t *testing.T) {
 					own := storeOnTable(t, db, table)
 					claims := duplicatesOf(append(slices.Clone(keys), keys[0]))
 					mathrand.Shuffle(len(claims), func(i, j int) { claims[i], claims[j] = claims[j], claims[i] })
-					callers.Add(1)
-					go func() {
-						defer callers.Done()
+					callers.Go(func() {
 						own.Claim(t.Context(), claims)
 						for _, c := range claims {
 							if c.Result.State == store.Claimed {
@@ -50,7 +48,7 @@ func TestRacingBatchesGetEachKeyOnce(t *testing.T) {
 								t.Errorf("got %v, %v, want claimed or busy", c.Result.State, c.Err)
 							}
 						}
-					}()
+					})
 				}
 				callers.Wait()
 				if got := granted.Load(); got != 32 {

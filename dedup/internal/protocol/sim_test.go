@@ -66,7 +66,7 @@ type simTally map[string]int
 
 // newSim prepares the run of a seed. The log is optional.
 func newSim(seed uint64, bug simBug, log *bytes.Buffer) *sim {
-	s := &sim{simClock: simClock{rng: rand.New(rand.NewPCG(seed, 1)), log: log}, bug: bug, faults: true, tally: simTally{}}
+	s := &sim{rng: rand.New(rand.NewPCG(seed, 1)), log: log, bug: bug, faults: true, tally: simTally{}}
 	s.broker.s = s
 	s.checker.s = s
 	s.store = simStore{s: s, skew: 1000 * time.Hour} // it shows none of the others' time

@@ -153,7 +153,7 @@ func divideClass(class string, entries []*Entry) []plannedGroup {
 		groups[i].Group = Group{Error: s, Class: class, Text: strings.TrimSpace(s[min(len(class)+1, len(s)):])}
 	}
 	if len(kept) < len(counts) {
-		groups = append(groups, plannedGroup{Group: Group{Class: class}})
+		groups = append(groups, plannedGroup{Class: class})
 	}
 	for i, e := range entries {
 		g := &groups[len(groups)-1]

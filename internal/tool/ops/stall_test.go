@@ -128,7 +128,7 @@ func TestABacklogThatDoesNotMoveIsStalled(t *testing.T) {
 		"all messages wait for their retries": {func(s *backlogShop) { s.run(s.send("orders", 40), 0, errDown) }, nil},
 		"other tags": {func(s *backlogShop) {
 			s.send("orders", 40)
-			paid := status.AuditSettings{Selector: status.Selector{Tags: []string{"paid"}}}
+			paid := status.AuditSettings{Tags: []string{"paid"}}
 			s.check(status.SaveHistory(s.Context(), s.records, "billing", map[string]status.AuditSettings{"orders": paid}))
 		}, nil},
 		"a queue hangs while another one moves": {func(s *backlogShop) {

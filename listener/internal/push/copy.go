@@ -15,10 +15,8 @@ import (
 // (TestClientCommitsByTheCallbacksMessage).
 func Clone(m *primitive.MessageExt) *primitive.MessageExt {
 	c := &primitive.MessageExt{
-		Message: primitive.Message{
-			Topic: m.Topic, Body: bytes.Clone(m.Body), CompressedBody: bytes.Clone(m.CompressedBody), Flag: m.Flag,
-			TransactionId: m.TransactionId, Batch: m.Batch, Compress: m.Compress, Queue: cloneQueue(m.Queue),
-		},
+		Topic: m.Topic, Body: bytes.Clone(m.Body), CompressedBody: bytes.Clone(m.CompressedBody), Flag: m.Flag,
+		TransactionId: m.TransactionId, Batch: m.Batch, Compress: m.Compress, Queue: cloneQueue(m.Queue),
 		MsgId: m.MsgId, OffsetMsgId: m.OffsetMsgId, StoreSize: m.StoreSize, QueueOffset: m.QueueOffset,
 		SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, StoreTimestamp: m.StoreTimestamp,
 		StoreHost: m.StoreHost, CommitLogOffset: m.CommitLogOffset, BodyCRC: m.BodyCRC,

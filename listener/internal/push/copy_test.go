@@ -12,10 +12,8 @@ import (
 // fullMessage returns a message in which every field is set.
 func fullMessage() *primitive.MessageExt {
 	m := &primitive.MessageExt{
-		Message: primitive.Message{
-			Topic: "orders", Body: []byte("body"), CompressedBody: []byte("packed"), Flag: 1, TransactionId: "tx",
-			Batch: true, Compress: true, Queue: &primitive.MessageQueue{Topic: "orders", BrokerName: "a", QueueId: 2},
-		},
+		Topic: "orders", Body: []byte("body"), CompressedBody: []byte("packed"), Flag: 1, TransactionId: "tx",
+		Batch: true, Compress: true, Queue: &primitive.MessageQueue{Topic: "orders", BrokerName: "a", QueueId: 2},
 		MsgId: "id", OffsetMsgId: "place", StoreSize: 3, QueueOffset: 4, SysFlag: 5, BornTimestamp: 6,
 		BornHost: "producer", StoreTimestamp: 7, StoreHost: "broker", CommitLogOffset: 8, BodyCRC: 9,
 		ReconsumeTimes: 10, PreparedTransactionOffset: 11,

@@ -397,7 +397,7 @@ func TestAnIdleQueueIsCheckedAfter(t *testing.T) {
 			m.client.defaultConsumer.processQueueTable.Delete(secondQueue)
 		},
 		"a message": func(m *member, _ *fakePulls) {
-			m.Observe(m.t.Context(), &primitive.MessageExt{Message: primitive.Message{Queue: &secondQueue}, QueueOffset: 5})
+			m.Observe(m.t.Context(), &primitive.MessageExt{Queue: &secondQueue, QueueOffset: 5})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 // m's identity, born time and user properties, but drops the properties that describe the last delivery.
 func CopyTo(topic string, m *primitive.MessageExt) *primitive.MessageExt {
 	c := &primitive.MessageExt{
-		Message:       primitive.Message{Topic: topic, Body: m.Body, Flag: m.Flag, Queue: m.Queue},
+		Topic: topic, Body: m.Body, Flag: m.Flag, Queue: m.Queue,
 		BornTimestamp: m.BornTimestamp,
 	}
 	SetOrigin(m)

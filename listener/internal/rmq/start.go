@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
 
@@ -50,7 +49,7 @@ func (g GroupClient) startingQueues(
 ) (all []QueueState, err error) {
 	for id := range s.Read {
 		name := QueueName(s.Queue(id))
-		q := QueueState{Position: health.Position{Topic: s.Topic, Queue: name}, Set: s, ID: id, seen: h.StoreTimes[name]}
+		q := QueueState{Topic: s.Topic, Queue: name, Set: s, ID: id, seen: h.StoreTimes[name]}
 		if !noOffsets {
 			q.Offset, q.committed, err = g.committed(ctx, s, id)
 		}

@@ -25,7 +25,7 @@ func nothing(string) struct{} { return struct{}{} }
 func Example() {
 	table := metrics.NewTable(nothing)
 	k := store.Key{Application: "billing", Topic: "orders", ID: "A1"}
-	table.Count(&dedup.Event{Key: k, Result: dedup.Result{Outcome: dedup.Skipped}, Prevented: true})
+	table.Count(&dedup.Event{Key: k, Outcome: dedup.Skipped, Prevented: true})
 	table.Each(func(topic string, c metrics.Counter, n int64) {
 		if n > 0 {
 			fmt.Println(topic, c.Name, n)

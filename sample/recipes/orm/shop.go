@@ -65,7 +65,7 @@ func (s *Shop) BookBySQL(ctx context.Context, tx *sql.Tx, m *primitive.MessageEx
 
 // alreadyBooked turns a duplicate-key error from the orders table into dedup.AlreadyDone.
 func alreadyBooked(err error) error {
-	if e := (*mysql.MySQLError)(nil); errors.As(err, &e) && e.Number == 1062 {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 {
 		return dedup.AlreadyDone(err)
 	}
 	return err

@@ -26,7 +26,7 @@ type testKeyCommand struct {
 
 // NewTestKeyCommand returns "dedupctl config test-key".
 func NewTestKeyCommand(t *cli.Tool) *cobra.Command {
-	o := &testKeyCommand{Tool: t, testMessage: testMessage{properties: map[string]string{}}}
+	o := &testKeyCommand{Tool: t, properties: map[string]string{}}
 	c := cli.NewVerb("test-key", "Print the key that a message would get", o.run, "config", "topic")
 	f := c.Flags()
 	f.StringVarP(&o.file, "config", "c", "", "configuration `FILE`")

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"os/user"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -36,7 +37,7 @@ type changeCommand struct {
 // NewChangeCommand returns the command that applies an action, such as "dedupctl replay". short is its line in the
 // help.
 func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Command {
-	o := &changeCommand{Change: ops.Change{Action: action}}
+	o := &changeCommand{Action: action}
 	c, op := newCommand(t, command{
 		use: string(action) + " [ID|KEY]", short: short, run: o.run, keys: &o.keys, onlyIDs: action == ops.Dismiss,
 	})
@@ -93,11 +94,12 @@ func (o *changeCommand) meansOneKey() bool {
 
 // errSeveralKeys returns the error for a business ID that matches several keys, and lists them.
 func errSeveralKeys(entries []ops.Entry) error {
-	text := "nothing was changed, because several keys match: pass one of these instead of the ID"
+	var text strings.Builder
+	text.WriteString("nothing was changed, because several keys match: pass one of these instead of the ID")
 	for _, e := range entries {
-		text += fmt.Sprintf("\n  %v (%s)", e.Key, e.Status)
+		fmt.Fprintf(&text, "\n  %v (%s)", e.Key, e.Status)
 	}
-	return cli.UsageError(text)
+	return cli.UsageError(text.String())
 }
 
 func (o *changeCommand) run(ctx context.Context, op *operator, args []string) error {

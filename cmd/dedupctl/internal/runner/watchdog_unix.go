@@ -5,6 +5,7 @@ package runner
 import (
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 )
@@ -99,8 +100,7 @@ type watchdogPool struct {
 func (p *watchdogPool) acquire() (*watchdog, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for last := len(p.idle) - 1; last >= 0; last-- {
-		w := p.idle[last]
+	for last, w := range slices.Backward(p.idle) {
 		p.idle = p.idle[:last]
 		if _, err := w.end(); err == nil { // clears any signal that the idle watchdog has seen
 			return w, nil

@@ -3,6 +3,7 @@ package target
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -69,12 +70,13 @@ func (s *Session) shardsHaveChanged(ctx context.Context, beforeChange bool) (boo
 
 // settingsState returns a string that changes whenever Learn could produce a different result.
 func settingsState(groups []status.Group, scopeTopics []string) string {
-	state := fmt.Sprint(scopeTopics)
+	var state strings.Builder
+	fmt.Fprint(&state, scopeTopics)
 	for _, g := range groups {
-		state += fmt.Sprint(g.Name, len(g.Unsaved) > 0)
+		fmt.Fprint(&state, g.Name, len(g.Unsaved) > 0)
 		for _, v := range g.Versions {
-			state += v.Digest()
+			state.WriteString(v.Digest())
 		}
 	}
-	return state
+	return state.String()
 }
