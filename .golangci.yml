@@ -51,7 +51,10 @@ linters:
         store-contract:
           list-mode: strict
           files: ["${config-path}/store/*.go", "!$test"]
-          allow: [$gostd, github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings]
+          allow:
+            - $gostd
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17
         pure-logic-without-io:
           list-mode: strict
           files: ["${config-path}/dedup/internal/protocol/*.go", "${config-path}/store/internal/rule/*.go", "!$test"]

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 )
 
 // Key identifies one unit of work that must take effect once. Two keys are the same
@@ -129,9 +129,9 @@ func appendPart(dst []byte, part string, digest bool) []byte {
 	for i < len(part) {
 		size := 1
 		if part[i] >= utf8.RuneSelf {
-			var r rune
-			r, size = utf8.DecodeRuneInString(part[i:])
-			if size > 1 && unicode.Is(unescapedRunes, r) {
+			var printable bool
+			size, printable = unicode17.PrintableSize(part[i:])
+			if printable {
 				i += size
 				continue
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -55,7 +56,7 @@ type History struct {
 }
 
 func historyGroup(application, topic string) string {
-	return fmt.Sprintf("history %q %q", application, topic)
+	return "history " + unicode17.Quote(application, topic)
 }
 
 // FirstStart returns the entry that saves the offsets of a group's first start, by queue name.

@@ -3,12 +3,12 @@ package status
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -108,4 +108,6 @@ func decodeKind[T any](ctx context.Context, s store.Monitor, kind groupKind, app
 // groupKind is a kind of metadata group that exists once per application.
 type groupKind string
 
-func (k groupKind) of(application string) string { return fmt.Sprintf("%s %q", k, application) }
+func (k groupKind) of(application string) string {
+	return string(k) + " " + unicode17.Quote(application)
+}

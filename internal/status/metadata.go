@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -67,7 +68,7 @@ func put(ctx context.Context, m store.Monitor, items []store.Metadata) error {
 
 // metadataName returns a valid name for a metadata entry that the texts identify.
 func metadataName(texts ...string) string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", texts)))
+	return fmt.Sprintf("%x", sha256.Sum256([]byte("["+unicode17.Quote(texts...)+"]")))
 }
 
 func encodeJSON(v any) string {

@@ -2,10 +2,10 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -43,7 +43,7 @@ func (p Pause) Elapsed() time.Duration { return p.Before + p.Age }
 // pauseRetention is how long an entry outlasts its pause, so that a consumer which was cut off still sees a resume.
 const pauseRetention = 24 * time.Hour
 
-func pauseGroup(n GroupName) string { return fmt.Sprintf("pauses of %q %q", n.Namespace, n.Name) }
+func pauseGroup(n GroupName) string { return "pauses of " + unicode17.Quote(n.Namespace, n.Name) }
 
 // Metadata returns the entry that saves the pause. It replaces the topic's earlier one.
 func (p Pause) Metadata(of GroupName) store.Metadata {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -87,7 +88,7 @@ func (s Settings) plausible() bool {
 }
 
 // settingsGroup returns the metadata group that has each distinct Settings of a consumer group, without its topics.
-func settingsGroup(n GroupName) string { return fmt.Sprintf("settings of %q %q", n.Namespace, n.Name) }
+func settingsGroup(n GroupName) string { return "settings of " + unicode17.Quote(n.Namespace, n.Name) }
 
 func (s Settings) groupName() GroupName { return GroupName{Namespace: s.Namespace, Name: s.Group} }
 

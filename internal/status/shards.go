@@ -2,17 +2,17 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // shardsGroup returns the metadata group with the Registrations of a consumer group. Every shard has it.
-func shardsGroup(n GroupName) string { return fmt.Sprintf("shards of %q %q", n.Namespace, n.Name) }
+func shardsGroup(n GroupName) string { return "shards of " + unicode17.Quote(n.Namespace, n.Name) }
 
 // ShardInterval is how often a process registers with its shards.
 const ShardInterval = time.Minute

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 )
 
@@ -29,7 +30,7 @@ type history struct {
 type historyEntry struct{ metadataGroup, name string }
 
 func (h *history) entry(cluster, topic, name string) historyEntry {
-	return historyEntry{fmt.Sprintf("kafka topic %q %q %q", cluster, h.group, topic), name}
+	return historyEntry{"kafka topic " + unicode17.Quote(cluster, h.group, topic), name}
 }
 
 func (h *history) read(ctx context.Context, e historyEntry) (string, error) {

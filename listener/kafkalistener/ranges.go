@@ -10,6 +10,8 @@ import (
 	"io"
 	"math"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 )
 
 // maxMetadata is the default of the broker's offset.metadata.max.bytes.
@@ -59,7 +61,7 @@ func rangesOwner(group, application string, topicID [16]byte, partition int32) s
 	if topicID == [16]byte{} {
 		return ""
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x %d", group, application, topicID, partition))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %x %d", unicode17.Quote(group, application), topicID, partition))
 	return fmt.Sprintf("%x", sum[:12])
 }
 

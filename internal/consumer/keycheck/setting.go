@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -65,7 +66,7 @@ func (s Setting) compatibleWith(other string, all []Setting) bool {
 
 // groupOf returns the metadata group that has the key settings of a topic.
 func groupOf(application, topic string) string {
-	return fmt.Sprintf("key setting %q %q", application, topic)
+	return "key setting " + unicode17.Quote(application, topic)
 }
 
 // ReadSameAs returns the key expressions that consumers have declared equivalent to a topic's current one. It ignores

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/health"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -33,7 +34,8 @@ const (
 // metadataGroup returns the store's metadata key for what the group remembers about a topic (see History). It
 // includes the name servers, because groups on different clusters may have the same name and share a store.
 func (g GroupClient) metadataGroup(topic string) string {
-	return fmt.Sprintf("rocketmq topic %q %q %q", slices.Sorted(slices.Values(g.nameServers())), g.Group, topic)
+	servers := slices.Sorted(slices.Values(g.nameServers()))
+	return "rocketmq topic [" + unicode17.Quote(servers...) + "] " + unicode17.Quote(g.Group, topic)
 }
 
 // storeTimeEntry returns the metadata field that holds the broker timestamp of a queue's oldest message.
@@ -75,7 +77,7 @@ func (g GroupClient) SaveHistory(ctx context.Context, topic string, h History) {
 // startedGroup returns the store's metadata key for the fact that the group has started on a topic. Unlike
 // metadataGroup it does not include the name servers, so it also matches a group of the same name on another cluster.
 func (g GroupClient) startedGroup(topic string) string {
-	return fmt.Sprintf("rocketmq group %q %q %q", g.application, g.Group, topic)
+	return "rocketmq group " + unicode17.Quote(g.application, g.Group, topic)
 }
 
 // saveStarted records that the group has offsets for a topic.

@@ -97,11 +97,12 @@ func whyNoAudit(op *operator, topic string) error {
 		broker = "l.Broker(kafkaClient)"
 	}
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf(`the audit of %s must run inside your service, because the key or the fingerprint is a Go function,
+	fmt.Fprintf(&text,
+		`the audit of %s must run inside your service, because the key or the fingerprint is a Go function,
 or an expression that dedupctl cannot evaluate. Using the service's store and its listener l:
   a, err := admin.New(records, admin.Options{Application: %q, Broker: %s})
   report, err := a.Audit(ctx, admin.AuditOptions{Since: time.Now().Add(-time.Hour)})
-See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.Application, broker))
+See docs/dedupctl.md#inside-your-service`, strings.Join(names, ", "), op.session.Application, broker)
 	for _, name := range toolconfig.TopicNames(op.session.Config) {
 		if topic == "" && !slices.Contains(names, name) {
 			text.WriteString("\nYou can audit this topic from here: " + op.Suggest("audit", "--topic", name))

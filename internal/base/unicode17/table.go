@@ -1,12 +1,11 @@
 // Code generated from unicode.IsPrint of Go 1.27, which has Unicode 17.0.0. DO NOT EDIT.
 
-package store
+package unicode17
 
 import "unicode"
 
-// unescapedRunes is the set of non-ASCII characters that [Key.String] does not escape. Stores name their records by it,
-// so it must never be generated again: each version of Unicode adds printable characters.
-var unescapedRunes = &unicode.RangeTable{
+// table has the printable non-ASCII characters. Never generate it again, because the names of stored data depend on it.
+var table = &unicode.RangeTable{
 	R16: []unicode.Range16{
 		{0x00a1, 0x00ac, 1}, {0x00ae, 0x0377, 1}, {0x037a, 0x037f, 1}, {0x0384, 0x038a, 1},
 		{0x038c, 0x038c, 1}, {0x038e, 0x03a1, 1}, {0x03a3, 0x052f, 1}, {0x0531, 0x0556, 1},
