@@ -13,17 +13,17 @@ import (
 // MaxRetryAfter returns the cap for [dedup.RetryAfter]. It tries each candidate delay, assumes that every retry waits
 // at least that long, and returns the longest one with which no record expires before the retries are over.
 //
-// retains reports whether a policy's Retention is enough for the given pauses. All topics share one cap, because their
+// retains reports whether a policy's Retention is enough for the given delays. All topics share one cap, because their
 // retries share batches and partitions.
 func (o Options) MaxRetryAfter(
-	candidates, pauses []time.Duration, retains func(dedup.Policy, []time.Duration) bool,
+	candidates, delays []time.Duration, retains func(dedup.Policy, []time.Duration) bool,
 ) time.Duration {
 	longest := settings.MinDuration
 	for _, candidate := range candidates {
-		raised := make([]time.Duration, len(pauses))
+		raised := make([]time.Duration, len(delays))
 		fits := true
-		for i, pause := range pauses {
-			raised[i] = max(pause, candidate)
+		for i, delay := range delays {
+			raised[i] = max(delay, candidate)
 		}
 		for _, p := range o.Policies {
 			p = p.WithDefaults()
@@ -36,33 +36,33 @@ func (o Options) MaxRetryAfter(
 	return longest
 }
 
-// MaxPause is MaxRetryAfter for a listener that counts retries itself. Such a listener has no delay levels from a
-// broker, so the candidates are its own pauses and RocketMQ's default delay levels.
-func (o Options) MaxPause(pauses []time.Duration) time.Duration {
-	candidates := append(settings.RocketMQDelayLevels(), pauses...)
-	return o.MaxRetryAfter(candidates, pauses, func(p dedup.Policy, raised []time.Duration) bool {
+// MaxDelay is MaxRetryAfter for a listener that counts retries itself. Such a listener has no delay levels from a
+// broker, so the candidates are its own delays and RocketMQ's default delay levels.
+func (o Options) MaxDelay(delays []time.Duration) time.Duration {
+	candidates := append(settings.RocketMQDelayLevels(), delays...)
+	return o.MaxRetryAfter(candidates, delays, func(p dedup.Policy, raised []time.Duration) bool {
 		return len(checkRetentions(raised, p)) == 0
 	})
 }
 
-// LongestOf returns a [Broker].LongestRetry for a listener with fixed pauses.
-func LongestOf(pauses []time.Duration) func(dedup.Policy) time.Duration {
-	longest := slices.Max(append([]time.Duration{maxNotStartedPause}, pauses...))
+// LongestOf returns a [Broker].LongestRetry for a listener with fixed delays.
+func LongestOf(delays []time.Duration) func(dedup.Policy) time.Duration {
+	longest := slices.Max(append([]time.Duration{maxNotStartedDelay}, delays...))
 	return func(dedup.Policy) time.Duration { return longest }
 }
 
-// ValidateRetries reports negative pauses, and retention times that are too short for the pauses or for a takeover.
+// ValidateRetries reports negative delays, and retention times that are too short for the delays or for a takeover.
 // Each error is prefixed with the listener's package name.
-func (o Options) ValidateRetries(listener string, pauses []time.Duration) error {
+func (o Options) ValidateRetries(listener string, delays []time.Duration) error {
 	var errs []error
-	for i, d := range pauses {
+	for i, d := range delays {
 		if d < 0 {
 			errs = append(errs, fmt.Errorf("%s: Options.Retries[%d] is %v: must not be negative", listener, i, d))
 		}
 	}
 	for where, p := range o.Policies {
 		p = p.WithDefaults()
-		for _, err := range checkRetentions(pauses, p) {
+		for _, err := range checkRetentions(delays, p) {
 			errs = append(errs, fmt.Errorf("%s: %w", listener, err.In(where+".")))
 		}
 	}
@@ -70,14 +70,14 @@ func (o Options) ValidateRetries(listener string, pauses []time.Duration) error 
 }
 
 // checkRetentions returns an error for each retention of a policy that would end while messages are
-// still being retried with the given pauses.
+// still being retried with the given delays.
 func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.FieldError) {
 	if len(retries) > 0 {
 		errs = CheckAttemptRetention(p, slices.Max(retries))
 	}
 	total := p.Lease
-	for _, pause := range retries {
-		total += pause
+	for _, delay := range retries {
+		total += delay
 	}
 	if p.Retention <= total {
 		errs = append(errs, settings.Invalid("Retention", p.Retention, "must exceed %v (all Retries plus Lease), "+
@@ -86,15 +86,15 @@ func checkRetentions(retries []time.Duration, p dedup.Policy) (errs []*settings.
 	return errs
 }
 
-// CheckAttemptRetention returns an error if a failed key's record can expire during the longest pause before its
+// CheckAttemptRetention returns an error if a failed key's record can expire during the longest delay before its
 // retry. That is rejected even without MaxAttempts and a Verifier, because any handler may use steps.
-func CheckAttemptRetention(p dedup.Policy, longestPause time.Duration) []*settings.FieldError {
-	least := longestPause + p.Lease
+func CheckAttemptRetention(p dedup.Policy, longestDelay time.Duration) []*settings.FieldError {
+	least := longestDelay + p.Lease
 	if p.AttemptRetention >= least || least <= takeOverTime { // ValidateTakeOver has the higher minimum then.
 		return nil
 	}
 	return []*settings.FieldError{settings.Invalid("AttemptRetention", p.AttemptRetention, "must be at least %v: "+
-		"otherwise saved steps and attempt counts can expire during a retry delay of %v", least, longestPause)}
+		"otherwise saved steps and attempt counts can expire during a retry delay of %v", least, longestDelay)}
 }
 
 // takeOverTime is how long a broker can take to give the messages of a crashed consumer to another one. RocketMQ needs

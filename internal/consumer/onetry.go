@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// RedeliveryPause is the minimum redelivery delay when no attempt was used up, such as for a busy key.
-const RedeliveryPause = time.Second
+// RedeliveryDelay is the minimum redelivery delay when no attempt was used up, such as for a busy key.
+const RedeliveryDelay = time.Second
 
 // OneTry delivers messages for a broker that handles redelivery itself. It is safe for concurrent use.
 type OneTry[M any] struct {
@@ -39,7 +39,7 @@ func (t *OneTry[M]) Try(ctx context.Context, it *Item[M]) (Action, time.Duration
 	if err != nil {
 		err = fmt.Errorf("%s: update the attempt count: %w", t.consumer.Rules.broker.Name, err)
 		it.Result.Err = errors.Join(it.Result.Err, err)
-		return Wait, max(RedeliveryPause, RequestedDelay(&it.Result))
+		return Wait, max(RedeliveryDelay, RequestedDelay(&it.Result))
 	}
 	it.Report(action == DeadLetter)
 	return action, delay
@@ -62,7 +62,7 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 		}
 	}
 	if it.Paused {
-		return Wait, max(RedeliveryPause, RequestedDelay(r)), nil
+		return Wait, max(RedeliveryDelay, RequestedDelay(r)), nil
 	}
 	// Without delays, NextAction returns DeadLetter for every failure that uses up an attempt.
 	action, delay := NextAction(r, t.consumer.Interrupted(ctx, it), nil, new(int), &it.notStarted)
@@ -73,12 +73,12 @@ func (t *OneTry[M]) concludeTry(ctx context.Context, it *Item[M]) (Action, time.
 	case action == Acknowledge:
 		return Acknowledge, 0, nil
 	case r.Unrecorded:
-		return Wait, max(RedeliveryPause, r.RetryAfter), nil
+		return Wait, max(RedeliveryDelay, r.RetryAfter), nil
 	case r.Outcome == dedup.Deferred && it.Delivery.Err == nil && errors.Is(r.Err, store.ErrInvalid):
 		// The store permanently rejects this key, e.g. it has no shard. So only the broker can count its deliveries.
 		return Retry, delayAfter(it.message.Deliveries, t.delays), nil
 	case action != DeadLetter && it.message.Err == nil: // Waiting does not help a message that cannot be decoded.
-		return Wait, max(RedeliveryPause, delay), nil
+		return Wait, max(RedeliveryDelay, delay), nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout(t.consumer.Rules.Options))
 	defer cancel()
@@ -185,7 +185,7 @@ func (it *Item[M]) counterKey() store.Key {
 // delayAfter returns the delay that follows an attempt. Attempts count from 1.
 func delayAfter(attempt int, delays []time.Duration) time.Duration {
 	if len(delays) == 0 {
-		return RedeliveryPause
+		return RedeliveryDelay
 	}
 	return delays[min(cmp.Or(attempt, 1), len(delays))-1]
 }

@@ -124,7 +124,7 @@ func (f *tryFixture) Write(line []byte) (int, error) {
 func (f *tryFixture) start() (stop func()) {
 	var keyless atomic.Int64
 	c := must(consumer.New(consumer.Broker[delivery]{
-		Name: "test", OneTry: true, Decode: decodeDelivery, MaxRetryAfter: f.options.MaxPause(f.pauses),
+		Name: "test", OneTry: true, Decode: decodeDelivery, MaxRetryAfter: f.options.MaxDelay(f.pauses),
 		DefaultKey: key.Func(func(m *key.Message) (string, error) { return cmp.Or(m.ID, fmt.Sprint(keyless.Add(1))), nil }),
 		FitPolicy: func(p dedup.Policy) dedup.Policy {
 			p.MaxAttempts = cmp.Or(p.MaxAttempts, len(f.pauses)+1)
@@ -171,7 +171,7 @@ func (f *tryFixture) tries(d delivery, h func(context.Context) error, want strin
 			results = append(results, "dead")
 		case action == consumer.Retry:
 			results = append(results, pause.String())
-		case action == consumer.Wait && pause == consumer.RedeliveryPause:
+		case action == consumer.Wait && pause == consumer.RedeliveryDelay:
 			results = append(results, "wait")
 		default:
 			results = append(results, fmt.Sprint(action, pause))

@@ -98,7 +98,7 @@ func (c *Consumer[M]) pauseGauges() (all []store.Gauge) {
 // message has taken the probe. It returns false if ctx ends or the consumer starts to drain first.
 func (c *Consumer[M]) AwaitResume(ctx context.Context, it *Item[M]) bool {
 	for time.Now().Before(it.notBefore) && !c.Pauses.IsStopped() {
-		if !sleep.For(ctx, min(time.Until(it.notBefore), shortPause)) {
+		if !sleep.For(ctx, min(time.Until(it.notBefore), shortDelay)) {
 			return false
 		}
 	}

@@ -14,58 +14,58 @@ type Action uint8
 // The possible actions.
 const (
 	Acknowledge Action = iota + 1
-	Wait               // The message is not at fault: redeliver it in this process, after a pause.
-	Retry              // The message failed: redeliver it after a pause.
+	Wait               // The message is not at fault: redeliver it in this process, after a delay.
+	Retry              // The message failed: redeliver it after a delay.
 	DeadLetter
 )
 
-// These are the minimum and maximum pause before a message is delivered again without using up a retry, for example
+// These are the minimum and maximum delay before a message is delivered again without using up a retry, for example
 // because its key was busy or the store was down.
 const (
-	shortPause = 50 * time.Millisecond
-	longPause  = time.Second
+	shortDelay = 50 * time.Millisecond
+	longDelay  = time.Second
 )
 
-// maxNotStartedPause is the limit of the pause after [dedup.NotStarted], which doubles each time.
-const maxNotStartedPause = 30 * time.Second
+// maxNotStartedDelay is the limit of the delay after [dedup.NotStarted], which doubles each time.
+const maxNotStartedDelay = 30 * time.Second
 
-// NextAction returns the action to take after a delivery and how long to wait first. pauses has one entry per allowed
+// NextAction returns the action to take after a delivery and how long to wait first. delays has one entry per allowed
 // retry. A failure increments *retries, unless interrupted is true, meaning that an outage or shutdown caused it.
-// [dedup.NotStarted] increments *notStarted instead. The pause is never shorter than the capped [dedup.RetryAfter]
+// [dedup.NotStarted] increments *notStarted instead. The delay is never shorter than the capped [dedup.RetryAfter]
 // delay.
 func NextAction(
-	r *dedup.Result, interrupted bool, pauses []time.Duration, retries, notStarted *int,
+	r *dedup.Result, interrupted bool, delays []time.Duration, retries, notStarted *int,
 ) (Action, time.Duration) {
 	countsAsFailure := r.Outcome == dedup.Failed || errors.Is(r.Err, ErrKey) || errors.Is(r.Err, errFingerprint) ||
 		errors.Is(r.Err, dedup.ErrCorrupt)
 	switch {
 	case r.Unrecorded && !r.Unprotected && !r.Shadow: // It is acknowledged only after the store has its record.
-		return Wait, shortPause
+		return Wait, shortDelay
 	case r.Outcome.Finished():
 		return Acknowledge, 0
 	case r.Outcome == dedup.Dead:
 		return DeadLetter, 0
 	case r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err):
-		return Wait, max(notStartedPause(notStarted), RequestedDelay(r))
+		return Wait, max(notStartedDelay(notStarted), RequestedDelay(r))
 	case interrupted, !countsAsFailure && r.Attempt > 0: // The handler or the Verifier may have been called.
 		return Wait, max(retry.FailurePause, RequestedDelay(r))
 	case !countsAsFailure:
-		return Wait, max(min(r.RetryAfter, longPause), shortPause, RequestedDelay(r))
+		return Wait, max(min(r.RetryAfter, longDelay), shortDelay, RequestedDelay(r))
 	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0 && !r.Shadow && !r.Unprotected:
 		// The earlier steps are saved, so another run repeats nothing. Only the record's count survives a retry topic.
 		*notStarted = max(*notStarted, r.Attempt-1)
-		return Retry, notStartedPause(notStarted)
-	case *retries >= len(pauses):
+		return Retry, notStartedDelay(notStarted)
+	case *retries >= len(delays):
 		return DeadLetter, 0
 	}
 	*retries++
-	return Retry, max(pauses[*retries-1], RequestedDelay(r))
+	return Retry, max(delays[*retries-1], RequestedDelay(r))
 }
 
-// notStartedPause counts a delivery that has returned [dedup.NotStarted], and returns the pause that follows it.
-func notStartedPause(count *int) time.Duration {
+// notStartedDelay counts a delivery that has returned [dedup.NotStarted], and returns the delay that follows it.
+func notStartedDelay(count *int) time.Duration {
 	*count++
-	return retry.Backoff(*count-1, retry.FailurePause, maxNotStartedPause)
+	return retry.Backoff(*count-1, retry.FailurePause, maxNotStartedDelay)
 }
 
 // RequestedDelay returns the capped delay that a handler requested with [dedup.RetryAfter], or 0. The delay also

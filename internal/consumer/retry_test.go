@@ -97,7 +97,7 @@ func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
 			consumer.Options{Topics: []key.Topic{{}, {Policy: dedup.Policy{Retention: 9 * h}}}}, usual, h,
 		},
 	} {
-		if got := c.options.MaxPause(c.pauses); got != c.want {
+		if got := c.options.MaxDelay(c.pauses); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

@@ -62,7 +62,7 @@ func New(group string, s store.Store, saveDeadLetter DeadLetterFunc, o Options) 
 	l := &Listener{options: o, saveDeadLetter: saveDeadLetter, ready: make(chan struct{}), idle: make(chan struct{})}
 	l.consumer, err = consumer.New(consumer.Broker[*call]{
 		Name: name, DefaultKey: defaultKey, Decode: l.decode, CopyFields: copyFields, FitPolicy: fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), LongestRetry: consumer.LongestOf(o.Retries), Ordered: true,
+		MaxRetryAfter: shared.MaxDelay(o.Retries), LongestRetry: consumer.LongestOf(o.Retries), Ordered: true,
 		ReusesIDs: true,
 	}, s, shared)
 	if err != nil {

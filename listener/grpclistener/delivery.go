@@ -96,7 +96,7 @@ func (d *delivery) finish(hasWorker bool) {
 		}
 		hasWorker = d.awaitResume(it)
 	}
-	pause := consumer.RedeliveryPause
+	pause := consumer.RedeliveryDelay
 	if it != nil {
 		pause = max(pause, consumer.RequestedDelay(&it.Result))
 	}

@@ -40,7 +40,7 @@ func readGroupSettings(response *pb.Settings) (groupSettings, error) {
 			"set its retryMaxTimes to a number from 0 to %d", g.deliveries, math.MaxInt32-1)
 	}
 	for retry := range min(g.deliveries-1, maxPauses) {
-		pause := max(pauseBefore(retry, policy), consumer.RedeliveryPause)
+		pause := max(pauseBefore(retry, policy), consumer.RedeliveryDelay)
 		g.pauses = append(g.pauses, min(pause, maxInvisible))
 	}
 	return g, nil

@@ -79,7 +79,7 @@ func New(group string, s store.Store, o Options) (*Listener, error) {
 	l := &Listener{group: group, options: o}
 	l.consumer, err = consumer.New(consumer.Broker[*item]{
 		Name: "kafkalistener", DefaultKey: DefaultKey(), Decode: l.decode, CopyFields: copyFields, FitPolicy: o.fitPolicy,
-		MaxRetryAfter: shared.MaxPause(o.Retries), Ordered: o.Order != OrderNone, NoBatches: o.noBatches(),
+		MaxRetryAfter: shared.MaxDelay(o.Retries), Ordered: o.Order != OrderNone, NoBatches: o.noBatches(),
 		Kind: status.Kafka, Settings: o.forTools(), MessageID: messageID, LongestRetry: consumer.LongestOf(o.Retries),
 	}, s, shared)
 	if err != nil {
