@@ -24,9 +24,9 @@ type Options struct {
 
 	// NoErrorText prevents error messages from being saved. By default a listener saves the first 200 characters of each
 	// error, and anyone who can read the store or open the web UI can see them. URLs are reduced to their scheme and
-	// host, and quoted values, email addresses and long numbers are masked. Set it if your errors may contain other
-	// customer data. The error's class is always saved; see [WithClass].
-	// With NoErrorText, the dedup-error header of a Kafka dead letter also has only the class.
+	// host, and quoted values, email addresses and long numbers are masked. The quoted cause in a gRPC or JSON error
+	// counts as unquoted. Set it if your errors may contain other customer data. The error's class is always saved; see
+	// [WithClass]. With NoErrorText, the dedup-error header of a Kafka dead letter also has only the class.
 	NoErrorText bool
 
 	claimTimeout     time.Duration // derived from CallTimeout

@@ -102,8 +102,9 @@ func (k Key) Unbounded() (restored Key, hashed bool) {
 
 // String returns the key as application:topic:tag:id, the form that logs, tools
 // and some stores use. Different keys produce different strings, as with [Key.Bounded].
-// Letters, digits, the characters -_.,/@+~ and the printable non-ASCII characters of Unicode 17 are left unchanged. All
-// others are escaped as %XX, so that the name has exactly three colons and needs no quoting in a shell or a log.
+// ASCII letters and digits, the characters -_.,/@+~ and the printable non-ASCII characters of Unicode 17 are left
+// unchanged. All others are escaped as %XX, so that the name has exactly three colons and needs no quoting in a shell
+// or a log.
 func (k Key) String() string { return string(k.AppendName(nil)) }
 
 // AppendName appends [Key.String] to dst and returns the extended buffer. It

@@ -63,7 +63,7 @@ func Property(name string) *Extractor {
 //
 // It is also an error if a field on the path is repeated with different values, because your handler could read a
 // different value from the key. Names that differ in letter case are different fields. Repeats are not detected in a
-// query's condition, or from a wildcard, a modifier, "#.", a {...} multipath or a second list of fields onward.
+// query's condition, or from a wildcard, a modifier, "#.", a {...} multipath or a second [...] of fields onward.
 func JSON(path string) *Extractor {
 	if path == "" {
 		return invalid("key.JSON: a path is required, such as order.no")

@@ -32,7 +32,7 @@ func checkPath(prefix, path string) error {
 	if strings.Contains(path, `.#(!="")`) {
 		return errors.New(`#(!="") skips numbers, so a numeric ID would have no key: ` +
 			`write [#(!=""),#(==~true)].0 instead, and list the old setting in SameKeyAs (same_key_as); ` +
-			"if a message can have both fields, follow the upgrade step in CHANGELOG.md")
+			"if the path also has #(!=0), or a message can have both fields, follow the upgrade step in CHANGELOG.md")
 	}
 	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {
 		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -228,8 +229,8 @@ func (h *Head) takeRequest() {
 func (h *Head) ensureName() string {
 	if h.name == "" {
 		p := h.position
-		sum := sha256.Sum256(fmt.Appendf(nil, "%q%q%q%d %d %d",
-			h.heads.group, p.Topic, p.Broker, p.Queue, p.Offset, h.number))
+		sum := sha256.Sum256(fmt.Appendf(nil, "%s%s%s%d %d %d",
+			unicode17.Quote(h.heads.group), unicode17.Quote(p.Topic), unicode17.Quote(p.Broker), p.Queue, p.Offset, h.number))
 		h.name = fmt.Sprintf("%x", sum[:16])
 		delete(h.heads.finished, h.name) // After a rewind, the earlier outcome does not apply to a new request.
 	}

@@ -1,5 +1,5 @@
 // Renamedkeys finds the keys whose names were escaped differently by a build with Go 1.26 or older. It reads the output
-// of that build's "dedupctl ls -o json", and prints the present names of those keys. CHANGELOG.md has the upgrade step.
+// of that build's "dedupctl ls -o json", and prints the current names of those keys. CHANGELOG.md has the upgrade step.
 package main
 
 import (
@@ -32,7 +32,7 @@ func run(in io.Reader, out io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("the input must be the output of dedupctl ls -o json, in UTF-8: %w", err)
 		}
-		name, err := presentName(entry.Key)
+		name, err := currentName(entry.Key)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func run(in io.Reader, out io.Writer) error {
 	}
 }
 
-func presentName(name string) (string, error) {
+func currentName(name string) (string, error) {
 	parts := strings.Split(name, ":")
 	if len(parts) != 4 {
 		return "", fmt.Errorf("the key %q must have the form application:topic:tag:id", name)

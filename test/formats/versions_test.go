@@ -64,7 +64,7 @@ func inEveryVersion(t *testing.T, name string, produce func(*testing.T) string, 
 	}
 	folders, err := filepath.Glob(filepath.Join("testdata", "*"))
 	if len(folders) == 0 {
-		t.Fatalf("got no folder in testdata (%v), want format-1 and one for each release", err)
+		t.Fatalf("got no folder in testdata (%v), want format-1, format-2 and one for each release", err)
 	}
 	for _, folder := range folders {
 		if filepath.Base(folder) == "format-1" && slices.Contains(addedInFormat2, name) {

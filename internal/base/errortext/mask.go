@@ -60,8 +60,8 @@ var (
 )
 
 // Masked is like [Of], but first replaces quoted values, email addresses, long hexadecimal IDs and words with eight or
-// more digits with [Placeholder]. It keeps most names from a schema, error codes, hosts and quoted causes. It takes
-// linear time.
+// more digits with [Placeholder]. It keeps most names from a schema, error codes and hosts, and treats a quoted cause
+// as unquoted text. It takes linear time.
 func Masked(v any) string {
 	var m masker
 	m.add(Line(v))
