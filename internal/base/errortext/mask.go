@@ -1,6 +1,7 @@
 package errortext
 
 import (
+	"encoding/json"
 	"regexp"
 	"strings"
 	"unicode"
@@ -43,7 +44,7 @@ var (
 
 	beforeJSONName = regexp.MustCompile(jsonSeparator + `$`)
 	// The quoted text after these is the cause of the error, in gRPC or in a JSON response.
-	causeLabel = regexp.MustCompile(`(?:\bdesc = |` + jsonSeparator + `\\?"(?:error|msg)\\?": ?)$`)
+	causeLabel = regexp.MustCompile(`(?:\berror: desc = |` + jsonSeparator + `\\?"(?:error|msg)\\?": ?)$`)
 
 	code      = regexp.MustCompile(`^[\w.-]+$`)
 	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status|decline|reason|resp|` +
@@ -92,8 +93,7 @@ func (m *masker) next() {
 	}
 	if opening, closing := m.quotePair(before); opening != "" {
 		value, after := cutQuoted(m.rest[len(opening):], opening, closing)
-		if causeLabel.MatchString(before) {
-			m.maskInside(opening, value, after)
+		if causeLabel.MatchString(before) && m.maskInside(opening, value, after) {
 			return
 		}
 		m.move(len(m.rest)-len(after), !m.keepsQuoted(before, opening, value, after))
@@ -128,13 +128,22 @@ func (m *masker) move(length int, mask bool) {
 	m.rest = m.rest[length:]
 }
 
-// maskInside keeps the quotes with which the rest starts, and masks their value like any other text.
-func (m *masker) maskInside(opening, value, after string) {
+// maskInside keeps the quotes with which the rest starts, and masks their value like any other text. Escapes could hide
+// a URL or an address, so it does nothing and returns false unless it can decode all of them.
+func (m *masker) maskInside(opening, value, after string) bool {
+	text := value
+	if strings.Contains(value, `\`) {
+		if json.Unmarshal([]byte(`"`+value+`"`), &text) != nil || strings.Contains(text, `\`) {
+			return false
+		}
+		text = Line(text)
+	}
 	m.move(len(opening), false)
 	fromClosing := m.rest[len(value):]
-	m.add(value)
+	m.add(text)
 	m.rest = fromClosing
 	m.move(len(fromClosing)-len(after), false)
+	return true
 }
 
 func (m *masker) maskRow() {
