@@ -121,14 +121,14 @@ func TestMaskingRemovesValuesAndKeepsNamesCodesAndHosts(t *testing.T) {
 
 		`connection error: desc = "transport: dial tcp 10.0.0.7:443: connect: connection refused"`: same,
 
-		`error: desc = "no \"Ann Lee\" at ann@example.com" for "Ann"`: `error: desc = "no # at #" for #`,
+		`error: desc = "no 'Ann Lee' at ann@example.com" for "Ann"`:   `error: desc = "no # at #" for #`,
 		`rpc error: code = NotFound desc = "Ann" is unknown`:          `rpc error: code = NotFound desc = # is unknown`,
 		`400: {"error":"insufficient_funds","name":"Ann"}`:            `400: {"error":"insufficient_funds","name":#}`,
 		`{"code":500, "msg": "卡4111 1111 1111 1111余额不足"}`:             `{"code":500, "msg": "卡#余额不足"}`,
-		`{"msg":"\u7e41\u5fd9 \u0027Ann\u0027 ann\u0040example.com"}`: `{"msg":"繁忙 # #"}`,
-		`{"error":"https:\/\/chat\/token:\n4111 1111 1111 1111"}`:     `{"error":"https://chat: #"}`,
-		`{\"msg\":\"busy\",\"error\":\"https:\\/\\/chat\\/token\"}`:   `{\"msg\":\"busy\",\"error\":#}`,
-		`{"message":"Ann","errmsg":"Ann","Error":"Ann","msg":"\x41"}`: `{"message":#,"errmsg":#,"Error":#,"msg":#}`,
+		`{"msg":"\u7e41\u5fd9 \u0027Ann\u0027 ann\u0040example.com"}`: `{"msg":#}`,
+		`{"error":"https:\/\/chat\/token:\n4111 1111 1111 1111"}`:     `{"error":#}`,
+		`{"error":"see http://h/a\npassword='a b'"}`:                  `{"error":#}`,
+		`{"message":"Ann","errmsg":"Ann","Error":"Ann"}`:              `{"message":#,"errmsg":#,"Error":#}`,
 		`field "error": "Ann", {"msg":"cut at ann@example.com`:        `field "error": #, {"msg":"cut at #`,
 
 		strings.Repeat(`rpc error: desc = "x`, 200): strings.Repeat(`rpc error: desc = "x`, 10),

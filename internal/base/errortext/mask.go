@@ -1,7 +1,7 @@
 package errortext
 
 import (
-	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
 	"unicode"
@@ -44,7 +44,7 @@ var (
 
 	beforeJSONName = regexp.MustCompile(jsonSeparator + `$`)
 	// The quoted text after these is the cause of the error, in gRPC or in a JSON response.
-	causeLabel = regexp.MustCompile(`(?:\berror: desc = |` + jsonSeparator + `\\?"(?:error|msg)\\?": ?)$`)
+	causeLabel = regexp.MustCompile(`(?:\berror: desc = |` + jsonSeparator + `"(?:error|msg)": ?)$`)
 
 	code      = regexp.MustCompile(`^[\w.-]+$`)
 	codeLabel = regexp.MustCompile(`(?i)(?:\b(?:(?:err|error|sub|ret|return|result|status|decline|reason|resp|` +
@@ -64,8 +64,9 @@ var (
 // more digits with [Placeholder]. It keeps most names from a schema, error codes and hosts, and treats a quoted cause
 // as unquoted text. It takes linear time.
 func Masked(v any) string {
-	var m masker
-	m.add(Line(v))
+	text := fmt.Sprint(v)
+	m := masker{hasEscapes: strings.Contains(text, `\`)}
+	m.add(Line(text))
 	return Cut(m.done.String())
 }
 
@@ -74,6 +75,9 @@ type masker struct {
 	done   strings.Builder
 	rest   string
 	inJSON bool // a { has been seen
+
+	// An escape such as \/ or \u0040 can hide a URL or an address from the rules, so a cause is then masked as a whole.
+	hasEscapes bool
 }
 
 // add masks a text and appends it to done, until that has enough characters.
@@ -93,7 +97,8 @@ func (m *masker) next() {
 	}
 	if opening, closing := m.quotePair(before); opening != "" {
 		value, after := cutQuoted(m.rest[len(opening):], opening, closing)
-		if causeLabel.MatchString(before) && m.maskInside(opening, value, after) {
+		if !m.hasEscapes && causeLabel.MatchString(before) {
+			m.maskInside(opening, value, after)
 			return
 		}
 		m.move(len(m.rest)-len(after), !m.keepsQuoted(before, opening, value, after))
@@ -128,22 +133,13 @@ func (m *masker) move(length int, mask bool) {
 	m.rest = m.rest[length:]
 }
 
-// maskInside keeps the quotes with which the rest starts, and masks their value like any other text. Escapes could hide
-// a URL or an address, so it does nothing and returns false unless it can decode all of them.
-func (m *masker) maskInside(opening, value, after string) bool {
-	text := value
-	if strings.Contains(value, `\`) {
-		if json.Unmarshal([]byte(`"`+value+`"`), &text) != nil || strings.Contains(text, `\`) {
-			return false
-		}
-		text = Line(text)
-	}
+// maskInside keeps the quotes with which the rest starts, and masks their value like any other text.
+func (m *masker) maskInside(opening, value, after string) {
 	m.move(len(opening), false)
 	fromClosing := m.rest[len(value):]
-	m.add(text)
+	m.add(value)
 	m.rest = fromClosing
 	m.move(len(fromClosing)-len(after), false)
-	return true
 }
 
 func (m *masker) maskRow() {
