@@ -198,7 +198,6 @@ func TestABrowserLooksUpADeadLetterWhoseRecordHasExpired(t *testing.T) {
 	shows(".next[role=status]", "1 of 1 changed")
 }
 
-// layoutFaults is a script that lists what is too wide, and the texts with a contrast below the 4.5 of WCAG AA.
 // outage is a site with a broker, on which a browser is open.
 type outage struct {
 	*site
@@ -210,11 +209,15 @@ type outage struct {
 	sending sync.RWMutex // A test locks it to hold up replays.
 	sent    atomic.Int64
 	frozen  atomic.Bool // The broker does not respond.
+	refuses atomic.Bool // The broker refuses connections.
 	stopped atomic.Bool // The group has no consumer.
 }
 
 // newOutage has one dead letter for each error text. Their orders are A0, A1 and so on.
-func newOutage(t *testing.T, texts ...string) *outage {
+func newOutage(t *testing.T, texts ...string) *outage { return prepareOutage(t, texts...).open(t) }
+
+// prepareOutage is newOutage without the browser.
+func prepareOutage(t *testing.T, texts ...string) *outage {
 	in := &outage{}
 	for i := range texts {
 		k := order(fmt.Sprint("A", i))
@@ -230,6 +233,10 @@ func newOutage(t *testing.T, texts ...string) *outage {
 	for i, text := range texts {
 		in.kill(t, fmt.Sprint("A", i), text)
 	}
+	return in
+}
+
+func (in *outage) open(t *testing.T) *outage {
 	in.Browser, in.address = browse(t, in.site)
 	in.shows = showsIn(t, in.Browser)
 	return in
@@ -256,6 +263,9 @@ func (in *outage) kill(t *testing.T, id, text string) {
 func (in *outage) Queues(ctx context.Context, topic string) ([]inspect.Queue, error) {
 	for in.frozen.Load() && sleep.For(ctx, 10*time.Millisecond) {
 		continue
+	}
+	if in.refuses.Load() {
+		return nil, errors.New("dial tcp: connection refused")
 	}
 	return in.Broker.Queues(ctx, topic)
 }
@@ -377,7 +387,7 @@ func TestRunAgainIsDisabledWithItsReason(t *testing.T) {
 	}
 }
 
-func TestAListShowsItsAgeWhileTheBrokerIsFrozen(t *testing.T) {
+func TestAListShowsItsAgeWhileTheBrokerIsFrozenAndThenCatchesUp(t *testing.T) {
 	t.Parallel()
 	in := newOutage(t, "declined")
 	defer in.frozen.Store(false)
@@ -390,6 +400,8 @@ func TestAListShowsItsAgeWhileTheBrokerIsFrozen(t *testing.T) {
 	in.shows(".keys", "A0")
 	in.frozen.Store(false)
 	in.Await("#stale[hidden]")
+	in.kill(t, "late", "declined")
+	in.Await("[aria-label=mlate]")
 }
 
 func TestAllPagesCountOnlyTheOpenDeadLettersAsDead(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 // cache shares the result of one store query among all visitors.
 type cache[T any] struct {
 	load   func(context.Context) (T, error)
+	maxAge time.Duration // how long a result is cached at most
 	stale  atomic.Bool
 	latest atomic.Pointer[reading[T]] // the last good value, for callers that cannot wait; nil at first
 
@@ -26,11 +27,15 @@ type reading[T any] struct {
 }
 
 // cacheFactor determines how long a query's result is cached: ten times as long as the query took. The page then keeps
-// the store busy for at most a tenth of the time.
+// the store busy for at most a tenth of the time, unless maxAge ends the caching sooner.
 const cacheFactor = 10
 
+// maxAge is the default limit of the caching. A query that has waited for a frozen server was slow without being
+// expensive, and its result must not hide what happens after the outage.
+const maxAge = 10 * time.Second
+
 func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
-	return &cache[T]{load: load, lock: make(chan struct{}, 1)}
+	return &cache[T]{load: load, maxAge: maxAge, lock: make(chan struct{}, 1)}
 }
 
 func (c *cache[T]) expire() { c.stale.Store(true) }
@@ -51,7 +56,8 @@ func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
 		}
 		c.value = value
 		c.err = err
-		c.until = time.Now().Add(max(refresh/2, cacheFactor*(time.Since(start)-c.waited)))
+		took := time.Since(start) - c.waited
+		c.until = time.Now().Add(min(max(refresh/2, cacheFactor*took), c.maxAge))
 	}
 	return c.value, c.err
 }

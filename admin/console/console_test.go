@@ -52,7 +52,10 @@ type site struct {
 	*memstore.Store
 	handler http.Handler
 	scans   atomic.Int64
+	down    atomic.Bool                                            // Metadata cannot be read, which fails every page.
 	scan    func(context.Context, store.Query) (store.Page, error) // if set, it is called instead of the store
+
+	afterPut func() // if set, it is called after metadata is written
 }
 
 func newSite(t testing.TB, who string) *site {
@@ -91,8 +94,13 @@ func newSite(t testing.TB, who string) *site {
 	return s
 }
 
+var errStoreDown = &store.Error{Driver: "memstore", Op: "get", Class: store.NotApplied, Err: errors.New("connection refused")}
+
 // GetMetadata counts a read of the inventory as a scan.
 func (s *site) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if s.down.Load() {
+		return nil, errStoreDown
+	}
 	if strings.HasPrefix(groups[0], "inventory day") {
 		s.scans.Add(1)
 	}
@@ -162,6 +170,7 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 		return s.ask(ctx, "GET", "/"+path, query)
 	}
 	if strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+		time.Sleep(10 * time.Millisecond)
 		return s.ask(ctx, method, path, form)
 	}
 	return w.Code, w.Body.String()

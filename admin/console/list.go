@@ -182,6 +182,7 @@ func (c *console) listCache(q listQuery) *cache[list] {
 		})
 		return l, err
 	})
+	cached.maxAge = cacheFactor * maxReading // A list scans the whole store.
 	c.lists.byQuery[q] = cached
 	return cached
 }

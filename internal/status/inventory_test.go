@@ -404,12 +404,13 @@ func TestASuccessfulRetryLeavesNothingBehind(t *testing.T) {
 type slowLookUps struct {
 	*memstore.Store
 	calls atomic.Int64
+	extra time.Duration // is added to that second
 }
 
 func (s *slowLookUps) LookUp(ctx context.Context, queries []store.DoneQuery) {
 	s.calls.Add(1)
-	time.Sleep(time.Second)
-	s.Store.LookUp(ctx, queries)
+	time.Sleep(time.Second + s.extra)
+	s.Store.LookUp(context.WithoutCancel(ctx), queries)
 }
 
 func TestOneProcessCountsForAll(t *testing.T) {
@@ -424,6 +425,26 @@ func TestOneProcessCountsForAll(t *testing.T) {
 			t.Errorf("got %d, %v after %d look-ups, want 1 after one", open, err, s.calls.Load())
 		}
 	})
+}
+
+func TestASlowCountIsCachedForAtMostTenMinutes(t *testing.T) {
+	for took, cached := range map[time.Duration]time.Duration{
+		time.Second: time.Minute, 4 * time.Second: 200 * time.Second, time.Minute: 10 * time.Minute,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &slowLookUps{Store: newStore(), extra: took - time.Second}
+			w := status.NewWriter(s, "billing", store.NewOwner())
+			status.SaveDeadLetters(t.Context(), s, message(1))
+			w.Resolve(t.Context())
+			status.SaveDeadLetters(t.Context(), s, message(2))
+			time.Sleep(cached - 2*time.Second)
+			before, _ := w.Resolve(t.Context())
+			time.Sleep(3 * time.Second)
+			if after, err := w.Resolve(t.Context()); before != 1 || after != 2 || err != nil {
+				t.Errorf("a count of %v: got %d, then %d, %v; want 1 for %v, then 2", took, before, after, err, cached)
+			}
+		})
+	}
 }
 
 func TestAnOldFailureIsLookedUpRarely(t *testing.T) {

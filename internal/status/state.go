@@ -184,7 +184,8 @@ func resolveDone(ctx context.Context, s store.Store, entries []Failure) error {
 
 // Resolve records which messages are resolved, since their done records will eventually expire, and returns the number
 // of open dead letters. It caches that number in the store for all processes of the application. The cache lasts a
-// minute, or 50 times the duration of the call if that is longer. The number is -1 until the first count finishes.
+// minute, or 50 times the duration of the call if that is longer, but at most ten minutes. The number is -1 until the
+// first count finishes.
 //
 // The process that counts also renews the entries of old open dead letters, and saves the totals of past hours.
 func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
@@ -217,7 +218,7 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	if count.Text != saved.Text || saved.Age >= refreshEvery {
 		changes = append(changes, count)
 	}
-	if longer := 50 * time.Since(start); longer > pause.Retention {
+	if longer := min(50*time.Since(start), maxCountPause); longer > pause.Retention {
 		pause.Retention = longer
 		changes = append(changes, pause)
 	}
@@ -227,6 +228,9 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	w.sumPastHours(ctx, application)
 	return open, nil
 }
+
+// maxCountPause keeps a count that has waited for a stalled store from hiding new dead letters for long.
+const maxCountPause = 10 * time.Minute
 
 // reviewBatch is how many messages a consumer holds in memory while it counts.
 const reviewBatch = 5000
