@@ -116,7 +116,7 @@ func (c *console) starts(
 ) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := jobID(r.Form)
-		if known, _ := c.runner(r).Find(id); known == nil {
+		if c.runner(r).Find(id) == nil {
 			if err := c.start(r, id, rejection, prepare, run); err != nil {
 				c.respond(w, r, "error", func(*view) error { return err })
 				return
@@ -170,19 +170,12 @@ func (j *job) protect(ctx context.Context, run func(context.Context, *job) error
 	return run(ctx, j)
 }
 
-// resultWait is how long the page of a job waits for its end, so that a quick change shows its result immediately.
-const resultWait = time.Second
-
-// result shows the progress or the result of a job.
+// result shows the progress or the result of a job. It does not wait for the job, because a browser keeps the address
+// of the form until it has a response, and a reload would show the form again.
 func (c *console) result(v *view) error {
-	task, done := c.runner(v.request).Find(v.Form.Get("job"))
-	j, known := task.(*job)
+	j, known := c.runner(v.request).Find(v.Form.Get("job")).(*job)
 	if !known {
 		return catalog.UnknownChange
-	}
-	select {
-	case <-done:
-	case <-time.After(resultWait):
 	}
 	v.Outcome = j.read()
 	if v.Outcome.PauseForm != nil {

@@ -66,14 +66,14 @@ func (r *Runner) Start(id string, task Task) error {
 	return nil
 }
 
-// Find returns the task with an ID, and a channel that is closed when it has ended. The task is nil for an unknown ID.
-func (r *Runner) Find(id string) (_ Task, done <-chan struct{}) {
+// Find returns the task with an ID, or nil.
+func (r *Runner) Find(id string) Task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if found := r.find(id); found != nil {
-		return found.task, found.done
+		return found.task
 	}
-	return nil, nil
+	return nil
 }
 
 // Wait waits for the tasks that are running now.
