@@ -68,7 +68,7 @@ func TestOnlyFlagsThatTakeNamesIgnoreCase(t *testing.T) {
 }
 
 func TestNoFlagDropsAValue(t *testing.T) {
-	keepsAll := []string{"list", "step", "mysql", "table"}
+	keepsAll := []string{"field", "list", "step", "mysql", "table"}
 	samples := map[string][2]string{"bool": {"true", "false"}, "duration": {"1h", "2h"}, "when": {"1h", "2h"}, "func": {"a=1", "a=2"}}
 	var check func(c *cobra.Command)
 	check = func(c *cobra.Command) {

@@ -11,7 +11,10 @@ var examples = map[string][]string{
 	"dedupctl": {"stuck --group billing", "get --group billing A42"},
 
 	"get": {"get --group billing A42", "get --group billing billing:orders:paid:A42 --body"},
-	"ls":  {"ls --group billing --status dead --newer-than 3h"},
+	"ls": {
+		"ls --group billing --status dead --newer-than 3h",
+		"ls --group billing --status dead --newer-than 2026-03-14 --older-than 2026-03-15 --field order.amount -o csv",
+	},
 	"stuck": {
 		"stuck --group billing",
 		"stuck --group billing --topic orders --older-than 30s --verbose",

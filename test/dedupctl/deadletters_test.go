@@ -54,6 +54,14 @@ func TestEveryDeadLetterKindCanBeListedReplayedOrDismissed(t *testing.T) {
 		s.produce(t, "N", "--count", "7", "--body", `{"number":"{key}","sum":1}`)
 		s.awaitDeadLetters(t, 13)
 		s.says(t, 1, "stuck", "open dead letters: 13")
+		const list = "ls --status dead --newer-than 2026-03-14 --older-than 0s --field sum --field number"
+		matches(t, s.ctl(t, 0, strings.Fields(list+" -o csv")...), "^\uFEFFbusiness_key,topic,tag,.*,key,sum,number\r\n"+
+			`(.*\n)*C,`+s.topic+`,,dead,[^,]+,[^,]+,yes,.*::C,2,\r\n`)
+		s.says(t, 0, list+" -o json", `"business_key":"F-5","topic":"`+s.topic+
+			`","tag":"","conflict":false,"fields":{"number":null,"sum":"1"}}`)
+		s.says(t, 0, list, "--field number: 6 of 13 bodies have no value")
+		s.says(t, 4, "ls --status dead --field @this -o csv", ",(unreadable)\r\n")
+		s.says(t, 1, "dismiss -y --reason=r --older-than 2026-03-14", "no matching open dead letter")
 		s.write(t, "fixed", "")
 		s.says(t, 1, "replay --status dead -y --reason=r", "5 of 13 done")
 

@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -118,6 +117,7 @@ func (l *deadLetter) entry(id status.FailureID, queueRead bool) Entry {
 	m := &MessageRef{
 		ID: l.messageID(), Name: nameOf(id), Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
 		deadLetter: id, fullID: fullID, withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
+		conflict: l.Conflict && l.Key.ID != "", tag: l.queued.Tag,
 	}
 	k := l.Key
 	k.ID = cmp.Or(k.ID, l.queued.Key.ID) // The key setting may have been corrected since.
@@ -126,13 +126,14 @@ func (l *deadLetter) entry(id status.FailureID, queueRead bool) Entry {
 		m.Note = catalog.NoteNotQueued
 	case k.ID == "":
 		m.Note = catalog.NoteNoKey
-	case l.Conflict && l.Key.ID != "":
+	case m.conflict:
 		m.Note = catalog.NoteConflict
 	case !l.recorded:
 		m.Note = catalog.NoteUnlisted
 	}
-	return Entry{
-		Key: k, Status: Dead, Message: m, Since: localtime.Of(l.Died), Age: max(time.Since(l.Died), 0),
-		Owner: l.Process, Error: cmp.Or(l.Error, "unknown"), ErrorText: l.ErrorText,
+	e := Entry{
+		Key: k, Status: Dead, Message: m, Owner: l.Process, Error: cmp.Or(l.Error, "unknown"), ErrorText: l.ErrorText,
 	}
+	e.setSince(l.Died)
+	return e
 }

@@ -27,6 +27,8 @@ type MessageDetails struct {
 	deadLetter   status.FailureID
 	fullID       status.FailureID // of the dead letter
 	withoutSteps bool             // the consumer saw that the key had no steps when the message became a dead letter
+	conflict     bool
+	tag          string
 }
 
 // DeadLetters lists the open dead letters; see admin.DeadLetters.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	extractor "github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/fakebroker"
@@ -178,6 +179,41 @@ func TestDeadLetterStaysOpenAndNeedsForceIfHistoryIsUnknown(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowBroker takes ten seconds to read a queue.
+type slowBroker struct{ inspect.Broker }
+
+func (b slowBroker) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
+	time.Sleep(10 * time.Second)
+	return b.Broker.Read(ctx, ranges, visit)
+}
+
+func TestDailyListsHaveEachDeadLetterOnceWithItsField(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		a, _ := ops.New(f.store, ops.Options{Application: "g", Topics: []string{"t"}, Broker: slowBroker{&f.broker}})
+		midnight := time.Now().Add(2 * time.Millisecond)
+		for i, body := range []string{`{"sum":12345678901234567890.10}`, `{"sum":null}`, `{"sum":1`, ""} {
+			f.add(fmt.Sprint("A", i), inspect.Message{Dead: body != "", Body: []byte(body)}, &status.Failure{})
+			time.Sleep(time.Millisecond)
+		}
+		for s, want := range map[ops.Selection][]string{
+			{Before: midnight}: {"A0 12345678901234567890.10 false false", "A1  false false"},
+			{Since: midnight}:  {"A2  true false", "A3  true true"},
+		} {
+			fields := ops.NewFields([]*extractor.Extractor{extractor.JSON("sum")})
+			d, err := a.WithFields(fields).DeadLetters(t.Context(), s)
+			var got []string
+			for _, e := range d.Open {
+				v := fields.Of(e)[0]
+				got = append(got, fmt.Sprint(e.Key.ID, " ", v.Text, " ", v.Err != nil, errors.Is(v.Err, ops.ErrNoBody)))
+			}
+			if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%+v: got %q, %v, want %q", s, got, err, want)
+			}
+		}
+	})
 }
 
 func TestCheckerRejectsOnlyIfCertainForEveryEntry(t *testing.T) {

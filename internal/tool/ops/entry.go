@@ -82,6 +82,7 @@ type EntryDetails struct {
 	// Shards lists each shard and its status if the key has records on several shards. It is not set in lists.
 	Shards catalog.Text
 
+	since       time.Time // when Age was 0
 	written     time.Time // when the record got its status; unlike Since, it is not rounded
 	replay      sentReplay
 	withResults bool
@@ -105,6 +106,7 @@ func entryOf(k store.Key, r store.Record, nodes map[string]*status.Process) Entr
 			startKnown = true
 		}
 	}
+	e.since = time.Now().Add(-e.Age)
 	if startKnown {
 		e.Since = fromNow(-e.Age)
 	}
@@ -146,7 +148,19 @@ func (e Entry) InTransaction() bool {
 	return e.Status == Running && e.Record.Status != store.StatusRunning
 }
 
+// Tag returns the tag of the entry's message if it is known, because a key may leave the tag out.
+func (e Entry) Tag() string {
+	if e.Message == nil {
+		return e.Key.Tag
+	}
+	return cmp.Or(e.Message.tag, e.Key.Tag)
+}
+
+// IsConflict reports whether the entry is a dead letter whose key may have run for a different message.
+func (e Entry) IsConflict() bool { return e.Message != nil && e.Message.conflict }
+
 func (e *Entry) setSince(t time.Time) {
+	e.since = t
 	e.Since = localtime.Of(t)
 	e.Age = max(time.Since(t), 0)
 }

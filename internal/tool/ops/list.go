@@ -24,6 +24,9 @@ type Selection struct {
 	OlderThan time.Duration
 	NewerThan time.Duration
 	Error     string
+
+	// These limit the time at which a key got its status. Unlike an age, they do not move while a long list is read.
+	Since, Before time.Time
 }
 
 // Validate returns an error if a field is out of range. The error wraps [store.ErrInvalid].
@@ -42,7 +45,8 @@ func (s Selection) Validate() error {
 func (s Selection) matches(e *Entry) bool {
 	return (s.Status == "" || s.Status == e.Status) && (s.Topic == "" || s.Topic == e.Key.Topic) &&
 		(s.ID == "" || store.Key{ID: s.ID}.Bounded().ID == e.Key.Bounded().ID) &&
-		e.Age >= s.OlderThan && (s.NewerThan == 0 || e.Age < s.NewerThan)
+		e.Age >= s.OlderThan && (s.NewerThan == 0 || e.Age < s.NewerThan) &&
+		!e.since.Before(s.Since) && (s.Before.IsZero() || e.since.Before(s.Before))
 }
 
 const pageSize = 1000

@@ -177,8 +177,11 @@ func (rd reader) page(
 	if err != nil {
 		return nil, "", err
 	}
-	for _, r := range page.Records {
-		e := entryOf(r.Locator(), r, nodes)
+	all := make([]Entry, len(page.Records))
+	for i, r := range page.Records { // The ages must become times now, because the first call of retrying can be slow.
+		all[i] = entryOf(r.Locator(), r, nodes)
+	}
+	for _, e := range all {
 		if e.Status == Retrying {
 			left, err := retrying()
 			if err != nil {
@@ -187,7 +190,7 @@ func (rd reader) page(
 			left.addTo(&e)
 			delete(left, e.Key.String())
 		}
-		if !isInternal(r.Key) && s.matches(&e) {
+		if !isInternal(e.Record.Key) && s.matches(&e) {
 			entries = append(entries, e)
 		}
 	}

@@ -74,6 +74,29 @@ func (v *sinceValue) Set(text string) error {
 	return nil
 }
 
+// limitValue is the value of a flag that limits a period at one end.
+type limitValue struct{ sinceValue }
+
+// TimeLimit returns a flag value that accepts what --since does, and also times in the future. A duration of zero sets
+// no limit, and leaves the target zero.
+func TimeLimit(target *time.Time) pflag.Value { return &limitValue{sinceValue{time: target}} }
+
+func (v *limitValue) Set(text string) error {
+	t, err := parseSince(text, time.Now())
+	if err != nil {
+		return err
+	}
+	switch d, err := settings.ParseDuration(text); {
+	case d < 0:
+		return errors.New("the age must not be negative")
+	case err == nil && d == 0:
+		t = time.Time{}
+	}
+	v.text = text
+	*v.time = t
+	return nil
+}
+
 // parseSince returns the time that a value of --since specifies. A time without a zone is in the zone of now, and one
 // without a date lies in the last 24 hours. It also accepts the times that dedupctl prints.
 func parseSince(text string, now time.Time) (time.Time, error) {

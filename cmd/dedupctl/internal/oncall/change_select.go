@@ -101,6 +101,9 @@ var errNoDeadLetter = errors.New("no matching open dead letter was found")
 
 // selectDeadLetters returns the open dead letters that the flags select.
 func (o *changeCommand) selectDeadLetters(ctx context.Context, op *operator) (*ops.Admin, []ops.Entry, error) {
+	if err := o.keys.Validate(); err != nil {
+		return nil, nil, err
+	}
 	a, dead, err := op.deadLetters(ctx, o.keys.Selection)
 	if err != nil {
 		return nil, nil, err

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,13 +13,13 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
 // NewLsCommand returns "dedupctl ls".
 func NewLsCommand(t *cli.Tool) *cobra.Command {
 	var ks keySelector
+	var paths []string
 	run := func(ctx context.Context, op *operator, args []string) error {
 		wholeKey, err := ks.takeID(op, args)
 		if len(wholeKey) > 0 {
@@ -29,33 +28,41 @@ func NewLsCommand(t *cli.Tool) *cobra.Command {
 		if err := cmp.Or(err, ks.Validate()); err != nil {
 			return err
 		}
+		fields, err := newListedFields(op, paths, ks.Status)
+		if err != nil {
+			return err
+		}
+		op.fields = fields.values
 		ks.warnOfMasking(op)
-		return listKeys(ctx, op, ks.Selection)
+		return listKeys(ctx, op, ks.Selection, fields)
 	}
 	c, _ := newCommand(t, command{
 		use: "ls [ID]", short: "List keys by status, topic, error or age",
-		run: run, keys: &ks, onlyIDs: true, readOnly: true,
+		run: run, keys: &ks, onlyIDs: true, readOnly: true, csv: true,
 	})
-	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message."
+	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message,\n" +
+		"dated by its last death. Those that were replayed or dismissed are not listed."
+	c.Flags().StringArrayVar(&paths, "field", nil,
+		"add the value at `PATH` in each dead letter's JSON body, such as order.amount; can be repeated")
 	ks.selectionFlags(c)
 	return c
 }
 
-// listRow has fixed widths, because a row is printed before the later ones are known.
-const listRow = "%-40v  %-10v  %-29v  %-24v  %v\n"
-
 // listKeys prints the selected keys while the store is scanned.
-func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err error) {
+func listKeys(ctx context.Context, op *operator, selection ops.Selection, fields *listedFields) (err error) {
 	a, dead, err := deadLettersToList(ctx, op, selection)
 	if err != nil {
 		return err
 	}
 	buffer := bufio.NewWriter(cli.Unescaped(op.Stdout)) // It may split a character, so it comes after the safeWriter.
-	w := cli.Escaped(buffer)
+	w := rowWriter{out: buffer, format: op.format, paths: fields.paths}
 	watched := cli.IsTerminal(cli.Unescaped(op.Stdout))
 	defer func() { err = cmp.Or(buffer.Flush(), err) }()
-	if op.format == "table" {
-		fmt.Fprintf(w, listRow, "KEY", "STATUS", "SINCE", "OWNER", "LAST ERROR")
+	if err := w.header(); err != nil {
+		return err
+	}
+	if op.format == "csv" && selection.Status == ops.Dead {
+		op.Note(errors.New("the list leaves out dead letters that were replayed, dismissed or marked as done"))
 	}
 	empty := true
 	var unseen error
@@ -66,7 +73,7 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 		}
 		empty = false
 		if err == nil {
-			err = printRow(w, op, e)
+			err = w.row(e, fields.next(e))
 		}
 		if err == nil && watched {
 			err = buffer.Flush()
@@ -79,7 +86,8 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection) (err e
 		op.Warn(fmt.Errorf("--error matches only a whole error or its class: to search for a part, use --error %s",
 			printable.ShellWord("*"+selection.Error+"*")))
 	}
-	unseen = errors.Join(unseen, op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
+	unseen = errors.Join(unseen, fields.report(op),
+		op.checkCoverage(ctx, a, selection.Topic), checkOmitted(ctx, a, selection))
 	if empty {
 		reason, err := checkUnmatchedID(ctx, a, selection)
 		unseen = errors.Join(unseen, reason, err)
@@ -100,19 +108,4 @@ func deadLettersToList(ctx context.Context, op *operator, s ops.Selection) (*ops
 	}
 	a, err := op.admin(ctx)
 	return a, ops.DeadLetters{}, err
-}
-
-func printRow(w io.Writer, op *operator, e ops.Entry) error {
-	if op.format == "json" {
-		return cli.WriteJSON(w, e)
-	}
-	last := cmp.Or(e.Error, "-")
-	if e.Message != nil {
-		last += "  (message " + e.Message.ID + ")"
-	}
-	if e.ErrorText != "" {
-		last += "  " + e.ErrorText
-	}
-	_, err := fmt.Fprintf(w, listRow, e.Key, e.Status, localtime.Format(e.Since), owner(e), last)
-	return err
 }

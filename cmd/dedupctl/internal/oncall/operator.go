@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,11 +36,13 @@ type operator struct {
 	errMeaning error       // why the meaning is unknown
 
 	checker *ops.Checker // set by deadLetters
+	fields  *ops.Fields  // if it is set, deadLetters fills it
 	printed []string     // see printOnce
 }
 
 // operatorFlags are the flags that control where and how an operator writes.
 type operatorFlags struct {
+	formats       []string // that the command supports
 	format        string
 	verboseFlag   bool
 	changeLogFile string
@@ -72,6 +75,7 @@ type command struct {
 	checksSettings bool
 
 	noVerbose bool // The command has no --verbose flag.
+	csv       bool // The command supports -o csv.
 }
 
 // newCommand returns a subcommand that discovers the consumers' settings, calls cmd.run, and closes the connections.
@@ -99,8 +103,14 @@ func newCommand(t *cli.Tool, cmd command) (*cobra.Command, *operator) {
 	c.GroupID = HelpGroup
 	c.PreRunE = rejectEmpty
 	op.session.AddFlags(c)
-	c.Flags().StringVarP(&op.format, "output", "o", "table", "`FORMAT`: table, or json with one object per line")
-	cli.OneOf(c, "output", "table", "json")
+	op.formats = []string{"table", "json"}
+	usage := "`FORMAT`: table, or json with one object per line"
+	if cmd.csv {
+		op.formats = append(op.formats, "csv")
+		usage += ", or csv for a spreadsheet"
+	}
+	c.Flags().StringVarP(&op.format, "output", "o", "table", usage)
+	cli.OneOf(c, "output", op.formats...)
 	if !cmd.noVerbose {
 		c.Flags().BoolVar(&op.verboseFlag, "verbose", false, "also print details, and caveats that are unlikely to apply")
 	}
@@ -122,8 +132,8 @@ func (op *operator) inspect(ctx context.Context, run operation, args []string) e
 
 // load checks the flags, and reads the file and the environment.
 func (op *operator) load() error {
-	if op.format != "table" && op.format != "json" {
-		return cli.UsageError("-o must be table or json")
+	if !slices.Contains(op.formats, op.format) {
+		return cli.UsageError("-o must be " + strings.Join(op.formats, " or "))
 	}
 	open.LogTo(slog.New(slog.DiscardHandler)) // the clients' logs would only repeat the returned error
 	if err := op.session.Load(); err != nil {
@@ -223,7 +233,7 @@ func (op *operator) tryBroker(ctx context.Context) error {
 func (op *operator) readDeadLetters(
 	ctx context.Context, a *ops.Admin, s ops.Selection, errBroker error,
 ) (ops.DeadLetters, error) {
-	dead, err := a.DeadLetters(ctx, s)
+	dead, err := a.WithFields(op.fields).DeadLetters(ctx, s)
 	op.checker = a.Checker(dead)
 	for _, group := range dead.OtherGroups {
 		op.Warn(fmt.Errorf("another group shares the application and also has open dead letters: to see them, use "+

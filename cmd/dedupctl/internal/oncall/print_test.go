@@ -30,3 +30,22 @@ func TestALineNamesTheFlagsOfTheTool(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestASpreadsheetNeitherRunsNorChangesACell(t *testing.T) {
+	for _, text := range []string{"", "A42", "订单", "-12.50", "0", "0.5", "-0.5", "1.0E7", "123456789012345", "0@15", "a=b"} {
+		if got := spreadsheetCell(text); got != text {
+			t.Errorf("got %q, want %q", got, text)
+		}
+	}
+	for _, text := range []string{
+		"=1+1", "+8613800138000", "-1+1", "-A1", "@SUM(A1)", " =1", "\u3000＝1", `="7"`,
+		"007", "-01.5", "1234567890123456", "-12345678901234.56",
+	} {
+		if got := spreadsheetCell(text); got != "'"+text {
+			t.Errorf("got %q, want an apostrophe before %q", got, text)
+		}
+	}
+	if got, want := spreadsheetCell("\t=1\r\n\x1b\xff"), `\t=1\r\n\x1b\xff`; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

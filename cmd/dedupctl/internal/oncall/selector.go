@@ -30,9 +30,21 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	f.StringVar((*string)(&ks.Status), "status", "", fmt.Sprint("only keys with this `STATUS`: ", ops.Statuses()))
 	f.StringVar(&ks.Error, "error", "", "only keys with this last `ERROR`, as stuck prints it, or of this class;\n"+
 		"* matches any text, as in '*declined*', and # matches one value")
-	f.DurationVar(&ks.OlderThan, "older-than", 0, "only keys that have had their status for at least this long")
-	f.DurationVar(&ks.NewerThan, "newer-than", 0, "only keys that got their status within this time")
+	f.Var(cli.TimeLimit(&ks.Before), "older-than", "only keys that got their status before `WHEN`:\n"+
+		"a duration such as 2d, a date such as 2026-03-14, or a time such as 09:30")
+	f.Var(cli.TimeLimit(&ks.Since), "newer-than", "only keys that got their status at or after `WHEN`")
 	cli.OneOf(c, "status", ops.Statuses()...)
+}
+
+// Validate returns an error if the flags are invalid, or cannot match any key.
+func (ks *keySelector) Validate() error {
+	switch {
+	case ks.Since.After(time.Now()):
+		return cli.UsageError("--newer-than is in the future: check the date and the time zone")
+	case !ks.Before.IsZero() && !ks.Since.Before(ks.Before):
+		return cli.UsageError("--newer-than is the start of the period and --older-than its end, so it must be earlier")
+	}
+	return ks.Selection.Validate()
 }
 
 // takeID treats an argument that is not a full key as the business ID, and returns the arguments that are left.

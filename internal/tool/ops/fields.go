@@ -1,0 +1,74 @@
+package ops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
+)
+
+// ErrNoBody means that a dead letter was not seen in the dead-letter queue.
+var ErrNoBody = errors.New("the message was not found in the dead-letter queue, so its retention may have ended")
+
+// FieldValue is a value from a message's body. Text is "" if the body has no such value, or if Err is set.
+type FieldValue struct {
+	Text string
+	Err  error // why the value cannot be read; it never quotes the body
+}
+
+// Fields collects values from the bodies of dead letters while their queue is read, so that no body has to be kept. It
+// is not safe for concurrent use.
+type Fields struct {
+	extractors []*key.Extractor
+	values     map[queueOffset][]FieldValue
+}
+
+type queueOffset struct {
+	queue  string
+	offset int64
+}
+
+// NewFields returns Fields that collect one value for each extractor.
+func NewFields(extractors []*key.Extractor) *Fields {
+	return &Fields{extractors: extractors, values: map[queueOffset][]FieldValue{}}
+}
+
+// Of returns one value for each extractor. Call it after [Admin.DeadLetters].
+func (f *Fields) Of(e Entry) []FieldValue {
+	if m := e.Message; m != nil && f.values[queueOffset{m.Queue, m.Offset}] != nil {
+		return f.values[queueOffset{m.Queue, m.Offset}]
+	}
+	missing := make([]FieldValue, len(f.extractors))
+	for i := range missing {
+		missing[i].Err = ErrNoBody
+	}
+	return missing
+}
+
+// WithFields returns an Admin that fills f when it reads the dead-letter queue. It returns a itself if f is nil.
+func (a *Admin) WithFields(f *Fields) *Admin {
+	if f == nil || !a.HasBroker() {
+		return a
+	}
+	collecting := *a
+	collecting.deadLetters.broker = fieldCollector{a.deadLetters.broker, f}
+	return &collecting
+}
+
+// fieldCollector is a broker that passes the messages that it reads to Fields.
+type fieldCollector struct {
+	inspect.Broker
+	fields *Fields
+}
+
+func (c fieldCollector) Read(ctx context.Context, ranges []inspect.Range, visit func(inspect.Message) bool) error {
+	return c.Broker.Read(ctx, ranges, func(m inspect.Message) bool {
+		values := make([]FieldValue, len(c.fields.extractors))
+		for i, field := range c.fields.extractors {
+			values[i].Text, values[i].Err = field.Extract(&key.Message{Body: m.Body})
+		}
+		c.fields.values[queueOffset{m.Queue, m.Offset}] = values
+		return visit(m)
+	})
+}
