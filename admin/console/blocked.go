@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net/url"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -64,6 +65,7 @@ func (c *console) unblock(ctx context.Context, j *job) error {
 		o.Queue = q
 		o.Status = status
 		o.Err = err
+		o.Wrote = errors.Is(err, catalog.StillBlocked)
 	})
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/masking"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // change is the data of the page that confirms an action on keys, such as a replay.
@@ -173,7 +174,11 @@ func (c *console) change(ctx context.Context, j *job) error {
 		o.Unconfirmed = matching - len(entries)
 	})
 	err = c.admin.Apply(ctx, j.wanted, entries, func(r ops.Result) { j.update(func(o *outcome) { o.add(r) }) })
-	j.update(func(o *outcome) { o.Err = err })
+	failed, ofStore := errors.AsType[*store.Error](err)
+	j.update(func(o *outcome) {
+		o.Err = err
+		o.Wrote = o.Handled > o.unread || (ofStore && failed.Class == store.MaybeApplied)
+	})
 	return nil
 }
 
@@ -184,6 +189,12 @@ func (o *outcome) add(r ops.Result) {
 	}
 	if r.Skipped {
 		o.Skipped++
+	}
+	if ops.IsBrokerRead(r.Err) && !r.Changed {
+		o.unread++
+	}
+	if o.serverErr == nil && ops.FailedServer(r.Err) != nil {
+		o.serverErr = r.Err
 	}
 	isSame := func(warning catalog.Text) bool { return warning.Error() == r.Warning.Error() }
 	if r.Warning != nil && !slices.ContainsFunc(o.Warnings, isSame) {

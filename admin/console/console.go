@@ -133,7 +133,8 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 		h.Set("Cache-Control", "no-store")
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 		if len(r.URL.RawQuery) > maxQuery || r.ParseForm() != nil {
-			http.Error(w, "The request is too long or malformed.", http.StatusBadRequest)
+			text := languageOf(r).text("The request is too long or malformed.", "请求过长或格式有误。")
+			http.Error(w, text, http.StatusBadRequest)
 			return
 		}
 		if err := checkRepeats(r.Form); err != nil {

@@ -36,8 +36,9 @@ type outcome struct {
 	Action   ops.Action // "" if Unblocks or Pauses is set
 	Selected url.Values // the fields of the form that select the keys
 	Running  bool
-	Rejected error // why the job has not tried to change anything
+	Rejected error // why the job has no result to show
 	Err      error // why it has stopped early
+	Wrote    bool  // it has tried to write, so it may have changed something despite Rejected or Err
 
 	Count, Handled, Changed int
 	Skipped                 int            // how many of Changed were not replayed, because they were already done
@@ -46,6 +47,8 @@ type outcome struct {
 	Warnings                []catalog.Text // each once
 	Failed                  []ops.Result   // at most maxShown
 	MoreFailed              int            // how many failures are not in Failed
+	unread                  int            // how many of Handled were left alone, because the broker could not be read
+	serverErr               error          // the first failure that a server has caused
 
 	Queue  ops.BlockedQueue
 	Status ops.Status // of the key of the queue's first message; "" until the message has left the queue
@@ -110,7 +113,7 @@ func (c *console) runner(r *http.Request) *background.Runner {
 
 // starts returns the handler of a confirmation form. It starts the form's job unless that has been done already, and
 // redirects to the job's page. rejection checks the visitor, and prepare checks the form. run returns an error if it
-// has not tried to change anything.
+// has no result to show.
 func (c *console) starts(
 	rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
 ) http.Handler {
@@ -133,6 +136,9 @@ func (c *console) start(
 	rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
 ) error {
 	ctx := context.WithoutCancel(r.Context())
+	if err := background.Rejection(ctx); err != nil {
+		return err
+	}
 	v := c.view(r)
 	c.readRejection(r.Context(), v)
 	if err := rejection(v); err != nil {
@@ -189,4 +195,22 @@ func (c *console) result(v *view) error {
 func (v *view) IsInDoubt() bool {
 	return errors.Is(v.Err, catalog.UnknownChange) || errors.Is(v.Err, catalog.Stale) ||
 		errors.Is(v.Err, catalog.NotBlocked)
+}
+
+// outage is what a page says above the error of a server.
+type outage struct {
+	Server catalog.Text // may be nil
+	Wrote  bool         // see outcome.Wrote
+	IsForm bool         // the request has sent a confirmation, which another process may have received before
+}
+
+// Outage returns what to say about a server that has failed the page or its job, or nil.
+func (v *view) Outage() *outage {
+	server := ops.FailedServer(cmp.Or(v.Err, v.Outcome.Err, v.Outcome.serverErr))
+	rejected := v.Err != nil && background.Rejection(v.request.Context()) != nil
+	if server == nil && !rejected {
+		return nil
+	}
+	isForm := v.request.Method == http.MethodPost && v.Form.Has("job")
+	return &outage{Server: server, Wrote: v.Outcome.Wrote, IsForm: isForm}
 }

@@ -1,6 +1,8 @@
 package console_test
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 func TestNewDeadLettersAppearSoonAfterTheBrokerIsBack(t *testing.T) {
@@ -59,4 +62,65 @@ func TestAReloadRightAfterConfirmingShowsTheRunningChange(t *testing.T) {
 	in.Await("#progress")
 	in.Run(`location.reload()`)
 	in.Await("#progress")
+}
+
+func TestAnErrorPageNamesTheServerAndSaysWhetherAnythingWasChanged(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, "declined")
+	defer in.Errors() // The browser reports the status of each error page.
+	submit := func(path string, fail func(bool)) {
+		in.Open(in.address + path + "&lang=zh")
+		in.Type("[name=reason]", "已修复")
+		fail(true)
+		in.Click("main .main")
+	}
+	const replay = "change?action=replay&message=all"
+	submit(replay, in.refuses.Store)
+	in.shows("#outage", "Broker 无响应，或无法处理请求。本次请求没有做任何修改。")
+	in.shows("#outage ~ .alert", "connection refused")
+	in.refuses.Store(false)
+
+	submit(replay, in.down.Store)
+	in.shows("#outage", "存储无响应。本次请求没有做任何修改。")
+	for _, path := range []string{"letters?", "keys?", "find?q=A0", "configuration?", replay, "pause?topic=orders"} {
+		in.Open(in.address + path + "&lang=en")
+		in.shows("#outage", "The store is not responding. This request changed nothing.")
+		in.shows("#outage ~ .alert", "connection refused")
+	}
+	if got := in.sent.Load(); got != 0 {
+		t.Errorf("got %d messages, want none", got)
+	}
+}
+
+func TestAChangeThatFailsHalfwayDoesNotClaimThatNothingWasChanged(t *testing.T) {
+	const unknown = "may have been made"
+	synctest.Test(t, func(t *testing.T) {
+		o := newDoneOrder(t)
+		send := o.Messages[0].Send
+		o.Messages[0].Send = func(ctx context.Context) error {
+			return errors.Join(send(ctx), errors.New("the response was lost"))
+		}
+		o.submit(t, o.confirmation(t, "/change", replayA1)+"&force=1", unknown, 2)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		s := newEmptySite(ops.Options{})
+		s.addConsumer(t, "billing", "a/1", "keys")
+		form := s.confirmation(t, "/pause", "topic=orders") + "&force=" + s.forceOf(t)
+		s.afterPut = func() { s.down.Store(true) }
+		if _, page := s.ask(t.Context(), "POST", "/pause", form); !strings.Contains(page, unknown) {
+			t.Errorf("want %q for a pause that was saved in\n%s", unknown, page)
+		}
+	})
+}
+
+func (s *site) forceOf(t *testing.T) string {
+	_, page := s.ask(t.Context(), "GET", "/pause", "topic=orders")
+	return strings.TrimSpace(matches(page, `(?s)name="force".*?value="(\w+)"`))
+}
+
+func (s *site) PutMetadata(ctx context.Context, entries []store.Metadata) error {
+	if s.afterPut != nil {
+		defer s.afterPut()
+	}
+	return s.Store.PutMetadata(ctx, entries)
 }

@@ -120,6 +120,7 @@ func (c *console) pause(ctx context.Context, j *job) error {
 	}
 	change.Force = change.Force && (isResume || shows("force")) // A resume has only one risk.
 	r, err := c.applyPause(ctx, change, j.form)
+	j.update(func(o *outcome) { o.Wrote = r.Changed || errors.Is(err, catalog.PauseUnsaved) })
 	if errors.Is(err, catalog.NeedsForce) || errors.Is(err, catalog.PauseLength) {
 		j.showPauseForm()
 	}

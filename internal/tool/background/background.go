@@ -123,3 +123,17 @@ func FromContext(ctx context.Context) *Runner {
 	r, _ := ctx.Value(contextKey{}).(*Runner)
 	return r
 }
+
+type rejectionKey struct{}
+
+// WithRejection returns a context for a request that must not start a change, because of err. The web UI still shows
+// a change that has started already.
+func WithRejection(ctx context.Context, err error) context.Context {
+	return context.WithValue(ctx, rejectionKey{}, err)
+}
+
+// Rejection returns the error that was passed to WithRejection, or nil.
+func Rejection(ctx context.Context) error {
+	err, _ := ctx.Value(rejectionKey{}).(error)
+	return err
+}

@@ -294,6 +294,17 @@ var (
 	}
 )
 
+// The web UI names the server that has caused an error.
+var (
+	StoreDown    = &Code{en: "The store is not responding.", zh: "存储无响应。"}
+	StoreRejects = &Code{en: "The store has rejected the request.", zh: "存储拒绝了请求。"}
+	CacheFailed  = &Code{en: "The cache in front of the store is not responding.", zh: "存储前面的缓存无响应。"}
+	BrokerFailed = &Code{
+		en: "The broker is not responding, or cannot serve the request.",
+		zh: "Broker 无响应，或无法处理请求。",
+	}
+)
+
 // The web UI rejects a request.
 var (
 	ReadOnly = &Code{en: "you have read-only access", zh: "你只有只读权限"}

@@ -64,6 +64,9 @@ func New(s store.Store, o Options) (*Admin, error) {
 	if err := contract.Validate(s); err != nil {
 		return nil, fmt.Errorf("admin: %w", err)
 	}
+	if o.Broker != nil {
+		o.Broker = markingBroker{o.Broker}
+	}
 	return newAdmin(s, o), nil
 }
 

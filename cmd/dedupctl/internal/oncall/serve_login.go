@@ -1,11 +1,13 @@
 package oncall
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 )
@@ -38,7 +40,7 @@ func newLogin(password string, log *slog.Logger, next http.Handler) *login {
 func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, password, given := r.BasicAuth()
 	if !given {
-		askForPassword(w)
+		askForPassword(w, r)
 		return
 	}
 	correct := sameSecret(password, l.password)
@@ -50,7 +52,8 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case paused:
 		w.Header().Set("Retry-After", "1")
-		http.Error(w, "Too many wrong passwords. Try again in a moment.", http.StatusTooManyRequests)
+		text := translate(r, "Too many wrong passwords. Try again in a moment.", "密码错误次数过多，请稍后重试。")
+		http.Error(w, text, http.StatusTooManyRequests)
 	case correct:
 		http.SetCookie(w, &http.Cookie{
 			Name: loginCookie, Value: l.token, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode,
@@ -61,7 +64,7 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-time.After(loginPause):
 		case <-r.Context().Done():
 		}
-		askForPassword(w)
+		askForPassword(w, r)
 	}
 }
 
@@ -88,9 +91,17 @@ func (l *login) attempt(correct bool, from string) (paused bool) {
 	return false
 }
 
-func askForPassword(w http.ResponseWriter) {
+func askForPassword(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("WWW-Authenticate", `Basic realm="dedup", charset="UTF-8"`)
-	http.Error(w, "Enter your name and the password.", http.StatusUnauthorized)
+	http.Error(w, translate(r, "Enter your name and the password.", "请输入你的名字和密码。"), http.StatusUnauthorized)
+}
+
+// translate returns the text in the language that the web UI would choose. It does not read the request's body.
+func translate(r *http.Request, en, zh string) string {
+	if strings.HasPrefix(cmp.Or(r.URL.Query().Get("lang"), r.Header.Get("Accept-Language")), "zh") {
+		return zh
+	}
+	return en
 }
 
 // sameSecret compares two secrets in constant time, without revealing their lengths.

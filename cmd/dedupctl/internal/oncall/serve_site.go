@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/background"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 )
 
 // settingsInterval is how often the web UI checks whether the consumers' settings have changed.
@@ -66,11 +65,8 @@ func (s *site) newGeneration(ctx context.Context, from *operator) (*generation, 
 func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads {
-		if err := s.refresh(r.Context(), true); err != nil {
-			const rejected = "This request was rejected. If the form was sent before, this page cannot tell what that did.\n"
-			http.Error(w, rejected+catalog.Tool.Text(err), http.StatusServiceUnavailable)
-			return
-		}
+		err := s.refresh(r.Context(), true)
+		r = r.WithContext(background.WithRejection(r.Context(), err))
 	}
 	s.mu.Lock()
 	g := s.current
