@@ -54,7 +54,10 @@ func (c *console) deadLetterGroups(ctx context.Context, v *view) update {
 
 func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 	v.Err = c.fillDeadLetters(ctx, v)
-	return c.parts(v, "letter-rows", "pause-notices")
+	if v.Err != nil {
+		return c.failure(v, "failure")
+	}
+	return c.parts(v, "failure", "letter-rows", "pause-notices")
 }
 
 // chosenDeadLetters returns the open dead letters that a form selects: by their names, by their error, or all.

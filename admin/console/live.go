@@ -30,7 +30,8 @@ type update struct {
 
 	// The browser warns if the latest data from any source is old.
 	Source string  `json:"source"`
-	Age    float64 `json:"age"` // how many seconds ago the data was read
+	Age    float64 `json:"age"`    // how many seconds ago the data was read
+	Failed bool    `json:"failed"` // the source's earlier data stays on the page, and so keeps aging
 }
 
 // events streams updates of the overview, or of the list of keys, until the request's context is done. The overview's
@@ -83,7 +84,7 @@ func (c *console) counts(ctx context.Context, v *view) update {
 	v.Stats, v.Err = c.stats.get(ctx)
 	v.readAt = c.stats.readAt()
 	if v.Err != nil {
-		return c.parts(v, "health")
+		return c.failure(v, "health", "state")
 	}
 	u := c.parts(v, "health", "today", "topics", "state", "zone")
 	_, u.Offset = time.Now().Zone()
@@ -122,7 +123,7 @@ func (c *console) openKeys(ctx context.Context, v *view) update {
 func (c *console) listedKeys(ctx context.Context, v *view) update {
 	v.Err = c.fillList(ctx, v)
 	if v.Err != nil {
-		return c.parts(v, "failure")
+		return c.failure(v, "failure")
 	}
 	return c.parts(v, "failure", "summary", "rows", "pause-notices")
 }
@@ -139,6 +140,13 @@ func (v *view) Age() float64 {
 		return 0
 	}
 	return time.Since(v.readAt).Seconds()
+}
+
+// failure returns an update that shows the view's error, and leaves the other parts of its source on the page.
+func (c *console) failure(v *view, names ...string) update {
+	u := c.parts(v, names...)
+	u.Failed = true
+	return u
 }
 
 func (c *console) parts(v *view, names ...string) update {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -62,6 +63,32 @@ func TestAReloadRightAfterConfirmingShowsTheRunningChange(t *testing.T) {
 	in.Await("#progress")
 	in.Run(`location.reload()`)
 	in.Await("#progress")
+}
+
+func TestAStoppedStoreIsShownWhileARowIsTicked(t *testing.T) {
+	t.Parallel()
+	for page, want := range map[string]string{"letters": "#failure .alert", "keys": "#failure .alert", "": "#health [role=alert]"} {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			in := newOutage(t, "declined")
+			w := status.NewWriter(in.site, "billing", store.NewOwner())
+			if err := w.SendReport(t.Context(), status.ProcessState{Gauges: map[string]float64{"losses_total": 0}}); err != nil {
+				t.Fatal(err)
+			}
+			in.Open(in.address + page + "?lang=en")
+			in.Run(`document.getElementById('all')?.click()`)
+			in.down.Store(true)
+			in.shows(want, "The store is not responding")
+			in.shows("#stale:not([hidden])", "s ago")
+			if page == "" {
+				in.shows("#state", "lost records: unknown")
+			} else {
+				in.shows(".selection", "Selected: 1")
+			}
+			in.down.Store(false)
+			in.Await("main:not(:has(#failure .alert)) #stale[hidden]")
+		})
+	}
 }
 
 func TestAnErrorPageNamesTheServerAndSaysWhetherAnythingWasChanged(t *testing.T) {

@@ -6,11 +6,13 @@ const byId = id => document.getElementById(id);
 const source = document.currentScript.dataset.events;
 
 // replace keeps the focus on the same link or checkbox. It leaves a part alone during a click, which would be lost, and
-// while its text is selected. Selected rows pause all updates, so that a visitor acts on the rows that they saw.
+// while its text is selected. Selected rows pause all updates except errors, so that a visitor acts on the rows that
+// they saw.
 function replace(part, html) {
   const text = getSelection();
   const inUse = part.querySelector(':active') || !text.isCollapsed && part.contains(text.anchorNode);
-  if (inUse || document.querySelector('.keys :checked') || part.shown === html) return;
+  const paused = part.id !== 'failure' && document.querySelector('.keys :checked');
+  if (inUse || paused || part.shown === html) return;
   const identity = element => element.href ?? element.value;
   const focused = part.contains(document.activeElement) && identity(document.activeElement);
   part.innerHTML = part.shown = html;
@@ -37,7 +39,8 @@ addEventListener('reset', event => setTimeout(showSelection, 0, event)); // the 
 // readAt has, for each source of updates, the time at which its data was read. A source whose query hangs sends nothing,
 // so the browser counts the seconds itself.
 const stale = byId('stale');
-const readAt = new Map([['page', performance.now() - 1000 * stale.dataset.age]]);
+const pageReadAt = performance.now() - 1000 * stale.dataset.age;
+const readAt = new Map([['page', pageReadAt]]);
 function showAge() {
   const age = (performance.now() - Math.min(...readAt.values())) / 1000;
   stale.hidden = age < Number(stale.dataset.limit);
@@ -62,7 +65,8 @@ function connect() {
     offlineTimer = undefined;
     byId('offline').hidden = true;
     readAt.delete('page');
-    readAt.set(update.source, performance.now() - 1000 * update.age);
+    const earlier = readAt.get(update.source) ?? pageReadAt;
+    readAt.set(update.source, update.failed ? earlier : performance.now() - 1000 * update.age);
     showAge();
     for (const [id, html] of Object.entries(update.parts)) replace(byId(id), html);
     if (update.chart) document.dispatchEvent(new CustomEvent('chart', {detail: update}));
