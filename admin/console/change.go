@@ -75,21 +75,13 @@ func (v *view) action() (ops.Action, error) {
 	return action, nil
 }
 
-// choose returns the entries that a form selects: the named keys, dead letters, or all dead keys with one error.
-func (c *console) choose(ctx context.Context, form url.Values) (entries []ops.Entry, d ops.DeadLetters, err error) {
-	switch {
-	case namesKeys(form):
-		entries, err = c.several(ctx, form["key"])
-	case form.Has("message"):
-		entries, d, err = c.chosenDeadLetters(ctx, form)
-	default:
-		var more bool
-		entries, more, err = c.admin.Select(ctx, ops.Selection{Status: ops.Dead, Error: form.Get("error")})
-		if more {
-			return nil, d, catalog.Invalid(catalog.TooManyKeys)
-		}
+// choose returns the entries that a form selects: the named keys, or dead letters.
+func (c *console) choose(ctx context.Context, form url.Values) ([]ops.Entry, ops.DeadLetters, error) {
+	if !namesKeys(form) {
+		return c.chosenDeadLetters(ctx, form)
 	}
-	return entries, d, err
+	entries, err := c.several(ctx, form["key"])
+	return entries, ops.DeadLetters{}, err
 }
 
 func (c *console) confirm(ctx context.Context, v *view) (err error) {
@@ -127,9 +119,9 @@ func (v *view) Allows(s ops.Status) bool { return slices.Contains(v.Actions(s), 
 
 // OffersForce reports whether Force can make a difference to the change.
 func (v *view) OffersForce() bool {
-	absent := func(e ops.Entry) bool { return e.Status == ops.Absent }
+	mayBeAbsent := func(e ops.Entry) bool { return e.Status == ops.Absent || e.Message != nil }
 	a := v.Change.Action
-	return a == ops.Replay || a == ops.Forget || (a == ops.MarkDone && slices.ContainsFunc(v.Entries, absent))
+	return a == ops.Replay || a == ops.Forget || (a == ops.MarkDone && slices.ContainsFunc(v.Entries, mayBeAbsent))
 }
 
 // prepareChange sets up the job for a confirmed action, such as a replay.
@@ -151,8 +143,9 @@ func prepareChange(v *view, j *job) (err error) {
 // change applies the action of a job to the entries that the visitor has confirmed, and that have not changed since.
 func (c *console) change(ctx context.Context, j *job) error {
 	var entries []ops.Entry
+	var letters ops.DeadLetters
 	err := c.inTurn(ctx, func(ctx context.Context) (err error) {
-		entries, _, err = c.choose(ctx, j.form)
+		entries, letters, err = c.choose(ctx, j.form)
 		return err
 	})
 	if err != nil {
@@ -173,7 +166,12 @@ func (c *console) change(ctx context.Context, j *job) error {
 		o.Outdated = len(seen) - len(entries)
 		o.Unconfirmed = matching - len(entries)
 	})
-	err = c.admin.Apply(ctx, j.wanted, entries, func(r ops.Result) { j.update(func(o *outcome) { o.add(r) }) })
+	count := func(r ops.Result) { j.update(func(o *outcome) { o.add(r) }) }
+	if j.wanted.Action == ops.MarkDone && !namesKeys(j.form) {
+		err = c.admin.MarkDeadLettersDone(ctx, j.wanted, letters, entries, count)
+	} else {
+		err = c.admin.Apply(ctx, j.wanted, entries, count)
+	}
 	failed, ofStore := errors.AsType[*store.Error](err)
 	j.update(func(o *outcome) {
 		o.Err = err

@@ -64,9 +64,10 @@ func (c *console) listedDeadLetters(ctx context.Context, v *view) update {
 func (c *console) chosenDeadLetters(ctx context.Context, form url.Values) ([]ops.Entry, ops.DeadLetters, error) {
 	names := form["message"]
 	d, err := c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(form.Get("error"))})
-	dismisses := ops.Action(form.Get("action")) == ops.Dismiss
+	all := len(names) == 0 || slices.Contains(names, "all")
+	replays := ops.Action(form.Get("action")) == ops.Replay
 	chosen := slices.DeleteFunc(d.All(), func(e ops.Entry) bool {
-		partOfAll := slices.Contains(names, "all") && (e.Status == ops.Dead || !dismisses)
+		partOfAll := all && (e.Status == ops.Dead || replays)
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
 	return chosen, d, err

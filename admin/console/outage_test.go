@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -150,4 +151,85 @@ func (s *site) PutMetadata(ctx context.Context, entries []store.Metadata) error 
 		defer s.afterPut()
 	}
 	return s.Store.PutMetadata(ctx, entries)
+}
+
+// expire adds a dead letter whose key has no record.
+func (in *outage) expire(t *testing.T, id string, conflict bool) {
+	t.Helper()
+	letter := status.Failure{
+		Key: order(id), Number: numberOf(order(id)), MessageID: "m" + id, Error: "error", ErrorText: "declined", Conflict: conflict,
+	}
+	if err := status.SaveDeadLetters(t.Context(), in.site, letter); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (in *outage) isDone(t *testing.T, id string) bool {
+	r, _ := in.Get(t.Context(), order(id)) // An error shows as no status.
+	return r.Status == store.StatusDone
+}
+
+func TestMarkingAGroupAsDoneCoversExpiredRecordsAndNamesWhatItSkips(t *testing.T) {
+	t.Parallel()
+	in := newOutage(t, "declined", "declined", "closed")
+	in.expire(t, "expired", false)
+	in.add(t, store.StatusRetrying, order("A1")) // a newer message
+	in.Open(in.address + "?lang=en")
+	in.Click(`#dead [href*="action=mark-done"][href*=declined]`)
+	in.confirm("2 of 3 changed")
+	in.shows(".keys", "A1")
+	in.shows(".keys .error", "newer message")
+	for id, want := range map[string]bool{"A0": true, "expired": true, "A1": false, "A2": false} {
+		if got := in.isDone(t, id); got != want {
+			t.Errorf("%s is done: got %v, want %v", id, got, want)
+		}
+	}
+	in.Open(in.address + "?lang=en")
+	in.shows("#open", "Open dead letters: 2.")
+}
+
+func TestMarkingAGroupAsDoneNeverStopsANewerMessage(t *testing.T) {
+	k := order("last")
+	failTransaction := func(t *testing.T, in *outage) { // It leaves the record as it was.
+		w := status.NewWriter(in.site, "billing", store.NewOwner())
+		w.AddMetadata(k, status.MetaError, "error", time.Hour)
+		w.AddRetrying(status.Failure{Key: k, Number: 7}, time.Hour)
+		if err := w.Send(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, newer := range map[string]func(*testing.T, *outage){
+		"running":            func(t *testing.T, in *outage) { in.add(t, store.StatusRunning, k) },
+		"retrying":           func(t *testing.T, in *outage) { in.add(t, store.StatusRetrying, k) },
+		"failed transaction": failTransaction,
+		"conflict":           func(t *testing.T, in *outage) { in.expire(t, k.ID, true) },
+	} {
+		for _, c := range []struct{ hasRecord, duringChange bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+			if name == "conflict" && c.duringChange {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s %+v", name, c), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					in := prepareOutage(t, "declined")
+					time.Sleep(time.Minute)
+					if in.expire(t, k.ID, false); c.hasRecord {
+						in.kill(t, k.ID, "declined")
+					}
+					time.Sleep(time.Minute)
+					if !c.duringChange {
+						newer(t, in)
+						time.Sleep(time.Minute)
+					}
+					form := in.confirmation(t, "/change", "action=mark-done&error=*declined") + "&force=1"
+					if c.duringChange {
+						time.AfterFunc(time.Millisecond, func() { newer(t, in) }) // after the checks, before the first write
+					}
+					_, page := in.ask(t.Context(), "POST", "/change", form)
+					if in.isDone(t, k.ID) || !strings.Contains(page, "1 of 2 changed") || !strings.Contains(page, "</span>last<") {
+						t.Errorf("want the key skipped and named in\n%s", page)
+					}
+				})
+			})
+		}
+	}
 }

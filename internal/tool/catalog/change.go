@@ -75,6 +75,14 @@ var (
 		en: "$1; if the store is new or was emptied, $2",
 		zh: "$1；如果存储是新建的或被清空过，$2",
 	}
+	NotDead = &Code{
+		en: "it was skipped, because a newer message with its key may be retrying: look up the key",
+		zh: "已跳过：同一幂等键可能有更新的消息正在重试，请查询这个幂等键",
+	}
+	NotMarkable = &Code{
+		en: "it was skipped, because it is a conflict or has no readable key: dismiss it instead",
+		zh: "已跳过：它是指纹冲突，或者读不出业务键，请改用“忽略”",
+	}
 	NotOpen     = &Code{en: "it is not an open dead letter", zh: "它不是待处理的死信"}
 	MayStillRun = &Code{
 		en: "it may still run, because its replay or a duplicate is running or being retried: use MarkDone to stop " +
@@ -322,10 +330,6 @@ var (
 	KeyCount = &Code{
 		en: "$1 keys are selected; select between 1 and $2",
 		zh: "选中了 $1 个幂等键，请选择 1 到 $2 个",
-	}
-	TooManyKeys = &Code{
-		en: "more than 100,000 keys match: use dedupctl, and narrow the selection by age",
-		zh: "匹配的幂等键超过 100,000 个：请使用 dedupctl，并按时间缩小范围",
 	}
 	MessageCount = &Code{
 		en: "$1 messages are selected, but the limit is $2",

@@ -75,6 +75,7 @@ type Change struct {
 	failed      failedMessages   // set by Apply for a MarkDone
 	selected    []Entry          // set by a Checker, which passes only one of them to Apply
 	repeatsDone bool             // set by replayAll
+	onlyDead    bool             // set by MarkDeadLettersDone
 }
 
 // Phase describes a step of a replay that can take long.

@@ -1,10 +1,12 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -16,19 +18,84 @@ const settingsLag = time.Minute
 // failedMessages has the messages that the inventory lists for each key, except conflicts and resolved ones. A record
 // has no fingerprint until it is done, so MarkDone takes it from these messages.
 type failedMessages struct {
-	byKey map[store.Key][]status.Failure
-	err   error // why the inventory could not be read
+	byKey    map[store.Key][]status.Failure
+	err      error     // why the inventory could not be read
+	unlisted error     // why retrying messages that have left no record may be missing
+	readAt   time.Time // when the reading started
+}
+
+// MarkDeadLettersDone is [Admin.Apply] with MarkDone for the keys of some dead letters in from. It marks only keys that
+// are dead or have no record, even with Force, because a newer message may be retrying. It calls onResult for each dead
+// letter. It does not support a dry run.
+func (a *Admin) MarkDeadLettersDone(
+	ctx context.Context, c Change, from DeadLetters, letters []Entry, onResult func(Result),
+) error {
+	byKey := map[store.Key][]Entry{}
+	var keys []store.Key
+	for _, l := range letters {
+		if !a.reader.canRead(l.Key) || from.all.byID[l.Message.deadLetter].Conflict {
+			onResult(Result{Entry: l, Err: catalog.NotMarkable})
+			continue
+		}
+		k := l.Key.Bounded()
+		if byKey[k] == nil {
+			keys = append(keys, l.Key)
+		}
+		byKey[k] = append(byKey[k], l)
+	}
+	var entries []Entry
+	for part := range slices.Chunk(keys, pageSize) {
+		read, err := a.getAll(ctx, part)
+		if err != nil {
+			return err
+		}
+		if len(read) < len(part) {
+			return contract.ShardDoubt(a.store)
+		}
+		entries = append(entries, read...)
+	}
+	c.Action = MarkDone
+	c.onlyDead = true
+	return a.Apply(ctx, c, entries, func(r Result) {
+		for _, l := range byKey[r.Entry.Key.Bounded()] {
+			r.Entry.Message = l.Message
+			onResult(r)
+		}
+	})
+}
+
+// checkStillDead returns an error if a message with the key of e may be retrying. The caller has checked that the
+// record has not changed. A failed transaction leaves the record as it was, so it shows only in the inventory, or in
+// the key's last error if it has failed since the inventory was read.
+func (w writer) checkStillDead(ctx context.Context, c Change, e Entry) error {
+	isRetrying := func(m status.Failure) bool { return m.State == status.Open && !m.Dead() }
+	if (e.Status != Dead && e.Status != Absent) || slices.ContainsFunc(c.failed.byKey[e.Key.Bounded()], isRetrying) {
+		return catalog.NotDead
+	}
+	if err := cmp.Or(c.failed.err, c.failed.unlisted); err != nil {
+		return err
+	}
+	metadata, err := w.store.GetMetadata(ctx, []string{status.KeyGroup(e.Key)})
+	isNewError := func(m store.Metadata) bool { return m.Name == status.MetaError && m.Age < time.Since(c.failed.readAt) }
+	if slices.ContainsFunc(metadata, isNewError) {
+		return catalog.NotDead
+	}
+	return err
 }
 
 func (rd reader) failedMessages(ctx context.Context) failedMessages {
+	f := failedMessages{byKey: map[store.Key][]status.Failure{}, readAt: time.Now()}
 	list, err := status.ReadInventory(ctx, rd.store, rd.application)
-	byKey := map[store.Key][]status.Failure{}
+	f.err = err
+	if rd.store.Traits().HasTransactions {
+		f.unlisted = checkRecordless(list)
+	}
 	for _, m := range list.Entries {
 		if !m.Conflict && m.State != status.Resolved {
-			byKey[m.Key.Bounded()] = append(byKey[m.Key.Bounded()], m)
+			f.byKey[m.Key.Bounded()] = append(f.byKey[m.Key.Bounded()], m)
 		}
 	}
-	return failedMessages{byKey, err}
+	return f
 }
 
 // doneFingerprint returns the fingerprint with which a key is marked as done. It returns 0 if a duplicate of a failed

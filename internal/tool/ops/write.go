@@ -141,6 +141,9 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 	}
 	s.Entry.Record.Steps = now.Steps
 	s.Entry.Record.Fingerprint = now.Fingerprint
+	if c.onlyDead {
+		return w.checkStillDead(ctx, c, s.Entry)
+	}
 	if c.Action == Replay && conflicts(s.message, now) {
 		return conflictError(s.message.ID)
 	}
