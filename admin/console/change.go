@@ -198,9 +198,35 @@ func (o *outcome) add(r ops.Result) {
 	if r.Warning != nil && !slices.ContainsFunc(o.Warnings, isSame) {
 		o.Warnings = append(o.Warnings, r.Warning)
 	}
-	if r.Err != nil && len(o.Failed) < maxShown {
+	if errors.Is(r.Err, catalog.RunUnfinished) {
+		o.StillRunning++
+	}
+	switch {
+	case r.Err == nil:
+	case errors.Is(r.Err, catalog.RunUnfinished), errors.Is(r.Err, catalog.RunPending):
+		o.Unfinished++
+		if len(o.Waiting) < maxShown {
+			o.Waiting = append(o.Waiting, r)
+		}
+	case len(o.Failed) < maxShown:
 		o.Failed = append(o.Failed, r)
-	} else if r.Err != nil {
+	default:
 		o.MoreFailed++
 	}
+}
+
+// statusAfter returns the status in which a change has left an entry that it could not finish, or "" if that is
+// unknown. The entry itself has the status from before the change.
+func statusAfter(r ops.Result) ops.Status {
+	switch {
+	case errors.Is(r.Err, catalog.RunUnfinished):
+		return ops.Running
+	case errors.Is(r.Err, catalog.RunPending), errors.Is(r.Err, catalog.RunRetried):
+		return ops.Retrying
+	case errors.Is(r.Err, catalog.RunDead):
+		return ops.Dead
+	case r.Changed, errors.Is(r.Err, catalog.RunUnknown), errors.Is(r.Err, catalog.Changed):
+		return ""
+	}
+	return r.Entry.ShownStatus()
 }

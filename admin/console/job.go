@@ -45,6 +45,9 @@ type outcome struct {
 	Outdated                int            // how many entries have changed since they were confirmed
 	Unconfirmed             int            // how many entries match the selection now, but were not confirmed
 	Warnings                []catalog.Text // each once
+	Unfinished              int            // how many messages were sent, and had not run to their end after the wait
+	StillRunning            int            // how many of Unfinished were running
+	Waiting                 []ops.Result   // at most maxShown of Unfinished
 	Failed                  []ops.Result   // at most maxShown
 	MoreFailed              int            // how many failures are not in Failed
 	unread                  int            // how many of Handled were left alone, because the broker could not be read

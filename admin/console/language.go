@@ -53,7 +53,7 @@ func (l language) funcs() template.FuncMap {
 		"has":      func(gauges map[string]float64, name string) bool { _, ok := gauges[name]; return ok },
 		"full":     func(ratio float64) bool { return ratio >= settings.FilterAlarm },
 		"splitKey": splitKey, "join": strings.Join,
-		"class": l.class, "button": l.button, "failedServer": ops.FailedServer,
+		"class": l.class, "button": l.button, "failedServer": ops.FailedServer, "statusAfter": statusAfter,
 	}
 }
 

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -232,4 +234,42 @@ func TestMarkingAGroupAsDoneNeverStopsANewerMessage(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestASlowReplayShowsTheRealStatusesAndOneSummary(t *testing.T) {
+	t.Parallel()
+	var result string
+	synctest.Test(t, func(t *testing.T) { // The replay waits for its runs for too long to use real time.
+		in := prepareOutage(t, slices.Repeat([]string{"declined"}, 210)...)
+		for i := range in.Messages {
+			m := &in.Messages[i]
+			switch {
+			case i < 20:
+				m.Send = func(ctx context.Context) error {
+					claim := store.Claim{Key: m.Key, Owner: store.NewOwner(), Lease: time.Hour, AttemptRetention: time.Hour}
+					_, err := contract.Single(in.site).Claim(ctx, claim)
+					return err
+				}
+			case i >= 66:
+				m.Send = func(context.Context) error { return nil }
+			}
+		}
+		_, result = in.ask(t.Context(), "POST", "/change", in.confirmation(t, "/change", "action=replay&message=all"))
+	})
+	shown := newEmptySite(ops.Options{})
+	files := shown.handler
+	shown.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/result" {
+			fmt.Fprint(w, result)
+			return
+		}
+		files.ServeHTTP(w, r)
+	})
+	b, address := browse(t, shown)
+	b.Open(address + "result")
+	const count = `return ['running', 'retrying', 'dead'].map(s => document.querySelectorAll('.badge.' + s).length)`
+	if got := b.Run(count); got != "20,144,0" {
+		t.Errorf("got %s running, retrying and dead rows, want 20,144,0", got)
+	}
+	showsIn(t, b)(".next[role=status]", "46 of 210 done. Sent, but not finished when the wait ended: 164, of which 20 were running.")
 }
