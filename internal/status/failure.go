@@ -47,6 +47,9 @@ type Failure struct {
 	// Superseded is set by readers if another listed message has the same Number, and takes precedence.
 	Superseded bool `json:"-"`
 
+	// OtherDone is set by [FillStates] if the message is open although its key is done, because the fingerprints differ.
+	OtherDone bool `json:"-"`
+
 	// These tell the [Writer] whether a dismissed message is only being redelivered, and so stays dismissed.
 	HandlerFailed bool `json:"-"`
 	DeadBefore    bool `json:"-"` // the store has rejected it as a dead letter, under a key that no other message has

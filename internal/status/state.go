@@ -174,7 +174,9 @@ func resolveDone(ctx context.Context, s store.Store, entries []Failure) error {
 		}
 		e := asked[i]
 		differs := e.Fingerprint.ConflictsWith(q.Fingerprint) || (e.Conflict && e.Fingerprint != q.Fingerprint)
-		if q.Err == nil && q.ExpiresIn > 0 && !differs {
+		done := q.Err == nil && q.ExpiresIn > 0
+		e.OtherDone = done && differs
+		if done && !differs {
 			e.State = Resolved
 			e.doneUntil = time.Now().Add(q.ExpiresIn)
 		}

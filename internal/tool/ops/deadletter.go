@@ -117,7 +117,7 @@ func (l *deadLetter) entry(id status.FailureID, queueRead bool) Entry {
 	m := &MessageRef{
 		ID: l.messageID(), Name: nameOf(id), Topic: l.queued.Topic, Queue: l.queued.Queue, Offset: l.queued.Offset,
 		deadLetter: id, fullID: fullID, withoutSteps: l.recorded && !l.Steps && !l.StepsUnknown,
-		conflict: l.Conflict && l.Key.ID != "", tag: l.queued.Tag,
+		conflict: (l.Conflict && l.Key.ID != "") || l.OtherDone, tag: l.queued.Tag,
 	}
 	k := l.Key
 	k.ID = cmp.Or(k.ID, l.queued.Key.ID) // The key setting may have been corrected since.

@@ -216,6 +216,17 @@ func TestDailyListsHaveEachDeadLetterOnceWithItsField(t *testing.T) {
 	})
 }
 
+func TestADeadLetterIsAConflictOnceItsKeyHasRunWithAnotherAmount(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	m := f.add("A", inspect.Message{Dead: true}, &status.Failure{Fingerprint: 7})
+	for _, want := range []bool{false, true} {
+		if open := f.list().Open; len(open) != 1 || open[0].IsConflict() != want {
+			t.Errorf("got %+v, want one with conflict=%v", open, want)
+		}
+		f.complete(m, 8)
+	}
+}
+
 func TestCheckerRejectsOnlyIfCertainForEveryEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newDeadLetterFixture(t)
