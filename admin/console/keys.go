@@ -3,6 +3,8 @@ package console
 import (
 	"context"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -30,10 +32,21 @@ func (c *console) find(ctx context.Context, v *view) (err error) {
 		v.Entries = slices.Insert(v.Entries, 0, e)
 	}
 	c.admin.FollowReplays(ctx, v.Entries)
+	for i := range v.Entries {
+		dateByDismissal(&v.Entries[i])
+	}
 	if err != nil {
 		return err
 	}
 	return c.explainAbsence(ctx, v)
+}
+
+// dateByDismissal gives a dismissed key the time of its dismissal. Its record has the time of its death.
+func dateByDismissal(e *ops.Entry) {
+	if e.ShownStatus() == ops.Dismissed && strings.HasPrefix(e.Operator, string(ops.Dismiss)) {
+		e.Since = e.OperatorAt
+		e.Age = time.Since(e.OperatorAt)
+	}
 }
 
 // several returns the entries of the named keys, without duplicates.

@@ -75,6 +75,7 @@ func (q listQuery) rows(ctx context.Context, a *ops.Admin, d ops.DeadLetters) it
 		}
 		for e, err := range a.ListWith(ctx, scanned, d) {
 			e.Status = e.ShownStatus()
+			dateByDismissal(&e)
 			if e.Status == ops.Dead && hasLetter[e.Key.Bounded()] {
 				continue
 			}

@@ -273,3 +273,18 @@ func TestASlowReplayShowsTheRealStatusesAndOneSummary(t *testing.T) {
 	}
 	showsIn(t, b)(".next[role=status]", "46 of 210 done. Sent, but not finished when the wait ended: 164, of which 20 were running.")
 }
+
+func TestADismissedKeyShowsTheTimeOfItsDismissal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := prepareOutage(t, "declined")
+		time.Sleep(10 * time.Minute)
+		in.ask(t.Context(), "POST", "/change", in.confirmation(t, "/change", "action=dismiss&message=all"))
+		dismissed := time.Now().Format("15:04:")
+		time.Sleep(4*time.Minute + time.Second)
+		for path, want := range map[string]string{"/find": "for 4 min", "/keys": dismissed} {
+			if _, page := in.ask(t.Context(), "GET", path, "q=A0"); !strings.Contains(page, want) {
+				t.Errorf("want %q in\n%s", want, page)
+			}
+		}
+	})
+}
