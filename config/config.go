@@ -89,6 +89,8 @@ type Redis struct {
 	Compact       int           `yaml:"compact"`        // expected done keys, for compact records; 0: off
 
 	JavaCompatible bool `yaml:"java_compatible"` // share records with the Java library
+
+	secretFiles `yaml:"-"`
 }
 
 // Sentinel configures master discovery through Redis Sentinel. Set MasterName to enable it.

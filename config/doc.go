@@ -38,6 +38,12 @@
 // file are removed; at the end of a variable, they are kept and cause a warning. A database's entire DSN is treated as
 // a secret. Paths are relative to the configuration file's directory. Printing a Config never reveals a secret.
 //
+// Each new connection to Redis, MySQL, PostgreSQL or Kafka reads its password_file or dsn_file again, unless a URL or
+// your code has replaced the loaded value. Only the password is taken from a DSN, because another address or user can
+// be another store. If the rest has changed, or the file is unreadable or empty, the last password stays in use, and
+// one warning goes to slog.Default. RocketMQ's keys and the sentinels' own password are read only once, because those
+// clients cannot change them. Kubernetes does not update a Secret that is mounted with subPath.
+//
 // # Keys
 //
 //	key                 default    meaning

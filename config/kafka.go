@@ -31,6 +31,8 @@ type SASL struct {
 	Username     string `yaml:"username"`
 	Password     Secret `yaml:"password"`
 	PasswordFile string `yaml:"password_file"`
+
+	secretFiles `yaml:"-"` //nolint:unused // Package configfile uses it through its promoted method.
 }
 
 // UsesKafka reports whether c describes a Kafka consumer.

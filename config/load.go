@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"os"
@@ -18,7 +17,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 )
 
 // Load reads a YAML file (.yaml or .yml), the environment and any secret files, and validates the result. It does not
@@ -88,32 +87,6 @@ func (c Config) source(field string) string {
 	return cmp.Or(c.file, "config")
 }
 
-// readFile returns the text of a regular file of at most limit bytes. It rejects devices and pipes, because opening or
-// reading them can block forever.
-func readFile(file string, limit int64) ([]byte, error) {
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return nil, errors.New("not a regular file")
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, withoutPath(err)
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	data, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(data)) > limit {
-		err = fmt.Errorf("larger than %d bytes", limit)
-	}
-	return textfile.Decode(data), withoutPath(err)
-}
-
-// withoutPath removes the file name from a file error, because the problem's message already shows the name.
-func withoutPath(err error) error {
-	if path, ok := errors.AsType[*os.PathError](err); ok {
-		return path.Err
-	}
-	return err
-}
-
 // fillDerived sets the defaults that depend on other keys, or on whether a key is set at all. The
 // list topics is the section of that name, as it was parsed.
 func (c *Config) fillDerived(v *viper.Viper, topics []any) {
@@ -152,9 +125,6 @@ func (c *Config) fillDerived(v *viper.Viper, topics []any) {
 	}
 }
 
-// maxSecret is the size limit of a file that holds a secret, in bytes.
-const maxSecret = 64 << 10
-
 // readSecrets loads the secrets named by keys such as password_file. Relative paths are resolved against dir.
 func readSecrets(section reflect.Value, path, dir string, r *report) {
 	for i := range section.NumField() {
@@ -171,34 +141,35 @@ func readSecrets(section reflect.Value, path, dir string, r *report) {
 		if !filepath.IsAbs(field.String()) {
 			field.SetString(filepath.Join(dir, field.String()))
 		}
-		if secret := section.FieldByName(plain); secret.IsValid() {
-			readSecret(secret, strings.TrimSuffix(name, "_file"), field.String(), name, r)
+		secret := section.FieldByName(plain)
+		if !secret.IsValid() {
+			continue
+		}
+		isRead := readSecret(secret, strings.TrimSuffix(name, "_file"), field.String(), name, r)
+		if s, canRotate := section.Addr().Interface().(configfile.Section); isRead && canRotate {
+			configfile.Remember(s, name, field.String(), secret.String())
 		}
 	}
 }
 
 // readSecret sets a secret from a file, or reports why it cannot. For example, named is store.redis.password and
 // fileKey is store.redis.password_file.
-func readSecret(secret reflect.Value, named, file, fileKey string, r *report) {
+func readSecret(secret reflect.Value, named, file, fileKey string, r *report) (ok bool) {
 	if secret.String() != "" {
 		r.wrong(fileKey, "", "%s is also set; use only one of them", named)
-		return
+		return false
 	}
-	data, err := readFile(file, maxSecret)
+	text, err := configfile.ReadSecret(file)
 	if err != nil {
 		r.wrong(fileKey, shown(file), "%v", err)
-		return
-	}
-	text := strings.TrimRight(string(data), "\r\n")
-	if text == "" {
-		r.wrong(fileKey, shown(file), "the file is empty")
-		return
+		return false
 	}
 	if text != printable.Trim(text) { // It is not trimmed, because a password can have such characters.
 		r.warn(fileKey, "the file starts or ends with a space or an invisible character; remove it, unless the server "+
 			"expects it too")
 	}
 	secret.SetString(text)
+	return true
 }
 
 // foreignVariable matches DEDUP_ variables that are not settings and need no warning. They are set by this project's

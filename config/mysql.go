@@ -27,6 +27,8 @@ type MySQL struct {
 
 	JavaCompatible bool          `yaml:"java_compatible"` // share records with the Java library
 	Skew           time.Duration `yaml:"skew"`            // maximum clock skew between Java consumers and the server
+
+	secretFiles `yaml:"-"` //nolint:unused // Package configfile uses it through its promoted method.
 }
 
 func (c MySQL) check(r *report) {

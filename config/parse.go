@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 )
 
 // Limits of a configuration file, far above what a real one needs.
@@ -23,7 +25,7 @@ func parse(file string) (map[string]any, error) {
 	if file == "" {
 		return nil, nil
 	}
-	data, err := readFile(file, maxFile)
+	data, err := configfile.Read(file, maxFile)
 	if err != nil {
 		return nil, err
 	}

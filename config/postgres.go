@@ -19,6 +19,8 @@ type Postgres struct {
 	MaxLifetime time.Duration `yaml:"max_lifetime"` // of a connection
 	Table       string        `yaml:"table"`        // name or schema.name
 	Migrate     bool          `yaml:"migrate"`      // create the table at startup
+
+	secretFiles `yaml:"-"` //nolint:unused // Package configfile uses it through its promoted method.
 }
 
 func (c Postgres) check(r *report) {

@@ -30,6 +30,7 @@ func (c *Config) SetRedisAddrs(text string) error {
 	if u := c.redisURL; u != nil {
 		undo(&r.Username, u.after.Username, u.before.Username)
 		undo(&r.Password, u.after.Password, u.before.Password)
+		undo(&r.secretFiles, u.after.secretFiles, u.before.secretFiles)
 		undo(&r.DB, u.after.DB, u.before.DB)
 		undo(&r.TLS.Enabled, u.after.TLS.Enabled, u.before.TLS.Enabled)
 	}
@@ -86,7 +87,10 @@ func (c *Config) expandRedisURL() (*urlChange, error) {
 	r.Addrs = u.Addrs
 	before := *r
 	r.Username = cmp.Or(u.Username, r.Username)
-	r.Password = cmp.Or(u.Password, r.Password)
+	if u.Password != "" {
+		r.Password = u.Password
+		r.secretFiles = secretFiles{}
+	}
 	r.TLS.Enabled = u.TLS.Enabled || r.TLS.Enabled
 	if hasDB {
 		r.DB = u.DB

@@ -4,7 +4,14 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 )
+
+// secretFiles is embedded in each section whose client can reread its password.
+type secretFiles = configfile.Loaded
+
+var _ = []configfile.Section{(*Redis)(nil), (*MySQL)(nil), (*Postgres)(nil), (*SASL)(nil)}
 
 // Secret is a string that is redacted when it is printed, encoded or logged. Call Reveal to get its value.
 type Secret string

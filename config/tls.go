@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 )
 
 // TLS configures an encrypted connection.
@@ -47,7 +49,7 @@ func (t TLS) Config() (*tls.Config, error) {
 	}
 	c := &tls.Config{ServerName: t.ServerName, InsecureSkipVerify: t.Insecure, MinVersion: tls.VersionTLS12}
 	if t.CAFile != "" {
-		pem, err := readFile(t.CAFile, maxFile)
+		pem, err := configfile.Read(t.CAFile, maxFile)
 		c.RootCAs = x509.NewCertPool()
 		if err == nil && !c.RootCAs.AppendCertsFromPEM(pem) {
 			err = errors.New("the file contains no certificate")
@@ -64,7 +66,7 @@ func (t TLS) Config() (*tls.Config, error) {
 		if part.file == "" {
 			return nil, Problem{Field: part.key, Text: "required; set both cert_file and key_file, or neither"}
 		}
-		pem, err := readFile(part.file, maxFile)
+		pem, err := configfile.Read(part.file, maxFile)
 		if err != nil {
 			return nil, fileProblem(part.key, part.file, err)
 		}

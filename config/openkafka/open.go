@@ -13,6 +13,7 @@
 package openkafka
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -24,6 +25,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -101,15 +103,16 @@ func Client(c config.Config) ([]kgo.Opt, error) {
 }
 
 func mechanism(s config.SASL) sasl.Mechanism {
-	user := s.Username
-	password := s.Password.Reveal()
+	password, _ := configfile.Follow(&s, s.PasswordFile, s.Password.Reveal(), configfile.WholeText)
+	plainAuth := func(context.Context) (plain.Auth, error) { return plain.Auth{User: s.Username, Pass: password()}, nil }
+	scramAuth := func(context.Context) (scram.Auth, error) { return scram.Auth{User: s.Username, Pass: password()}, nil }
 	switch s.Mechanism {
 	case "plain":
-		return plain.Auth{User: user, Pass: password}.AsMechanism()
+		return plain.Plain(plainAuth)
 	case "scram-sha-256":
-		return scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
+		return scram.Sha256(scramAuth)
 	case "scram-sha-512":
-		return scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+		return scram.Sha512(scramAuth)
 	}
 	return nil
 }

@@ -19,13 +19,18 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
+func write(t *testing.T, file, text string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func load(t *testing.T, kafka string) config.Config {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "consumer.yaml")
 	text := "kafka: {" + kafka + "}\nstore: {type: memory}\ntopics: [{name: orders, key: json:no, missing_key: dead_letter}]\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	write(t, file, text)
 	c, err := config.Load(file)
 	if err != nil {
 		t.Fatal(err)
@@ -43,8 +48,10 @@ func TestAConfiguredConsumerSignsInAndSkipsDuplicates(t *testing.T) {
 		}
 		defer cluster.Close()
 		names := map[string]string{"PLAIN": "plain", "SCRAM-SHA-256": "scram-sha-256", "SCRAM-SHA-512": "scram-sha-512"}
+		file := filepath.Join(t.TempDir(), "password")
+		write(t, file, "expired\n")
 		c := load(t, fmt.Sprintf("brokers: [%q], group: billing, consume_from: first, "+
-			"sasl: {mechanism: %s, username: billing, password: secret}", cluster.ListenAddrs()[0], names[mechanism]))
+			"sasl: {mechanism: %s, username: billing, password_file: %q}", cluster.ListenAddrs()[0], names[mechanism], file))
 		records, err := memstore.New(memstore.Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -53,6 +60,7 @@ func TestAConfiguredConsumerSignsInAndSkipsDuplicates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		write(t, file, "secret\n") // The password rotates after the options were built.
 		runs := make(chan string, 10)
 		if err := l.Subscribe("orders", func(_ context.Context, r *kgo.Record) error { runs <- string(r.Value); return nil }); err != nil {
 			t.Fatal(err)
@@ -62,6 +70,9 @@ func TestAConfiguredConsumerSignsInAndSkipsDuplicates(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.Close()
+		if err := p.Ping(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		for _, no := range []string{"1", "1", "2"} {
 			r := &kgo.Record{Topic: "orders", Value: []byte(`{"no":` + no + `}`)}
 			if err := p.ProduceSync(t.Context(), r).FirstErr(); err != nil {

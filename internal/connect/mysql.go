@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/mysqldsn"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
 )
 
@@ -117,7 +118,24 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	}
 	o.Timeout = cmp.Or(o.Timeout, settings.MySQLDialTimeout)
 	o.Params = settings.MySQLSession(o.Params)
-	return o, nil
+	return o, followMySQLPassword(o, c)
+}
+
+// followMySQLPassword makes each new connection reread the file that o's password came from. With a DSN, that can also
+// be password_file, because dedupctl puts its password into a DSN that has none.
+func followMySQLPassword(o *mysql.Config, c config.MySQL) error {
+	inDSNs := func(list string) (string, bool) { return mysqldsn.FindPassword(list, c.DSN.Reveal()) }
+	password, follows := configfile.Follow(&c, c.DSNFile, o.Passwd, inDSNs)
+	if !follows {
+		password, follows = configfile.Follow(&c, c.PasswordFile, o.Passwd, configfile.WholeText)
+	}
+	if !follows {
+		return nil
+	}
+	return o.Apply(mysql.BeforeConnect(func(_ context.Context, next *mysql.Config) error {
+		next.Passwd = password()
+		return nil
+	}))
 }
 
 // rejectedDSN turns the driver's error about a DSN into a configuration problem. It keeps only messages that do not

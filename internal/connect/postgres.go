@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/pgdsn"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/pgstore"
 )
 
@@ -61,7 +64,7 @@ func NewPostgres(c config.Postgres) (*sql.DB, *pgstore.Store, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	db, err := sql.Open(driverName, postgresDSN(c, driverName))
+	db, err := newPostgresPool(c, driverName)
 	if err != nil {
 		return nil, nil, errPostgresDSN
 	}
@@ -73,6 +76,50 @@ func NewPostgres(c config.Postgres) (*sql.DB, *pgstore.Store, error) {
 		return nil, nil, errors.Join(fmt.Errorf("open: %w", err), db.Close())
 	}
 	return db, s, nil
+}
+
+// newPostgresPool returns a pool whose new connections reread the password, if it came from store.postgres.dsn_file.
+func newPostgresPool(c config.Postgres, driverName string) (*sql.DB, error) {
+	dsn := postgresDSN(c, driverName)
+	db, err := sql.Open(driverName, dsn)
+	if err != nil {
+		return nil, err
+	}
+	params, _ := pgdsn.Parse(dsn) // pgdsn has formatted it
+	inDSN := func(text string) (string, bool) { return pgdsn.FindPassword(text, c.DSN.Reveal()) }
+	password, follows := configfile.Follow(&c, c.DSNFile, params["password"], inDSN)
+	if !follows {
+		return db, nil
+	}
+	defer db.Close() // Only a pool reveals a registered driver. This one has no connection.
+	return sql.OpenDB(&rotatingConnector{driver: db.Driver(), params: params, password: password}), nil
+}
+
+// rotatingConnector connects with the current password. It returns the driver and its connections unwrapped, because
+// package pgstore recognizes them by their types.
+type rotatingConnector struct {
+	driver   driver.Driver
+	params   map[string]string
+	password func() string
+}
+
+func (c *rotatingConnector) Driver() driver.Driver { return c.driver }
+
+func (c *rotatingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	params := maps.Clone(c.params)
+	params["password"] = c.password()
+	if params["password"] == "" {
+		delete(params, "password") // An empty one would override PGPASSWORD.
+	}
+	withContext, ok := c.driver.(driver.DriverContext)
+	if !ok { // lib/pq
+		return c.driver.Open(pgdsn.Format(params))
+	}
+	connector, err := withContext.OpenConnector(pgdsn.Format(params))
+	if err != nil {
+		return nil, err
+	}
+	return connector.Connect(ctx)
 }
 
 // postgresDriver returns the name of the driver that the program has imported. It prefers pgx.

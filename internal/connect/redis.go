@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
@@ -68,6 +69,9 @@ func clientOptions(c config.Redis) (*redis.UniversalOptions, error) {
 		MaxRetries:            3,
 		MaxRedirects:          3,
 		DialerRetries:         1,
+	}
+	if password, follows := configfile.Follow(&c, c.PasswordFile, o.Password, configfile.WholeText); follows {
+		o.CredentialsProvider = func() (string, string) { return c.Username, password() } // not used for the sentinels
 	}
 	if c.Cluster {
 		o.MaxRetries = 0 // the cluster client retries through MaxRedirects; both would multiply

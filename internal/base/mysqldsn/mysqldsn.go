@@ -28,6 +28,28 @@ func Split(list string) (all []string) {
 	return all
 }
 
+// FindPassword returns the password of the first DSN in list that differs from dsn in nothing else.
+func FindPassword(list, dsn string) (password string, found bool) {
+	want, _ := cutPassword(strings.TrimSpace(dsn))
+	for _, other := range Split(list) {
+		if rest, password := cutPassword(other); rest == want {
+			return password, true
+		}
+	}
+	return "", false
+}
+
+// cutPassword splits a DSN as the driver does: the password is between the first colon and the last @ before the last
+// slash.
+func cutPassword(dsn string) (rest, password string) {
+	at := strings.LastIndexByte(dsn[:strings.LastIndexByte(dsn, '/')+1], '@')
+	if at < 0 {
+		return dsn, ""
+	}
+	user, password, _ := strings.Cut(dsn[:at], ":")
+	return user + dsn[at:], password
+}
+
 // Explain returns the cause and the remedy if the driver has rejected a DSN because its time zone is unknown, and ""
 // for any other error. The text contains no part of the DSN.
 func Explain(err error) string {

@@ -22,3 +22,25 @@ func TestSplit(t *testing.T) {
 		}
 	}
 }
+
+func TestFindPassword(t *testing.T) {
+	const dsn = "u:old@tcp(b:1)/shop"
+	for list, want := range map[string]string{ // "-" means not found
+		"u:n:e@w/ !@tcp(b:1)/shop":                     "n:e@w/ !",
+		"u@tcp(b:1)/shop":                              "",
+		"u:one@tcp(a:1)/shop\r\nu:two@tcp(b:1)/shop\n": "two",
+		"u:new@tcp(a:1)/shop":                          "-",
+		"other:new@tcp(b:1)/shop":                      "-",
+		"u:new@tcp(b:1)/other":                         "-",
+		"u:new@tcp(b:1)/shop?strict=true":              "-",
+		"u:ne":                                         "-",
+	} {
+		got, found := FindPassword(list, dsn)
+		if !found {
+			got = "-"
+		}
+		if got != want {
+			t.Errorf("FindPassword(%q) = %q, want %q", list, got, want)
+		}
+	}
+}

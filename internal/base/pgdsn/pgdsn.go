@@ -76,6 +76,16 @@ func SplitHosts(params map[string]string) (each []map[string]string) {
 	return each
 }
 
+// FindPassword returns the password of the connection string text, if it differs from dsn in nothing else.
+func FindPassword(text, dsn string) (password string, found bool) {
+	got, err := Parse(text)
+	want, _ := Parse(dsn) // An invalid one has no parameters.
+	password = got["password"]
+	delete(got, "password")
+	delete(want, "password")
+	return password, err == nil && maps.Equal(got, want)
+}
+
 func parsePairs(dsn string) (map[string]string, error) {
 	params := map[string]string{}
 	for dsn != "" {
