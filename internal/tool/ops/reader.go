@@ -222,6 +222,9 @@ func (rd reader) annotate(
 			e.Error, e.ErrorText = status.SplitError(n.Text)
 		case status.MetaDead:
 			e.Error = cmp.Or(e.Error, printable.Line(n.Text))
+			if e.Record.Status == store.StatusDead && e.Record.Attempt > 1 { // The last claim ended without a run.
+				e.Record.Attempt--
+			}
 		case status.MetaOperator:
 			e.setNote(n.Text, read.Add(-n.Age))
 		case status.MetaMemoryCaches:
