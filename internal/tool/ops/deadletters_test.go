@@ -199,15 +199,18 @@ func TestDailyListsHaveEachDeadLetterOnceWithItsField(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		for s, want := range map[ops.Selection][]string{
-			{Before: midnight}: {"A0 12345678901234567890.10 false false", "A1  false false"},
-			{Since: midnight}:  {"A2  true false", "A3  true true"},
+			{Before: midnight}: {`A0 "12345678901234567890.10" false`, `A1 "" false`},
+			{Since: midnight}:  {`A2 "" true`, "A3"},
 		} {
 			fields := ops.NewFields([]*extractor.Extractor{extractor.JSON("sum")})
 			d, err := a.WithFields(fields).DeadLetters(t.Context(), s)
 			var got []string
 			for _, e := range d.Open {
-				v := fields.Of(e)[0]
-				got = append(got, fmt.Sprint(e.Key.ID, " ", v.Text, " ", v.Err != nil, errors.Is(v.Err, ops.ErrNoBody)))
+				row := e.Key.ID
+				for _, v := range fields.Of(e) {
+					row += fmt.Sprintf(" %q %v", v.Text, v.Err != nil)
+				}
+				got = append(got, row)
 			}
 			if slices.Sort(got); err != nil || !slices.Equal(got, want) {
 				t.Errorf("%+v: got %q, %v, want %q", s, got, err, want)

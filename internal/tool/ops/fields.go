@@ -2,14 +2,10 @@ package ops
 
 import (
 	"context"
-	"errors"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
 )
-
-// ErrNoBody means that a dead letter was not seen in the dead-letter queue.
-var ErrNoBody = errors.New("the message was not found in the dead-letter queue, so its retention may have ended")
 
 // FieldValue is a value from a message's body. Text is "" if the body has no such value, or if Err is set.
 type FieldValue struct {
@@ -34,16 +30,12 @@ func NewFields(extractors []*key.Extractor) *Fields {
 	return &Fields{extractors: extractors, values: map[queueOffset][]FieldValue{}}
 }
 
-// Of returns one value for each extractor. Call it after [Admin.DeadLetters].
+// Of returns one value for each extractor, or nil if [Admin.DeadLetters] has not seen the entry's message in the queue.
 func (f *Fields) Of(e Entry) []FieldValue {
-	if m := e.Message; m != nil && f.values[queueOffset{m.Queue, m.Offset}] != nil {
-		return f.values[queueOffset{m.Queue, m.Offset}]
+	if e.Message == nil {
+		return nil
 	}
-	missing := make([]FieldValue, len(f.extractors))
-	for i := range missing {
-		missing[i].Err = ErrNoBody
-	}
-	return missing
+	return f.values[queueOffset{e.Message.Queue, e.Message.Offset}]
 }
 
 // WithFields returns an Admin that fills f when it reads the dead-letter queue. It returns a itself if f is nil.

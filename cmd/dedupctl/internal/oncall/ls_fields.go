@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
+
+var errNoBody = errors.New("the message was not found in the dead-letter queue")
 
 // listedFields holds the values that --field adds to the rows of ls, and counts their gaps.
 type listedFields struct {
@@ -52,6 +55,9 @@ func (f *listedFields) next(e ops.Entry) []ops.FieldValue {
 	}
 	f.rows++
 	values := f.values.Of(e)
+	if values == nil {
+		values = slices.Repeat([]ops.FieldValue{{Err: errNoBody}}, len(f.paths))
+	}
 	var why error
 	for i, v := range values {
 		why = cmp.Or(why, v.Err)

@@ -130,7 +130,7 @@ func (w rowWriter) writeCSV(cells []string) error {
 // fieldText returns a value, or the reason for its gap.
 func fieldText(v ops.FieldValue) string {
 	switch {
-	case errors.Is(v.Err, ops.ErrNoBody):
+	case errors.Is(v.Err, errNoBody):
 		return "(body not found)"
 	case v.Err != nil:
 		return "(unreadable)"
