@@ -38,7 +38,7 @@ type outcome struct {
 	Running  bool
 	Rejected error // why the job has no result to show
 	Err      error // why it has stopped early
-	Wrote    bool  // it has tried to write, so it may have changed something despite Rejected or Err
+	Wrote    bool  // a write may have arrived, despite Rejected or Err
 
 	Count, Handled, Changed int
 	Skipped                 int            // how many of Changed were not replayed, because they were already done

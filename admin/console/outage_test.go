@@ -271,7 +271,7 @@ func TestASlowReplayShowsTheRealStatusesAndOneSummary(t *testing.T) {
 	if got := b.Run(count); got != "20,144,0" {
 		t.Errorf("got %s running, retrying and dead rows, want 20,144,0", got)
 	}
-	showsIn(t, b)(".next[role=status]", "46 of 210 done. Sent, but not finished when the wait ended: 164, of which 20 were running.")
+	showsIn(t, b)(".next[role=status]", "46 of 210 done. Sent, but not finished when the wait ended: 164 (running: 20).")
 }
 
 func TestADismissedKeyShowsTheTimeOfItsDismissal(t *testing.T) {

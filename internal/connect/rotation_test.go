@@ -152,7 +152,7 @@ func TestOnlyThePasswordIsTakenFromAPostgresDSNFile(t *testing.T) {
 	}{
 		"a new password":      {file: "postgres://u:n%40w@h/d", want: "password='n@w' "},
 		"the other notation":  {file: "host=h user=u dbname=d password=new", want: "password='new' "},
-		"no password":         {file: "postgres://u@h/d"},
+		"no password":         {file: "postgres://u@h/d", want: "password='old' ", wantsWarning: true},
 		"another host":        {file: "postgres://u:new@other/d", want: "password='old' ", wantsWarning: true},
 		"another user":        {file: "postgres://other:new@h/d", want: "password='old' ", wantsWarning: true},
 		"another parameter":   {file: "postgres://u:new@h/d?search_path=s", want: "password='old' ", wantsWarning: true},

@@ -73,6 +73,7 @@ func TestWrongUsage(t *testing.T) {
 		{"ls -c " + f + " --newer-than 2999-01-01", []string{"--newer-than is in the future"}},
 		{"ls -c " + f + " --newer-than 2026-03-15 --older-than 2026-03-14", []string{"must be earlier"}},
 		{"dismiss -c " + f + " --reason r --newer-than 1h --older-than 2h", []string{"must be earlier"}},
+		{"ls -c " + f + " --older-than 0001-01-01T00:00:00Z", []string{"--older-than", "must be a duration"}},
 		{"ls -c " + f + " --field sum", []string{"--field requires --status dead"}},
 		{"ls -c " + f + " --status dead --field $.sum", []string{"--field $.sum: JSONPath"}},
 		{"stuck -c " + f + " -o csv", []string{"-o must be table or json"}},

@@ -62,7 +62,7 @@ var (
 
 // Masked is like [Of], but first replaces quoted values, email addresses, long hexadecimal IDs and words with eight or
 // more digits with [Placeholder]. It keeps most names from a schema, error codes and hosts, and treats a quoted cause
-// as unquoted text. It takes linear time.
+// as unquoted text, unless the error has a backslash. It takes linear time.
 func Masked(v any) string {
 	text := fmt.Sprint(v)
 	m := masker{hasEscapes: strings.Contains(text, `\`)}

@@ -93,5 +93,8 @@ func (f *follower) read() (string, error) {
 	if !ok {
 		return "", errOtherDSN
 	}
+	if password == "" && f.password != "" { // The file may be half written.
+		return "", errors.New("the DSN has no password")
+	}
 	return password, nil
 }

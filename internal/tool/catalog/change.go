@@ -81,7 +81,7 @@ var (
 	}
 	NotMarkable = &Code{
 		en: "it was skipped, because it is a conflict or has no readable key: dismiss it instead",
-		zh: "已跳过：它是指纹冲突，或者读不出业务键，请改用“忽略”",
+		zh: "已跳过：它存在指纹冲突，或者无法读取业务键，请改用“忽略”",
 	}
 	NotOpen     = &Code{en: "it is not an open dead letter", zh: "它不是待处理的死信"}
 	MayStillRun = &Code{

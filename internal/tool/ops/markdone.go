@@ -33,7 +33,7 @@ func (a *Admin) MarkDeadLettersDone(
 	byKey := map[store.Key][]Entry{}
 	var keys []store.Key
 	for _, l := range letters {
-		if !a.reader.canRead(l.Key) || from.all.byID[l.Message.deadLetter].Conflict {
+		if !a.reader.canRead(l.Key) || from.all.byID[l.Message.deadLetter].Conflict || l.IsConflict() {
 			onResult(Result{Entry: l, Err: catalog.NotMarkable})
 			continue
 		}

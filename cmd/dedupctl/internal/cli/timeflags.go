@@ -89,6 +89,8 @@ func (v *limitValue) Set(text string) error {
 	switch d, err := settings.ParseDuration(text); {
 	case d < 0:
 		return errors.New("the age must not be negative")
+	case t.IsZero(): // It would set no limit.
+		return errSince
 	case err == nil && d == 0:
 		t = time.Time{}
 	}

@@ -41,9 +41,10 @@ func NewLsCommand(t *cli.Tool) *cobra.Command {
 		run: run, keys: &ks, onlyIDs: true, readOnly: true, csv: true,
 	})
 	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message,\n" +
-		"dated by its last death. Those that were replayed or dismissed are not listed."
+		"dated by its last death. Those that were replayed, dismissed or marked as done are not listed."
 	c.Flags().StringArrayVar(&paths, "field", nil,
-		"add the value at `PATH` in each dead letter's JSON body, such as order.amount; can be repeated")
+		"add the value at `PATH` in each dead letter's JSON body, such as order.amount;\n"+
+			"requires --status dead, and can be repeated")
 	ks.selectionFlags(c)
 	return c
 }

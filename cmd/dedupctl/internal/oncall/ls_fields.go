@@ -82,7 +82,8 @@ func (f *listedFields) report(op *operator) error {
 	if f.unread == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of %d rows lack a field; in the first, %s", f.unread, f.rows, whyUnread(f.why))
+	return fmt.Errorf("%d of %d rows have a field that could not be read; in the first, %s",
+		f.unread, f.rows, whyUnread(f.why))
 }
 
 // whyUnread words the error of a key extractor for a field.

@@ -97,7 +97,10 @@ func (w rowWriter) jsonRow(e ops.Entry, values []ops.FieldValue) error {
 }
 
 func (w rowWriter) csvRow(e ops.Entry, values []ops.FieldValue) error {
-	var messageID, conflict, note string
+	var since, messageID, conflict, note string
+	if !e.Since.IsZero() { // With today's offset, a time before a change to daylight saving time could show another date.
+		since = e.Since.Local().Format("2006-01-02 15:04:05 UTC-07:00")
+	}
 	if m := e.Message; m != nil {
 		messageID = m.ID
 		conflict = "no"
@@ -109,8 +112,8 @@ func (w rowWriter) csvRow(e ops.Entry, values []ops.FieldValue) error {
 		}
 	}
 	cells := []string{
-		e.Key.ID, e.Key.Topic, e.Tag(), string(e.Status), strings.TrimPrefix(localtime.Format(e.Since), "-"),
-		messageID, conflict, e.Error, e.ErrorText, note, e.Key.String(),
+		e.Key.ID, e.Key.Topic, e.Tag(), string(e.Status), since, messageID, conflict, e.Error, e.ErrorText, note,
+		e.Key.String(),
 	}
 	for _, v := range values {
 		cells = append(cells, fieldText(v))
@@ -138,21 +141,26 @@ func fieldText(v ops.FieldValue) string {
 	return v.Text
 }
 
+const formulaSign = `[=+\-@＝＋－＠]`
+
 var (
 	number       = regexp.MustCompile(`^-?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?$`)
 	leadingZero  = regexp.MustCompile(`^-?0\d`)
 	longNumber   = regexp.MustCompile(`^(?:\D*\d){16}`) // Excel keeps 15 digits.
-	formulaStart = regexp.MustCompile(`^[=+\-@＝＋－＠]`)
+	hexadecimal  = regexp.MustCompile(`^\d+[eE]\d+$`)   // Programs write an exponent with a sign or after a point.
+	formulaStart = regexp.MustCompile(`^` + formulaSign)
+	// In many countries, Excel starts a new cell after each semicolon.
+	innerFormula = regexp.MustCompile(`;([\s"]*` + formulaSign + `)`)
 )
 
 // spreadsheetCell escapes invisible characters, and puts an apostrophe before a text that a spreadsheet would run or
 // change.
 func spreadsheetCell(text string) string {
-	text = printable.Line(text)
+	text = innerFormula.ReplaceAllString(printable.Line(text), ";'$1")
 	trimmed := strings.TrimSpace(text)
 	isUnsafe := formulaStart.MatchString(trimmed)
 	if number.MatchString(trimmed) {
-		isUnsafe = leadingZero.MatchString(trimmed) || longNumber.MatchString(trimmed)
+		isUnsafe = leadingZero.MatchString(trimmed) || longNumber.MatchString(trimmed) || hexadecimal.MatchString(trimmed)
 	}
 	if isUnsafe {
 		return "'" + text

@@ -107,7 +107,7 @@ func newCommand(t *cli.Tool, cmd command) (*cobra.Command, *operator) {
 	usage := "`FORMAT`: table, or json with one object per line"
 	if cmd.csv {
 		op.formats = append(op.formats, "csv")
-		usage += ", or csv for a spreadsheet"
+		usage = "`FORMAT`: table, json with one object per line, or csv for a spreadsheet"
 	}
 	c.Flags().StringVarP(&op.format, "output", "o", "table", usage)
 	cli.OneOf(c, "output", op.formats...)

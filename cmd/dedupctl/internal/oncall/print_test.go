@@ -39,13 +39,13 @@ func TestASpreadsheetNeitherRunsNorChangesACell(t *testing.T) {
 	}
 	for _, text := range []string{
 		"=1+1", "+8613800138000", "-1+1", "-A1", "@SUM(A1)", " =1", "\u3000＝1", `="7"`,
-		"007", "-01.5", "1234567890123456", "-12345678901234.56",
+		"007", "12E3", "-01.5", "1234567890123456", "-12345678901234.56",
 	} {
 		if got := spreadsheetCell(text); got != "'"+text {
 			t.Errorf("got %q, want an apostrophe before %q", got, text)
 		}
 	}
-	if got, want := spreadsheetCell("\t=1\r\n\x1b\xff"), `\t=1\r\n\x1b\xff`; got != want {
+	if got, want := spreadsheetCell("\t=1\r\n\x1b\xff;a; =2"), `\t=1\r\n\x1b\xff;a;' =2`; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

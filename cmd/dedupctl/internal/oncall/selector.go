@@ -31,7 +31,7 @@ func (ks *keySelector) selectionFlags(c *cobra.Command) {
 	f.StringVar(&ks.Error, "error", "", "only keys with this last `ERROR`, as stuck prints it, or of this class;\n"+
 		"* matches any text, as in '*declined*', and # matches one value")
 	f.Var(cli.TimeLimit(&ks.Before), "older-than", "only keys that got their status before `WHEN`:\n"+
-		"a duration such as 2d, a date such as 2026-03-14, or a time such as 09:30")
+		"a duration such as 2d, a date such as 2026-03-14 (its local midnight), or a time such as 09:30")
 	f.Var(cli.TimeLimit(&ks.Since), "newer-than", "only keys that got their status at or after `WHEN`")
 	cli.OneOf(c, "status", ops.Statuses()...)
 }
@@ -42,7 +42,7 @@ func (ks *keySelector) Validate() error {
 	case ks.Since.After(time.Now()):
 		return cli.UsageError("--newer-than is in the future: check the date and the time zone")
 	case !ks.Before.IsZero() && !ks.Since.Before(ks.Before):
-		return cli.UsageError("--newer-than is the start of the period and --older-than its end, so it must be earlier")
+		return cli.UsageError("--newer-than must be earlier than --older-than: they are the start and the end of the period")
 	}
 	return ks.Selection.Validate()
 }
