@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -113,7 +114,10 @@ func TestAnErrorPageNamesTheServerAndSaysWhetherAnythingWasChanged(t *testing.T)
 	submit(replay, in.down.Store)
 	in.shows("#outage", "存储无响应。本次请求没有做任何修改。")
 	for _, path := range []string{"letters?", "keys?", "find?q=A0", "configuration?", replay, "pause?topic=orders"} {
-		in.Open(in.address + path + "&lang=en")
+		wait.Until(t, "the cached settings to expire", func() bool {
+			in.Open(in.address + path + "&lang=en")
+			return in.Run(`return String(!!document.getElementById('outage'))`) == "true"
+		})
 		in.shows("#outage", "The store is not responding. This request changed nothing.")
 		in.shows("#outage ~ .alert", "connection refused")
 	}
@@ -180,7 +184,7 @@ func TestMarkingAGroupAsDoneCoversExpiredRecordsAndNamesWhatItSkips(t *testing.T
 	in.Click(`#dead [href*="action=mark-done"][href*=declined]`)
 	in.confirm("2 of 3 changed")
 	in.shows(".keys", "A1")
-	in.shows(".keys .error", "newer message")
+	in.shows(".keys .error", "another message")
 	for id, want := range map[string]bool{"A0": true, "expired": true, "A1": false, "A2": false} {
 		if got := in.isDone(t, id); got != want {
 			t.Errorf("%s is done: got %v, want %v", id, got, want)
@@ -204,10 +208,16 @@ func TestMarkingAGroupAsDoneNeverStopsANewerMessage(t *testing.T) {
 		"running":            func(t *testing.T, in *outage) { in.add(t, store.StatusRunning, k) },
 		"retrying":           func(t *testing.T, in *outage) { in.add(t, store.StatusRetrying, k) },
 		"failed transaction": failTransaction,
-		"conflict":           func(t *testing.T, in *outage) { in.expire(t, k.ID, true) },
+		"another error": func(t *testing.T, in *outage) {
+			other := status.Failure{Key: k, Number: 7, Error: "timeout"}
+			if err := status.SaveDeadLetters(t.Context(), in.site, other); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"conflict": func(t *testing.T, in *outage) { in.expire(t, k.ID, true) },
 	} {
 		for _, c := range []struct{ hasRecord, duringChange bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
-			if name == "conflict" && c.duringChange {
+			if (name == "conflict" || name == "another error") && c.duringChange {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s %+v", name, c), func(t *testing.T) {

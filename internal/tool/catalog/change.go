@@ -76,8 +76,8 @@ var (
 		zh: "$1；如果存储是新建的或被清空过，$2",
 	}
 	NotDead = &Code{
-		en: "it was skipped, because a newer message with its key may be retrying: look up the key",
-		zh: "已跳过：同一幂等键可能有更新的消息正在重试，请查询这个幂等键",
+		en: "it was skipped, because another message with its key may be retrying or dead: look up the key",
+		zh: "已跳过：同一幂等键可能还有别的消息正在重试或已成为死信，请查询这个幂等键",
 	}
 	NotMarkable = &Code{
 		en: "it was skipped, because it is a conflict or has no readable key: dismiss it instead",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/consumers"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -75,7 +76,8 @@ type Change struct {
 	failed      failedMessages   // set by Apply for a MarkDone
 	selected    []Entry          // set by a Checker, which passes only one of them to Apply
 	repeatsDone bool             // set by replayAll
-	onlyDead    bool             // set by MarkDeadLettersDone
+
+	selectedDead map[status.FailureID]bool // set by MarkDeadLettersDone
 }
 
 // Phase describes a step of a replay that can take long.

@@ -25,19 +25,33 @@ type failedMessages struct {
 }
 
 // MarkDeadLettersDone is [Admin.Apply] with MarkDone for the keys of some dead letters in from. It marks only keys that
-// are dead or have no record, even with Force, because a newer message may be retrying. It calls onResult for each dead
-// letter. It does not support a dry run.
+// are dead or have no record, and that have no other open message, even with Force: a done key would stop or close
+// that message too. It calls onResult for each dead letter. It does not support a dry run.
 func (a *Admin) MarkDeadLettersDone(
 	ctx context.Context, c Change, from DeadLetters, letters []Entry, onResult func(Result),
 ) error {
 	byKey := map[store.Key][]Entry{}
 	var keys []store.Key
+	c.selectedDead = map[status.FailureID]bool{}
+	for _, l := range letters {
+		c.selectedDead[l.Message.deadLetter] = true
+	}
+	unselected := map[store.Key]bool{}
+	for id, l := range from.all.byID { // The inventory lacks those that only the broker has.
+		if l.State == status.Open && !l.Conflict && !c.selectedDead[id] {
+			unselected[l.Key.Bounded()] = true
+		}
+	}
 	for _, l := range letters {
 		if !a.reader.canRead(l.Key) || from.all.byID[l.Message.deadLetter].Conflict || l.IsConflict() {
 			onResult(Result{Entry: l, Err: catalog.NotMarkable})
 			continue
 		}
 		k := l.Key.Bounded()
+		if unselected[k] {
+			onResult(Result{Entry: l, Err: catalog.NotDead})
+			continue
+		}
 		if byKey[k] == nil {
 			keys = append(keys, l.Key)
 		}
@@ -55,7 +69,6 @@ func (a *Admin) MarkDeadLettersDone(
 		entries = append(entries, read...)
 	}
 	c.Action = MarkDone
-	c.onlyDead = true
 	return a.Apply(ctx, c, entries, func(r Result) {
 		for _, l := range byKey[r.Entry.Key.Bounded()] {
 			r.Entry.Message = l.Message
@@ -64,12 +77,12 @@ func (a *Admin) MarkDeadLettersDone(
 	})
 }
 
-// checkStillDead returns an error if a message with the key of e may be retrying. The caller has checked that the
+// checkStillDead returns an error if the key of e may have another open message. The caller has checked that the
 // record has not changed. A failed transaction leaves the record as it was, so it shows only in the inventory, or in
 // the key's last error if it has failed since the inventory was read.
 func (w writer) checkStillDead(ctx context.Context, c Change, e Entry) error {
-	isRetrying := func(m status.Failure) bool { return m.State == status.Open && !m.Dead() }
-	if (e.Status != Dead && e.Status != Absent) || slices.ContainsFunc(c.failed.byKey[e.Key.Bounded()], isRetrying) {
+	isOther := func(m status.Failure) bool { return m.State == status.Open && !c.selectedDead[m.ID()] }
+	if (e.Status != Dead && e.Status != Absent) || slices.ContainsFunc(c.failed.byKey[e.Key.Bounded()], isOther) {
 		return catalog.NotDead
 	}
 	if err := cmp.Or(c.failed.err, c.failed.unlisted); err != nil {

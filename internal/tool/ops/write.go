@@ -141,7 +141,7 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 	}
 	s.Entry.Record.Steps = now.Steps
 	s.Entry.Record.Fingerprint = now.Fingerprint
-	if c.onlyDead {
+	if c.selectedDead != nil {
 		return w.checkStillDead(ctx, c, s.Entry)
 	}
 	if c.Action == Replay && conflicts(s.message, now) {
