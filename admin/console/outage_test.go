@@ -179,6 +179,11 @@ func TestMarkingAGroupAsDoneCoversExpiredRecordsAndNamesWhatItSkips(t *testing.T
 	t.Parallel()
 	in := newOutage(t, "declined", "declined", "closed")
 	in.expire(t, "expired", false)
+	overGRPC := status.Failure{Key: order("A0"), Number: 55, Error: "error", ErrorText: "declined"} // A0 once more
+	in.Messages[0].OtherNumber = overGRPC.Number
+	if err := status.SaveDeadLetters(t.Context(), in.site, overGRPC); err != nil {
+		t.Fatal(err)
+	}
 	in.add(t, store.StatusRetrying, order("A1")) // a newer message
 	in.Open(in.address + "?lang=en")
 	in.Click(`#dead [href*="action=mark-done"][href*=declined]`)

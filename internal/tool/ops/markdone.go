@@ -35,6 +35,7 @@ func (a *Admin) MarkDeadLettersDone(
 	c.selectedDead = map[status.FailureID]bool{}
 	for _, l := range letters {
 		c.selectedDead[l.Message.deadLetter] = true
+		c.selectedDead[from.all.byID[l.Message.deadLetter].earlierID] = true
 	}
 	unselected := map[store.Key]bool{}
 	for id, l := range from.all.byID { // The inventory lacks those that only the broker has.

@@ -153,8 +153,8 @@ var (
 	innerFormula = regexp.MustCompile(`;([\s"]*` + formulaSign + `)`)
 )
 
-// spreadsheetCell escapes invisible characters, and puts an apostrophe before a text that a spreadsheet would run or
-// change.
+// spreadsheetCell escapes invisible characters, and puts an apostrophe before a formula, and before a number whose
+// digits a spreadsheet would lose. A text such as 3/4 can still become a date.
 func spreadsheetCell(text string) string {
 	text = innerFormula.ReplaceAllString(printable.Line(text), ";'$1")
 	trimmed := strings.TrimSpace(text)
