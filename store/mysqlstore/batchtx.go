@@ -30,6 +30,9 @@ func (tr *transactor) transactBatch(ctx context.Context, requests []store.TxRequ
 	x := &batchTransaction{
 		pool: tr.pool, table: tr.table,
 		calls: make([]call, min(len(requests), maxRows)),
+		// A batch that waits holds many locks, and InnoDB ends a deadlock by rolling back the smaller transaction, which
+		// is usually another program's.
+		lockWait: txwatch.ShortestLockWait,
 	}
 	sorted := make([]*call, len(x.calls))
 	for i := range x.calls {
@@ -103,9 +106,7 @@ func (x *batchTransaction) run(ctx context.Context, do func(context.Context, *sq
 		}
 	}
 	x.record = x.calls[granted[0]]
-	// A batch that waits holds many locks, and InnoDB ends a deadlock by rolling back the smaller transaction, which is
-	// usually another program's.
-	x.tx.SetLockWait(txwatch.ShortestLockWait)
+	x.tx.SetLockWait(x.lockWait)
 	x.tx.GuardShared()
 	failure := do(ctx, x.tx.SQL, granted)
 	return x.finish(ctx, failure)

@@ -56,6 +56,20 @@ func TestTheStatementsOfTheServiceKeepTheirLockTimeouts(t *testing.T) {
 		unlock()
 		wantTimeouts(t, "after a lock timeout", b.through)
 
+		batch := txRequests(newKeys(2))
+		for _, when := range []string{"after a batch", "after a batch of duplicates"} {
+			_, errBatch := b.s.TransactBatch(within(t, ample), batch, func(ctx context.Context, tx *sql.Tx, _ []int) error {
+				return b.sell(newKey())(ctx, tx, 1)
+			})
+			_, err := b.transact(newKey(), func(_ context.Context, tx *sql.Tx, _ int) error {
+				wantTimeouts(t, "in a handler "+when, tx)
+				return nil
+			})
+			if errBatch != nil || err != nil {
+				t.Errorf("%s: got %v and %v", when, errBatch, err)
+			}
+		}
+
 		for name, end := range map[string]func(cancel func()) error{
 			"succeeds": func(func()) error { return nil },
 			"fails":    func(func()) error { return errHandler },

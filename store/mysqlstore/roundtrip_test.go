@@ -48,7 +48,7 @@ func TestTheRoundTripsOfATransaction(t *testing.T) {
 			"a handler after a lock wait":        {"", afterLockWait, 4, 6},
 			"a handler with short lock timeouts": {short, handler, 4, 4},
 			"a duplicate":                        {"", duplicate, 4, 4},
-			"a batch":                            {"", batch, 6, 4},
+			"a batch":                            {"", batch, 4, 4},
 		} {
 			if *withSurrogate && name == "a duplicate" { // Such a table's rows are read outside the transaction.
 				continue

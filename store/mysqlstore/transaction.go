@@ -33,6 +33,8 @@ type transaction struct {
 	prefixWorks bool   // shortLockWaitsFor can be used
 	optimistic  bool   // the record may be written with insertOptimistically; false for a batch
 	stepPrefix  string // withoutSnapshot if the statements that save a step need it
+
+	lockWait txwatch.LockWait // of the handler's statements
 }
 
 func (x *transaction) isStep() bool { return x.steps != nil }
@@ -80,6 +82,7 @@ func (x *transaction) retry(ctx context.Context, do func() error) error {
 // writeRecords is write for the done records, which wait at most a second for a lock.
 func (x *transaction) writeRecords(ctx context.Context, q *statement) error {
 	if x.prefixWorks {
+		x.tx.SetLockWait(x.lockWait) // The prefix overrides it, so consecutive batches need not restore the user's own.
 		return x.write(ctx, shortLockWaitsFor+q.String())
 	}
 	cooldown := x.pool.cooldown.Load()
